@@ -68,7 +68,7 @@ pub struct Shard {
     pub(super) failure: Option<HostError>,
     /// Whether the logs are about to close, and so accept no more records.
     pub(super) is_stopping: bool,
-    /// Whether the broker has halted: it ignores new metadata and serves nothing. See
+    /// Whether the broker has halted: it takes no roles and closes its clients' connections. See
     /// `roles::halting`.
     pub(super) is_halted: bool,
     /// The broker epoch of the last clean shutdown, if there is no stored copy of the metadata to

@@ -1,4 +1,5 @@
-//! Counts bytes as they pass, for [`crate::runtime::measure::traffic`].
+//! Counts the bytes that a shard exchanges with clients, followers and the controller, for
+//! [`crate::runtime::measure::traffic`].
 
 use std::sync::Arc;
 
@@ -13,18 +14,20 @@ use crate::kafka::wire::{ApiKey, status};
 use crate::runtime::engine::ConnectionId;
 use crate::runtime::measure::traffic::{Traffic, WithZone};
 
-/// The length prefix of a frame.
+/// The size in bytes of a frame's length prefix.
 const LENGTH_BYTES: usize = 4;
 
 /// The counters for an accepted connection.
 pub(super) struct Peer {
-    /// A follower's connection carries nothing else.
+    /// Whether the peer is a follower. If so, all of the connection's traffic counts as
+    /// replication.
     is_follower: bool,
     counted: Arc<WithZone>,
 }
 
 impl Peer {
-    /// A client, until a request shows otherwise.
+    /// Creates the counters for a new connection, whose peer counts as a client until a request
+    /// shows that it is a follower.
     pub(super) fn new(traffic: &Traffic) -> Peer {
         Peer { is_follower: false, counted: traffic.with(None) }
     }
@@ -58,13 +61,13 @@ impl Peer {
 }
 
 impl<P: ShardEnv> Context<'_, P> {
-    /// What all shards have counted.
+    /// Returns the traffic that all shards of this broker have counted.
     pub(super) fn traffic_report(&self) -> ToldTraffic {
         ToldTraffic { broker_epoch: self.shard.epoch, exchanges: self.env.traffic().exchanges() }
     }
 
-    /// `response` with the broker's status, if `request` asks for it: the settings it runs with, by
-    /// their keys in a workload, and the health of its object store.
+    /// Adds the broker's status to `response`, if `request` asks for it. The status holds the
+    /// broker's settings, under their workload keys, and the health of its object store.
     pub(super) fn with_status(
         &self,
         request: &DescribeClusterRequest,
@@ -96,7 +99,8 @@ impl<P: ShardEnv> Context<'_, P> {
         status::attach(response, &entries)
     }
 
-    /// A follower is sent `records` by its leader: a fallback where it should read objects.
+    /// Counts `records` that this leader sends directly to a follower, if the follower should
+    /// normally have read them from the object store.
     pub(super) fn count_fallback(&self, topic: TopicId, records: &[Bytes]) {
         if self.shard.config.replication.has_store()
             && self.shard.metadata.topic(topic).is_some_and(|topic| !topic.name.starts_with("__"))

@@ -1,4 +1,4 @@
-//! Which CPUs a thread may run on.
+//! Reads and sets the CPU affinity of threads.
 
 use std::io;
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::sync::{LazyLock, OnceLock};
 
 use crate::kafka::types::cpu_list;
 
-/// Where the threads beside pinned shards run; unset if shards are not pinned.
+/// The CPUs for all threads other than the pinned shards. Unset if shards are not pinned.
 static HELPER_CPUS: OnceLock<libc::cpu_set_t> = OnceLock::new();
 
 fn check(result: i32) -> io::Result<()> {
@@ -61,7 +61,8 @@ pub(crate) fn cpus_of(thread: i32) -> io::Result<Vec<usize>> {
     Ok((0..libc::CPU_SETSIZE as usize).filter(is_set).collect())
 }
 
-/// The lowest hardware thread of the core of `cpu`; `cpu` itself if `sysfs` does not say.
+/// Returns the lowest-numbered hardware thread of the core that `cpu` belongs to, or `cpu` itself
+/// if `sysfs` does not say.
 pub(crate) fn first_sibling(sysfs: &Path, cpu: usize) -> usize {
     let file = sysfs.join(format!("cpu{cpu}/topology/thread_siblings_list"));
     let list = std::fs::read_to_string(file).unwrap_or_default();
@@ -78,9 +79,11 @@ pub(crate) fn reserve(allowed: &[usize], node_id: i32, shards: usize) -> io::Res
     Ok(reserved)
 }
 
-/// CPUs of the shards and of all other threads. Shards avoid SMT siblings, and brokers with
-/// consecutive ids that were given the same CPUs choose different ones. A sync submits its
-/// write-back on the calling thread, so helpers never get fewer CPUs than the shards have.
+/// Divides the `allowed` CPUs, and returns those for the shards and those for all other threads.
+///
+/// Shards avoid SMT siblings, and brokers with consecutive ids that were given the same CPUs choose
+/// different ones. A sync does its write-back on the calling helper thread, so if fewer CPUs remain
+/// than there are shards, the other threads may use all allowed CPUs.
 pub(crate) fn split(
     allowed: &[usize],
     core_of: impl Fn(usize) -> usize,
@@ -96,12 +99,13 @@ pub(crate) fn split(
     (cpus, if rest.len() < shards { allowed.to_vec() } else { rest })
 }
 
-/// Where threads that work for a pinned shard run.
+/// Returns the CPUs for the helper threads of pinned shards, or `None` if shards are not pinned.
 pub(super) fn helper_cpus() -> Option<&'static libc::cpu_set_t> {
     HELPER_CPUS.get()
 }
 
-/// Moves a thread that a pinned shard started off the CPU it inherited.
+/// Moves the calling thread, which a pinned shard has started, from the shard's CPU to the helpers'
+/// CPUs.
 pub(super) fn leave_shard_cpu() {
     if let Some(set) = helper_cpus() {
         // The set was accepted at start; this fails only if its CPUs were taken away since.
@@ -110,8 +114,9 @@ pub(super) fn leave_shard_cpu() {
     }
 }
 
-/// The kernel leaves a thread on the isolated CPU where it starts. So callers that may run on one
-/// are pinned to their allowed CPUs in turn.
+/// Pins the calling thread to one of its allowed CPUs, chosen round robin, if any of them is
+/// isolated. The kernel does not balance load on isolated CPUs, so threads would otherwise all stay
+/// where they started.
 pub(crate) fn spread_if_isolated() {
     static TURN: AtomicUsize = AtomicUsize::new(0);
     static ISOLATED: LazyLock<Vec<usize>> = LazyLock::new(|| {

@@ -1,9 +1,9 @@
-//! What the kernel does with a direct write, looked at instead of believed: a file system may take
-//! O_DIRECT and go through the page cache all the same (btrfs with data checksums, tmpfs).
+//! Tests whether O_DIRECT writes really bypass the page cache. A file system may accept O_DIRECT
+//! and still buffer the writes, as tmpfs and btrfs with data checksums do.
 //!
-//! A page of the file is mapped and touched before the write. A write past the page cache throws that
-//! page out, since it would be stale; one through the cache writes into it, and a mapped page is
-//! not thrown out afterwards. So whether it is still cached tells the two apart.
+//! A page of the file is mapped and touched before a write. A write that bypasses the cache evicts
+//! that page, since it would be stale. A buffered write updates the page, which stays cached
+//! because it is mapped. Whether the page is still cached afterwards therefore tells the two apart.
 
 use std::fs::File;
 use std::io;
@@ -11,12 +11,14 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::FileExt;
 use std::ptr;
 
-/// Whether a write to `file`, which is open for reading and writing with O_DIRECT, goes past the
-/// page cache. Overwrites the front of the file, in a length that is a multiple of `block_bytes`,
-/// a power of two.
+/// Returns whether a write to `file` bypasses the page cache. The file must be open for reading and
+/// writing with O_DIRECT.
+///
+/// The test overwrites the start of the file, with a length that is a multiple of `block_bytes`,
+/// which must be a power of two.
 ///
 /// # Errors
-/// A system call failed, or the page cache does not show what it holds.
+/// A system call failed, or `mincore` does not report a page that is known to be cached.
 pub fn passes_page_cache(file: &File, block_bytes: usize) -> io::Result<bool> {
     let length = block_bytes.max(page_bytes()?);
     let memory = vec![0_u8; 2 * length];
@@ -38,7 +40,7 @@ pub(crate) fn page_bytes() -> io::Result<usize> {
     usize::try_from(bytes).map_err(|_| io::Error::last_os_error())
 }
 
-/// The front of a file, shared and read-only.
+/// A shared, read-only memory mapping of the start of a file.
 struct Mapping {
     start: *mut libc::c_void,
     length: usize,
@@ -57,14 +59,14 @@ impl Mapping {
         Ok(Mapping { start, length })
     }
 
-    /// Brings its first page into the page cache.
+    /// Brings the mapping's first page into the page cache.
     fn touch(&self) {
         // SAFETY: the mapping is readable while `self` lives, and the caller wrote the file to its
         // length, so the byte is there; volatile because the file may change meanwhile.
         let _ = unsafe { ptr::read_volatile(self.start.cast::<u8>()) };
     }
 
-    /// Whether its first page is in the page cache.
+    /// Returns whether the mapping's first page is in the page cache.
     fn is_cached(&self) -> io::Result<bool> {
         let mut resident = 0_u8;
         // SAFETY: asks for one byte's page, so the kernel fills one byte of `resident`.
@@ -87,7 +89,7 @@ mod tests {
 
     use super::*;
 
-    /// tmpfs is a file system that takes the flag and keeps the bytes in memory.
+    /// tmpfs accepts O_DIRECT but keeps the bytes in the page cache.
     #[test]
     fn a_file_system_that_buffers_direct_writes_is_seen_to() {
         let Ok(folder) = tempfile::tempdir_in("/dev/shm") else {

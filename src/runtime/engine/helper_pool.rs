@@ -10,14 +10,14 @@ use bytes::Bytes;
 use super::helper::{Completion, Helper};
 use super::{FileId, Waker, Write};
 
-/// Threads are started as they are needed, up to this many.
+/// The most helper threads of one shard. Threads are started only as they are needed.
 const THREADS_MAX: usize = 16;
 
-/// Dropping it waits for the writes handed over so far.
+/// The helper threads of one shard. Dropping the pool waits for all writes submitted so far.
 #[derive(Debug)]
 pub(super) struct HelperPool {
     waker: Waker,
-    /// Each with the files of its unfinished writes.
+    /// Each thread, with the file of each of its unfinished writes, oldest first.
     threads: Vec<(Helper, VecDeque<FileId>)>,
 }
 
@@ -27,7 +27,8 @@ impl HelperPool {
         Ok(HelperPool { threads: vec![(Helper::start(waker.clone())?, VecDeque::new())], waker })
     }
 
-    /// Hands a write over. `fd` must stay open until its [`Completion`] has come back.
+    /// Submits a write to a helper thread. `fd` must stay open until the write's [`Completion`] has
+    /// been drained.
     pub(super) fn submit(&mut self, write: Write, more: Vec<Bytes>, fd: RawFd) {
         let at = self.thread_for(write.file);
         let (helper, files) = &mut self.threads[at];
@@ -39,7 +40,7 @@ impl HelperPool {
         if let Some(at) = self.threads.iter().position(|(_, files)| files.contains(&file)) {
             return at;
         }
-        // At the system's limit on threads, those that run share the work.
+        // If no further thread can be started, the existing threads share the work.
         if self.threads.len() < THREADS_MAX
             && self.threads.iter().all(|(_, files)| !files.is_empty())
             && let Ok(helper) = Helper::start(self.waker.clone())
@@ -49,7 +50,7 @@ impl HelperPool {
         (0..self.threads.len()).min_by_key(|at| self.threads[*at].1.len()).unwrap_or(0)
     }
 
-    /// Moves the completions that are there to the end of `into`.
+    /// Appends the available completions to `into`.
     pub(super) fn drain(&mut self, into: &mut Vec<Completion>) {
         for (helper, files) in self.threads.iter_mut().filter(|(_, files)| !files.is_empty()) {
             let before = into.len();

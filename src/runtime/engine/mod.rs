@@ -1,8 +1,9 @@
-//! One event loop per shard, which delivers socket, disk, wake-up and timer events to one [`App`].
+//! The event loops (engines). Each shard runs one, which delivers socket, disk, wake-up and timer
+//! events to one [`App`].
 //!
-//! An engine moves bytes. It knows no protocol rule, log format or Kafka message beyond a frame's
-//! four-byte length, and an [`App`] does not know its engine. The same broker, driver and log
-//! writer therefore run on every engine.
+//! An engine only moves bytes. It knows no protocol rule, log format or Kafka message beyond a
+//! frame's four-byte length, and an [`App`] does not know its engine. The same broker, load
+//! generator and log writer therefore run on every engine.
 
 pub(crate) mod affinity;
 pub(crate) mod delayed;
@@ -42,23 +43,26 @@ use self::tls::{Tls, TlsError};
 pub use self::waker::Waker;
 use crate::kafka::types::{Engine, Idle, MonotonicTime, Sync};
 
-/// How long an engine that spins looks for something to do before it sleeps: longer than a record waits
-/// anywhere on its way, a fast device's write included. Whoever else wants the CPU waits no longer.
+/// How long an idle engine busy-polls before it sleeps, if it is configured to spin.
+///
+/// The value is longer than any single wait on a record's path, including a write to a fast device.
+/// It also bounds how long another thread waits for the CPU.
 const SPIN_MAX: Duration = Duration::from_micros(100);
 
-/// Frames wait for the end of their batch of events only while a connection has fewer bytes queued.
-/// Beyond that, copying outweighs the system call, and the peer can start earlier.
+/// The number of bytes queued on a connection from which its frames are sent at once, instead of at
+/// the end of the batch of events. Beyond this size, copying costs more than the extra system call,
+/// and the peer can start earlier.
 const DEFERRED_BYTES_MAX: usize = 64 * 1024;
 
-/// Alignment that satisfies O_DIRECT memory on every device known.
+/// The alignment in bytes of memory for O_DIRECT, which satisfies every known device.
 const DIRECT_ALIGNMENT_BYTES: usize = 4096;
 
-/// The engine for whoever names none: `uring`, or `epoll` where io_uring is denied.
+/// Returns the default engine: `uring`, or `epoll` where io_uring is denied.
 pub(crate) fn available() -> Engine {
     if uring::is_denied() { Engine::Epoll } else { Engine::Uring }
 }
 
-/// Hosts `app` on the calling thread until it is finished, and gives it back.
+/// Runs `app` on the calling thread until it is finished, and returns it.
 pub(crate) fn run<A: App>(
     engine: Engine,
     app: A,
@@ -72,7 +76,8 @@ pub(crate) fn run<A: App>(
     }
 }
 
-/// As [`run`] on the [`available`] engine. It does not compile glommio's executor for `A`.
+/// Runs `app` like [`run`] on the [`available`] engine. This separate function avoids compiling
+/// glommio's executor for `A`.
 fn run_client<A: App>(app: A, limits: Limits, options: LoopOptions) -> Result<A, EngineError> {
     match uring::is_denied() {
         true => epoll::run(app, limits, options),
@@ -80,19 +85,21 @@ fn run_client<A: App>(app: A, limits: Limits, options: LoopOptions) -> Result<A,
     }
 }
 
-/// A connection; never reused within one engine, so a late event cannot hit a newer connection.
+/// Identifies a connection. An engine never reuses an id, so a late event cannot be mistaken for
+/// one of a newer connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnectionId(pub u64);
 
-/// A file handed to the engine; never reused.
+/// Identifies a file that was registered with the engine. Ids are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FileId(pub u64);
 
-/// Chosen by the app, given back with the completion.
+/// Identifies a disk operation. The app chooses the id, and the engine returns it with the
+/// completion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OperationId(pub u64);
 
-/// Who runs the blocking calls of a [`Write`].
+/// Where the blocking system calls of a [`Write`] are made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Route {
     /// The engine's asynchronous I/O; on `epoll`, which has none, a helper thread.
@@ -103,26 +110,27 @@ pub enum Route {
     Inline,
 }
 
-/// One positioned write and its sync.
+/// A write at a position in a file, with an optional sync after it.
 #[derive(Debug)]
 pub struct Write {
-    /// Comes back in [`Event::Written`].
+    /// The id that is returned in [`Event::Written`].
     pub operation: OperationId,
-    /// Where to.
+    /// The file to write to.
     pub file: FileId,
     /// Byte position in the file; block-aligned for files opened with O_DIRECT.
     pub position: u64,
     /// The bytes; may be empty when only a sync is wanted. Memory, position and length are
     /// block-aligned for files opened with O_DIRECT.
     pub data: Bytes,
-    /// What follows the bytes.
+    /// How the bytes are synced after they are written.
     pub sync: Sync,
-    /// Who makes the calls.
+    /// Where the system calls are made.
     pub route: Route,
 }
 
 impl Write {
-    /// The same write with `more` behind its data, copied into one aligned piece.
+    /// Returns this write with the pieces of `more` appended to its data, all copied into one
+    /// aligned buffer.
     fn joined(self, more: &[Bytes]) -> Write {
         if more.is_empty() {
             return self;
@@ -142,7 +150,8 @@ impl Write {
         self.pieces_with(more).map(Bytes::len).sum()
     }
 
-    /// Whether the shard's thread waits for the device. `is_direct`: the file has O_DIRECT.
+    /// Returns whether this write makes the shard's thread wait for the device. `is_direct` says
+    /// whether the file was opened with O_DIRECT.
     fn blocks(&self, is_direct: bool) -> bool {
         self.route == Route::Inline && (is_direct || self.sync != Sync::None)
     }
@@ -151,75 +160,77 @@ impl Write {
 /// Why a connection ended.
 #[derive(Debug)]
 pub enum CloseReason {
-    /// The peer closed it, or this side asked to.
+    /// The peer closed the connection, or this side asked to close it.
     Orderly,
     /// A frame length was negative or above the limit; nothing was allocated for it.
     BadFrameLength(i32),
     /// Nothing arrived in the middle of a frame for longer than the idle limit.
     Idle,
-    /// The peer has not proved who it is, or broke the rules of TLS.
+    /// The peer failed authentication or violated the TLS protocol.
     Tls(TlsError),
     /// The socket failed.
     Error(io::Error),
 }
 
-/// What an engine tells its app.
+/// An event that an engine delivers to its app.
 #[derive(Debug)]
 pub enum Event {
-    /// The deadline the app gave has passed.
+    /// The time that [`App::deadline`] returned has passed.
     Deadline,
     /// Another thread called [`Waker::wake`] (several calls may become one event).
     Woken,
-    /// A peer connected to `listener`'s address.
+    /// A peer has connected to an address on which the app listens.
     Accepted {
-        /// The new connection; it is read from at once.
+        /// The new connection, which the engine starts reading at once.
         connection: ConnectionId,
     },
-    /// A connection asked for with [`Io::connect`] is up; it is read from at once.
+    /// A connection requested with [`Io::connect`] is established, and the engine starts reading it
+    /// at once.
     Connected {
         /// The connection.
         connection: ConnectionId,
     },
     /// One whole frame, without its length prefix.
     Frame {
-        /// Where it came from.
+        /// The connection on which the frame arrived.
         connection: ConnectionId,
         /// The frame's bytes; freezing them costs no copy.
         frame: BytesMut,
-        /// When the read that completed the frame came back.
+        /// When the read that completed the frame returned.
         received: MonotonicTime,
     },
-    /// The connection is gone (also the answer to a connect that failed). No event follows for it.
+    /// The connection has closed, or the attempt to connect has failed. No further event follows
+    /// for it.
     Closed {
         /// The connection.
         connection: ConnectionId,
-        /// Why.
+        /// Why the connection closed.
         reason: CloseReason,
     },
     /// A write is done. Completions may come out of order.
     Written {
-        /// As given.
+        /// The id that the app gave the write.
         operation: OperationId,
         /// Success means that every byte was written: engines continue a short write.
         result: io::Result<()>,
-        /// When the completion was seen.
+        /// When the engine saw the completion.
         completed: MonotonicTime,
     },
     /// A read is done.
     Read {
-        /// As given.
+        /// The id that the app gave the read.
         operation: OperationId,
         /// The bytes read; shorter than asked for only at the end of the file.
         result: io::Result<BytesMut>,
     },
 }
 
-/// Limits an app sets once.
+/// The limits on incoming frames, which an app sets when it starts its engine.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Largest frame accepted (Kafka `socket.request.max.bytes`).
+    /// The size in bytes of the largest frame accepted, like Kafka's `socket.request.max.bytes`.
     pub frame_bytes_max: usize,
-    /// A half-received frame with no progress for this long closes the connection.
+    /// The time without new bytes after which a connection with a partly received frame is closed.
     pub half_frame_idle_max: Duration,
 }
 
@@ -228,28 +239,29 @@ pub struct Limits {
 pub struct LoopOptions {
     /// The CPU that the thread is pinned to, if any.
     pub cpu: Option<usize>,
-    /// Whether it sleeps or spins when idle.
+    /// Whether the loop sleeps or spins when it is idle.
     pub idle: Idle,
 }
 
 #[doc(hidden)]
 pub use self::LoopOptions as Manner;
 
-/// A program that lives on one shard.
+/// A program that an engine runs on one shard's thread.
 ///
-/// Hot path: an app must not block, and must not allocate per record.
+/// Its methods are on the hot path: an app must not block, and must not allocate per record.
 pub trait App {
     /// Called once, on the shard's thread, before any event.
     fn start(&mut self, io: &mut dyn Io);
     /// Handles one event.
     fn on_event(&mut self, io: &mut dyn Io, event: Event);
-    /// Chooses the memory that large frames are received into. An engine may ask once, before
-    /// [`App::start`].
+    /// Returns the placer that chooses the memory into which large frames are received, if the app
+    /// has one. An engine may call this once, before [`App::start`].
     #[doc(hidden)]
     fn frame_placer(&self) -> Option<FramePlacer> {
         None
     }
-    /// Handles a frame in such memory, in place of its [`Event::Frame`].
+    /// Handles a frame that was received into the placer's memory. This is called instead of
+    /// delivering an [`Event::Frame`].
     #[doc(hidden)]
     fn on_placed_frame(
         &mut self,
@@ -260,30 +272,33 @@ pub trait App {
     ) {
         self.on_event(io, Event::Frame { connection, frame: frame.into(), received });
     }
-    /// Called after every batch of events: the place to start what the batch made possible, such
-    /// as the next commit group.
+    /// Called after every batch of events. The app starts the work that it has accumulated here,
+    /// such as the next group of writes.
     fn on_batch_end(&mut self, io: &mut dyn Io);
-    /// When [`Event::Deadline`] is wanted; asked before every sleep.
+    /// Returns the time at which the app next needs an [`Event::Deadline`], if any. The engine
+    /// calls this before every sleep.
     fn deadline(&self) -> Option<MonotonicTime>;
-    /// Whether the loop should return; asked before every sleep.
+    /// Returns whether the event loop should end. The engine calls this before every sleep.
     fn is_finished(&self) -> bool;
 }
 
-/// What an engine does for its app. All methods return at once (but for [`Route::Inline`]).
+/// The operations that an engine offers its app. No method blocks, except for a write with
+/// [`Route::Inline`].
 pub trait Io {
-    /// A fresh reading of the one monotonic clock.
+    /// Reads the host's monotonic clock.
     fn now(&self) -> MonotonicTime;
-    /// Listens on `address` (port 0 picks one) with SO_REUSEPORT, so that each shard of a process
-    /// accepts its share; returns the bound address.
+    /// Listens on `address` and returns the bound address; port 0 picks a free port. SO_REUSEPORT
+    /// is set, so that the kernel spreads connections over the shards of a process.
     fn listen(&mut self, address: SocketAddr) -> io::Result<SocketAddr>;
-    /// Starts to connect; ends with [`Event::Connected`] or [`Event::Closed`].
+    /// Starts connecting to `address`. [`Event::Connected`] or [`Event::Closed`] reports the
+    /// outcome.
     fn connect(&mut self, address: SocketAddr) -> ConnectionId;
-    /// Encrypts the connections that are asked for from now on. One is up once its peer has proved who
-    /// it is.
+    /// Uses TLS for the connections that are opened from now on. Such a connection counts as
+    /// established only once its peer is authenticated.
     fn encrypt(&mut self, tls: Tls);
-    /// Replaces [`Limits::frame_bytes_max`] for the connections that are asked for from now on.
+    /// Replaces [`Limits::frame_bytes_max`] for the connections that this app opens from now on.
     fn limit_responses(&mut self, _frame_bytes_max: usize) {}
-    /// Sets SO_SNDBUF of a connection that is up, as Kafka's `send.buffer.bytes` does.
+    /// Sets SO_SNDBUF on an established connection, as Kafka's `send.buffer.bytes` does.
     fn limit_send_buffer(
         &mut self,
         _connection: ConnectionId,
@@ -291,30 +306,34 @@ pub trait Io {
     ) -> std::io::Result<()> {
         Err(std::io::ErrorKind::Unsupported.into())
     }
-    /// Sends one frame: the engine puts the length in front, then `head`, then `payload` in order.
-    /// Ignored for a connection that is gone.
+    /// Sends one frame: a length prefix, then `head`, then the pieces of `payload` in order. Does
+    /// nothing if the connection has closed.
     ///
-    /// A connection's frames share one system call, made before and after [`App::on_batch_end`],
-    /// before an inline write that waits for the device, and by [`Io::submit_now`]. What the socket
-    /// does not take then is queued; see [`Io::unsent_bytes`].
+    /// A connection's pending frames are sent together in one system call. That happens before and
+    /// after [`App::on_batch_end`], before an inline write that waits for the device, and in
+    /// [`Io::submit_now`]. Whatever the socket does not accept then stays queued; see
+    /// [`Io::unsent_bytes`].
     fn send(&mut self, connection: ConnectionId, head: Bytes, payload: &[Bytes]);
-    /// Bytes queued because the socket did not take them.
+    /// Returns the number of bytes that are queued for `connection` because its socket did not
+    /// accept them.
     fn unsent_bytes(&self, connection: ConnectionId) -> usize;
-    /// Stops or resumes reading from a connection (backpressure). Frames already read whole are
-    /// still delivered. While it is paused, a batch of events ends whenever its unsent bytes fall.
+    /// Stops or resumes reading from a connection (backpressure). Frames that were already read
+    /// completely are still delivered. While a connection is paused, the app gets a batch end
+    /// whenever the connection's unsent bytes decrease, so that it can resume.
     fn pause_reading(&mut self, connection: ConnectionId, paused: bool);
-    /// Closes after what is queued was sent, or once the peer has taken nothing for
-    /// [`Limits::half_frame_idle_max`].
+    /// Closes the connection once its queued bytes are sent, or once the peer has accepted nothing
+    /// for [`Limits::half_frame_idle_max`].
     fn close(&mut self, connection: ConnectionId);
     /// Gives a file to the engine. `direct` says it was opened with O_DIRECT.
     fn register_file(&mut self, file: OwnedFd, direct: bool) -> FileId;
     /// Closes the file once its operations in flight are done.
     fn close_file(&mut self, file: FileId);
-    /// Starts a write. [`Event::Written`] follows in all cases, but for [`Route::Inline`]: its
-    /// result is returned here and no event follows.
+    /// Starts a write, whose result arrives in [`Event::Written`]. A write with [`Route::Inline`]
+    /// is the exception: its result is returned here, and no event follows.
     fn submit_write(&mut self, write: Write) -> Option<io::Result<()>>;
-    /// As [`Io::submit_write`], with the pieces of `more` behind the write's data. Each is aligned
-    /// like that data. By default they are copied into one.
+    /// Starts a write like [`Io::submit_write`], with the pieces of `more` following the write's
+    /// data. Each piece must be aligned like that data. The default implementation copies all
+    /// pieces into one buffer.
     fn submit_vectored(&mut self, write: Write, more: Vec<Bytes>) -> Option<io::Result<()>> {
         self.submit_write(write.joined(&more))
     }

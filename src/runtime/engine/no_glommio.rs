@@ -1,10 +1,10 @@
-//! The `glommio` engine in a build without its Cargo feature.
+//! A stub for the `glommio` engine, used in builds without the `glommio` Cargo feature.
 
 use std::io;
 
 use super::{App, EngineError, Limits, LoopOptions};
 
-/// Refuses to host the app.
+/// Returns an error that says how to build with the engine.
 ///
 /// # Errors
 /// Always.

@@ -1,4 +1,4 @@
-//! Socket set-up shared by the engines: what std does not offer.
+//! Socket operations that the engines share and that the standard library does not offer.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -8,7 +8,7 @@ use std::sync::{Mutex, PoisonError};
 
 const LISTEN_BACKLOG: i32 = 1024;
 
-/// A sockaddr as the kernel wants it, and its length.
+/// A socket address in the kernel's format, with its length.
 #[derive(Clone, Copy)]
 pub(super) struct RawAddress {
     storage: libc::sockaddr_storage,
@@ -39,7 +39,7 @@ impl RawAddress {
                     sin6_addr: libc::in6_addr { s6_addr: v6.ip().octets() },
                     sin6_scope_id: v6.scope_id(),
                 };
-                // SAFETY: as above.
+                // SAFETY: sockaddr_storage is large and aligned enough for every sockaddr.
                 unsafe { (&raw mut storage).cast::<libc::sockaddr_in6>().write(raw) };
                 size_of::<libc::sockaddr_in6>()
             }
@@ -78,7 +78,8 @@ fn set_option(socket: &OwnedFd, level: i32, name: i32, value: i32) -> io::Result
     .map(drop)
 }
 
-/// A blocking TCP socket: io_uring arms its own poll only for sockets without O_NONBLOCK.
+/// Creates a TCP socket in blocking mode, because io_uring arms its own poll only for sockets
+/// without O_NONBLOCK.
 pub(super) fn stream(address: SocketAddr) -> io::Result<OwnedFd> {
     // SAFETY: socket(2) takes no pointers; a non-negative result is a new descriptor nobody owns.
     let socket = unsafe {
@@ -92,12 +93,14 @@ pub(super) fn stream(address: SocketAddr) -> io::Result<OwnedFd> {
     Ok(socket)
 }
 
-/// The kernel doubles `bytes` for its own records, and stops sizing the buffer by itself.
+/// Sets SO_SNDBUF. The kernel doubles `bytes` to allow for its bookkeeping, and stops autotuning
+/// the buffer.
 pub(super) fn set_send_buffer(socket: &OwnedFd, bytes: usize) -> io::Result<()> {
     set_option(socket, libc::SOL_SOCKET, libc::SO_SNDBUF, i32::try_from(bytes).unwrap_or(i32::MAX))
 }
 
-/// Turns Nagle's algorithm off: an acknowledgement must not wait for company.
+/// Turns Nagle's algorithm off, so that a small frame such as an acknowledgement is sent without
+/// delay.
 pub(super) fn set_no_delay(socket: &OwnedFd) -> io::Result<()> {
     set_option(socket, libc::IPPROTO_TCP, libc::TCP_NODELAY, 1)
 }
@@ -105,9 +108,9 @@ pub(super) fn set_no_delay(socket: &OwnedFd) -> io::Result<()> {
 /// Addresses that this process has listened on.
 static OWN_ADDRESSES: Mutex<BTreeSet<SocketAddr>> = Mutex::new(BTreeSet::new());
 
-/// A listening socket whose address is shared with the other shards of this process only.
+/// Creates a listening socket whose address is shared only with the other shards of this process.
 /// SO_REUSEPORT alone would also share it with any other process of the same user, so the first
-/// socket binds without it.
+/// socket binds without that option.
 pub(super) fn listener(address: SocketAddr) -> io::Result<(OwnedFd, SocketAddr)> {
     let mut own = OWN_ADDRESSES.lock().unwrap_or_else(PoisonError::into_inner);
     let (socket, bound) = listen(address, own.contains(&address))?;
@@ -121,7 +124,7 @@ fn listen(address: SocketAddr, is_shared: bool) -> io::Result<(OwnedFd, SocketAd
     set_option(&socket, libc::SOL_SOCKET, libc::SO_REUSEADDR, 1)?;
     set_option(&socket, libc::SOL_SOCKET, libc::SO_REUSEPORT, is_shared.into())?;
     let raw = RawAddress::new(address);
-    // SAFETY: `raw` outlives the call and its length is its own.
+    // SAFETY: `raw` outlives the call, and the length passed is that of its address.
     check(unsafe { libc::bind(socket.as_raw_fd(), raw.as_ptr(), raw.length()) })?;
     // SAFETY: listen(2) takes no pointers.
     check(unsafe { libc::listen(socket.as_raw_fd(), LISTEN_BACKLOG) })?;
@@ -134,7 +137,7 @@ fn listen(address: SocketAddr, is_shared: bool) -> io::Result<(OwnedFd, SocketAd
 pub(super) fn start_connect(socket: &OwnedFd, address: SocketAddr) -> io::Result<()> {
     rustix::io::ioctl_fionbio(socket, true)?;
     let raw = RawAddress::new(address);
-    // SAFETY: `raw` outlives the call and its length is its own.
+    // SAFETY: `raw` outlives the call, and the length passed is that of its address.
     match check(unsafe { libc::connect(socket.as_raw_fd(), raw.as_ptr(), raw.length()) }) {
         Err(error) if error.raw_os_error() != Some(libc::EINPROGRESS) => Err(error),
         _ => Ok(()),
@@ -152,13 +155,14 @@ pub(super) fn take_error(socket: &OwnedFd) -> io::Result<()> {
     if errno == 0 { Ok(()) } else { Err(io::Error::from_raw_os_error(errno)) }
 }
 
-/// Ends both directions; a receive in flight then completes.
+/// Shuts down both directions of the socket, which completes any receive in flight.
 pub(super) fn shut_down(socket: &OwnedFd) {
     // SAFETY: shutdown(2) takes no pointers. Its failure (not connected) changes nothing.
     unsafe { libc::shutdown(socket.as_raw_fd(), libc::SHUT_RDWR) };
 }
 
-/// Sends without waiting; `Ok(0)` means the socket takes nothing now.
+/// Sends `pieces` without blocking, and returns the number of bytes sent. `Ok(0)` means that the
+/// socket's buffer is full.
 pub(super) fn send_now(socket: &OwnedFd, pieces: &[io::IoSlice<'_>]) -> io::Result<usize> {
     // SAFETY: msghdr is plain data for which all zeros is a valid value.
     let mut message: libc::msghdr = unsafe { std::mem::zeroed() };
@@ -168,7 +172,7 @@ pub(super) fn send_now(socket: &OwnedFd, pieces: &[io::IoSlice<'_>]) -> io::Resu
     loop {
         let (fd, flags) = (socket.as_raw_fd(), libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL);
         let sent = match pieces {
-            // SAFETY: `piece` outlives the call and its length is its own.
+            // SAFETY: `piece` outlives the call, and the length passed is that of `piece`.
             [piece] => unsafe { libc::send(fd, piece.as_ptr().cast(), piece.len(), flags) },
             // SAFETY: `message` and the slices it points to outlive the call.
             _ => unsafe { libc::sendmsg(fd, &raw const message, flags) },

@@ -1,9 +1,9 @@
-//! An event loop on simulated I/O, which its caller runs one iteration at a time so that valgrind can
-//! count the work. Framing, frame placement and the waker are those of the real engines. Sockets are
-//! lists of bytes, writes are dropped, and the caller sets the time.
+//! An event loop on simulated I/O, which its caller runs one iteration at a time so that valgrind
+//! can count the work. Framing, frame placement and the waker are those of the real engines.
+//! Sockets are lists of bytes, writes are dropped, and the caller sets the time.
 //!
-//! What a real process does in user space runs inside `counted_work`. The copies that stand in for
-//! the kernel's run outside it.
+//! The work that a real process does in user space runs inside `counted_work`. The copies that
+//! stand in for the kernel's work run outside it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, IoSlice};
@@ -20,7 +20,7 @@ use super::tls::Tls;
 use super::{App, ConnectionId, Event, FileId, FramePlacer, Io, OperationId, Route, Waker, Write};
 use crate::kafka::types::MonotonicTime;
 
-/// What the network brings to an event loop. Both ends of a connection use the same id.
+/// A network event for an event loop. Both ends of a connection use the same id.
 pub(crate) enum Arrival {
     Accepted(ConnectionId),
     Connected(ConnectionId),
@@ -31,11 +31,11 @@ pub(crate) enum Arrival {
 pub(crate) struct Step {
     pub(crate) now: MonotonicTime,
     pub(crate) arrivals: Vec<Arrival>,
-    /// False during a warm-up.
+    /// Whether the iteration is measured. It is not during a warm-up.
     pub(crate) is_counted: bool,
 }
 
-/// What one iteration gives to the network.
+/// The connection attempts and bytes that one iteration sends to the network.
 #[derive(Default)]
 pub(crate) struct Departures {
     pub(crate) connects: Vec<(ConnectionId, SocketAddr)>,
@@ -55,7 +55,7 @@ pub(crate) struct LoopCounts {
 }
 
 struct Socket {
-    /// What has arrived and has not been read.
+    /// The bytes that have arrived and have not been read yet.
     unread: VecDeque<Bytes>,
     reader: PlacingReader,
     queue: SendQueue,
@@ -73,11 +73,12 @@ pub(crate) struct SteppedLoop {
     events: VecDeque<Delivery>,
     connects: Vec<(ConnectionId, SocketAddr)>,
     last_id: u64,
-    /// The first thing that the app asked for and that is not simulated.
+    /// A description of the first operation that the app requested and that is not simulated.
     unsupported: Option<&'static str>,
 }
 
-/// `scripts/bench_shards.py` gives valgrind this function's name.
+/// Runs `work` so that valgrind counts it. `scripts/bench_shards.py` passes this function's name to
+/// valgrind, so it must not be renamed or inlined.
 #[inline(never)]
 fn counted_work<T>(work: impl FnOnce() -> T) -> T {
     // A tail call would take this function off the stack.
@@ -89,7 +90,8 @@ fn metered<T>(is_counted: bool, work: impl FnOnce() -> T) -> T {
 }
 
 impl SteppedLoop {
-    /// The connections that the app opens get ids above `last_id`. [`App::start`] is not called.
+    /// Creates a loop for `app`, whose connections and files get ids above `last_id`.
+    /// [`App::start`] is not called.
     pub(crate) fn new(app: &dyn App, last_id: u64) -> io::Result<SteppedLoop> {
         Ok(SteppedLoop {
             now: MonotonicTime::ZERO,
@@ -165,8 +167,8 @@ impl SteppedLoop {
         self.sockets.insert(connection, socket);
     }
 
-    /// Reads as the reactor does: each socket once, and on while large frames are being placed.
-    /// Returns whether there was anything to read.
+    /// Reads the sockets as the reactor does: each one once, or repeatedly while large frames are
+    /// being placed. Returns whether there was anything to read.
     fn read_sockets(&mut self) -> io::Result<bool> {
         let (is_counted, now) = (self.is_counted, self.now);
         let mut has_read = false;
@@ -223,7 +225,8 @@ impl SteppedLoop {
 }
 
 impl Socket {
-    /// Moves unread bytes into the reader's room, as `recv` does. Returns their number.
+    /// Copies unread bytes into the reader's spare buffer, as `recv` would. Returns the number of
+    /// bytes copied.
     fn read(&mut self, is_counted: bool) -> usize {
         let (spare, room) = metered(is_counted, || self.reader.spare());
         let mut length = 0;

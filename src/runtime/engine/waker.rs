@@ -1,11 +1,14 @@
-//! The one way another thread reaches a sleeping shard: a descriptor that becomes readable.
+//! Lets another thread wake a sleeping shard, by making a file descriptor readable.
 //!
-//! An engine's waker also has a state, so that only the first wake of a sleeping shard makes a system
-//! call. No wake is lost, because every access to the state is an acquire-release read-modify-write:
-//! those are totally ordered, and each sees what was done before the earlier ones. A wake leaves
-//! `NOTIFIED`, which only the shard removes, and then it delivers `Event::Woken`. If the wake precedes
-//! [`Waker::prepare_sleep`], the shard does not sleep. If it follows, it or an earlier wake finds
-//! `SLEEPING` and writes to the descriptor that the shard waits for.
+//! An engine's waker also has an atomic state, so that only the first wake of a sleeping shard
+//! makes a system call. No wake is lost, because every access to the state is an acquire-release
+//! read-modify-write: those are totally ordered, and each sees what was done before the earlier
+//! ones.
+//!
+//! A wake sets the state to `NOTIFIED`. Only the shard clears that, and it then delivers
+//! `Event::Woken`. If the wake precedes [`Waker::prepare_sleep`], the shard does not sleep. If the
+//! wake comes later, it or an earlier wake finds `SLEEPING` and writes to the descriptor that the
+//! shard waits for.
 
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
@@ -23,12 +26,12 @@ pub struct Waker {
     signal: Arc<OwnedFd>,
     /// Keeps the read side of a socket open, so that a late wake never meets a closed peer.
     _peer: Option<Arc<OwnedFd>>,
-    /// Without one, every wake writes to `signal`.
+    /// `AWAKE`, `SLEEPING` or `NOTIFIED`. If there is no state, every wake writes to `signal`.
     state: Option<Arc<AtomicU8>>,
 }
 
 impl Waker {
-    /// A waker over an eventfd, which becomes readable when [`Waker::wake`] was called.
+    /// Creates a waker on an eventfd, which becomes readable when [`Waker::wake`] is called.
     pub fn new() -> io::Result<Waker> {
         // SAFETY: eventfd(2) takes no pointers; its result is checked before it is owned.
         let fd = unsafe { libc::eventfd(0, libc::EFD_CLOEXEC | libc::EFD_NONBLOCK) };
@@ -40,8 +43,8 @@ impl Waker {
         Ok(Waker { signal: Arc::new(signal), _peer: None, state: None })
     }
 
-    /// A waker over a socket pair, for engines that watch sockets but no other descriptors: each
-    /// wake makes eight bytes arrive at the stream returned beside it (fewer when it is full).
+    /// Creates a waker on a socket pair, for engines that can watch only sockets. Each wake sends
+    /// eight bytes to the returned stream, or fewer if its buffer is full.
     #[cfg_attr(not(feature = "glommio"), allow(dead_code, reason = "only glommio needs it"))]
     pub(super) fn over_socket() -> io::Result<(Waker, UnixStream)> {
         let (signal, watched) = UnixStream::pair()?;
@@ -50,19 +53,21 @@ impl Waker {
         Ok((Waker { signal: Arc::new(OwnedFd::from(signal)), _peer: peer, state: None }, watched))
     }
 
-    /// With a state, which starts as awake.
+    /// Adds the atomic state that saves redundant system calls. The state starts as `AWAKE`.
     pub(super) fn with_state(self) -> Waker {
         Waker { state: Some(Arc::new(AtomicU8::new(AWAKE))), ..self }
     }
 
-    /// The shard is about to wait. False if it must not, since a wake is pending.
+    /// Announces that the shard is about to sleep. Returns false if it must not, because a wake is
+    /// pending.
     pub(super) fn prepare_sleep(&self) -> bool {
         self.state.as_ref().is_none_or(|state| {
             state.compare_exchange(AWAKE, SLEEPING, Ordering::AcqRel, Ordering::Acquire).is_ok()
         })
     }
 
-    /// The shard runs again. Takes the pending wake and returns whether there was one.
+    /// Announces that the shard is running again. Clears the pending wake, and returns whether
+    /// there was one.
     pub(super) fn end_sleep(&self) -> bool {
         self.state.as_ref().is_some_and(|state| state.swap(AWAKE, Ordering::AcqRel) == NOTIFIED)
     }
@@ -75,7 +80,8 @@ impl Waker {
         }
     }
 
-    /// Wakes the shard. Never blocks; calls before the shard looks become one wake-up.
+    /// Wakes the shard, without blocking. Several calls before the shard notices them are merged
+    /// into one wake-up.
     pub fn wake(&self) {
         if let Some(state) = &self.state
             && state.swap(NOTIFIED, Ordering::AcqRel) != SLEEPING
@@ -83,8 +89,9 @@ impl Waker {
             return;
         }
         let one = 1_u64.to_ne_bytes();
-        // The only failure is EAGAIN: so many wakes are pending already that this one adds nothing.
-        // SAFETY: `one` outlives the call and its length is its own.
+        // The only possible failure is EAGAIN, which means that other wakes are still pending.
+        //
+        // SAFETY: `one` outlives the call, and the length passed is that of `one`.
         unsafe { libc::write(self.signal.as_raw_fd(), one.as_ptr().cast(), one.len()) };
     }
 
@@ -130,7 +137,7 @@ mod tests {
         assert!(!is_readable(&waker));
     }
 
-    /// Writes to the eventfd since the last call.
+    /// Returns the number of writes to the waker's eventfd since the last call.
     fn writes(waker: &Waker) -> u64 {
         let mut count = [0; 8];
         let _ = std::fs::File::from(waker.signal.try_clone().unwrap()).read_exact(&mut count);

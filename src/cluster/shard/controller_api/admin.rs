@@ -26,10 +26,13 @@ use crate::kafka::wire::{
     ElectLeadersOutcome, ElectLeadersRequest, ElectLeadersResponse, ElectLeadersTopicResponse,
 };
 
-/// Operations of IncrementalAlterConfigs.
+/// The code of IncrementalAlterConfigs' operation that sets a value. `DELETE` is the one that
+/// removes it.
 const SET: i8 = 0;
 const DELETE: i8 = 1;
 
+/// Converts an ElectLeaders request for the state machine.
+///
 /// # Errors
 /// The error response, if the election type is unknown or the desired leaders do not match the
 /// partitions.
@@ -59,8 +62,9 @@ pub(super) fn elect_leaders(
     Ok(ElectLeaders { kind, partitions: request.topics.map(|_| names) })
 }
 
-/// The response if a topic has both a name and an id, or neither. Nothing is deleted then: the name
-/// may belong to a newer topic than the id.
+/// Returns the error response to a DeleteTopics request in which a topic has both a name and an id,
+/// or neither. Nothing is deleted then, because the name may belong to a newer topic than the id
+/// does.
 pub(super) fn ambiguous_deletion(request: &DeleteTopicsRequest) -> Option<DeleteTopicsResponse> {
     let results = request.topics.iter().map(|topic| {
         let error = match topic.name.is_some() == topic.topic_id.is_nil() {
@@ -141,6 +145,8 @@ pub(super) fn reassigned(
     AlterPartitionReassignmentsResponse::default().with_responses(topics.collect())
 }
 
+/// Converts an IncrementalAlterConfigs request for the state machine.
+///
 /// # Errors
 /// The error response, if any resource is invalid. No resource is changed then.
 pub(super) fn alter_configs(

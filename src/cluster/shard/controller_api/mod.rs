@@ -1,5 +1,6 @@
-//! Converts between Kafka's messages and the controller state machine's types. Wire sentinels (-1,
-//! empty, absent in a version) stop here. This module decides no protocol rule.
+//! Converts between Kafka's messages and the types of the controller's state machine. The wire
+//! format's sentinels (-1, empty values, fields absent in a version) are translated here and never
+//! reach the state machine. This module decides no protocol rule.
 
 mod admin;
 mod refusal;
@@ -37,16 +38,19 @@ use crate::kafka::types::{
 };
 use crate::kafka::wire;
 
-/// First versions of the CreateTopics response with partition counts, and with topic ids.
+/// The first version of the CreateTopics response with partition counts. The next constant is the
+/// first version with topic ids.
 const CREATE_TOPICS_COUNTS_FROM: i16 = 5;
 const CREATE_TOPICS_IDS_FROM: i16 = 7;
-/// First versions of DeleteTopics with messages, and with topic ids.
+/// The first version of DeleteTopics with error messages. The next constant is the first version
+/// with topic ids.
 const DELETE_TOPICS_MESSAGES_FROM: i16 = 5;
 const DELETE_TOPICS_IDS_FROM: i16 = 6;
 /// First version of AlterPartition with broker epochs.
 const ISR_EPOCHS_FROM: i16 = 3;
 
-/// First version of UpdateFeatures with an upgrade type, and the first without per-feature results.
+/// The first version of UpdateFeatures with an upgrade type. The next constant is the first version
+/// without per-feature results.
 const UPDATE_FEATURES_TYPES_FROM: i16 = 1;
 const UPDATE_FEATURES_ONE_OUTCOME_FROM: i16 = 2;
 
@@ -217,6 +221,8 @@ fn delete_topics(request: DeleteTopicsRequest) -> Vec<TopicSelector> {
     by_name.chain(by_either).collect()
 }
 
+/// Converts an UpdateFeatures request for the state machine.
+///
 /// # Errors
 /// The upgrade type is unknown.
 fn update_features(
@@ -254,7 +260,8 @@ fn directory(id: Uuid) -> DirectoryId {
     DirectoryId(id.into_bytes())
 }
 
-/// -1 means absent. Other negative epochs are kept and match no registration.
+/// Converts a broker epoch from the wire, where -1 means absent. Other negative epochs are kept,
+/// and match no registration.
 fn known_epoch(epoch: i64) -> Option<BrokerEpoch> {
     (epoch != -1).then_some(BrokerEpoch(epoch))
 }
@@ -394,7 +401,8 @@ fn producer_ids(result: Result<(i64, i32), ErrorCode>) -> AllocateProducerIdsRes
     }
 }
 
-/// The error applies to the whole request: features change all together or not at all.
+/// Builds the UpdateFeatures response. An error applies to the whole request, because the features
+/// change all together or not at all.
 fn features_updated(version: i16, result: Result<Vec<String>, Refusal>) -> UpdateFeaturesResponse {
     let response = UpdateFeaturesResponse::default().with_error_message(None);
     match result {

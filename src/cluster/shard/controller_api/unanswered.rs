@@ -4,7 +4,8 @@ use super::{Asked, not_controller, request, response};
 use crate::kafka::types::ErrorCode;
 use crate::kafka::wire;
 
-/// NOT_CONTROLLER, which makes clients retry. `None` if the response cannot carry an error.
+/// Builds the NOT_CONTROLLER response to `forwarded`, which makes the client retry. Returns `None`
+/// if that API's response cannot carry an error.
 pub fn unanswered(version: i16, forwarded: &wire::Request) -> Option<wire::Response> {
     if let wire::Request::DescribeQuorum(_) = forwarded {
         let refusal = kafka_protocol::messages::DescribeQuorumResponse::default();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::kafka::types::MonotonicTime;
 use crate::runtime::engine::{ConnectionId, Io};
 
-/// Delay before reconnecting.
+/// The delay before reconnecting to a controller.
 const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
@@ -41,7 +41,8 @@ impl Channel {
         self.retry_at().is_some_and(|at| at <= now)
     }
 
-    /// Closes the connection and schedules a reconnect. `closed` is known to be closed already.
+    /// Closes this channel's connection, unless it is `closed`, which the engine has closed
+    /// already. Then schedules a reconnect.
     pub(super) fn disconnect(&mut self, io: &mut dyn Io, closed: ConnectionId) {
         if let Some(connection) = self.id().filter(|&id| id != closed) {
             io.close(connection);

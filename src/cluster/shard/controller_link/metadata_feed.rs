@@ -14,7 +14,7 @@ use crate::kafka::wire::{
     Response, TopicRef,
 };
 
-/// The long poll's wait, as in Kafka.
+/// The longest wait of a metadata fetch in milliseconds, as in Kafka.
 const WAIT_MS: i32 = 500;
 const BYTES_MAX: i32 = 8 << 20;
 const VERSION: i16 = 17;
@@ -23,9 +23,10 @@ const VERSION: i16 = 17;
 pub(super) struct Position {
     /// Offset after the last record passed to the shards.
     pub(super) end: Offset,
-    /// The timeline of that record.
+    /// The timeline of the last record passed to the shards.
     timeline: Timeline,
-    /// While reloading: the records from the beginning of the log so far.
+    /// The records fetched so far from the beginning of the log, or `None` unless a reload is in
+    /// progress.
     reloaded: Option<Vec<(Offset, Record)>>,
 }
 
@@ -33,7 +34,8 @@ impl Position {
     pub(super) const START: Position =
         Position { end: Offset::ZERO, timeline: Timeline::FIRST, reloaded: None };
 
-    /// A new connection may lead to another log, which has to be checked before it is reloaded.
+    /// Abandons a reload in progress. A new connection may lead to a different log, which must be
+    /// checked before it is reloaded.
     pub(super) fn cancel_reload(&mut self) {
         self.reloaded = None;
     }
@@ -47,9 +49,11 @@ impl Position {
         self.reloaded = Some(Vec::new());
     }
 
-    /// Takes fetched records and returns those for the shards. Reloaded ones are held back until they
-    /// reach `end`, so that a shard's metadata never goes back in time: a controller that took over
-    /// meanwhile may serve its log instead of a snapshot, in many responses.
+    /// Advances past the fetched `records`, and returns those to pass to the shards.
+    ///
+    /// During a reload, records are held back until they reach `end`, so that a shard's metadata
+    /// never goes back in time. This matters because a controller that has taken over meanwhile may
+    /// serve its log, in many responses, instead of a snapshot.
     pub(super) fn advance(
         &mut self,
         mut records: Vec<(Offset, Record)>,
@@ -71,7 +75,7 @@ fn end_of(records: &[(Offset, Record)]) -> Offset {
 
 /// The outcome of a metadata fetch.
 pub(super) enum FetchOutcome {
-    /// Committed records, in order; maybe none.
+    /// The committed records that were fetched, in order. The list may be empty.
     Records(Vec<(Offset, Record)>),
     /// A snapshot has replaced the records at the fetch offset.
     Purged,
@@ -81,21 +85,24 @@ pub(super) enum FetchOutcome {
     Foreign,
     /// The controller's log does not continue what this broker has read.
     Diverged,
-    /// Likewise, because of a rebuild that this broker has missed.
+    /// The controller's log does not continue what this broker has read, because the controllers
+    /// were rebuilt without this broker.
     Superseded,
     /// A malformed response, or an unexpected error.
     Invalid,
 }
 
-/// A long-polled fetch at `position`.
+/// Encodes the next long-polled metadata fetch, from `position`.
 pub(super) fn request(shard: &Shard, position: &Position) -> Bytes {
     let timeline = position.reloaded.is_none().then_some(position.timeline);
     fetch(shard, (timeline, position.fetch_offset()), WAIT_MS, BYTES_MAX, Vec::new())
 }
 
-/// A fetch that is answered at once, only to have the controller check the cluster id and mark.
-/// A controller that is being rebuilt also needs the earlier timelines. They travel as forgotten
-/// partitions, which mean nothing without a session.
+/// Encodes a probe: a fetch that does not wait, sent only so that the controller checks the cluster
+/// id and the broker's position in the metadata log.
+///
+/// A controller that is being rebuilt also needs the broker's earlier timelines. They are sent in
+/// the list of forgotten partitions, which has no other meaning outside a fetch session.
 pub(super) fn probe(shard: &Shard, lineage: &Lineage) -> Bytes {
     let (mark, topic) = (lineage.mark(), TopicRef::by_id(TopicId::METADATA));
     let partitions = lineage.to_words().into_iter().map(PartitionId).collect();
@@ -127,10 +134,11 @@ fn fetch(
     wire::encode_fetch_request(0, &shard.client_id, VERSION, &request)
 }
 
-/// Reads the response to a fetch at `from`, by a broker that has acted on the records below `end`.
+/// Decodes the response to a fetch at offset `from`, for a broker that has acted on the records
+/// below `end`.
 ///
 /// # Errors
-/// Fatal: a record is unknown.
+/// A record has an unknown type or version, which is fatal for the broker.
 pub(super) fn parse_response(
     frame: Bytes,
     from: Offset,
@@ -151,7 +159,8 @@ pub(super) fn parse_response(
         ErrorCode::None => {}
         ErrorCode::NotLeaderOrFollower => return Ok(FetchOutcome::NotActive),
         ErrorCode::OffsetOutOfRange => {
-            // This is all that a controller of an earlier release tells.
+            // A controller of an earlier release reports no divergence, so a log that ends below
+            // the broker's position is the only sign of one.
             let is_shorter = partition.high_watermark.is_some_and(|committed| committed < end);
             return Ok(if is_shorter { FetchOutcome::Diverged } else { FetchOutcome::Purged });
         }

@@ -37,22 +37,25 @@ use crate::kafka::protocol::metadata;
 use crate::kafka::types::{MonotonicTime, Offset};
 use crate::runtime::engine::{ConnectionId, Io};
 
-/// A controlled shutdown proceeds without the controller's approval after this long.
+/// The longest that a controlled shutdown waits for the controller's approval before the broker
+/// stops anyway.
 const SHUTDOWN_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// A broker's client of the controller quorum.
 pub struct ControllerLink {
     addresses: Vec<SocketAddr>,
-    /// Timeout for a controller that owes a response.
+    /// The time after which a controller that has not answered an outstanding request is given up.
     silence_max: Duration,
     /// Index of the presumed active controller, modulo the number of addresses.
     current: usize,
-    /// Addresses at which another cluster's controller was reported.
+    /// The addresses that have already been logged as belonging to another cluster's controller.
     foreign: BTreeSet<SocketAddr>,
     earlier_run: EarlierRun,
-    /// The offset that the last probe named.
+    /// The end offset of the broker's metadata that the last probe sent to the controller for
+    /// checking.
     probed_end: Offset,
-    /// A divergence was reported, and no probe has passed since.
+    /// Whether a divergence of the controllers' metadata log has been logged, and no probe has
+    /// succeeded since.
     has_diverged: bool,
     has_asked_for_restart: bool,
     /// The last registration or heartbeat, kept to resend it after NOT_CONTROLLER.
@@ -61,21 +64,22 @@ pub struct ControllerLink {
     to_resend: Option<Pending>,
     registration: Registration,
     heartbeat_interval: Duration,
-    /// Set once the broker listens.
+    /// The state machine for registration and heartbeats. `None` until the broker listens.
     lifecycle: Option<Lifecycle>,
     proposals: IsrProposals,
     /// Send time of the AlterPartition request whose response arrived last.
     alter_partition_sent_at: MonotonicTime,
-    /// Carries everything except metadata fetches. Responses arrive in request order.
+    /// The connection for all requests except metadata fetches. Responses arrive in request order.
     requests: Channel,
     in_flight: VecDeque<Pending>,
-    /// Metadata fetches have their own connection, so that a long poll delays no other request.
+    /// The connection for metadata fetches, which is separate so that a long poll delays no other
+    /// request.
     feed: Channel,
     position: Position,
     /// End offset of the metadata that each shard has applied.
     applied: BTreeMap<ShardId, Offset>,
-    /// Start of the timeout: the last response on either connection, connection attempt, or request
-    /// sent with none outstanding.
+    /// The time from which `silence_max` is measured: the latest response on either connection, the
+    /// latest connection attempt, or the latest request sent while none was outstanding.
     timeout_start: MonotonicTime,
     shutdown_deadline: Option<MonotonicTime>,
     lifecycle_outputs: Vec<LifecycleOutput>,
@@ -139,7 +143,7 @@ impl ControllerLink {
 
     /// When the controller times out, if a response or a connection attempt is outstanding.
     fn timeout_deadline(&self) -> Option<MonotonicTime> {
-        // A metadata fetch is always outstanding.
+        // While the metadata connection is open, a fetch is always outstanding on it.
         let awaits_metadata = self.feed.id().is_some();
         let awaits_response = match self.requests {
             Channel::Connecting(_) => true,
@@ -175,7 +179,8 @@ impl ControllerLink {
         let Some(lifecycle) = &self.lifecycle else { return };
         let is_registered = lifecycle.epoch().is_some();
         if self.timeout_deadline().is_some_and(|at| at <= now) {
-            // Restarts the timeout: the engine reports the closed connections later.
+            // Restart the timeout, so that it does not fire again before the engine reports the
+            // closed connections.
             self.timeout_start = now;
             let open = [self.requests.id(), self.feed.id()];
             open.into_iter().flatten().for_each(|connection| cx.io.close(connection));
@@ -208,7 +213,8 @@ impl ControllerLink {
         if self.requests.id() == Some(connection) {
             let lineage = self.acted_on(cx.shard);
             if lineage.end == Offset::ZERO && cx.shard.epoch.is_none() {
-                // The registration carries the cluster id, and there is nothing else to check.
+                // A broker without metadata has nothing to probe. The registration itself checks
+                // the cluster id.
                 return self.open_requests(cx, connection);
             }
             self.probed_end = lineage.end;
@@ -228,7 +234,8 @@ impl ControllerLink {
                 self.in_flight.push_back(pending);
                 cx.send_to_controller(connection, self.lifecycle_frame.clone());
             }
-            // Any request produced while disconnected was not sent.
+            // Tell the lifecycle that any request that it produced while disconnected was never
+            // sent.
             None => self.step_lifecycle(cx, LifecycleInput::Disconnected),
         }
         self.step_proposals(cx, IsrProposalsInput::Connected);

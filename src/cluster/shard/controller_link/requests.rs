@@ -20,13 +20,14 @@ const ALTER_PARTITION_VERSION: i16 = 3;
 pub(super) enum Pending {
     Registration,
     Heartbeat,
-    /// With its send time.
+    /// An AlterPartition request, with the time at which it was sent.
     AlterPartition(MonotonicTime),
     Forward(Part, ApiKey, i16),
 }
 
 impl Pending {
-    /// There will be no response, so a client must not wait for it.
+    /// Gives up on the request. If it was forwarded for a client, tells the client's shard that
+    /// there will be no response.
     pub(super) fn fail(self, shard: &mut Shard) {
         if let Pending::Forward(part, ..) = self {
             shard.post(part.origin, Message::Forwarded(part, None));

@@ -1,11 +1,13 @@
-//! Decides whether a controller may be used. Each connection for requests begins with a probe.
+//! Decides whether a broker may use a controller. To find out, each request connection begins with
+//! a probe: a metadata fetch that does not wait.
 //!
-//! Another cluster's controller would attribute the requests to a broker of its own. One that was
-//! restored from a backup would elect replicas that lack records, and have the others truncate. The
-//! broker treats both as unreachable, and keeps trying.
+//! Another cluster's controller would attribute the broker's requests to one of its own brokers. A
+//! controller that was restored from a backup would elect replicas that lack records, and make the
+//! others truncate. The broker treats both as unreachable, and keeps trying.
 //!
-//! A rebuild is different, since it is the cluster's history once it is accepted. A broker that has
-//! missed it registers as after a crash, and yields each log once another replica leads.
+//! Controllers that were rebuilt from a broker's copy are different, because an accepted rebuild
+//! becomes the cluster's history. A broker that missed the rebuild registers as it would after a
+//! crash, and sets each of its logs aside once another replica leads that partition.
 
 use bytes::Bytes;
 
@@ -21,12 +23,13 @@ use crate::kafka::protocol::metadata::Lineage;
 use crate::runtime::engine::ConnectionId;
 
 impl ControllerLink {
-    /// The link of a broker whose data directory tells `earlier_run`.
+    /// Returns this link with `earlier_run`, which is what the data directory records about the
+    /// previous process.
     pub(crate) fn after(self, earlier_run: EarlierRun) -> ControllerLink {
         ControllerLink { earlier_run, ..self }
     }
 
-    /// The latest metadata that this process or an earlier one has acted on.
+    /// Returns the lineage of the latest metadata that this process or an earlier one has acted on.
     pub(super) fn acted_on(&self, shard: &Shard) -> Lineage {
         match &self.earlier_run {
             _ if shard.yields_logs && shard.epoch.is_some() => shard.metadata.lineage(),
@@ -57,7 +60,8 @@ impl ControllerLink {
                 }
                 self.open_requests(cx, connection);
             }
-            // The registration is refused, which ends a broker that is configured wrongly.
+            // An unregistered broker goes on to register. The controller will refuse it, which
+            // stops a misconfigured broker.
             Ok(FetchOutcome::Foreign) if cx.shard.epoch.is_none() => {
                 self.open_requests(cx, connection)
             }
@@ -74,7 +78,8 @@ impl ControllerLink {
         self.requests.up().is_some()
     }
 
-    /// Starts the registration over, since the clean shutdown marker no longer vouches for the logs.
+    /// Accepts a rebuild that this broker missed. The registration starts over as unclean, since
+    /// the clean shutdown marker no longer vouches for the logs.
     fn accept_rebuild<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         if std::mem::replace(&mut cx.shard.yields_logs, true) {
             return;
@@ -91,7 +96,8 @@ impl ControllerLink {
         self.lifecycle = Some(Lifecycle::new(registration, self.heartbeat_interval, cx.io.now()));
     }
 
-    /// Logs that are open cannot be yielded.
+    /// Logs, once, that the broker must be restarted to accept a rebuild that it missed. A running
+    /// broker cannot set aside the logs that it has open.
     pub(super) fn ask_for_restart<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         if !std::mem::replace(&mut self.has_asked_for_restart, true) {
             cx.env.log(format_args!(
@@ -112,7 +118,9 @@ impl ControllerLink {
         }
     }
 
-    /// Logs once what has happened and what to do. A starting broker stops holding its clients.
+    /// Logs, once, that the controllers' metadata log has diverged from this broker's, and how to
+    /// repair it. A broker that has not registered yet also halts, which disconnects its waiting
+    /// clients.
     pub(super) fn report_diverged<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         if std::mem::replace(&mut self.has_diverged, true) {
             return;
@@ -133,7 +141,8 @@ impl ControllerLink {
         }
     }
 
-    /// Stops for good. The controller fences the broker when its session expires.
+    /// Permanently stops using the controllers, and marks the stored metadata as outdated. The
+    /// controller fences the broker when its session expires.
     pub(in crate::cluster::shard) fn abandon<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         if self.lifecycle.take().is_some() {
             cx.env.set_metadata_outdated();

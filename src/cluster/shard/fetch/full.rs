@@ -1,4 +1,4 @@
-//! Full fetches: every listed partition is read once, and is in the response.
+//! Full fetches, in which every listed partition is read once and appears in the response.
 
 use std::sync::Arc;
 
@@ -26,39 +26,42 @@ use crate::runtime::engine::ConnectionId;
 /// The full fetches in flight.
 #[derive(Default)]
 pub(super) struct FullFetches {
-    /// By ticket. Tickets are not reused, because a [`Message::Finish`] may outlive its request.
+    /// The requests in flight, by ticket. Tickets are not reused, because a [`Message::Finish`] may
+    /// outlive its request.
     pending: IdMap<u64, FullFetch>,
     last_ticket: u64,
     spare: Vec<Lists>,
 }
 
-/// One request.
+/// The state of one full fetch in flight.
 pub(super) struct FullFetch {
     request: RequestContext,
     params: FetchParams,
     opens_session: bool,
-    /// Reads without a result.
+    /// The number of reads that have no result yet.
     waiting: usize,
-    /// These reads no longer wait for records.
+    /// Whether the outstanding reads have been told to stop waiting for records.
     is_finishing: bool,
     accumulator: Option<Accumulator<usize>>,
     lists: Lists,
 }
 
-/// A request's memory, which the next one reuses. A part's index is valid in all three lists.
+/// The lists of one request, which the next request reuses. A part's index is valid in all three
+/// lists.
 #[derive(Default)]
 struct Lists {
     requested: FetchTopics,
     response: FetchResponseTopics,
-    /// The partition of each read without a result.
+    /// For each requested partition, its id while its read is outstanding, and otherwise `None`.
     reading: Vec<Option<TopicPartition>>,
     budget: Arc<ResponseBudget>,
-    /// Covers the records in `response`.
+    /// The part of `budget` that is reserved for the records in `response`.
     reservation: Reservation,
 }
 
 impl FullFetches {
-    /// Takes the partitions out of `fetch` and starts their reads. Returns the request if it needs none.
+    /// Takes the partitions out of `fetch` and starts their reads. Returns the request if no read
+    /// is needed, so that the caller can respond at once.
     pub(super) fn start<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -81,7 +84,8 @@ impl FullFetches {
             }
         }
         let waiting = lists.reading.iter().flatten().count();
-        // An unknown topic is an error, and errors do not wait.
+        // An unknown topic is an error, and a fetch with an error responds without waiting for
+        // records.
         let is_finishing = waiting < lists.reading.len();
         let accumulator = Accumulator::of(&params).filter(|_| !is_finishing);
         let full =
@@ -102,7 +106,7 @@ impl FullFetches {
         None
     }
 
-    /// Handles the result of one read. Returns the request if that was its last.
+    /// Handles the result of one read. Returns the request if that was its last outstanding read.
     pub(super) fn complete_part(
         &mut self,
         shard: &mut Shard,
@@ -199,7 +203,8 @@ impl FullFetch {
         partition_read(&self.params, id, requested, &self.lists.budget, self.request.received)
     }
 
-    /// The read for more records of a partition, while the response is short of `min_bytes`.
+    /// Builds a read for the records that follow those already held for a partition. Used while the
+    /// response is short of `min_bytes`.
     fn read_on(&mut self, index: usize, id: TopicPartition) -> Option<FetchPart> {
         let mut read = self.read(index, id);
         self.accumulator.as_mut()?.resume(&index, &mut read);
@@ -221,8 +226,9 @@ impl FullFetch {
 }
 
 impl Lists {
-    /// Every read returns at least one batch, but only the response's first may exceed the limits
-    /// (KIP-74).
+    /// Removes a partition's records from the response if they exceed the size limits. Every read
+    /// returns at least one batch, but only the first batch of the whole response may exceed the
+    /// limits (KIP-74).
     fn enforce_limits(&mut self, bytes_max: usize) {
         let (requested, mut total) = (self.requested.partitions(), 0);
         for (requested, response) in requested.iter().zip(self.response.partitions_mut()) {

@@ -1,5 +1,6 @@
-//! `fetch.min.bytes`: records are held back, and their partitions read on from where they end, until
-//! the response is large enough or its wait is over. No record is read twice.
+//! Implements `fetch.min.bytes`. Records are held back, and each partition is read further from
+//! where its held records end, until the response is large enough or its wait is over. No record is
+//! read twice.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +8,7 @@ use super::bytes;
 use crate::cluster::shard::message::{FetchPart, Fetched};
 use crate::kafka::wire::FetchParams;
 
-/// What one request has gathered, by partition `K`.
+/// The records that one request has gathered so far, keyed by partition (`K`).
 pub(super) struct Accumulator<K> {
     missing_bytes: usize,
     held: BTreeMap<K, Held>,
@@ -16,20 +17,22 @@ pub(super) struct Accumulator<K> {
 struct Held {
     fetched: Fetched,
     bytes: usize,
-    /// The partition's limit; known once it is read on.
+    /// The partition's size limit in bytes. It is `usize::MAX` until `resume` supplies it.
     bytes_max: usize,
 }
 
 impl<K: Ord> Accumulator<K> {
-    /// `None` if any record completes the request. That holds for every follower: its fetch offset is an
-    /// acknowledgement, so the broker must not advance it.
+    /// Creates an accumulator, or returns `None` if a single record would complete the request.
+    /// That is always so for a follower: its fetch offset is an acknowledgement, so the broker must
+    /// not advance it.
     pub(super) fn of(params: &FetchParams) -> Option<Accumulator<K>> {
         let missing_bytes = bytes(params.min_bytes.min(params.max_bytes));
         let waits = missing_bytes > 1 && params.max_wait_ms > 0 && params.replica.is_none();
         waits.then(|| Accumulator { missing_bytes, held: BTreeMap::new() })
     }
 
-    /// There are enough bytes, an error, or more records than the response may take.
+    /// Returns whether the request can be answered: it has enough bytes, an error, or more records
+    /// than fit into the response.
     pub(super) fn is_complete(&self) -> bool {
         self.missing_bytes == 0
     }
@@ -44,7 +47,8 @@ impl<K: Ord> Accumulator<K> {
             None => {
                 self.held.insert(key, Held { fetched: new, bytes, bytes_max: usize::MAX });
             }
-            // If it is an error, the next request gets it.
+            // Keep the held records. If the new result is an error, the client's next request will
+            // get it.
             Some(_) if bytes == 0 => {}
             Some(held) if held.bytes + bytes > held.bytes_max => self.missing_bytes = 0,
             Some(held) => {
@@ -57,7 +61,8 @@ impl<K: Ord> Accumulator<K> {
         }
     }
 
-    /// Moves `part` past the records that are held of its partition.
+    /// Adjusts the offset and the size limit of the read `part` so that it continues after the
+    /// records held for `key`.
     pub(super) fn resume(&mut self, key: &K, part: &mut FetchPart) {
         if let Some(held) = self.held.get_mut(key).filter(|held| held.bytes > 0) {
             held.bytes_max = part.bytes_max;

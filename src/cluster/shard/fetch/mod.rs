@@ -1,6 +1,8 @@
-//! Fetch, from consumers and followers. `full` handles requests that list all their partitions,
-//! `sessions` incremental ones (KIP-227) and streams, and `min_bytes` holds records back for consumers.
-//! Here are the choice between them, and the conversions between wire messages and partition reads.
+//! Handles Fetch requests from consumers and followers.
+//!
+//! `full` handles requests that list all their partitions, `sessions` handles incremental fetches
+//! (KIP-227) and streams, and `min_bytes` holds records back for consumers. This file chooses
+//! between them, and converts between wire messages and partition reads.
 
 mod full;
 mod min_bytes;
@@ -36,7 +38,7 @@ pub(super) struct Fetches {
 }
 
 impl Fetches {
-    /// For one of `shards` shards.
+    /// Creates the state for one shard of a broker that has `shards` shards.
     pub(super) fn new(shards: usize) -> Fetches {
         Fetches { full: FullFetches::default(), sessions: FetchSessions::new(shards) }
     }
@@ -89,7 +91,7 @@ impl Fetches {
     }
 }
 
-/// A size from a request; a negative one counts as 0.
+/// Converts a size in bytes from a request. A negative size counts as 0.
 pub(super) fn bytes(size: i32) -> usize {
     size.max(0).unsigned_abs() as usize
 }
@@ -100,7 +102,7 @@ fn deadline(params: &FetchParams, received: MonotonicTime) -> MonotonicTime {
     if params.min_bytes > 0 { received.plus(wait) } else { MonotonicTime::ZERO }
 }
 
-/// The read for one partition of a request.
+/// Builds the read for one partition of a request.
 fn partition_read(
     params: &FetchParams,
     partition: TopicPartition,
@@ -144,7 +146,7 @@ fn session_error(error: ErrorCode) -> Response {
     Response::Fetch(FetchResponse { error, session_id: NO_SESSION, topics: Vec::new() })
 }
 
-/// One partition of a response.
+/// Converts the result of a read to that partition's entry in the response.
 fn partition_response(
     partition: PartitionId,
     fetched: Fetched,

@@ -14,19 +14,21 @@ use crate::kafka::wire::{
 };
 use crate::runtime::engine::ConnectionId;
 
-/// Has topic ids and the replica's epoch.
+/// The Fetch version that followers send. It names topics by id and carries the replica's broker
+/// epoch.
 pub(super) const FETCH_VERSION: i16 = 17;
 
 /// The wait, size and session of a fetch request.
 pub(super) struct FetchLimits {
     pub(super) max_wait_ms: i32,
     pub(super) partition_max_bytes: i32,
-    /// Id and epoch.
+    /// The id and the epoch of the fetch session.
     pub(super) session: (i32, i32),
 }
 
 impl FetchLimits {
-    /// Outside the session, so that the fetch in flight stays parked.
+    /// The limits of a request that only acknowledges. It is sent outside the fetch session, so
+    /// that the fetch in flight stays parked.
     pub(super) const ACKNOWLEDGEMENT: FetchLimits =
         FetchLimits { max_wait_ms: 0, partition_max_bytes: 0, session: (NO_SESSION, SESSIONLESS) };
 }
@@ -78,7 +80,7 @@ impl FetchWriter {
         self.send_with(cx, connection, limits, None, &[]);
     }
 
-    /// As [`FetchWriter::send`], with the fields of a stream's request.
+    /// Sends a request like [`FetchWriter::send`], with the extra fields of a stream's request.
     pub(super) fn send_with<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -92,7 +94,7 @@ impl FetchWriter {
             replica: Some(FetchingReplica { id: config.node_id, epoch: cx.shard.epoch }),
             max_wait_ms: limits.max_wait_ms,
             min_bytes: i32::from(limits.max_wait_ms > 0),
-            // As in Kafka's defaults: ten partitions' worth.
+            // As in Kafka's defaults, a response may hold ten times the limit of one partition.
             max_bytes: i32::try_from(config.replica_fetch_bytes_max * 10).unwrap_or(i32::MAX),
             session_id: limits.session.0,
             session_epoch: limits.session.1,
@@ -138,7 +140,8 @@ impl BatchLists {
         data: &PartitionData<'_>,
     ) {
         self.step(cx, replicas, id, fetch, data);
-        // If only offsets came, the leader still holds the fetch, and an equal one need not be sent.
+        // If the response carried only offsets, the leader still has the fetch parked, so an
+        // identical next fetch need not be sent.
         if data.records.is_empty()
             && !data.response.has_news()
             && let Some(replica) = replicas.slot(id).and_then(|slot| replicas.get_mut(slot))
@@ -148,8 +151,8 @@ impl BatchLists {
         }
     }
 
-    /// Passes the response to `fetch` to the partition's state machine. Returns the fetch that
-    /// continues the response, unless it has failed.
+    /// Passes the response to `fetch` to the partition's state machine. Returns the fetch for the
+    /// records after this response, or `None` if the response failed.
     pub(super) fn step<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -167,12 +170,14 @@ impl BatchLists {
             }
             error => Err(error),
         };
-        // Divergence may restart the log, and a log without files reopens at offset 0.
+        // A divergence also needs the log's files to exist: it may restart the log at a later
+        // offset, and a log without files would reopen at offset 0.
         if checked.is_ok() && (!self.batches.is_empty() || response.diverging.is_some()) {
             checked = replica.require_files(cx);
         }
         if checked.is_ok() {
-            // On a full disk only the leader's offsets are taken: retention needs them to free space.
+            // On a full disk the records are dropped, but the leader's offsets are still applied,
+            // because retention needs them to free space.
             if !self.batches.is_empty()
                 && let Err(error) = replica.require_space(cx)
             {
@@ -241,7 +246,7 @@ mod tests {
     use crate::kafka::record::BatchBuilder;
     use crate::kafka::types::{LeaderEpoch, PartitionId};
 
-    /// Batches of one record each.
+    /// Builds one batch with one record for each offset in `offsets`.
     fn batches(offsets: std::ops::Range<i64>) -> Bytes {
         let batch = |offset| {
             let mut builder = BatchBuilder::default();

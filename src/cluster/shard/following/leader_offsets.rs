@@ -25,16 +25,18 @@ pub(super) struct OffsetLookup {
     pub(super) slot: Slot,
     /// The replica's fetch position.
     pub(super) fetch: FollowerFetch,
-    /// Set by the first response; the second request is for the log end.
+    /// The leader's log start offset, from the first response. Once it is set, the second request
+    /// asks for the log end.
     log_start_offset: Option<Offset>,
 }
 
-/// Starts the next lookup that a follower of `leader` has requested.
+/// Takes the next offset lookup that a replica following `leader` has requested, if there is one.
 pub(super) fn wanted<L: Log>(replicas: &mut Replicas<L>, leader: BrokerId) -> Option<OffsetLookup> {
     let slot = loop {
         let slot = replicas.followed.of(leader).asking.pop()?;
         let take_request = |it: &mut Replica<L>| {
-            // An entry left under an earlier leader must not use up the request to the current one.
+            // A stale entry in an earlier leader's list must not consume the request that is meant
+            // for the current leader.
             it.machine.leader() == Some(leader) && std::mem::take(&mut it.wants_leader_offsets)
         };
         if replicas.get_mut(slot).is_some_and(take_request) {
@@ -90,7 +92,8 @@ pub(super) fn answer(frame: Bytes) -> Option<Result<Offset, ErrorCode>> {
 }
 
 impl OffsetLookup {
-    /// Continues with the second request, or ends with an input for the state machine.
+    /// Handles the offset or error in a response. Continues with the second request, or ends the
+    /// lookup with an input for the state machine.
     pub(super) fn found(
         self,
         found: Result<Offset, ErrorCode>,

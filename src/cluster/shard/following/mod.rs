@@ -48,19 +48,20 @@ enum Link {
 #[derive(Clone, Copy, Debug)]
 enum InFlight {
     Fetch,
-    /// Its response is ignored.
+    /// A request that only acknowledges durable records. Its response is ignored.
     Acknowledgement,
     ListOffsets(OffsetLookup),
-    /// A stream's first request. Its later ones have no responses.
+    /// The request that opens a fetch stream. The stream's later requests get no responses.
     OpenStream,
 }
 
 /// The connection to one leader.
 struct Fetcher {
     link: Link,
-    /// Where it connected to, until it closes that connection because the leader has moved.
+    /// The address of the connection. It is cleared when the connection is closed because the
+    /// leader has registered another address.
     address: Option<SocketAddr>,
-    /// Oldest first, which is the order of the responses.
+    /// The requests that await a response, oldest first, which is the order of the responses.
     in_flight: VecDeque<InFlight>,
     session: FetchSessionHandler<FollowerFetch>,
     streaming: Streaming,
@@ -74,9 +75,9 @@ struct Fetcher {
 pub(super) struct Following {
     by_leader: BTreeMap<BrokerId, Fetcher>,
     last_object_read: u64,
-    /// When the earliest backoff ends, or a stream is renewed.
+    /// The earliest time at which a backoff ends or a stream must be renewed.
     deadline: Option<MonotonicTime>,
-    /// Scratch space for responses.
+    /// Lists that are reused for decoding responses.
     response: FetchedTopics,
     batches: BatchLists,
 }
@@ -92,8 +93,8 @@ impl Following {
         self.deadline
     }
 
-    /// Closes the connections to leaders that have registered another address. The old one may be
-    /// silent for ever, or belong to another broker by now.
+    /// Closes the connections to leaders that have registered another address. The old address may
+    /// never answer again, or may belong to another broker by now.
     pub(super) fn close_moved<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         for (&leader, fetcher) in &mut self.by_leader {
             if let Some(connection) = fetcher.connection()
@@ -157,7 +158,8 @@ impl Fetcher {
         }
     }
 
-    /// Starts to connect, or returns when to try again.
+    /// Starts connecting to `leader`. If that is not possible yet, returns the time at which to try
+    /// again.
     fn connect<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -186,7 +188,8 @@ impl Fetcher {
         leader: BrokerId,
         connection: ConnectionId,
     ) -> Option<MonotonicTime> {
-        // A lookup goes first, once no parked fetch can delay its response.
+        // An offset lookup takes priority, but is sent only when no fetch is parked that would
+        // delay its response.
         if self.in_flight.is_empty()
             && let Some(lookup) = leader_offsets::wanted(replicas, leader)
         {
@@ -196,7 +199,8 @@ impl Fetcher {
         let is_looking_up = !replicas.followed.of(leader).asking.is_empty()
             || self.in_flight.iter().any(|it| matches!(it, InFlight::ListOffsets(_)));
         let config = &cx.shard.config;
-        // A disk slower than the leader's must not fill the memory. Each completed write retries.
+        // Stop fetching ahead while too many bytes are not yet durable, so that a disk slower than
+        // the leader's cannot fill the memory. This is checked again after each completed write.
         let has_room = replicas.overview.undurable_bytes <= config.undurable_bytes_max;
         let is_behind = config.replica_fetch_pipeline != FetchPipeline::Classic && !has_room;
         if is_looking_up || is_behind || !self.session.may_send() {
@@ -222,8 +226,8 @@ impl Fetcher {
         backoff_end
     }
 
-    /// Acknowledges what became durable while a fetch was in flight. Without a connection, the next
-    /// fetch does that.
+    /// Sends an acknowledgement for the records that became durable while a fetch was in flight. If
+    /// there is no connection, it is dropped, and the next fetch acknowledges them.
     fn send_acknowledgements<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -263,8 +267,9 @@ impl Fetcher {
     }
 }
 
-/// Moves the unsent fetches for `leader` to `due`, except those that back off. Returns when the earliest
-/// backoff ends. Fetches ahead of the disk also stay, unless `may_run_ahead`.
+/// Moves the unsent fetches for `leader` to `due`, and returns when the earliest backoff ends.
+/// Fetches that are backing off stay behind. So do fetches beyond the replica's durable offset,
+/// unless `may_run_ahead` is set.
 fn take_due_fetches<L: Log>(
     now: MonotonicTime,
     replicas: &mut Replicas<L>,

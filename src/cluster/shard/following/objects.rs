@@ -25,7 +25,7 @@ pub(super) struct FetchedPartition {
 /// A fetch response whose objects are being read.
 pub(super) struct ObjectReads {
     answered: Vec<FetchedPartition>,
-    /// By bucket and key.
+    /// The read of each object, keyed by the zone of its bucket and by its key.
     objects: BTreeMap<(Option<String>, String), Read>,
 }
 
@@ -45,13 +45,13 @@ pub(super) enum Unread {
     /// The bytes differ from what the leader stored.
     #[error(transparent)]
     Damaged(#[from] Damage),
-    /// A newer release wrote it.
+    /// A newer release wrote the object.
     #[error(transparent)]
     Version(#[from] UnsupportedVersion),
 }
 
 impl ObjectReads {
-    /// Plans one GET per object, numbered after `next_number`.
+    /// Plans one GET per object. Each GET takes its number by incrementing `next_number`.
     pub(super) fn of(answered: Vec<FetchedPartition>, next_number: &mut u64) -> ObjectReads {
         let mut objects: BTreeMap<_, Read> = BTreeMap::new();
         for location in answered.iter().flat_map(|it| &it.answer.objects) {
@@ -63,7 +63,8 @@ impl ObjectReads {
             read.range = read.range.start.min(slice.start)..read.range.end.max(slice.end);
         }
         for Read { range, .. } in objects.values_mut() {
-            // If at least half the prefix is needed anyway, read from 0 to verify the header too.
+            // If the needed range is at least half of everything up to its end, read from byte 0,
+            // so that the object's header is verified too.
             if range.start <= range.end / 2 {
                 range.start = 0;
             }
@@ -104,8 +105,8 @@ impl ObjectReads {
         self.objects.values().all(|read| read.result.is_some())
     }
 
-    /// The response with records in place of locations. A partition's records end before its first
-    /// unreadable or damaged slice, which is passed to `refused`.
+    /// Returns the response's partitions with the records that were read. A partition's records end
+    /// before its first unreadable or damaged slice, which is reported to `refused`.
     pub(super) fn into_answered(
         mut self,
         mut refused: impl FnMut(TopicPartition, &Location, &Unread),
@@ -298,7 +299,8 @@ mod tests {
                 let mut flipped = object.to_vec();
                 flipped[at] ^= 0x10;
                 let expected = match at as u64 {
-                    // The header is skipped when it is most of the object.
+                    // The header is not read, so damage to it goes unnoticed, when it makes up most
+                    // of the object.
                     at if at < first.start && slice_bytes == 2 => (vec![2, 1, 0], vec![]),
                     at if at < first.start => both_refused.clone(),
                     at if at < first.end => (vec![0, 1, 0], vec![(0, true)]),

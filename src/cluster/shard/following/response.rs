@@ -21,11 +21,12 @@ use crate::kafka::types::{BrokerId, ErrorCode, MonotonicTime, Offset, Purpose, T
 use crate::kafka::wire;
 use crate::runtime::engine::ConnectionId;
 
-/// `bucket.retry`: how long a follower fetches records after it could not read an object.
+/// How long a follower fetches records directly from its leader after it failed to read an object
+/// (`bucket.retry`).
 const BUCKET_RETRY: Duration = Duration::from_secs(1);
 
 impl Following {
-    /// Returns whether it is a connection to a leader.
+    /// Marks `connection` as established if it leads to a leader, and returns whether it does.
     pub(in crate::cluster::shard) fn connected(&mut self, connection: ConnectionId) -> bool {
         let fetcher = self.by_leader.values_mut().find(|it| it.connection() == Some(connection));
         let Some(fetcher) = fetcher else { return false };
@@ -33,7 +34,8 @@ impl Following {
         true
     }
 
-    /// Fails the requests on a connection. Returns whether it was one to a leader.
+    /// Fails the requests in flight on a closed connection. Returns whether the connection led to a
+    /// leader.
     pub(in crate::cluster::shard) fn closed<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -61,8 +63,8 @@ impl Following {
         true
     }
 
-    /// Handles a frame from `leader`. One that is malformed, or rejects the session, closes the
-    /// connection; [`Following::closed`] then fails its request.
+    /// Handles a frame from `leader`. If the frame is malformed or rejects the session, the
+    /// connection is closed, and [`Following::closed`] then fails its requests.
     pub(in crate::cluster::shard) fn on_response<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -112,8 +114,8 @@ impl Following {
         };
         fetcher.in_flight.pop_front();
         fetcher.session.handle_response(session_id);
-        // Partitions without objects are not held back with the others: what they report about the
-        // session holds only for this connection.
+        // Partitions without objects are applied at once instead of waiting for the others' object
+        // reads, because what they report about the session holds only for this connection.
         let mut with_objects = Vec::new();
         for (topic, partitions) in self.response.iter() {
             for (response, records) in partitions {
@@ -161,7 +163,7 @@ impl Following {
                 let counted = cx.env.traffic().with(object.zone.as_deref());
                 counted.received(Purpose::Damaged, object.length as usize);
             }
-            // The leader still has the records.
+            // The leader still has the records, so fetch them from it for a while.
             if let Some(replica) = replicas.slot(id).and_then(|slot| replicas.get_mut(slot)) {
                 replica.wants_records_until = now.plus(BUCKET_RETRY);
             }
@@ -173,8 +175,8 @@ impl Following {
     }
 }
 
-/// Passes the outcome of a lookup to the state machine. A restart at the leader's log start needs
-/// files, because a log without any reopens at offset 0.
+/// Passes the outcome of a lookup to the state machine. The log's files are created first if the
+/// log may restart at the leader's log start, because a log without files would reopen at offset 0.
 fn finish_lookup<P: ShardEnv>(
     cx: &mut Context<'_, P>,
     replicas: &mut Replicas<P::Log>,

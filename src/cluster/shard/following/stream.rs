@@ -1,5 +1,5 @@
-//! Following through a fetch stream (`fetch_depth` above 1). In steady state, the only requests are
-//! acknowledgements, one for each batch of events in which records became durable.
+//! The follower's side of a fetch stream (`fetch_depth` above 1). In steady state, the only
+//! requests are acknowledgements, one for each batch of events in which records became durable.
 
 use std::time::Duration;
 
@@ -17,13 +17,14 @@ use crate::kafka::types::{BrokerId, MonotonicTime, TopicPartition};
 use crate::kafka::wire;
 use crate::runtime::engine::ConnectionId;
 
-/// Bounds of a request's `max_wait_ms`. The upper one is within what any leader allows.
+/// The lower bound of a stream request's `max_wait_ms`. The upper bound, `WAIT_MAX`, is within what
+/// any leader allows.
 const WAIT_MIN: Duration = Duration::from_millis(2);
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// Whether a connection streams.
+/// The state of the fetch stream on one connection.
 pub(super) enum Streaming {
-    /// The connection is new.
+    /// The connection is new, and no stream has been requested yet.
     Undecided,
     /// The opening request is in flight.
     Opening,
@@ -34,9 +35,10 @@ pub(super) enum Streaming {
 
 pub(super) struct OpenStream {
     pub(super) stream: FetchStream,
-    /// When a request is sent even without news, so that the leader keeps reading.
+    /// The time at which a request is sent even if nothing has changed, so that the leader keeps
+    /// reading for this follower.
     renew_at: MonotonicTime,
-    /// Scratch space.
+    /// A reused list for the fetches that are due.
     due: Vec<(TopicPartition, FollowerFetch)>,
 }
 
@@ -63,7 +65,8 @@ impl Fetcher {
             ..acknowledging
         };
         if matches!(self.streaming, Streaming::Undecided) {
-            // To a leader without streams this is a fetch of nothing.
+            // A leader without streams treats this request as an empty fetch and answers it
+            // normally.
             let credit = Some(window_bytes(config));
             self.writer.send_with(cx, connection, &acknowledging, credit, &[]);
             self.in_flight.push_back(InFlight::OpenStream);
@@ -77,7 +80,8 @@ impl Fetcher {
         let Streaming::Open(OpenStream { stream, renew_at, due }) = &mut self.streaming else {
             return None;
         };
-        // The credit bounds the memory.
+        // Fetches may always run ahead of the disk here, because the stream's credit bounds the
+        // memory.
         let backoff_end = take_due_fetches(now, replicas, leader, true, due);
         for (id, fetch) in due.drain(..) {
             if let Some(replica) = replicas.slot(id).and_then(|slot| replicas.get_mut(slot)) {
@@ -98,7 +102,8 @@ impl Fetcher {
                 self.writer.add(cx.shard, replica, &fetch, &acknowledging);
             }
         }
-        // Other requests do not postpone the renewal, which would move the loop's timer each time.
+        // Other requests do not postpone the renewal, because that would move the event loop's
+        // timer with every request.
         let renews = *renew_at <= now && !stream.is_empty();
         if renews {
             *renew_at = now.plus(wait / 2);
@@ -112,8 +117,8 @@ impl Fetcher {
 }
 
 impl Following {
-    /// Handles a response that `leader` streamed after `applied` requests. Returns `None` if it is
-    /// malformed or unexpected.
+    /// Handles a response that `leader` streamed after it had applied `applied` of this follower's
+    /// requests. Returns `None` if the response is malformed or unexpected.
     pub(super) fn on_streamed<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -132,7 +137,8 @@ impl Following {
         let Streaming::Open(OpenStream { stream, .. }) = &mut fetcher.streaming else {
             return None;
         };
-        // A stopping shard waits for its writes, so it starts no more.
+        // A stopping shard waits for its writes to finish, so it ignores the records instead of
+        // starting more.
         if cx.shard.is_stopping {
             return Some(());
         }

@@ -35,9 +35,10 @@ fn entries(batch: &[u8]) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
 }
 
 impl Groups {
-    /// Handles a completed append; `base_offset` is set if it committed. Returns the new log start
-    /// offset, if any. Like the coordinator, it ignores a failed append, although the log may
-    /// contain it.
+    /// Takes the next compaction step after an append has completed; `base_offset` is `None` if the
+    /// append failed. Returns the new log start offset if the log can be trimmed.
+    ///
+    /// Like the coordinator, compaction ignores a failed append, although the log may contain it.
     pub(super) fn compact<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,

@@ -1,4 +1,4 @@
-//! ConsumerGroupHeartbeat (KIP-848): validated, and translated for the coordinator.
+//! Validates ConsumerGroupHeartbeat requests (KIP-848) and converts them for the group coordinator.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,8 @@ use crate::kafka::protocol::group::reconcile::{
 use crate::kafka::types::{ErrorCode, TopicId};
 use crate::kafka::wire::{self, RequestHead, Response};
 
-/// `group.consumer.session.timeout.ms`, unless the member requests another.
+/// A member's session timeout, unless it requests another. The value is the default of Kafka's
+/// `group.consumer.session.timeout.ms`.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(45);
 
 pub(in crate::cluster::shard) fn reconcile(
@@ -48,7 +49,7 @@ pub(in crate::cluster::shard) fn reconcile(
         rebalance_timeout: millis(request.rebalance_timeout_ms),
     });
     let member = match request.member_id.is_empty() {
-        // Version 0 lets the coordinator choose.
+        // In version 0, a member may leave its id to the coordinator.
         true => ids.next(shard, head.client_id.as_deref().unwrap_or_default()),
         false => MemberId(request.member_id.as_str().into()),
     };

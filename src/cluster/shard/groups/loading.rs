@@ -1,8 +1,8 @@
 //! Loads a partition of the offsets topic when this broker becomes its leader.
 //!
-//! It fetches like a consumer, so it reads only committed records. Loading ends once the high
-//! watermark reaches the log end offset at the time of the election (spec/rebalancing.md 4.3 item
-//! 2).
+//! The loader fetches like a consumer, so it reads only committed records. Loading ends once the
+//! high watermark reaches the log end offset at the time of the election (spec/rebalancing.md 4.3
+//! item 2).
 
 use std::time::Duration;
 
@@ -78,7 +78,7 @@ impl Groups {
         fetched: Fetched,
     ) {
         if fetched.answer.error != ErrorCode::None {
-            // Leadership is moving or the disk has failed. Either ends this load elsewhere.
+            // Leadership is moving or the disk has failed. In both cases other code ends this load.
             return;
         }
         for chunk in &fetched.records {
@@ -125,7 +125,8 @@ mod tests {
         ServeFollowers,
     };
 
-    /// The previous coordinator may have acknowledged records above this high watermark.
+    /// The previous coordinator may have acknowledged records that lie above the new leader's high
+    /// watermark.
     #[test]
     fn a_load_ends_at_the_log_end_offset_not_the_high_watermark() {
         let settings = Settings {

@@ -38,7 +38,8 @@ use crate::kafka::record::BatchBuilder;
 use crate::kafka::types::{Acks, ErrorCode, LeaderEpoch, MonotonicTime, Offset, TopicPartition};
 use crate::kafka::wire;
 
-/// `offsets.commit.timeout.ms`.
+/// The longest that an append to the offsets topic waits for its replicas. The value is the default
+/// of Kafka's `offsets.commit.timeout.ms`.
 const APPEND_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The coordinator of one partition.
@@ -54,9 +55,9 @@ struct Hosted {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Purpose {
     Append(AppendId),
-    /// An append of old records, for compaction.
+    /// An append that copies old records to the end of the log, for compaction.
     Copy,
-    /// A fetch for loading.
+    /// A fetch that loads the partition into its coordinator.
     Load,
 }
 

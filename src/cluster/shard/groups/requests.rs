@@ -31,14 +31,15 @@ use crate::kafka::protocol::group::{Generation, GroupPartition, MemberId};
 use crate::kafka::types::{ErrorCode, Offset, PartitionId, TopicPartition};
 use crate::kafka::wire::{self, RequestHead, Response};
 
-/// First versions of JoinGroup with MEMBER_ID_REQUIRED (KIP-394) and `skip_assignment` (KIP-814).
+/// The first version of JoinGroup with MEMBER_ID_REQUIRED (KIP-394). The next constant is the first
+/// version with `skip_assignment` (KIP-814).
 const RETURNS_WITH_ID_FROM: i16 = 4;
 const SKIPS_ASSIGNMENT_FROM: i16 = 9;
 /// First version of LeaveGroup with several members.
 const SEVERAL_LEAVE_FROM: i16 = 3;
 /// First version of OffsetFetch with several groups.
 const SEVERAL_FETCH_FROM: i16 = 8;
-/// Longest prefix of the client id in a member id.
+/// The most characters of the client id that are used as the prefix of a member id.
 const CLIENT_ID_CHARS_MAX: usize = 100;
 
 /// Generates member ids that are unique across shards, brokers and broker epochs.
@@ -55,7 +56,8 @@ impl MemberIds {
     }
 }
 
-/// One part per group. `requests` must be in the order of the groups in `response`.
+/// Splits a request into one part per group. `requests` must be in the order of the groups in
+/// `response`.
 fn split(
     shard: &Shard,
     version: i16,
@@ -67,7 +69,7 @@ fn split(
     split_detailed(shard, version, response, requests)
 }
 
-/// A response that needs no coordinator.
+/// Wraps a finished `response` as a request without parts, so that no coordinator is asked.
 pub(super) fn respond(shard: &Shard, version: i16, response: Response) -> SplitRequest {
     split(shard, version, response, [])
 }
@@ -184,7 +186,8 @@ pub(in crate::cluster::shard) fn leave(
     split(shard, version, response, [(request.group_id, Request::Leave(leaving))])
 }
 
-/// Offsets of partitions that do not exist are refused here.
+/// Splits an OffsetCommit request. Offsets of partitions that do not exist are refused here, and
+/// never reach the coordinator.
 pub(in crate::cluster::shard) fn commit(
     shard: &Shard,
     version: i16,

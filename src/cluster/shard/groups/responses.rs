@@ -30,7 +30,8 @@ use crate::kafka::protocol::metadata::ClusterMetadata;
 use crate::kafka::types::ErrorCode;
 use crate::kafka::wire::{self, Response};
 
-/// First versions that have the named field.
+/// The first version of JoinGroup whose response has the protocol type. Each constant below
+/// likewise gives the first version of an API with the field that it names.
 const JOIN_PROTOCOL_TYPE_FROM: i16 = 7;
 const JOIN_INSTANCE_FROM: i16 = 5;
 const SYNC_PROTOCOL_FROM: i16 = 5;
@@ -42,10 +43,12 @@ const DESCRIBE_INSTANCE_FROM: i16 = 4;
 const DESCRIBE_NOT_FOUND_FROM: i16 = 6;
 const LIST_STATE_FROM: i16 = 4;
 const LIST_TYPE_FROM: i16 = 5;
-/// Kafka's group types: client-side assignment, and server-side assignment (KIP-848).
+/// Kafka's name for a group with client-side assignment. `CONSUMER` is the type with server-side
+/// assignment (KIP-848).
 const CLASSIC: &str = "classic";
 const CONSUMER: &str = "consumer";
-/// `group.consumer.heartbeat.interval.ms`.
+/// The heartbeat interval in milliseconds that is given to members of a KIP-848 group. The value is
+/// the default of Kafka's `group.consumer.heartbeat.interval.ms`.
 const RECONCILED_HEARTBEAT_INTERVAL_MS: i32 = 5_000;
 
 /// A response that is filled in as the coordinators' results arrive.
@@ -57,7 +60,7 @@ pub(in crate::cluster::shard) struct GroupResponse {
 }
 
 impl GroupResponse {
-    /// `response` must have an entry for each requested group.
+    /// Wraps `response`, which must already have an entry for each requested group.
     pub(super) fn new(version: i16, response: Response) -> GroupResponse {
         GroupResponse { version, response, filter: ListGroupsRequest::default() }
     }
@@ -178,7 +181,8 @@ fn sync(version: i16, result: Result<Synced, ErrorCode>) -> SyncGroupResponse {
         .with_assignment(synced.assignment)
 }
 
-/// `response` already contains the member id.
+/// Fills in a ConsumerGroupHeartbeat `response`, which already contains the member id, from the
+/// coordinator's `result`.
 fn reconcile(
     metadata: &ClusterMetadata,
     response: &mut ConsumerGroupHeartbeatResponse,
@@ -236,7 +240,8 @@ fn leave(
     response.with_members(members.collect())
 }
 
-/// `errors` has an entry, in order, for each partition that has no error in `response` yet.
+/// Copies the coordinator's `errors` into an OffsetCommit `response`. `errors` has an entry, in
+/// order, for each partition that has no error in `response` yet.
 fn commit(response: &mut OffsetCommitResponse, errors: ByPartition) {
     let entries = response.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
     let forwarded = entries.filter(|entry| entry.error_code == ErrorCode::None.code());
@@ -266,7 +271,8 @@ fn no_offset() -> CommittedOffset {
     }
 }
 
-/// Version 1 reports errors only by partition, so its response lists the partitions from the start.
+/// Returns the OffsetFetch response to be filled in later. Version 1 can report an error only per
+/// partition, so its response lists the requested `partitions` from the start.
 pub(super) fn unfetched(version: i16, partitions: &[GroupPartition]) -> OffsetFetchResponse {
     let mut response = OffsetFetchResponse::default();
     if version < FETCH_ERROR_FROM {
@@ -384,8 +390,9 @@ fn describe(
     entry.members = members.collect();
 }
 
-/// Adds the groups of one offsets partition. If it is still loading, the whole response gets the
-/// error, since its list is incomplete.
+/// Adds the groups of one partition of the offsets topic to a ListGroups response. If that
+/// partition is still loading, the whole response gets the error, since the list would be
+/// incomplete.
 fn list(
     version: i16,
     response: &mut ListGroupsResponse,

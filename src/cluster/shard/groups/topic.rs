@@ -23,7 +23,7 @@ const SEVERAL_FROM: i16 = 4;
 const CREATE_TOPICS_VERSION: i16 = 7;
 const CREATION_WAIT_MAX_MS: i32 = 5_000;
 
-/// `None` until the first FindCoordinator has created it.
+/// Returns the offsets topic, or `None` until the first FindCoordinator has had it created.
 pub(super) fn offsets_topic(metadata: &ClusterMetadata) -> Option<&TopicMetadata> {
     metadata.topic(metadata.topic_id(OFFSETS_TOPIC)?)
 }
@@ -42,7 +42,8 @@ pub(in crate::cluster::shard) struct OffsetsTopic {
 }
 
 impl OffsetsTopic {
-    /// Returns COORDINATOR_NOT_AVAILABLE, and starts creating the offsets topic, if it is missing.
+    /// Answers a FindCoordinator request. If the offsets topic is missing, starts creating it and
+    /// answers COORDINATOR_NOT_AVAILABLE.
     pub(in crate::cluster::shard) fn find_coordinator<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,

@@ -1,7 +1,8 @@
-//! Records when a leader's ISR and high watermark change. It only observes: `measure::isr`
-//! interprets the events, and [`IsrEvents`] receives them.
+//! Records when a leader's ISR and high watermark change. This module only observes: it sends the
+//! events to an [`IsrEvents`] sink, and `measure::isr` interprets them.
 //!
-//! Hot path: [`IsrWatch::moved`] compares two offsets and updates a sum.
+//! The only call on the hot path is [`IsrWatch::moved`], which compares two offsets and updates a
+//! sum.
 
 use crate::kafka::protocol::partition::high_watermark::{HighWatermark, Hold as Held};
 use crate::kafka::protocol::partition::{Partition, PendingIsr};
@@ -33,7 +34,7 @@ pub(super) struct IsrWatch {
     leading: Option<Leading>,
 }
 
-/// State of one leader epoch.
+/// The state that is tracked while this replica leads one leader epoch.
 struct Leading {
     epoch: LeaderEpoch,
     known: MonotonicTime,
@@ -46,9 +47,9 @@ struct Leading {
     change: Option<Change>,
 }
 
-/// Records waiting since the high watermark last advanced.
+/// Tracks the records that have been waiting for the high watermark since it last advanced.
 struct Hold {
-    /// When the first of them began to wait.
+    /// When the first of those records began to wait, or `None` if none is waiting.
     since: Option<MonotonicTime>,
     /// The time up to which `held_record_ns` is summed.
     last: MonotonicTime,
@@ -70,7 +71,8 @@ impl IsrWatch {
         IsrWatch { topic: topic.to_owned(), partition, broker, leading: None }
     }
 
-    /// Call after each step of the state machine.
+    /// Notes any change of the log end offset or the high watermark. Call it after each step of the
+    /// state machine.
     #[inline]
     pub(super) fn moved(
         &mut self,
@@ -89,7 +91,8 @@ impl IsrWatch {
         }
     }
 
-    /// Call after a step that may have changed the leader, the ISR or a proposal.
+    /// Notes any change of leadership, the ISR or the pending ISR proposal, and emits the resulting
+    /// events. Call it after each step that may have changed one of them.
     pub(super) fn changed(
         &mut self,
         now: MonotonicTime,
@@ -111,8 +114,9 @@ impl IsrWatch {
             })
         {
             events.extend(leading.change.take().map(Change::into_event));
-            // Only the wait that led to the proposal is the lagging member's: the change stays
-            // on record after the high watermark has moved on.
+            // Blame the lagging member only for the wait in progress when the shrink is proposed.
+            // The change itself stays on record after the high watermark has moved on, and later
+            // waits have other causes.
             if !pending.is_expand && leading.hold.since.is_some() {
                 leading.hold.reason.get_or_insert(StallReason::LaggingMember);
             }
@@ -168,7 +172,8 @@ impl IsrWatch {
         }
     }
 
-    /// The high watermark advanced by `records`.
+    /// Handles an advance of the high watermark by `records` records, and emits the events that it
+    /// completes.
     fn committed(&mut self, now: MonotonicTime, records: u64, sink: &mut impl IsrEvents) {
         let Some(leading) = &mut self.leading else { return };
         let stall = leading.hold.stall(now, records);
@@ -184,9 +189,9 @@ impl IsrWatch {
         self.emit_finished_change(sink);
     }
 
-    /// Emits a change once it is settled, its response has arrived (metadata may settle it
-    /// earlier), and the high watermark has advanced. `changed` emits it sooner if another is
-    /// proposed.
+    /// Emits the ISR change once three things have happened: it is settled, its AlterPartition
+    /// response has arrived (a metadata record may settle it earlier), and the high watermark has
+    /// advanced. `changed` emits it sooner if another change is proposed.
     fn emit_finished_change(&mut self, sink: &mut impl IsrEvents) {
         let Some(leading) = &mut self.leading else { return };
         let is_finished = |change: &mut Change| {
@@ -272,7 +277,9 @@ impl Leading {
         (self.log_end.0 - self.high_watermark.0).max(0).unsigned_abs()
     }
 
-    /// When the gate closes, its stall begins. Returns the stall that this ends, if any.
+    /// Tracks the min-ISR gate, which holds the high watermark while the ISR is below min ISR. When
+    /// the gate closes, a new stall begins, and the event of any stall that was in progress is
+    /// returned.
     fn follow_gate(&mut self, now: MonotonicTime, machine: &Partition) -> Option<IsrEventKind> {
         let decision = machine.high_watermark_decision();
         let is_closed = matches!(decision, Some(HighWatermark::Hold(Held::UnderMinIsr { .. })));
@@ -301,7 +308,8 @@ impl Leading {
 }
 
 impl Hold {
-    /// So many records have been `waiting` since the last call.
+    /// Adds to `held_record_ns` the time since the last call, multiplied by `waiting`, the number
+    /// of records that waited during it.
     #[inline]
     fn advance(&mut self, now: MonotonicTime, waiting: u64) {
         let held = waiting.saturating_mul(now.0.saturating_sub(self.last.0));

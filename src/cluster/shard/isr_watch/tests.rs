@@ -1,4 +1,4 @@
-//! The events of a real partition state machine as its ISR changes.
+//! Tests of the events that a real partition state machine causes as its ISR changes.
 
 use std::time::Duration;
 
@@ -162,7 +162,7 @@ fn a_new_leader_is_reported_once_its_high_watermark_has_moved() {
         held_record_ns: 4 * ns(10),
     };
     assert_eq!(scene.told(), [stall, led]);
-    // An ordinary commit is no event.
+    // An ordinary advance of the high watermark emits no event.
     scene.append(40, 1);
     scene.fetch(50, 5);
     assert_eq!(scene.told(), []);
@@ -207,7 +207,7 @@ fn falling_below_min_isr_and_recovering_records_every_timestamp() {
         since_ns: ns(210),
         until_ns: ns(340),
         records: 4,
-        // Three records since the gate closed, and one from 310 ms.
+        // Three records have waited since the min-ISR gate closed, and a fourth since 310 ms.
         held_record_ns: 3 * ns(130) + ns(30),
     };
     let expand = IsrEventKind::Change {
@@ -216,7 +216,8 @@ fn falling_below_min_isr_and_recovering_records_every_timestamp() {
         isr_before: 1,
         isr_after: 2,
         min_isr: 2,
-        // At the frozen high watermark already, though not at the log end.
+        // The follower qualifies on reaching the stalled high watermark, before it reaches the log
+        // end.
         detected_ns: Some(ns(300)),
         submitted_ns: ns(300),
         sent_ns: Some(ns(301)),

@@ -1,18 +1,19 @@
-//! Limits the records of a fetch response, whose reads run on any shard and finish in any order.
+//! Limits the total size of the records in a fetch response, whose reads run on any shard and
+//! finish in any order.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// The memory that the reads of one fetch or fetch session may hold. A read returns at least one
-/// batch, so one read at a time may go beyond the limit.
+/// The bytes of records that the reads of one fetch or fetch session may hold in memory. A read
+/// returns at least one batch, so one read at a time may exceed the limit.
 #[derive(Debug, Default)]
 pub(in crate::cluster::shard) struct ResponseBudget {
     limit: AtomicUsize,
     used: AtomicUsize,
 }
 
-/// Bytes of a budget, which return to it when this is dropped.
+/// Bytes taken from a budget, which are returned when the reservation is dropped.
 #[derive(Debug, Default)]
 pub(in crate::cluster::shard) struct Reservation {
     budget: Option<Arc<ResponseBudget>>,
@@ -24,7 +25,8 @@ impl ResponseBudget {
         Arc::new(ResponseBudget { limit: limit.into(), ..ResponseBudget::default() })
     }
 
-    /// Reservations that were made under an earlier limit still count.
+    /// Sets the limit in bytes. Reservations that were made under an earlier limit still count
+    /// against it.
     pub(in crate::cluster::shard) fn set_limit(&self, bytes: usize) {
         self.limit.store(bytes, Relaxed);
     }
@@ -50,7 +52,8 @@ impl Reservation {
         self.bytes
     }
 
-    /// Returns `false`, and does not grow, if the budget is already exceeded.
+    /// Changes the reservation to `bytes`, and returns whether that succeeded. Growing fails if the
+    /// budget is already exceeded.
     pub(in crate::cluster::shard) fn resize(&mut self, bytes: usize) -> bool {
         let Some(budget) = &self.budget else { return false };
         let limit = budget.limit.load(Relaxed);

@@ -1,4 +1,4 @@
-//! One partition's share of a fetch, and its result.
+//! One partition's part of a fetch request, and its result.
 
 use std::sync::Arc;
 
@@ -26,11 +26,12 @@ pub struct FetchPart {
     pub(in crate::cluster::shard) session: Option<InSession>,
     /// A follower's timestamps for the batches that it acknowledges.
     pub(in crate::cluster::shard) follower_stamps: Option<FollowerStamps>,
-    /// The response is to include when the high watermark passed its records.
+    /// Whether the response should include the times at which the high watermark passed its
+    /// records.
     pub(in crate::cluster::shard) wants_steps: bool,
-    /// The follower accepts the locations of objects instead of records.
+    /// Whether the follower accepts the locations of stored objects instead of records.
     pub(in crate::cluster::shard) takes_objects: bool,
-    /// False for a stream's acknowledgement.
+    /// Whether the sender expects a result. It does not for a fetch stream's acknowledgement.
     pub(in crate::cluster::shard) needs_result: bool,
 }
 
@@ -38,9 +39,10 @@ pub struct FetchPart {
 #[derive(Clone, Copy, Debug)]
 pub(in crate::cluster::shard) struct InSession {
     pub(in crate::cluster::shard) read: SessionRead,
-    /// The offsets that the session has.
+    /// The high watermark and log start offset that the session already knows.
     pub(in crate::cluster::shard) known: Option<LogOffsets>,
-    /// The fetcher has not listed the partition since the previous read.
+    /// Whether the broker repeats the previous read on its own, because the fetcher has not listed
+    /// the partition since.
     pub(in crate::cluster::shard) is_repeated: bool,
 }
 
@@ -76,7 +78,7 @@ impl FetchPart {
         }
     }
 
-    /// The message that takes the result to the sender.
+    /// Wraps `fetched` in the message that returns it to the component that sent this read.
     pub(in crate::cluster::shard) fn response(&self, part: Part, fetched: Fetched) -> Message {
         match self.session {
             Some(session) => Message::Found(session.read, fetched),
@@ -89,16 +91,20 @@ impl FetchPart {
 #[derive(Debug)]
 pub struct Fetched {
     pub(in crate::cluster::shard) answer: FetchAnswer,
-    /// Whole batches, contiguous from `answer.offset`. For a Fetch request, a batch may span pieces.
+    /// The records: whole batches, contiguous from `answer.offset`. For a Fetch request, one batch
+    /// may be split over several elements.
     pub(in crate::cluster::shard) records: Vec<Bytes>,
-    /// There are records, and they end before `answer.until`.
+    /// Whether some records were returned but more are available, because they end before
+    /// `answer.until`.
     pub(in crate::cluster::shard) has_more: bool,
-    /// The locations of such batches, instead of `records`.
+    /// The locations of the batches in the object store, for a follower that gets those instead of
+    /// `records`.
     pub(in crate::cluster::shard) objects: Vec<Location>,
     pub(in crate::cluster::shard) steps: Vec<HighWatermarkStep>,
-    /// For a follower that gets records: their end offset, and the leader epoch of the last.
+    /// The end offset of the returned records and the leader epoch of the last one. Set only for a
+    /// follower that gets records.
     pub(in crate::cluster::shard) end: Option<(Offset, Option<LeaderEpoch>)>,
-    /// Covers `records` until they are sent or discarded.
+    /// The part of the response's budget that `records` occupy until they are sent or discarded.
     pub(in crate::cluster::shard) reservation: Reservation,
 }
 
@@ -119,7 +125,7 @@ impl Fetched {
         fits
     }
 
-    /// An error, with unknown offsets.
+    /// Returns a result that holds only `error`. All of its offsets are unknown (-1).
     pub(in crate::cluster::shard) fn failed(error: ErrorCode) -> Fetched {
         let unknown = Offset(-1);
         Fetched::empty(FetchAnswer {
@@ -132,7 +138,8 @@ impl Fetched {
         })
     }
 
-    /// Whether it has records or a failure, so that the request need not wait for other partitions.
+    /// Returns whether this result has records, object locations or a failure, so that the request
+    /// need not wait for its other partitions.
     pub(in crate::cluster::shard) fn completes_fetch(&self) -> bool {
         !self.records.is_empty() || !self.objects.is_empty() || self.answer.has_failed()
     }

@@ -34,11 +34,11 @@ use crate::kafka::wire::{ReplicaLogInfo, Request, Response};
 pub struct ShardId(pub u8);
 
 impl ShardId {
-    /// Holds the connection to the controllers.
+    /// Shard 0, which holds the connection to the controllers.
     pub const FIRST: ShardId = ShardId(0);
 }
 
-/// One partition's share of a produce request.
+/// One partition's part of a produce request.
 #[derive(Debug)]
 pub struct ProducePart {
     pub(super) partition: TopicPartition,
@@ -52,20 +52,20 @@ pub struct ProducePart {
 /// An offset lookup that needs no read of the log.
 #[derive(Clone, Copy, Debug)]
 pub enum OffsetQuery {
-    /// ListOffsets, latest, from a client.
+    /// The latest offset that a client may see, for ListOffsets.
     Latest,
-    /// ListOffsets, latest, from a replica: the log end offset.
+    /// The log end offset, which is the latest offset for a ListOffsets request from a replica.
     LogEnd,
-    /// ListOffsets, earliest.
+    /// The log start offset, for ListOffsets.
     Earliest,
-    /// OffsetForLeaderEpoch.
+    /// The offset at which this leader epoch ends, for OffsetForLeaderEpoch.
     EpochEnd(LeaderEpoch),
 }
 
 /// An offset lookup by timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Moment {
-    /// The first record at or after this time, in milliseconds of the Unix epoch.
+    /// The first record at or after this time, in milliseconds since the Unix epoch.
     Since(i64),
     /// The record with the largest timestamp.
     Newest,
@@ -76,7 +76,8 @@ pub enum Moment {
 pub struct OffsetFound {
     pub(super) offset: Offset,
     pub(super) leader_epoch: Option<LeaderEpoch>,
-    /// Set by a lookup by timestamp.
+    /// The timestamp of the record found, in milliseconds since the Unix epoch. Only a lookup by
+    /// timestamp sets it.
     pub(super) timestamp_ms: Option<i64>,
 }
 
@@ -92,9 +93,9 @@ pub enum PartitionRequest {
     Offset(TopicPartition, OffsetQuery),
     /// Looks up an offset by timestamp.
     Moment(TopicPartition, Moment),
-    /// GetReplicaLogInfo.
+    /// Asks for the replica's log end and epochs, for GetReplicaLogInfo.
     LogInfo(TopicPartition),
-    /// The size of the replica's log.
+    /// Asks for the size in bytes of the replica's log.
     StoredBytes(TopicPartition),
     /// A request for the named group, which belongs to this partition of the offsets topic.
     Group(TopicPartition, Box<(String, group::Request, group::Details)>),
@@ -133,38 +134,39 @@ impl PartitionRequest {
 pub enum PartitionResponse {
     /// The base offset or an error, and the stage timestamps if requested.
     Produced(Result<Offset, ErrorCode>, Option<BrokerStamps>),
-    /// To a fetch outside a session.
+    /// The result of a fetch outside a session.
     Fetched(Fetched),
-    /// To an offset lookup or DeleteRecords.
+    /// The result of an offset lookup or of DeleteRecords.
     Offset(Result<OffsetFound, ErrorCode>),
-    /// To GetReplicaLogInfo.
+    /// The replica's entry for a GetReplicaLogInfo response.
     LogInfo(ReplicaLogInfo),
-    /// The log's size; `None` if there is no such replica here.
+    /// The log's size in bytes, or `None` if this broker has no such replica.
     StoredBytes(Option<u64>),
-    /// From a group coordinator.
+    /// A group coordinator's answer.
     Group(group::Answer),
 }
 
-/// For shard 0, which holds the connection to the controllers.
+/// A message for shard 0, which holds the connection to the controllers.
 #[derive(Debug)]
 pub enum ToController {
     /// Proposes an ISR change.
     Propose(TopicPartition, IsrProposal),
-    /// Forwards a request in the given version.
+    /// Forwards a request to the controller, in the given API version.
     Forward(Part, i16, Box<Request>),
     /// A shard has applied all metadata records below this offset.
     Applied(ShardId, Offset),
 }
 
-/// From shard to shard, or from one component of a shard to another.
+/// A message from one shard to another, or between two components of one shard.
 #[derive(Debug)]
 pub enum Message {
-    /// Listen on the address that shard 0 has bound.
+    /// Tells a shard to listen on the address that shard 0 has bound.
     Listen(SocketAddr),
-    /// Committed metadata records with their offsets. If they begin below what was applied, they are
-    /// a snapshot and replace it.
+    /// Committed metadata records with their offsets. If they begin below the offset that the shard
+    /// has applied, they are a snapshot and replace its metadata.
     Metadata(Arc<Vec<(Offset, Record)>>),
-    /// This broker's epoch, once registered; -1 if it has no metadata that it may act on.
+    /// The broker has registered with this broker epoch. An epoch of -1 means instead that the
+    /// broker must halt, because it has no metadata that it may act on.
     Registered(BrokerEpoch),
     /// A partition request.
     Ask(Part, PartitionRequest),
@@ -179,7 +181,7 @@ pub enum Message {
     Moved(SessionRead, LogOffsets),
     /// The client of this JoinGroup has disconnected.
     Abandoned(Part),
-    /// For shard 0.
+    /// A message for the link to the controllers, which shard 0 holds.
     ToController(ToController),
     /// From shard 0: the controller's response to an ISR proposal.
     Decided {
@@ -192,11 +194,12 @@ pub enum Message {
         /// When the AlterPartition request was sent.
         sent: MonotonicTime,
     },
-    /// From shard 0: the controller's response, or none if it could not be reached.
+    /// From shard 0: the controller's response to a forwarded request, or `None` if the controller
+    /// could not be reached.
     Forwarded(Part, Option<Box<Response>>),
-    /// From the object store.
+    /// A response from the object store.
     Store(object_storage::Answer),
-    /// For the remote WAL.
+    /// An event for the remote WAL.
     Objects(StoreEvent),
     /// Begins a controlled shutdown: to shard 0 on a signal, then from shard 0 to the others.
     Stop,

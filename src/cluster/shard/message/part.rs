@@ -1,9 +1,10 @@
-//! Identifies one partition's share of a request, across shards and inside the state machines.
+//! Identifies one partition's part of a request, across shards and inside the state machines.
 
 use super::ShardId;
 use crate::kafka::protocol::partition::RequestId;
 
-/// A message has at most 2^18 elements.
+/// The number of bits that hold a part's index when it is packed into a `RequestId`. A Kafka
+/// message may have at most 2^18 elements.
 const INDEX_BITS: u32 = 18;
 const TICKET_BITS: u32 = 35;
 const SENDER_BITS: u32 = 3;
@@ -31,7 +32,7 @@ pub struct Part {
     /// The shard that holds the request.
     pub(in crate::cluster::shard) origin: ShardId,
     pub(in crate::cluster::shard) sender: Sender,
-    /// The sender's number for the request. Wraps after 2^35.
+    /// The number by which the sender identifies the request. It wraps at 2^35.
     pub(in crate::cluster::shard) ticket: u64,
     /// The part's position in the request.
     pub(in crate::cluster::shard) index: u32,

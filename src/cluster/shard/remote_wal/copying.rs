@@ -115,7 +115,7 @@ impl<L: Log> RemoteWal<L> {
         replicas: &mut Replicas<L>,
         mut copying: Copying<L>,
     ) {
-        // At most one read goes to the disk.
+        // One operation id is enough, because the loop ends at the first read that goes to disk.
         let operation = replicas.next_read();
         let Copying { copy, read, reached, .. } = &mut copying;
         let replica = led(replicas, copy.partition);
@@ -125,7 +125,8 @@ impl<L: Log> RemoteWal<L> {
         {
             let full = cx.shard.config.upload_bytes_max;
             let bytes_max = full.saturating_sub(read.iter().map(Bytes::len).sum());
-            // A read returns at least one batch, which could overfill the object, so stop at half.
+            // A read returns at least one batch, which could overfill the object, so stop once the
+            // object is half full.
             if bytes_max <= full / 2 {
                 break;
             }
@@ -143,7 +144,7 @@ impl<L: Log> RemoteWal<L> {
         self.store_copy(cx, copying.copy, copying.read, replica.is_some());
     }
 
-    /// Whether a disk read is for a copy.
+    /// Returns whether the disk read `operation` belongs to a copy.
     pub(in crate::cluster::shard) fn is_reading(&self, operation: OperationId) -> bool {
         let read = self.copying.as_ref().and_then(|copying| copying.from_disk.as_ref());
         read.is_some_and(|(pending, _)| *pending == operation)

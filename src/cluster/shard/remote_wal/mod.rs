@@ -38,14 +38,15 @@ use crate::kafka::protocol::remote_wal::{
 };
 use crate::kafka::types::{MonotonicTime, Replication, TopicPartition};
 
-/// `upload.max.inflight`.
+/// The most uploads that one shard has in flight (`upload.max.inflight`).
 const IN_FLIGHT_MAX: usize = 8;
-/// `upload.unsent.max.bytes`.
+/// The most bytes that may wait to be uploaded on one shard (`upload.unsent.max.bytes`).
 const UNSENT_BYTES_MAX: usize = 64 << 20;
-/// `recover.successes`.
+/// The number of successful uploads after which a failed store counts as healthy again
+/// (`recover.successes`).
 const RECOVER_SUCCESSES: u32 = 5;
-/// `direct.after`: a follower waits this many upload intervals for an object, and at least
-/// `DIRECT_AFTER_MIN`, before the leader sends it the records directly.
+/// The number of upload intervals that a follower waits for an object before the leader sends it
+/// the records directly (`direct.after`). The wait is at least `DIRECT_AFTER_MIN`.
 const DIRECT_AFTER_INTERVALS: u32 = 4;
 const DIRECT_AFTER_MIN: Duration = Duration::from_millis(100);
 
@@ -54,33 +55,37 @@ const DIRECT_AFTER_MIN: Duration = Duration::from_millis(100);
 pub enum StoreEvent {
     /// This broker has registered.
     Registered,
-    /// The leader or the settings of this partition may have changed. Only with the metadata topic.
+    /// The leader or the settings of this partition may have changed. Sent only if objects are
+    /// announced through the metadata topic.
     RoleChanged(TopicPartition),
     /// The leader of this partition appended a batch.
     Appended(TopicPartition, Batch<Bytes>),
-    /// A follower may read these records, and accepts their locations instead.
+    /// A follower's fetch is ready to return these records, and the follower accepts their
+    /// locations in the store instead.
     Locate(TopicPartition, RequestId, FetchAnswer),
     /// A request to the store, or an announcement, has completed.
     Replied(Reply),
     /// Announcements from other brokers.
     Heard(Arc<Vec<Event>>),
-    /// To shard 0: a shard's store has recovered (`Ok`), or has failed for this reason.
+    /// To shard 0: the store has recovered for this shard (`Ok`), or has failed for the given
+    /// reason.
     Health(ShardId, Result<(), String>),
     /// A deadline may have passed.
     Tick,
-    /// There are no more events for now.
+    /// The current batch of events has ended.
     Idle,
 }
 
 /// The remote WAL of one shard.
 pub(super) struct RemoteWal<L: Log> {
     uploads: Uploads<Bytes, Location>,
-    /// Whether other zones' buckets can be read.
+    /// The test reads in flight that check whether other zones' buckets are readable.
     probes: Probes,
     object_events: ObjectEvents,
     tiering: Tiering,
     copying: Option<Copying<L>>,
-    /// While republishing: the instant up to which its duration is in the metrics.
+    /// The time up to which the current period of republishing has been added to the metrics, or
+    /// `None` if nothing is being republished.
     republishing_since: Option<MonotonicTime>,
     /// The store's health across all shards. Used only on shard 0.
     outage: Outage,
@@ -89,12 +94,13 @@ pub(super) struct RemoteWal<L: Log> {
     /// Fetches that wait for an upload, with their deadlines.
     waiting: BTreeMap<RequestId, (Slot, MonotonicTime)>,
     direct_after: Duration,
-    /// Another writer has used one of this shard's keys, so it must neither upload nor delete.
+    /// Whether another writer has used one of this shard's object keys. A fenced shard must neither
+    /// upload nor delete.
     is_fenced: bool,
 }
 
 impl<L: Log> RemoteWal<L> {
-    /// `None` where followers fetch from the leader.
+    /// Creates the remote WAL, or returns `None` if followers fetch all records from the leader.
     pub(super) fn new(config: &BrokerConfig) -> Option<RemoteWal<L>> {
         let interval = config.upload_interval;
         config.replication.has_store().then(|| RemoteWal {
@@ -163,7 +169,8 @@ impl<L: Log> RemoteWal<L> {
                 }
             }
             StoreEvent::Heard(events) => {
-                // A broker that has restarted is about to delete its earlier objects.
+                // Ignore objects from a broker's earlier epoch, because the restarted broker is
+                // about to delete them.
                 let is_outdated = |event: &Event| {
                     let Event::Add(added) = event else { return false };
                     let broker = cx.shard.metadata.broker(added.broker);
@@ -216,7 +223,8 @@ impl<L: Log> RemoteWal<L> {
         replicas.serve(cx, slot, request, answer, located);
     }
 
-    /// Returns the reason to log if this reply makes the store unhealthy.
+    /// Handles a reply from the store. Returns the reason to log in case this reply has made the
+    /// store unhealthy.
     fn replied<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, reply: Reply) -> Option<String> {
         let now = cx.io.now();
         match reply {

@@ -30,24 +30,24 @@ use crate::kafka::types::{
 };
 use crate::kafka::wire::{self, ElectLeadersRequest, ElectLeadersTopic, Request};
 
-/// Timeout for an append to commit.
+/// The longest that an append to the announcement topic waits to be committed.
 const APPEND_WAIT_MAX: Duration = Duration::from_secs(2);
-/// Backoff after a failed announcement.
+/// The pause before retrying a failed announcement or a request to create the topic.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// The topic's min ISR, or the number of brokers if that is lower.
+/// The min ISR of the announcement topic. The number of brokers is used instead if it is lower.
 const MIN_ISR: usize = 2;
 const CREATE_TOPICS_VERSION: i16 = 7;
 const DELETE_TOPICS_VERSION: i16 = 6;
 const ELECT_LEADERS_VERSION: i16 = 2;
 const PREFERRED: i8 = 0;
 
-/// Upper bound of a record's size without its value.
+/// An upper bound, in bytes, of what a record takes in a batch besides its value.
 const FRAMING_BYTES_MAX: usize = 32;
 
-/// One shard's writer of the topic.
+/// One shard's writer of the announcement topic.
 #[derive(Default)]
 pub(super) struct ObjectEvents {
-    /// Pending announcements other than new objects.
+    /// The pending notices: everything to be announced other than new objects.
     notices: Vec<Notice>,
     in_flight: Option<Announcement>,
     retry_at: Option<MonotonicTime>,
@@ -174,7 +174,8 @@ fn encode(event: &Event, batch_bytes_max: usize, records: &mut VecDeque<Bytes>) 
     if record::HEADER_BYTES + record.len() + FRAMING_BYTES_MAX <= batch_bytes_max {
         return records.push_back(record);
     }
-    // A single slice with too many leader epochs is dropped; followers then fetch it directly.
+    // An event that cannot be halved (one slice with too many leader epochs) is dropped. Followers
+    // then fetch those records from the leader.
     let halves = event.halves().into_iter().flatten();
     halves.for_each(|half| encode(&half, batch_bytes_max, records));
 }
@@ -220,7 +221,7 @@ fn added(
     })
 }
 
-/// One event per kind of notice.
+/// Groups `notices` into one event for each kind of notice.
 fn notices(notices: &[Notice], broker: BrokerId, event_ms: i64) -> Vec<Event> {
     fn all<T>(
         (broker, event_ms): (BrokerId, i64),
@@ -243,7 +244,7 @@ fn notices(notices: &[Notice], broker: BrokerId, event_ms: i64) -> Vec<Event> {
     voided.into_iter().chain(released).chain(all(origin, tiered, Event::TierAdd)).collect()
 }
 
-/// A partition of the topic that this broker leads.
+/// Returns a partition of the announcement topic that this broker leads, if there is one.
 fn led(shard: &Shard) -> Option<TopicPartition> {
     let topic = shard.metadata.topic(shard.metadata.topic_id(METADATA_TOPIC)?)?;
     let own = Some(shard.config.node_id);
@@ -251,9 +252,11 @@ fn led(shard: &Shard) -> Option<TopicPartition> {
     Some(TopicPartition { topic: topic.id, partition: *partition })
 }
 
-/// Gets this broker a partition to lead: creates the topic, or requests a preferred election for its own
-/// partition. A broker that joined later has none, and deletes the topic, whose events have all been read,
-/// so that it is created again for all brokers.
+/// Asks the controller for a partition of the announcement topic that this broker can lead.
+///
+/// If the topic is missing, it is created. If this broker is a partition's preferred leader, a
+/// preferred election is requested. A broker that joined later has no such partition, so it deletes
+/// the topic, whose events have all been read, to have it created again for all brokers.
 fn acquire_partition<P: ShardEnv>(cx: &mut Context<'_, P>) {
     let (metadata, own) = (&cx.shard.metadata, cx.shard.config.node_id);
     let topic = metadata.topic_id(METADATA_TOPIC).and_then(|id| metadata.topic(id));
@@ -273,7 +276,8 @@ fn acquire_partition<P: ShardEnv>(cx: &mut Context<'_, P>) {
                     (ELECT_LEADERS_VERSION, Request::ElectLeaders(elect))
                 }
                 None => {
-                    // By id, since another broker may already have created it again.
+                    // Delete by id, since another broker may already have recreated the topic under
+                    // the same name.
                     let topic =
                         DeleteTopicState::default().with_topic_id(Uuid::from_bytes(topic.id.0));
                     let delete = DeleteTopicsRequest::default().with_topics(vec![topic]);
@@ -288,8 +292,9 @@ fn acquire_partition<P: ShardEnv>(cx: &mut Context<'_, P>) {
     cx.shard.post(ShardId::FIRST, Message::ToController(forward));
 }
 
-/// One partition per registered broker, fenced or not, with that broker as preferred leader and a
-/// replica on every broker.
+/// Builds the request that creates the announcement topic. The topic gets one partition per
+/// registered broker, fenced or not, with that broker as its preferred leader and a replica on
+/// every broker.
 fn creation(shard: &Shard) -> CreateTopicsRequest {
     let brokers: Vec<_> = shard.metadata.brokers().map(|broker| broker.id.0.into()).collect();
     let assignment = |partition: usize| {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::cluster::shard::message::ShardId;
 
-/// The shards whose store is unhealthy.
+/// The shards that currently find the object store unhealthy.
 #[derive(Default)]
 pub(super) struct Outage(BTreeSet<ShardId>);
 

@@ -1,28 +1,28 @@
-//! Responses of the object store, typed by the request they belong to. The store returns only a
-//! request's number; this file alone interprets it.
+//! Classifies the object store's responses by the kind of request that they answer. The store
+//! returns only a request's number, and only this file interprets that number.
 
 use bytes::Bytes;
 
 use crate::cluster::object_storage::{Answer, StoreError};
 use crate::kafka::protocol::remote_wal::Waste;
 
-/// The number of a PUT to the slow tier; other PUTs carry their object's sequence.
+/// The request number of a PUT to the slow tier. Other PUTs use their object's sequence number.
 pub(super) const TIER_PUT: u64 = u64::MAX;
-/// GETs from this number on are probes; those below are followers' reads.
+/// The lowest request number of a probe's GET. GETs with lower numbers are followers' reads.
 pub(super) const FIRST_PROBE: u64 = 1 << 63;
 
-/// How a leader's request ended.
+/// The outcome of a request that a leader's remote WAL has made.
 #[derive(Debug)]
 pub enum Reply {
     /// The result of an object's PUT.
     Uploaded { sequence: u64, result: Result<(), StoreError> },
-    /// A copy to the slow tier.
+    /// The result of a copy to the slow tier.
     Tiered(Result<(), StoreError>),
-    /// A test read of another zone's bucket.
+    /// The result of a test read of another zone's bucket.
     Probed { number: u64, is_readable: bool },
-    /// A deletion.
+    /// The result of deleting objects that are no longer needed.
     Deleted(Waste, Result<(), StoreError>),
-    /// An append to the topic that announces objects.
+    /// The result of an append to the topic that announces objects.
     Announced { is_committed: bool },
 }
 
@@ -33,7 +33,7 @@ impl Reply {
     }
 }
 
-/// A response, by its recipient.
+/// A response of the store, classified by whether it is for the leader's or the follower's side.
 pub(in crate::cluster::shard) enum Routed {
     Leader(Reply),
     Follower { number: u64, result: Result<Bytes, StoreError> },

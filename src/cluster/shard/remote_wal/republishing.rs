@@ -45,7 +45,8 @@ impl Probes {
 }
 
 impl<L: Log> RemoteWal<L> {
-    /// The leader or the settings of a hosted partition may have changed.
+    /// Handles a possible change of the leader or the settings of partition `id`. A leader makes
+    /// sure that the announcement topic exists, and a follower notes its leader's zone.
     pub(super) fn role_changed<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -64,7 +65,8 @@ impl<L: Log> RemoteWal<L> {
         }
     }
 
-    /// Reads a byte of an object in another zone.
+    /// Starts reading one byte of an object in another zone, to learn whether that zone's bucket is
+    /// readable.
     pub(super) fn probe<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -106,8 +108,8 @@ impl<L: Log> RemoteWal<L> {
         }
     }
 
-    /// Called when a follower needs records from `from` on that no bucket has. Uploads those of
-    /// earlier leaders again, if they are in memory.
+    /// Uploads earlier leaders' records again from offset `from`, if they are in memory. Called
+    /// when a follower needs those records and no bucket has them.
     pub(super) fn republish<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -127,7 +129,8 @@ impl<L: Log> RemoteWal<L> {
             log: replica.log.log_start_offset()..end,
             epochs: &contents.epochs,
             tier_end: Offset::ZERO,
-            // This follower's log is a prefix of the leader's. Others are handled when they fetch.
+            // This follower already has everything below `from`. Other followers are handled when
+            // they fetch.
             lowest_follower: from,
         };
         let republish = cx.shard.metadata.topic_config(&topic.name).republish.for_a_follower();
@@ -143,7 +146,8 @@ impl<L: Log> RemoteWal<L> {
         self.start_requests(cx);
     }
 
-    /// Queues and counts batches to republish; returns whether there was space for them.
+    /// Queues `batches` for republishing and adds them to the metrics. Returns whether the queue
+    /// had room for them.
     pub(super) fn upload_again(
         &mut self,
         now: MonotonicTime,
@@ -159,7 +163,8 @@ impl<L: Log> RemoteWal<L> {
         is_queued
     }
 
-    /// Counts the time since the last call, if batches were being republished.
+    /// Adds the time since the last call to the republishing metric, if batches were being
+    /// republished.
     pub(super) fn count_republishing(&mut self, now: MonotonicTime) {
         let Some(since) = self.republishing_since else { return };
         StorageCounters::global().add(Counter::RepublishNs, now.0.saturating_sub(since.0));

@@ -52,7 +52,7 @@ impl<L: Log> RemoteWal<L> {
         }
     }
 
-    /// The leader appended a batch.
+    /// Queues a batch that the leader has appended for upload.
     pub(super) fn appended<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,

@@ -1,7 +1,7 @@
-//! ListOffsets by time: the first record that is not older than a time, or the newest record.
+//! ListOffsets by timestamp: finds the first record at or after a given time, or the newest record.
 //!
-//! Timestamps are taken to grow along the log, so the search is binary.
-//! In a compressed batch the first record stands for all.
+//! Timestamps are assumed to increase along the log, so the search is binary. A compressed batch is
+//! not decompressed, so its first offset is reported for any record in it.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -27,8 +27,8 @@ impl<L: Log> Default for Searches<L> {
     }
 }
 
-/// What is known so far: batches below `low` are too old, the one that `found` is in begins at
-/// `high`.
+/// A binary search in progress. The batches below `low` are too old. `found` is the best match so
+/// far, and its batch begins at `high`.
 struct Search {
     part: Part,
     slot: Slot,
@@ -70,7 +70,8 @@ impl Search {
     }
 }
 
-/// Offset and timestamp of a batch's records from `start` on: a log may start inside a batch.
+/// Returns the offset and timestamp of each of a batch's records from `start` on. Earlier records
+/// are skipped because a log may start inside a batch.
 fn timestamps(
     batch: &[u8],
     header: &BatchHeader,
@@ -140,7 +141,7 @@ fn run_search<L: Log, P: ShardEnv<Log = L>>(
     cx: &mut Context<'_, P>,
     mut search: Search,
 ) {
-    // Retention goes on while the disk is read.
+    // Retention may have advanced the log start while the search waited for the disk.
     if let Some(replica) = replicas.get(search.slot) {
         search.low = search.low.max(replica.machine.log_start_offset());
     }

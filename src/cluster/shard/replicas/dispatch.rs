@@ -1,4 +1,4 @@
-//! Takes partition requests to their replicas, and handles produces and offset lookups.
+//! Routes partition requests to their replicas, and handles produces and offset lookups.
 
 use super::Replicas;
 use super::stepping::InputData;
@@ -50,7 +50,8 @@ impl<L: Log> Replicas<L> {
         }
     }
 
-    /// Handles a request that was posted to this shard. There may be no such replica.
+    /// Handles a partition request that was posted to this shard, and responds with an error if the
+    /// shard has no such replica.
     pub(in crate::cluster::shard) fn dispatch<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -98,7 +99,8 @@ impl<L: Log> Replicas<L> {
         cx.shard.respond(part, response);
     }
 
-    /// Validates a batch and passes it to the state machine, which responds unless this fails.
+    /// Validates a batch and passes it to the state machine, which responds later. If an error is
+    /// returned, the caller must respond instead.
     fn produce<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -113,7 +115,8 @@ impl<L: Log> Replicas<L> {
         let replica = self.get_mut(slot).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let admitted = replica.retention.admit(cx.shard.config.log.message_bytes_max);
         if admitted.is_err() && replica.machine.is_leader() {
-            // Another broker may have a durability mode that suits the topic.
+            // This leader cannot honour the topic's flush settings, so look for a successor:
+            // another broker may have a durability mode that can.
             replica.seek_successor(cx, Unable::Append);
         }
         let bytes_max = admitted?;
@@ -144,9 +147,11 @@ impl<L: Log> Replicas<L> {
         Ok(())
     }
 
-    /// What a produce waits for, and until when. Another shard does not see that this one's disk is
-    /// behind, so its `acks=0` batches then stay in flight until they are durable. That holds their
-    /// connection back.
+    /// Returns the `acks` that a produce waits for, and its deadline.
+    ///
+    /// Normally these are the request's own. But another shard cannot see that this shard's disk is
+    /// behind, so in that case its `acks=0` batches stay in flight until they are durable. That
+    /// applies backpressure to their connection.
     fn completion(
         &self,
         shard: &Shard,

@@ -3,10 +3,10 @@
 use crate::cluster::shard::slots::Slot;
 use crate::kafka::types::BrokerId;
 
-/// The replicas of a shard that follow, by leader.
+/// A shard's follower replicas, grouped by their leader.
 #[derive(Default)]
 pub(in crate::cluster::shard) struct Followed {
-    /// Sorted by leader.
+    /// Each leader with its followers, sorted by the leader's id.
     by_leader: Vec<(BrokerId, Followers)>,
 }
 
@@ -14,11 +14,11 @@ pub(in crate::cluster::shard) struct Followed {
 #[derive(Default)]
 pub(in crate::cluster::shard) struct Followers {
     count: usize,
-    /// Have a fetch to send.
+    /// The replicas that have a fetch to send.
     pub(in crate::cluster::shard) fetching: Vec<Slot>,
-    /// Have something to acknowledge beside their fetch in flight.
+    /// The replicas that have an acknowledgement to send while their fetch is in flight.
     pub(in crate::cluster::shard) acknowledging: Vec<Slot>,
-    /// Want the leader's offsets.
+    /// The replicas that want the leader's log start and log end offsets.
     pub(in crate::cluster::shard) asking: Vec<Slot>,
 }
 
@@ -42,7 +42,8 @@ impl Followed {
         &mut self.by_leader[index].1
     }
 
-    /// A replica follows another leader, or none, from now on.
+    /// Updates the counts for a replica whose leader changes from `from` to `to`. `None` means that
+    /// it follows no leader.
     pub(super) fn moved(&mut self, from: Option<BrokerId>, to: Option<BrokerId>) {
         if let Some(from) = from {
             self.of(from).count -= 1;

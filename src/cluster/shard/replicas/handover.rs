@@ -1,4 +1,5 @@
-//! A faulty leader's search for a successor. The rules are in `protocol::broker::Handovers`.
+//! Lets a leader that can no longer serve its partition find an in-sync replica to hand it over to.
+//! The rules are in `protocol::broker::Handovers`.
 
 use super::Replica;
 use crate::cluster::shard::env::{Log, ShardEnv};
@@ -9,7 +10,7 @@ use crate::kafka::protocol::partition::Fetcher;
 use crate::kafka::types::MonotonicTime;
 
 impl<L: Log> Replica<L> {
-    /// Begins a search if this replica leads and has none under way.
+    /// Begins a search for a successor, if this replica leads and no search is under way.
     #[cold]
     pub(in crate::cluster::shard) fn seek_successor<P: ShardEnv>(
         &self,
@@ -26,13 +27,15 @@ impl<L: Log> Replica<L> {
              records below offset {end}",
             self.log.name()
         ));
-        // A session's read stays parked across requests, which would hide them from this replica.
+        // Complete the parked fetches. A session's read stays parked across requests, so this
+        // replica would otherwise not see the followers' next requests.
         for request in self.machine.waiting_fetches() {
             cx.shard.post(cx.shard.id, Message::Finish(request.into()));
         }
     }
 
-    /// Offers the partition to the sender of a fetch, if it may succeed.
+    /// Offers the partition to the follower that sent a fetch, if that follower qualifies as the
+    /// successor.
     #[cold]
     pub(super) fn consider_successor(
         &self,

@@ -37,11 +37,13 @@ use crate::cluster::storage::StorageError;
 use crate::kafka::protocol::partition::{FollowerFetch, Output, Partition};
 use crate::kafka::types::{BrokerId, IdMap, MonotonicTime, TopicPartition};
 
-/// An operation id carries its replica's slot index plus one above this many bits; reads have zero.
+/// The number of low bits of an operation id that count a replica's operations. The bits above hold
+/// the replica's slot index plus one, or zero for a read.
 const OPERATION_BITS: u32 = 40;
 
-/// Fetch sessions without records learn of a new high watermark or log start at multiples of this,
-/// so that many partitions share one timer event. Responses with records carry both anyway.
+/// The interval at which fetch sessions that get no records are told of a new high watermark or log
+/// start offset. Updates happen at multiples of the interval, so that many partitions share one
+/// timer event. Responses with records carry both offsets anyway.
 const OFFSETS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// One partition this shard owns.
@@ -51,25 +53,28 @@ pub(super) struct Replica<L> {
     pub(super) log: L,
     pub(super) trace: Trace,
     isr_watch: IsrWatch,
-    /// The fetch the machine wants next; taken when it is sent.
+    /// The next fetch that the state machine has asked for. It is cleared when it is sent.
     pub(super) next_fetch: Option<FollowerFetch>,
-    /// What the machine wants acknowledged beside the fetch in flight; taken when it is sent.
+    /// An acknowledgement that the state machine wants sent while a fetch is in flight. It is
+    /// cleared when it is sent.
     pub(super) next_acknowledgement: Option<FollowerFetch>,
-    /// Until then, fetches do not accept the locations of objects.
+    /// The time until which this follower's fetches ask for records rather than object locations,
+    /// after it failed to read an object.
     pub(super) wants_records_until: MonotonicTime,
-    /// The machine wants the leader's offsets.
+    /// Whether the state machine has asked for the leader's log start and log end offsets.
     pub(super) wants_leader_offsets: bool,
     /// Timestamps of the batches this follower holds but has not acknowledged yet.
     pub(super) follower_trace: FollowerTrace,
-    /// The leader whose connection its fetches take.
+    /// The leader that this replica fetches from, if it is a follower.
     follows: Option<BrokerId>,
     next_operation: u64,
-    /// When the sessions of parked reads are next sent its high watermark and log start.
+    /// When the fetch sessions with parked reads are next sent this replica's high watermark and
+    /// log start offset.
     sends_offsets_at: Option<MonotonicTime>,
     retention: Retention,
     share: Share,
     is_dirty: bool,
-    /// Deleted, but writes are in flight.
+    /// Whether the replica has been deleted and is kept only until its writes in flight complete.
     is_doomed: bool,
 }
 
@@ -103,7 +108,8 @@ impl<L> Replica<L> {
         }
     }
 
-    /// The session of a parked read lacks the current high watermark or log start.
+    /// Schedules sending the current high watermark and log start offset to the fetch sessions with
+    /// parked reads, at the next multiple of `OFFSETS_INTERVAL`.
     fn send_offsets_soon(&mut self, now: MonotonicTime) {
         let interval_ns = OFFSETS_INTERVAL.as_nanos() as u64;
         self.sends_offsets_at.get_or_insert(MonotonicTime((now.0 / interval_ns + 1) * interval_ns));
@@ -120,7 +126,8 @@ pub(super) struct Replicas<L: Log> {
     ready: Vec<TopicPartition>,
     outputs: Vec<Output>,
     pub(super) overview: Overview,
-    /// When the logs next age their producer state, on the first tick from then on.
+    /// The time at which the logs' producer state is next aged by an hour. That happens on the
+    /// first tick at or after this time.
     hour_ends: MonotonicTime,
     serving: Serving<L>,
 }
@@ -186,12 +193,12 @@ impl<L: Log> Replicas<L> {
         live.map(|replica| (replica.id, replica.log))
     }
 
-    /// The earliest deadline of a state machine or log, or earlier.
+    /// Returns when to tick next: no later than the earliest deadline of any state machine or log.
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
         self.overview.deadline()
     }
 
-    /// Whether anything has happened that the end of a batch of events acts on.
+    /// Returns whether any work is waiting for the end of a batch of events.
     pub(super) fn needs_batch_end(&self) -> bool {
         !self.dirty.is_empty()
             || self.overview.is_stale()
@@ -218,7 +225,7 @@ impl<L: Log> Replicas<L> {
         self.slots.values_mut().for_each(|replica| replica.log.begin_close());
     }
 
-    /// Whether nothing waits for the disk.
+    /// Returns whether every log is fully durable and has no disk operation in flight.
     pub(super) fn is_quiet(&self) -> bool {
         let mut logs = self.slots.values().map(|replica| &replica.log);
         logs.all(|log| log.undurable_bytes() == 0 && log.in_flight() == 0)
@@ -233,7 +240,8 @@ impl<L: Log> Replicas<L> {
     }
 }
 
-/// A log that cannot write ends the broker: it must not acknowledge what it did not store.
+/// Returns the value of `result`, or stops the broker if the log has failed. A broker must not
+/// acknowledge what it did not store.
 pub(super) fn check<T>(shard: &mut Shard, result: Result<T, StorageError>) -> Option<T> {
     match result {
         Ok(value) => Some(value),

@@ -10,28 +10,30 @@ use crate::cluster::shard::slots::{Slot, Slots};
 use crate::cluster::shard::timers::Timers;
 use crate::kafka::types::MonotonicTime;
 
-/// How many replicas may fail to free memory before the next batch of events: some wait for the disk,
-/// others hold almost none.
+/// The number of replicas that may fail to free memory before eviction gives up until the next
+/// batch of events. A replica fails if its batches are still waiting for the disk or if it holds
+/// almost no memory.
 const REFUSALS_MAX: usize = 4;
 
-/// The sum of all replicas' [`Share`]s.
+/// The totals and timers of all of a shard's replicas.
 #[derive(Default)]
 pub(in crate::cluster::shard) struct Overview {
-    /// Bytes appended that are not durable yet. Always current, because it pauses producers.
+    /// The appended bytes that are not durable yet. Unlike the other totals, this one is always
+    /// current, because it decides whether producers are paused.
     pub(in crate::cluster::shard) undurable_bytes: usize,
     /// Replicas that have changed since [`Overview::refresh`].
     stale: Vec<Slot>,
     timers: Timers,
-    /// The memory of the logs' recent batches.
+    /// The bytes of memory that the logs' recent batches occupy.
     memory_bytes: usize,
-    /// The replicas that hold some, in the order of eviction.
+    /// The replicas that hold batches in memory, in the order in which they are asked to evict.
     evictable: VecDeque<Slot>,
     tally: Tally,
     /// Replicas that have changed since [`Overview::tally`].
     untallied: Vec<Slot>,
 }
 
-/// One replica's contribution, and which of the overview's lists it is in.
+/// One replica's contribution to the totals, and which of the overview's lists the replica is in.
 #[derive(Default)]
 pub(super) struct Share {
     undurable_bytes: usize,
@@ -57,7 +59,7 @@ impl Overview {
         !self.stale.is_empty()
     }
 
-    /// Recomputes the shares of the replicas that have changed.
+    /// Recomputes the contributions and timers of the replicas that have changed.
     pub(super) fn refresh<L: Log>(&mut self, replicas: &mut Slots<Replica<L>>) {
         while let Some(slot) = self.stale.pop() {
             let Some(replica) = replicas.get_mut(slot) else { continue };
@@ -99,7 +101,8 @@ impl Overview {
     pub(super) fn tally<L: Log>(&mut self, replicas: &mut Slots<Replica<L>>) -> Tally {
         self.refresh(replicas);
         for slot in self.untallied.drain(..) {
-            // A deleted replica counts until its writes have completed.
+            // A deleted replica keeps its last contribution until its writes have completed and it
+            // is removed.
             let replica = replicas.get_mut(slot).filter(|replica| !replica.is_doomed);
             let Some(replica) = replica else { continue };
             let now = Tally::of(&replica.machine);
@@ -110,7 +113,8 @@ impl Overview {
         self.tally
     }
 
-    /// Evicts the oldest batches of the replicas in turn, until all hold at most `bytes_max`.
+    /// Evicts the oldest batches from the replicas round robin, until together they hold at most
+    /// `bytes_max` bytes.
     pub(super) fn limit_memory<L: Log>(
         &mut self,
         replicas: &mut Slots<Replica<L>>,

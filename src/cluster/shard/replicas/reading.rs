@@ -16,11 +16,11 @@ use crate::runtime::engine::OperationId;
 
 /// Where the records for a fetch come from.
 pub(in crate::cluster::shard) enum Located {
-    /// These objects hold them, up to this offset.
+    /// The records are in these stored objects, up to the given offset.
     Objects(Vec<Location>, Offset),
-    /// Their object is being uploaded: the fetch waits.
+    /// The records' object is still being uploaded, so the fetch waits.
     Wait,
-    /// The log.
+    /// The records are read from the log and sent directly.
     Records,
 }
 
@@ -52,7 +52,8 @@ impl<L: Log> Replicas<L> {
             (fetched.objects, end) = (objects, objects_end);
         } else if answer.offset < answer.until {
             let operation = self.serving.next_read();
-            // Without budget, the partition comes first in the next response.
+            // If the response's budget is spent, no records are returned, and the partition comes
+            // first in the next response.
             if let Some(replica) = self.readable(slot, &mut fetched.answer)
                 && let Some(mut reservation) =
                     active.fetch.budget.reserve(active.fetch.bytes_max.max(1))
@@ -76,7 +77,8 @@ impl<L: Log> Replicas<L> {
                         }
                     }
                     Some(LogRead::Started(read)) => {
-                        // If this fails, the completion tries again.
+                        // If the reservation cannot grow now, it is tried again when the disk read
+                        // completes.
                         reservation.resize(replica.log.disk_read_bytes(&read).unwrap_or(bytes_max));
                         let waiting = DiskFetch { request, answer, slot, read, reservation };
                         self.serving.disk_reads.insert(operation, waiting);
@@ -115,8 +117,8 @@ impl<L: Log> Replicas<L> {
         self.send_fetched(cx, slot, request.into(), &active.fetch, fetched, end);
     }
 
-    /// The replica, unless it or the records were deleted after `answer` was decided. Then `answer`
-    /// becomes the error.
+    /// Returns the replica to read from. If the replica or the records were deleted after `answer`
+    /// was decided, sets the error in `answer` and returns `None`.
     fn readable(&self, slot: Slot, answer: &mut FetchAnswer) -> Option<&Replica<L>> {
         match self.get(slot) {
             Some(replica) if answer.offset >= replica.machine.log_start_offset() => {
@@ -133,7 +135,8 @@ impl<L: Log> Replicas<L> {
         None
     }
 
-    /// `end` is the offset after the last record in `fetched`.
+    /// Adds the trace data to `fetched` and sends it to the shard that holds the request. `end` is
+    /// the offset after the last record in `fetched`.
     fn send_fetched<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,

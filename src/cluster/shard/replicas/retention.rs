@@ -1,5 +1,6 @@
-//! Applies a topic's log settings to its replicas, and deletes the front of their logs: by retention,
-//! by DeleteRecords, or after the leader. The rules are in `protocol::retention` and the machine.
+//! Applies a topic's log settings to its replicas, and deletes the oldest records of their logs:
+//! for retention, for DeleteRecords, or to follow the leader's log start. The rules are in
+//! `protocol::retention` and the partition's state machine.
 
 use super::{Replica, Replicas, check};
 use crate::cluster::shard::describe::is_internal;
@@ -16,19 +17,22 @@ use crate::kafka::types::{
 
 const INVALID_TIMESTAMP: ErrorCode = ErrorCode::Other(32);
 
-/// Internal topics keep little, and disk space comes back a segment at a time.
+/// The default limit, in bytes, of an internal topic's segment size. It is small because those
+/// topics keep little data, and disk space is freed only a whole segment at a time.
 const INTERNAL_SEGMENT_BYTES_MAX: u64 = 16 << 20;
 
 /// One replica's retention state.
 #[derive(Default)]
 pub(super) struct Retention {
     schedule: Schedule,
-    /// The log is also checked once it is committed this far.
+    /// The committed offset at which the size limit is next checked, besides the periodic checks.
     check_offset: Option<Offset>,
-    /// Timestamps up to this one are accepted without reading the clock.
+    /// The largest record timestamp, in milliseconds since the Unix epoch, that is accepted without
+    /// reading the clock again.
     timestamp_max_ms: i64,
     deletions: Vec<Deletion>,
-    /// The topic asks for syncs that its log cannot make.
+    /// Whether the topic sets `flush.messages` or `flush.ms` although this log's durability mode
+    /// cannot obey them.
     lacks_flush: bool,
 }
 
@@ -44,7 +48,9 @@ impl Retention {
         self.deletions.iter().map(|it| it.deadline).chain(self.schedule.deadline()).min()
     }
 
-    /// The largest batch that a producer may append, given the broker's limit.
+    /// Returns the size in bytes of the largest batch that a producer may append: the lower of the
+    /// topic's limit and the broker's `bytes_max`. Fails if the log cannot obey the topic's flush
+    /// settings.
     pub(super) fn admit(&self, bytes_max: usize) -> Result<usize, ErrorCode> {
         if self.lacks_flush {
             return Err(ErrorCode::PolicyViolation);
@@ -53,7 +59,8 @@ impl Retention {
         Ok(of_topic.map_or(bytes_max, |bytes| bytes_max.min(bytes as usize)))
     }
 
-    /// Refuses a batch from the future, which would keep all later ones from expiring.
+    /// Refuses a batch whose timestamp is too far in the future, because it would keep all later
+    /// batches from expiring.
     pub(super) fn check_timestamps(
         &mut self,
         header: &BatchHeader,
@@ -68,7 +75,7 @@ impl Retention {
 }
 
 impl<L: Log> Replica<L> {
-    /// Where the segments begin that are within `local.retention.ms`.
+    /// Returns the offset at which the segments that are within `local.retention.ms` begin.
     pub(in crate::cluster::shard) fn local_start_offset(&self, wall_ms: i64) -> Offset {
         let limit_ms = self.retention.schedule.policy().local_retention_ms;
         let end = limit_ms.and_then(|ms| end_of_older(&self.segments(), ms, wall_ms));
@@ -94,7 +101,7 @@ impl<L: Log> Replica<L> {
         .collect()
     }
 
-    /// Checks the log if that is due. Returns whether it rolled.
+    /// Applies retention if a check is due. Returns whether a new segment was begun.
     fn expire(&mut self, now: MonotonicTime, env: &impl ShardEnv) -> bool {
         let progress = Progress {
             committed: self.machine.high_watermark().min(self.machine.durable_offset()),
@@ -148,7 +155,8 @@ impl<L: Log> Replicas<L> {
         let log = if topic.name == OFFSETS_TOPIC { config.offsets_log() } else { config.log };
         let mut policy = metadata.log_policy(&topic.name);
         if is_internal(&topic.name) {
-            // Brokers size their own batches by their own limit.
+            // Brokers write to internal topics and size those batches by their own limit, so the
+            // topic's limit is ignored.
             policy.message_bytes_max = None;
             policy.segment_bytes.get_or_insert(log.segment_bytes.min(INTERNAL_SEGMENT_BYTES_MAX));
         }
@@ -173,7 +181,8 @@ impl<L: Log> Replicas<L> {
         }
     }
 
-    /// After a step or deadline: applies retention, and moves the log's start to the machine's.
+    /// Applies retention, advances the log's start offset to the state machine's, and answers the
+    /// DeleteRecords requests that are complete. Called after each step and deadline.
     pub(super) fn retain<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -213,7 +222,8 @@ impl<L: Log> Replicas<L> {
         self.touch(slot);
     }
 
-    /// One partition of a DeleteRecords request; unless it is refused, the response follows.
+    /// Starts one partition's part of a DeleteRecords request. Unless an error is returned, the
+    /// response is sent later.
     pub(super) fn delete_records<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,

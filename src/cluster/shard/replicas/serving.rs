@@ -1,5 +1,6 @@
-//! Fetches at their replicas: parked in the state machine until there are records, then deferred to the
-//! end of the batch of events, so that one read covers all appends of that batch.
+//! Handles fetches at their replicas. A fetch is parked in the state machine until there are
+//! records. Its read is then deferred to the end of the batch of events, so that one read covers
+//! all appends of that batch.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,16 +22,17 @@ use crate::runtime::engine::OperationId;
 /// When a deferred read is served, relative to the writes of its batch of events.
 #[derive(Clone, Copy)]
 pub(in crate::cluster::shard) enum Priority {
-    /// A follower's, if a producer waits for it or the leader's write blocks.
+    /// Served before the writes start: a follower's read, if a producer waits for that follower or
+    /// the leader's write would block the shard.
     BeforeWrites,
-    /// All others, which also come after the produce responses.
+    /// Served after the writes have started and the produce responses are sent: all other reads.
     AfterWrites,
 }
 
-/// The reads that have not responded.
+/// The reads that have not been answered yet.
 pub(super) struct Serving<L: Log> {
     pub(super) active: IdMap<RequestId, ActiveRead>,
-    /// By [`Priority`].
+    /// The deferred reads, indexed by [`Priority`].
     deferred: [Vec<RequestId>; 2],
     pub(super) disk_reads: BTreeMap<OperationId, DiskFetch<L>>,
     last_operation: u64,
@@ -40,7 +42,8 @@ pub(super) struct Serving<L: Log> {
 /// A read that is parked, deferred, or waits for the disk or for an object.
 pub(super) struct ActiveRead {
     pub(super) fetch: FetchPart,
-    /// The state machine's decision. Nothing may replace it: it may report a diverging epoch.
+    /// The replica and the state machine's answer, while the read is deferred. The answer must not
+    /// be replaced, because it may report a diverging epoch.
     deferred: Option<(Slot, FetchAnswer)>,
     pub(super) waits_for_disk: bool,
 }
@@ -58,7 +61,7 @@ impl<L: Log> Default for Serving<L> {
 }
 
 impl<L: Log> Serving<L> {
-    /// An id for a read, in case it needs the disk.
+    /// Returns a new operation id, for a read that may have to go to disk.
     pub(super) fn next_read(&mut self) -> OperationId {
         self.last_operation += 1;
         OperationId(self.last_operation)
@@ -86,7 +89,8 @@ impl FetchPart {
 }
 
 impl<L: Log> Replicas<L> {
-    /// Passes a read to the state machine. A follower's also acknowledges.
+    /// Passes a read to the partition's state machine. A follower's read also acknowledges the
+    /// records that the follower has stored.
     pub(super) fn fetch<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -122,13 +126,13 @@ impl<L: Log> Replicas<L> {
         }
     }
 
-    /// An id for a read, in case it needs the disk.
+    /// Returns a new operation id, for a read that may have to go to disk.
     pub(in crate::cluster::shard) fn next_read(&mut self) -> OperationId {
         self.serving.next_read()
     }
 
-    /// Passes a read that waited for an object to the state machine again. Returns `false` if it has
-    /// responded meanwhile, or its topic is deleted.
+    /// Passes a read that waited for an object to the state machine again. Returns `false` if the
+    /// read has been answered meanwhile or its topic was deleted.
     pub(in crate::cluster::shard) fn repeat_fetch<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -140,14 +144,16 @@ impl<L: Log> Replicas<L> {
             self.finish_fetch(cx, request.into());
             return false;
         };
-        // It must not be parked twice.
+        // Remove the read from the state machine first, so that it is not parked twice.
         self.step(cx, slot, Input::ForgetFetch(request));
         self.step(cx, slot, Input::Fetch { request, fetch, deadline });
         true
     }
 
-    /// Handles [`Message::Finish`]. A read that is about to respond is left alone: without its disk
-    /// read, a partition would starve beside one that always has records.
+    /// Handles [`Message::Finish`] by answering a parked read without records.
+    ///
+    /// A read that is deferred or waiting for the disk is left to finish. Otherwise a partition
+    /// that needs disk reads would starve beside one that always has records in memory.
     pub(in crate::cluster::shard) fn finish_fetch<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -178,7 +184,8 @@ impl<L: Log> Replicas<L> {
         self.serve(cx, slot, request, answer, Located::Records);
     }
 
-    /// The state machine has decided what a read may return.
+    /// Takes the state machine's `answer` to a read, and defers reading its records to the end of
+    /// the batch of events.
     pub(super) fn defer_read<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -186,12 +193,14 @@ impl<L: Log> Replicas<L> {
         request: RequestId,
         answer: FetchAnswer,
     ) {
-        // It may need no result, or have been repeated for an object and responded already.
+        // There is no active read if it needs no result, or if it was repeated for an object and
+        // has been answered already.
         let Some(read) = self.serving.active.get_mut(&request) else { return };
         let is_follower = read.fetch.fetch.fetcher != Fetcher::Consumer;
         let overtakes_write = is_follower && writes_block(cx.shard);
         if overtakes_write && Part::from(request).origin != cx.shard.id {
-            // At the end of the batch, the other shard would be woken only after the write.
+            // Serve at once. At the end of the batch, the requesting shard would be woken only
+            // after the blocking write.
             return self.locate_and_serve(cx, slot, request, answer);
         }
         let is_awaited = || self.slots.get(slot).is_some_and(|it| it.machine.awaits_followers());
@@ -207,7 +216,8 @@ impl<L: Log> Replicas<L> {
         !self.serving.deferred[priority as usize].is_empty()
     }
 
-    /// Serves the deferred reads, the oldest first: that one had no share in the last response.
+    /// Serves the deferred reads of `priority`, oldest first, because the oldest is the one that
+    /// got no records into the previous response.
     pub(in crate::cluster::shard) fn serve_deferred<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -246,8 +256,12 @@ impl<L: Log> Replicas<L> {
     }
 }
 
-/// A session's read that may wait at all stays parked for `parked_max`. It is then repeated, which
-/// shows that its follower is alive, but must not take back what was acknowledged meanwhile.
+/// Adapts a fetch session's read. If it may wait at all, its deadline is extended to at least
+/// `parked_max` after its request.
+///
+/// The read is then repeated, which shows the leader that its follower is alive. A repeated read
+/// gets the latest acknowledged offset, so that it does not take back what the follower
+/// acknowledged meanwhile.
 fn adapt_to_session(
     machine: &Partition,
     fetch: &mut FetchPart,
@@ -265,7 +279,8 @@ fn adapt_to_session(
     }
 }
 
-/// Whether a write holds the shard until the device has it. In `page-cache-flush` few do.
+/// Returns whether a write blocks the shard's thread until the device has the data.
+/// `page-cache-flush` counts as not blocking, since only a few of its writes do.
 fn writes_block(shard: &Shard) -> bool {
     let log = &shard.config.log;
     let is_cached =

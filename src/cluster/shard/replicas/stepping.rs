@@ -28,7 +28,8 @@ pub(in crate::cluster::shard) struct FetchedBatch {
     pub(in crate::cluster::shard) bytes: Bytes,
 }
 
-/// The records that belong to an input, for the outputs that append them.
+/// The records that accompany a state machine's input. The outputs that append records take them
+/// from here.
 pub(super) enum InputData<'a> {
     Nothing,
     Produced { part: &'a ProducePart, record_count: i64, append_started: MonotonicTime },
@@ -51,7 +52,8 @@ impl<L: Log> Replicas<L> {
         self.step_with(cx, slot, input, &InputData::Nothing);
     }
 
-    /// As [`Replicas::step`], but without reading the clock or applying topic settings.
+    /// Steps a state machine like [`Replicas::step`], but without reading the clock or applying
+    /// topic settings.
     pub(super) fn step_with<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -65,8 +67,9 @@ impl<L: Log> Replicas<L> {
         self.finish_step(cx, slot, input_data, may_change_isr);
     }
 
-    /// Steps a follower with a fetch response. `batches` are those of `fetched`, and `records`
-    /// begins with them if they came in one piece.
+    /// Steps a follower's state machine with a fetch response. `batches` holds the bytes of the
+    /// batches that `fetched` describes. If the response's records arrived in one buffer, `records`
+    /// is that buffer, and begins with those batches.
     pub(in crate::cluster::shard) fn step_fetched<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -81,7 +84,8 @@ impl<L: Log> Replicas<L> {
         self.finish_step(cx, slot, &InputData::Fetched { batches, records, received }, false);
     }
 
-    /// Tells a state machine how far its log's files have followed it, if that has changed.
+    /// Tells a replica's state machine which log start offset is stored on disk and whether a
+    /// truncation is still pending, and carries out any resulting outputs.
     pub(in crate::cluster::shard) fn report_stored<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -191,7 +195,8 @@ impl<L: Log> Replicas<L> {
         }
     }
 
-    /// Hands the batch that a leader just appended to the remote WAL, as the log has stamped it.
+    /// Passes the batch that a leader has just appended to the remote WAL. The batch is read back
+    /// from the log, so that it has its offset and leader epoch.
     #[inline(never)]
     fn upload<P: ShardEnv<Log = L>>(
         &mut self,
@@ -204,7 +209,8 @@ impl<L: Log> Replicas<L> {
         let Some(replica) = self.get(slot) else { return };
         let wanted = ReadRange { from: base_offset, until: end_offset, bytes_max: 0 };
         let read = replica.log.read(cx.io, operation, wanted, &mut batches);
-        // If the batch has left memory, followers get it from the disk.
+        // If the batch is no longer in memory, it is not uploaded, and followers get it from the
+        // leader's disk.
         let (Ok(LogRead::Done(_)), [data]) = (read, &batches[..]) else { return };
         let (publisher_epoch, bytes, data) = (leader_epoch, data.len(), data.clone());
         let batch = Batch { base_offset, end_offset, leader_epoch, publisher_epoch, bytes, data };
@@ -221,7 +227,8 @@ impl<L: Log> Replicas<L> {
 
     fn want_acknowledgement(&mut self, slot: Slot, fetch: FollowerFetch) {
         let Some(replica) = self.get_mut(slot) else { return };
-        // An unsent fetch carries the news. A classic one has no durable offset.
+        // If a fetch is still unsent, it carries the acknowledgement. A classic fetch has no
+        // durable offset, and must not gain one.
         match &mut replica.next_fetch {
             Some(unsent) => {
                 unsent.durable_offset = unsent.durable_offset.and(fetch.durable_offset);
@@ -245,7 +252,7 @@ impl<L: Log> Replicas<L> {
             self.slots.values_mut().for_each(|replica| replica.log.age_producers());
         }
         self.refresh_overview();
-        // Timers are set again only by the next refresh, so this ends.
+        // The loop ends, because timers are set again only by the next refresh.
         while let Some(slot) = self.overview.pop_due(now) {
             let Some(replica) = self.get_mut(slot) else { continue };
             let sends_offsets = replica.sends_offsets_at.take_if(|at| *at <= now).is_some();
@@ -277,8 +284,9 @@ impl<L: Log> Replicas<L> {
         self.step(cx, slot, input);
     }
 
-    /// Drops the traces of an earlier role and the unsent requests of an earlier leader epoch. The
-    /// state machine may wait for the disk before it replaces them.
+    /// Prepares a replica for the role in `metadata`: drops the traces of its earlier role and the
+    /// unsent requests of an earlier leader epoch. The requests are dropped here because the state
+    /// machine may wait for the disk before it replaces them.
     pub(in crate::cluster::shard) fn before_role(
         &mut self,
         slot: Slot,
@@ -303,7 +311,8 @@ impl<L: Log> Replicas<L> {
 }
 
 impl<L: Log> Replica<L> {
-    /// Drops what was to be sent about the log as it was before a truncation or restart.
+    /// Drops the unsent requests and timestamps, which describe the log as it was before a
+    /// truncation or restart.
     fn forget_unsent(&mut self) {
         self.follower_trace.clear();
         (self.next_fetch, self.next_acknowledgement) = (None, None);

@@ -5,18 +5,20 @@ use std::ops::{AddAssign, SubAssign};
 use crate::kafka::protocol::partition::Partition;
 use crate::kafka::protocol::partition::high_watermark::{HighWatermark, Hold};
 
-/// Gauges of the current replicas, then counters, which also include deleted replicas.
+/// The metrics of a shard's replicas. The gauges cover the current replicas, and the three ISR
+/// counters also include deleted ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// All replicas.
+    /// The number of replicas.
     pub replicas: u64,
-    /// Replicas that lead their partition.
+    /// The number of replicas that lead their partition.
     pub leaders: u64,
-    /// Leaders under min ISR.
+    /// The number of leaders whose ISR is below min ISR.
     pub under_min_isr: u64,
-    /// Leaders with a pending ISR proposal.
+    /// The number of leaders with a pending ISR proposal.
     pub isr_pending: u64,
-    /// Leaders whose records wait for min ISR.
+    /// The number of leaders with records that cannot be committed because the ISR is below min
+    /// ISR.
     pub stalled: u64,
     /// Committed ISR expansions.
     pub isr_expands: u64,
@@ -27,7 +29,7 @@ pub struct Tally {
 }
 
 impl Tally {
-    /// Of one replica.
+    /// Returns the tally of the single replica whose state machine is `machine`.
     pub(super) fn of(machine: &Partition) -> Tally {
         let counters = machine.isr_counters();
         Tally {
@@ -42,7 +44,7 @@ impl Tally {
         }
     }
 
-    /// Without the counters.
+    /// Returns only the gauges, with the counters set to zero.
     pub(super) fn gauges(self) -> Tally {
         Tally { isr_expands: 0, isr_shrinks: 0, isr_failed_updates: 0, ..self }
     }
@@ -73,7 +75,8 @@ impl SubAssign for Tally {
     }
 }
 
-/// Records wait, and what they wait for is a larger ISR.
+/// Returns whether the leader has uncommitted records and its high watermark is held because the
+/// ISR is below min ISR.
 fn is_stalled(machine: &Partition) -> bool {
     let decision = machine.high_watermark_decision();
     let is_held = matches!(decision, Some(HighWatermark::Hold(Hold::UnderMinIsr { .. })));

@@ -28,7 +28,7 @@ impl<L: Log> Replica<L> {
         }
     }
 
-    /// Checks that the disk takes records.
+    /// Returns an error if the disk is too full for more records.
     pub(in crate::cluster::shard) fn require_space<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -36,7 +36,8 @@ impl<L: Log> Replica<L> {
         if self.log.has_space() { Ok(()) } else { self.refuse(cx) }
     }
 
-    /// Appends a follower's batches, with which `records` begins.
+    /// Appends the `batches` that a follower has fetched. If `records` is given, it is one buffer
+    /// that begins with those batches, which the log may keep without copying.
     fn append_batches(
         &mut self,
         batches: &[FetchedBatch],
@@ -133,7 +134,7 @@ impl<L: Log> Replicas<L> {
         if let Some(Some(offset)) = check(cx.shard, written) {
             self.durable(cx, slot, offset, completed);
         }
-        // More may have been appended while this group was in flight.
+        // More records may have been appended while this write was in flight.
         self.mark_dirty(slot);
     }
 

@@ -1,5 +1,5 @@
-//! Failed disk reads: the log line, the notice to the controller, and the rebuild. The rules are in
-//! `protocol::broker::DamagedLogs`.
+//! Handles failed disk reads: logs them, notifies the controller, and rebuilds the damaged log from
+//! the leader. The rules are in `protocol::broker::DamagedLogs`.
 
 use std::{fmt, io};
 
@@ -18,8 +18,8 @@ use crate::kafka::types::{Offset, TopicPartition};
 const MEDIA_ERRORS: [i32; 4] = [libc::EIO, libc::ENODATA, libc::EBADMSG, libc::EUCLEAN];
 
 impl<L: Log> Replica<L> {
-    /// Pushes the batches of a completed disk read and returns the offset after the last. `None` if
-    /// the read failed, which is then reported.
+    /// Pushes the batches of a completed disk read to `out`, and returns the offset after the last
+    /// one. If the read failed, reports the failure and returns `None`.
     pub(in crate::cluster::shard) fn finish_read<P: ShardEnv>(
         &self,
         cx: &mut Context<'_, P>,
@@ -76,7 +76,8 @@ pub(super) fn send_notices<P: ShardEnv>(cx: &mut Context<'_, P>, replicas: &Repl
     }
 }
 
-/// The partition and its state, if its log is damaged and is to be deleted now.
+/// Returns the partition and its state if its log is damaged and may now be deleted, to be fetched
+/// again from the leader.
 pub(super) fn to_rebuild<P: ShardEnv>(
     cx: &mut Context<'_, P>,
     replicas: &Replicas<P::Log>,

@@ -1,8 +1,8 @@
-//! A broker without metadata that it may act on halts: it stays up, takes no roles, and closes the
-//! connections of clients, which then try another broker.
+//! Halts a broker that has no metadata that it may act on. A halted broker stays up, takes no
+//! roles, and closes the connections of clients, which then try another broker.
 //!
-//! A halt before the registration ends with it. A later one lasts, since the logs have turned out
-//! to be ahead of the metadata.
+//! A halt that begins before the broker has registered ends when it registers. A later halt is
+//! permanent, because it means that the logs have turned out to be ahead of the metadata.
 
 use std::fmt;
 
@@ -14,7 +14,7 @@ use crate::kafka::protocol::broker::may_take_roles;
 use crate::kafka::types::{BrokerEpoch, TopicPartition};
 use crate::runtime::engine::{ConnectionId, Io};
 
-/// In [`Message::Registered`], this epoch halts a shard.
+/// The broker epoch that, in [`Message::Registered`], tells a shard to halt.
 pub(in crate::cluster::shard) const NO_EPOCH: BrokerEpoch = BrokerEpoch(-1);
 pub(in crate::cluster::shard) const RESTORE_MANUAL: &str =
     "see docs/reference/operations.md, Restoring the controllers";
@@ -26,7 +26,8 @@ pub(in crate::cluster::shard) fn halt(shard: &mut Shard) {
     shard.post_all(|| Message::Registered(NO_EPOCH));
 }
 
-/// Halts, since `evidence` shows that the data directory is ahead of the metadata.
+/// Logs that the data directory is ahead of the controllers' metadata, and halts the broker.
+/// `evidence` begins the log line and says how that is known.
 pub(in crate::cluster::shard) fn halt_outdated<P: ShardEnv>(
     cx: &mut Context<'_, P>,
     evidence: fmt::Arguments<'_>,
@@ -66,7 +67,8 @@ impl<P: ShardEnv> Host<P> {
         }
     }
 
-    /// Whether a frame on this connection closes it.
+    /// Returns whether a frame on `connection` should close it, which is so for clients and leaders
+    /// while the broker is halted.
     pub(in crate::cluster::shard) fn must_close(&self, connection: ConnectionId) -> bool {
         self.shard.is_halted
             && (self.clients.owns(connection) || self.following.leader_of(connection).is_some())

@@ -1,4 +1,5 @@
-//! What the metadata log means for this broker: replicas to host, roles to take.
+//! Applies the metadata log to a shard: opens and deletes the replicas that this broker hosts, and
+//! tells each whether it leads or follows.
 
 mod damage;
 mod halting;
@@ -29,32 +30,40 @@ use crate::kafka::types::{BrokerEpoch, Offset, PartitionId, Replication, TopicId
 /// How far a shard has applied the metadata log to its replicas.
 #[derive(Default)]
 pub(super) struct Roles {
-    /// What the metadata log touched before `has_roles`.
+    /// The partitions and settings that metadata records have changed and that are not yet applied
+    /// to the replicas. They accumulate until `has_roles` is set.
     touched: Touched,
-    /// Before `has_roles`: the last record that took each replica away from this broker.
+    /// For each replica that was removed from this broker, the offset of the last such record.
+    /// Collected only until `has_roles` is set.
     removals: BTreeMap<TopicPartition, Offset>,
-    /// Before `has_roles`: the epoch of this broker's last registration by another process.
+    /// The broker epoch of this broker's last registration by an earlier process. Tracked only
+    /// until `has_roles` is set.
     earlier_epoch: Option<BrokerEpoch>,
-    /// This process's own registration has been applied: replicas are hosted.
+    /// Whether this process's own registration has been applied. Only then does the shard host
+    /// replicas.
     has_roles: bool,
     /// Requests that arrived before `has_roles`.
     held: HeldRequests,
     /// Deleted replicas whose writes were in flight: their directories may still exist.
     deleting: Vec<(PartitionId, Slot)>,
-    /// Partitions that may need one of these directories, and are opened once it is gone.
+    /// The partitions that may need the directory of a replica in `deleting`. They are opened once
+    /// that directory is gone.
     postponed: BTreeSet<TopicPartition>,
-    /// The logs found at the start. One that cannot be opened may have records that no other has.
+    /// The logs that were found on disk at startup. If one of them cannot be opened, it may still
+    /// hold records that no other replica has.
     stored: BTreeSet<TopicPartition>,
     /// Partitions that a limit, such as a full disk, has kept from being opened.
     unserved: BTreeSet<TopicPartition>,
-    /// The last of those that was tried again.
+    /// The partition in `unserved` that was retried last.
     retried: Option<TopicPartition>,
 }
 
 impl Roles {
-    /// Applies the committed records of one metadata fetch; if they begin below the applied offset,
-    /// they are a snapshot. Roles follow from the state after the last record, and only once this
-    /// broker's registration is in it.
+    /// Applies the committed records of one metadata fetch. If they begin below the applied offset,
+    /// they are a snapshot.
+    ///
+    /// Roles are derived from the state after the last record, and only once that state includes
+    /// this process's registration.
     pub(super) fn apply<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -82,14 +91,16 @@ impl Roles {
             return cx.shard.fail(error);
         }
         let begins = !self.has_roles && may_take_roles(&cx.shard.metadata, own, cx.shard.epoch);
-        // Until the copy is replaced, the next start yields whatever a crash has left.
+        // Mark the superseded logs before the stored copy of the metadata is replaced. If the
+        // broker crashes in between, the next start still finds the old copy and repeats this step.
         if begins
             && cx.shard.yields_logs
             && let Err(error) = superseded::mark_logs(cx)
         {
             return cx.shard.fail(error);
         }
-        // The other shards get these records only after this call.
+        // Store the copy before acting on the records. The other shards get them only after this
+        // call.
         if cx.shard.is_first() && (begins || self.has_roles) {
             cx.env.copy_metadata(&cx.shard.metadata, (!begins && !is_snapshot).then_some(records));
         }
@@ -188,7 +199,8 @@ impl Roles {
         }
     }
 
-    /// The slot of a partition's replica, if this shard has or is to have one.
+    /// Returns the slot of this shard's replica of `id`, opening the replica first if it is
+    /// assigned here and not open yet.
     fn open_if_hosted<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -235,11 +247,14 @@ fn removed_replica(shard: &Shard, record: &Record) -> Option<TopicPartition> {
     (before.contains(own) && !change.replicas.as_ref()?.contains(own)).then_some(change.id)
 }
 
-/// A log found at the start is deleted only if the metadata log records its topic's deletion or
-/// its replica's removal. Otherwise a snapshot may have replaced that record, but the controllers
-/// may also have lost their data or been restored from a backup. A backup can also end between a
-/// replica's removal and its return, so a removal counts only if no replica was added after it.
-/// Returns all logs found.
+/// Sets aside the stored logs that are no longer assigned to this broker, unless their deletion is
+/// certain. Returns all logs that were found.
+///
+/// A log found at startup is deleted only if the metadata log records the deletion of its topic or
+/// the removal of its replica. Without such a record, a snapshot may have replaced it, but the
+/// controllers may also have lost their data or been restored from a backup. A backup can also end
+/// between a replica's removal and its return, so a removal counts only if no replica was added
+/// after it.
 fn set_unknown_logs_aside<P: ShardEnv>(
     cx: &mut Context<'_, P>,
     touched: &Touched,
@@ -262,8 +277,9 @@ fn set_unknown_logs_aside<P: ShardEnv>(
     Ok(stored.into_iter().collect())
 }
 
-/// The partition and its state, if it is this shard's and not assigned to this broker. As in Kafka,
-/// a log of it is deleted, also one that was found at the start and not set aside.
+/// Returns the partition and its state if it belongs to this shard but is not assigned to this
+/// broker. As in Kafka, the caller then deletes its log, including one that was found at startup
+/// and not set aside.
 fn unassigned(shard: &Shard, id: TopicPartition) -> Option<(TopicPartition, PartitionMetadata)> {
     let partition = shard.metadata.partition(id)?;
     let is_assigned = partition.replicas.contains(&shard.config.node_id);
@@ -294,7 +310,7 @@ fn step_changed<P: ShardEnv>(
     }
 }
 
-/// Opens (and recovers) the log of a replica and gives it a machine without a role yet.
+/// Opens and recovers a replica's log, and creates its state machine, which has no role yet.
 fn open<P: ShardEnv>(
     cx: &mut Context<'_, P>,
     replicas: &mut Replicas<P::Log>,
@@ -337,7 +353,7 @@ fn drop_replica<P: ShardEnv>(
     mut last: PartitionMetadata,
 ) {
     let Some(slot) = replicas.slot(id) else { return };
-    // A last change of role fails the requests that still wait.
+    // A final change to having no leader fails the requests that are still waiting.
     last.leader = None;
     last.leader_epoch.0 += 1;
     last.partition_epoch.0 += 1;

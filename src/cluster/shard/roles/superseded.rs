@@ -1,5 +1,6 @@
-//! The logs of a broker that has missed a rebuild of the controllers. The rules are in
-//! `protocol::broker::SupersededLog`.
+//! Handles the superseded logs of a broker that has missed a rebuild of the controllers. Each such
+//! log is either set aside (it *yields*) once another replica leads, or adopted if this replica is
+//! elected. The rules are in `protocol::broker::SupersededLog`.
 
 use super::halt_if_ahead;
 use crate::cluster::shard::env::ShardEnv;
@@ -15,12 +16,13 @@ fn fate(shard: &Shard, id: TopicPartition) -> SupersededLog {
     partition.map_or(SupersededLog::Yields, |it| SupersededLog::of(it, shard.config.node_id))
 }
 
-/// Sets aside the stored logs that yield already, and marks the others.
+/// Sets aside the stored logs that must already yield, and marks the others as superseded.
 pub(super) fn mark_logs<P: ShardEnv>(cx: &mut Context<'_, P>) -> Result<(), HostError> {
     cx.env.yield_logs(&|id| fate(cx.shard, id) != SupersededLog::Yields)
 }
 
-/// The partition and its state, if its log is marked and is to be set aside now.
+/// Returns the partition and its state if its log is marked as superseded and must now be set
+/// aside.
 pub(super) fn to_yield<P: ShardEnv>(
     cx: &Context<'_, P>,
     id: TopicPartition,
@@ -31,7 +33,7 @@ pub(super) fn to_yield<P: ShardEnv>(
     Some((id, cx.shard.metadata.partition(id)?.to_partition_metadata()))
 }
 
-/// Removes the mark of a log that is about to lead.
+/// Removes the superseded mark from the log of `id` if this replica is about to lead.
 pub(super) fn adopt_if_elected<P: ShardEnv>(
     cx: &mut Context<'_, P>,
     replicas: &Replicas<P::Log>,

@@ -1,7 +1,8 @@
-//! What waits for a shard's roles: requests that arrive before it has caught up with the metadata
-//! log, replicas whose directory is still being deleted, and those that could not be opened.
+//! Holds back work until a shard can do it: requests that arrive before the shard has caught up
+//! with the metadata log, replicas whose directory is still being deleted, and replicas that could
+//! not be opened.
 //!
-//! Like Kafka, a starting broker accepts connections but does not respond. From incomplete metadata
+//! Like Kafka, a starting broker accepts connections but does not respond. With incomplete metadata
 //! it would deny that topics exist, which clients treat as final.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,12 +18,12 @@ use crate::kafka::protocol::metadata::Touched;
 use crate::kafka::types::{MonotonicTime, TopicPartition};
 use crate::runtime::engine::{ConnectionId, Io};
 
-/// Each connection's frames, and when they arrived.
+/// The held request frames of each connection, with their arrival times.
 pub(super) type HeldRequests = BTreeMap<ConnectionId, Vec<(Bytes, MonotonicTime)>>;
 
 impl<P: ShardEnv> Host<P> {
-    /// Takes roles without waiting for this broker's registration. Unsafe for the data: the
-    /// simulator uses it to show why.
+    /// Takes roles without waiting for this broker's registration. This can lose data, and exists
+    /// only so that the simulator can show that.
     pub(crate) fn take_roles_early(&mut self) {
         self.roles.has_roles = true;
     }
@@ -42,7 +43,8 @@ impl<P: ShardEnv> Host<P> {
         self.roles.held.retain(|&held, _| self.clients.owns(held));
         let frames = self.roles.held.entry(connection).or_default();
         frames.push((frame, received));
-        // Reading on after the first request is how a client that gives up is noticed.
+        // Reading pauses only at the second request. Until then the shard keeps reading, so that it
+        // notices a client that gives up and disconnects.
         if frames.len() > 1 {
             io.pause_reading(connection, true);
         }
@@ -54,7 +56,8 @@ impl<P: ShardEnv> Host<P> {
         self.groups.follow_roles(cx, &self.replicas);
     }
 
-    /// Tries them in turn, up to the first that stays unserved. The environment paces the attempts.
+    /// Tries to open the unserved partitions round robin, and stops at the first that fails again.
+    /// The environment limits the rate of attempts.
     fn retry_unserved(&mut self, io: &mut dyn Io) {
         loop {
             let Roles { unserved, retried, .. } = &mut self.roles;
@@ -69,7 +72,8 @@ impl<P: ShardEnv> Host<P> {
         }
     }
 
-    /// Continues with whatever need not wait any longer.
+    /// Opens the postponed and unserved partitions that can now be opened, and handles the held
+    /// requests once the shard has its roles.
     pub(in crate::cluster::shard) fn resume_waiting(&mut self, io: &mut dyn Io) {
         if !self.roles.postponed.is_empty() {
             let partitions = std::mem::take(&mut self.roles.postponed);

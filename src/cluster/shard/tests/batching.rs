@@ -1,4 +1,5 @@
-//! What a shard does once per batch of events, and states that must not go unnoticed.
+//! Tests of the work that a shard does once per batch of events, and of impossible states, which
+//! must stop the shard.
 
 use super::*;
 use crate::cluster::shard::message::{Part, PartitionResponse, Sender};
@@ -25,7 +26,8 @@ fn one_response_takes_all_appends_of_a_batch_to_a_follower() {
     assert_eq!(batches.collect::<Vec<_>>(), [3, 1]);
 }
 
-/// Such a read completes at once without records, however often it is repeated.
+/// A read for zero bytes completes at once without records, however often it is repeated, so the
+/// session must wait for the deadline instead.
 #[test]
 fn a_session_read_for_no_records_waits_until_its_deadline() {
     let mut leader = Leader::of(1);

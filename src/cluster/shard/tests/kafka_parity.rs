@@ -12,7 +12,7 @@ use crate::kafka::types::{ProducerEpoch, ProducerId};
 use crate::kafka::wire::Request;
 
 const NO_SESSION: (i32, i32) = (0, -1);
-/// Of each batch that [`Leader::produce`] appends.
+/// The size in bytes of each batch that [`Leader::produce`] appends.
 const BATCH_BYTES: i32 = 73;
 
 /// Appends a record and has the follower acknowledge the log up to `end`.
@@ -118,7 +118,7 @@ fn list_offsets_checks_placement_and_leader_epoch() {
     }
 }
 
-/// A response without an error would mean that nothing is committed.
+/// A response without an error would tell the client that the group has no committed offset.
 #[test]
 fn offset_fetch_v1_reports_errors_by_partition() {
     let topic = OffsetFetchRequestTopic::default().with_partition_indexes(vec![0]);

@@ -20,7 +20,8 @@ fn a_request_for_offsets_survives_a_change_of_leader() {
     broker.host.on_message(&mut broker.io, Message::Metadata(records));
     broker.host.on_batch_end(&mut broker.io);
 
-    // Partition 1 has asked each leader in turn, and neither request has been sent.
+    // Partition 1 is queued for a lookup at both its earlier and its current leader, and neither
+    // request has been sent.
     let replicas = &mut broker.host.replicas;
     let slot = replicas.slot(id(1)).unwrap();
     replicas.get_mut(slot).unwrap().wants_leader_offsets = true;

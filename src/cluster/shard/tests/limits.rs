@@ -1,4 +1,4 @@
-//! What one request and one connection can make a shard hold.
+//! Tests of the limits on the memory that one request or one connection can make a shard hold.
 
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;

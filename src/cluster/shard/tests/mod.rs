@@ -1,4 +1,5 @@
-//! Fetch sessions as fetchers see them, frame by frame, on logs that count how often they are looked at.
+//! Tests of fetch sessions, frame by frame as a fetcher sees them. The shard runs on in-memory logs
+//! that count how often they are accessed.
 
 mod batching;
 mod cold_reads;
@@ -52,7 +53,7 @@ struct Frames {
     sent: Vec<(ConnectionId, Bytes)>,
     closed: Vec<ConnectionId>,
     reads: Vec<OperationId>,
-    /// Its frames count as unsent until the test takes them.
+    /// A connection whose peer does not read: its frames count as unsent until the test takes them.
     not_reading: Option<ConnectionId>,
     now: MonotonicTime,
 }
@@ -103,7 +104,8 @@ impl Io for Frames {
 struct Counted {
     on_disk_below: Rc<Cell<i64>>,
     looks: Rc<Cell<u64>>,
-    /// Batches in memory, each said to take 1 MiB: its own, and of all logs.
+    /// The number of this log's batches in memory, each of which is reported as 1 MiB.
+    /// `all_remembered` is the total over all logs.
     remembered: usize,
     all_remembered: Rc<Cell<usize>>,
     batches: Vec<(Offset, Offset, Bytes)>,
@@ -249,7 +251,7 @@ impl Log for Counted {
 
 #[derive(Default)]
 struct Given {
-    /// Lower offsets need a disk read.
+    /// The offset below which a read must go to disk.
     on_disk_below: Rc<Cell<i64>>,
     looks: Rc<Cell<u64>>,
     remembered: Rc<Cell<usize>>,
@@ -319,7 +321,7 @@ impl Leader {
         Leader::with("", partitions)
     }
 
-    /// With more in its file.
+    /// Starts a leader whose node file also contains `settings`.
     fn with(settings: &str, partitions: i32) -> Leader {
         let text = format!(
             "node_id = 1\ncluster_id = \"c\"\nlisten = \"127.0.0.1:9092\"\ndata_dir = \"d\"\n\
@@ -378,7 +380,8 @@ impl Leader {
         self.frame(PRODUCER, &produce_frame(acks, partition));
     }
 
-    /// Sends a fetch; gives the answers since this was asked last.
+    /// Sends a fetch, and returns the responses that the connection has received since they were
+    /// last taken.
     fn fetch(&mut self, connection: ConnectionId, request: &FetchRequest) -> Vec<FetchResponse> {
         let frame = wire::encode_fetch_request(0, "fetcher", 17, request);
         self.frame(connection, &frame);
@@ -408,7 +411,7 @@ impl Leader {
     }
 }
 
-/// A request with one record.
+/// Encodes a Produce request with one record.
 fn produce_frame(acks: i16, partition: i32) -> Vec<u8> {
     produce_value(acks, partition, b"value")
 }
@@ -456,7 +459,7 @@ fn topic() -> TopicRef {
     TopicRef { name: Default::default(), id: TOPIC }
 }
 
-/// A fetch of these partitions from these offsets.
+/// Builds a fetch request for `partitions`, which are pairs of partition index and fetch offset.
 fn request(
     connection: ConnectionId,
     (session_id, session_epoch): (i32, i32),
@@ -492,7 +495,8 @@ fn request(
     }
 }
 
-/// Of each partition of an answer: number, high watermark, and whether there are records.
+/// Returns, for each partition of a response, its index, its high watermark, and whether it has
+/// records.
 fn told(answer: &FetchResponse) -> Vec<(i32, i64, bool)> {
     assert_eq!(answer.error, ErrorCode::None);
     let partitions = answer.topics.iter().flat_map(|topic| &topic.partitions);
@@ -508,8 +512,8 @@ fn all_told(answers: &[FetchResponse]) -> Vec<Vec<(i32, i64, bool)>> {
     answers.iter().map(told).collect()
 }
 
-/// How often logs are looked at while ten records go through the first of so many partitions, to a
-/// follower and a consumer that read them all.
+/// Counts the accesses to all logs of a topic with `partitions` partitions, while ten records pass
+/// through partition 0 to a follower and a consumer that both fetch every partition.
 fn looks(partitions: i32) -> u64 {
     let mut leader = Leader::of(partitions);
     let replica = leader.open(REPLICA, partitions);
@@ -548,7 +552,7 @@ fn all_partitions_together_take_no_more_memory_than_they_may() {
     assert_eq!(leader.host.place().remembered.get(), 4);
 }
 
-/// As Kafka's clients expect it (KIP-227).
+/// Sessions behave as Kafka's clients expect (KIP-227).
 #[test]
 fn a_session_repeats_its_reads_until_the_client_updates_or_forgets_them() {
     let mut leader = Leader::of(3);
@@ -561,7 +565,7 @@ fn a_session_repeats_its_reads_until_the_client_updates_or_forgets_them() {
     assert_eq!(all_told(&leader.answers(CONSUMER)), [[]], "nothing new is told by nothing");
     leader.produce(1);
     leader.fetch(REPLICA, &request(REPLICA, (follower, 2), &[(1, 1)]));
-    // Asked again without a word: the client is where it was.
+    // A request that lists no partition reads from the same offset again.
     for epoch in [2, 3] {
         assert_eq!(all_told(&leader.fetch(CONSUMER, &ask(epoch, &[]))), [[(1, 1, true)]]);
     }
@@ -587,7 +591,8 @@ fn a_session_repeats_its_reads_until_the_client_updates_or_forgets_them() {
     );
 }
 
-/// One batch fits: a partition that got nothing comes first next time.
+/// Only one batch fits into a response, so a partition that got nothing must come first in the next
+/// one.
 #[test]
 fn partitions_take_turns_when_the_response_is_full() {
     let mut leader = Leader::of(3);
@@ -607,8 +612,8 @@ fn partitions_take_turns_when_the_response_is_full() {
     assert_eq!(read, [(0, 1), (1, 1), (2, 1)]);
 }
 
-/// What a pipelined follower acknowledges beside its fetch outlives the repetition of that read; and
-/// as long as it fetches, it counts as caught up.
+/// A pipelined follower's separate acknowledgement must survive when its parked read is repeated.
+/// The follower also counts as caught up for as long as it keeps fetching.
 #[test]
 fn a_repeated_read_takes_back_no_acknowledgement() {
     let mut leader = Leader::of(1);
@@ -640,7 +645,8 @@ fn a_repeated_read_takes_back_no_acknowledgement() {
     assert!(!machine.is_isr_pending(), "it was there a moment ago");
 }
 
-/// Kafka's ten minutes. A connection with a request in flight is not idle.
+/// The idle timeout is Kafka's default of ten minutes. A connection with a request in flight is not
+/// idle.
 #[test]
 fn idle_connections_are_closed() {
     let mut leader = Leader::of(1);
@@ -661,7 +667,8 @@ fn idle_connections_are_closed() {
     assert_eq!(closed_after(&mut leader, 1), (true, vec![PRODUCER]), "the other one waits");
 }
 
-/// A follower does not wait for a producer that got its response in an earlier batch.
+/// Serving a follower must not yield the CPU for a producer that got its response in an earlier
+/// batch of events.
 #[test]
 fn the_cpu_is_yielded_only_after_a_produce_response() {
     let mut leader = Leader::of(1);

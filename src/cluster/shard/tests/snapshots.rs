@@ -2,7 +2,8 @@
 
 use super::*;
 
-/// Loads a snapshot with these records after the two brokers'; the last one is at offset 100.
+/// Loads a snapshot that holds the registration `own`, the follower's registration and then `rest`.
+/// Its last record is at offset 100.
 fn load(leader: &mut Leader, own: Record, rest: Vec<Record>) {
     let records = [own, registration(FOLLOWER)].into_iter().chain(rest);
     let mut records: Vec<_> = (0..).map(Offset).zip(records).collect();
@@ -10,7 +11,7 @@ fn load(leader: &mut Leader, own: Record, rest: Vec<Record>) {
     leader.host.on_message(&mut leader.io, Message::Metadata(Arc::new(records)));
 }
 
-/// Each replica with whether it leads, and its log end offset.
+/// Returns each replica's partition, whether it leads, and its log end offset.
 fn replicas(leader: &Leader) -> Vec<(TopicPartition, bool, i64)> {
     let replicas = leader.host.replicas();
     let mut replicas: Vec<_> = replicas

@@ -1,11 +1,11 @@
-//! Fetch streams, frame by frame.
+//! Tests of fetch streams, frame by frame.
 
 use super::*;
 use crate::kafka::wire::{Decoded, FetchParams, FetchTopics, FrameEncoder, RequestDecoder};
 
 const AMPLE: u64 = 1 << 30;
 
-/// Partition 0 from `offset`.
+/// Builds the entry that asks for the records of partition 0 from `offset` on.
 fn listing(offset: i64) -> FetchPartition {
     FetchPartition {
         current_leader_epoch: Some(LeaderEpoch(4)),
@@ -19,7 +19,7 @@ fn acknowledgement(offset: i64, durable: i64) -> FetchPartition {
 }
 
 impl Leader {
-    /// With partition 0 listed, and the first response taken.
+    /// Returns a leader with an open stream for partition 0, whose first response has been taken.
     fn streaming(credit: u64) -> Leader {
         let mut leader = Leader::of(1);
         leader.update_stream(credit, &[listing(0)], &[]);

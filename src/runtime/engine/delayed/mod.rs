@@ -1,8 +1,9 @@
-//! Network delay for an app, invisible to the app and to the engine.
+//! Emulates network delay by wrapping an app. Neither the app nor the engine is aware of the delay.
 //!
-//! The side that opens a connection holds the frames of both directions, each for half the round
-//! trip that [`delay::link_to`] gives for the address. Nothing is copied, and the peer needs no
-//! knowledge of it. Connecting takes half a round trip. A process without delayed links runs its apps unwrapped.
+//! The side that opens a connection holds back the frames of both directions, each for half the
+//! round trip that [`delay::link_to`] gives for the address. Nothing is copied, and the peer needs
+//! to know nothing. Connecting takes half a round trip. A process without delayed links runs its
+//! apps unwrapped.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -21,10 +22,11 @@ use super::{
 use crate::kafka::types::{Engine, MonotonicTime};
 use crate::runtime::measure::delay::{self, Hold, Link};
 
-/// Bytes on their way out of one connection that count as sent, like a TCP window.
+/// The emulated TCP window: the most bytes that one connection may have held back before further
+/// ones count as unsent.
 const WINDOW_BYTES: usize = 8 << 20;
 
-/// As [`super::run_client`], behind this process's delayed links.
+/// Runs `app` like [`super::run_client`], with this process's emulated network delays.
 pub(crate) fn run_client<A: App>(
     app: A,
     limits: Limits,
@@ -36,7 +38,7 @@ pub(crate) fn run_client<A: App>(
     }
 }
 
-/// As [`super::run`], behind this process's delayed links.
+/// Runs `app` like [`super::run`], with this process's emulated network delays.
 pub(crate) fn run<A: App>(
     engine: Engine,
     app: A,
@@ -52,15 +54,15 @@ pub(crate) fn run<A: App>(
 struct Delayed<A> {
     app: A,
     network: Network,
-    /// The app has finished, and what it sent last is still on its way.
+    /// Whether the app has finished while its last frames are still held back.
     is_draining: bool,
 }
 
 #[derive(Default)]
 struct Network {
-    /// One per delayed peer.
+    /// One path for each peer that has a delay.
     paths: Vec<Path>,
-    /// The delayed connections only.
+    /// The connections that have a delay. Others are not tracked.
     connections: BTreeMap<ConnectionId, Connection>,
     /// The pieces of the frame that is being sent.
     scratch: Vec<Bytes>,
@@ -69,11 +71,12 @@ struct Network {
 struct Connection {
     path: usize,
     outbound_bytes: usize,
-    /// By the app, which gets no more frames.
+    /// Whether the app has closed the connection, and so must get no more of its frames.
     is_closed: bool,
 }
 
-/// Each direction is first in, first out: jitter does not reorder.
+/// The frames and events held back for one peer. Each direction is first in, first out, so jitter
+/// does not reorder frames.
 struct Path {
     link: Arc<Link>,
     outbound: VecDeque<(Hold, ConnectionId, Outbound)>,
@@ -100,7 +103,8 @@ impl Network {
             .insert(connection, Connection { path, outbound_bytes: 0, is_closed: false });
     }
 
-    /// Returns an event that is not delayed.
+    /// Holds `event` back if it belongs to a delayed connection. Otherwise returns it for immediate
+    /// delivery.
     fn hold(&mut self, io: &dyn Io, event: Event) -> Option<Event> {
         let (Event::Frame { connection, .. }
         | Event::Connected { connection }
@@ -149,7 +153,8 @@ impl Network {
         }
     }
 
-    /// The next event of path `index` that is due. A frame counts as received now.
+    /// Removes and returns the next inbound event of path `index` whose delay has passed. A frame's
+    /// receive time is set to now.
     fn take_due(&mut self, index: usize, io: &dyn Io) -> Option<Event> {
         let path = &mut self.paths[index];
         loop {
@@ -237,7 +242,7 @@ impl<A: App> App for Delayed<A> {
     }
 }
 
-/// The engine as the app sees it.
+/// The engine's `Io` as the wrapped app sees it, which holds back frames on delayed connections.
 struct DelayedIo<'a> {
     io: &'a mut dyn Io,
     network: &'a mut Network,

@@ -1,4 +1,4 @@
-//! An app behind a delayed link, and an echoing server.
+//! Tests of an app that talks to an echo server over a delayed link.
 
 use std::io::{Read, Write as _};
 use std::net::TcpListener;

@@ -29,15 +29,15 @@ use super::{
 use crate::kafka::types::{Idle, MonotonicTime};
 use crate::runtime::measure::clock;
 
-/// Events taken by one wait; the next one takes the rest.
+/// The most events that one call of `epoll_wait` returns. Any others are left for the next call.
 const EVENTS_MAX: usize = 256;
 
-// A connection's token is its id, which is above these.
+// A connection's token is its id, which is always greater than these three reserved tokens.
 const WAKER: Token = Token(0);
 const TIMER: Token = Token(1);
 const LISTENERS: Token = Token(2);
 
-/// Hosts `app` on the calling thread until it is finished, and gives it back.
+/// Runs `app` on the calling thread until it is finished, and returns it.
 pub(super) fn run<A: App>(
     mut app: A,
     limits: Limits,
@@ -46,12 +46,13 @@ pub(super) fn run<A: App>(
     host(&mut app, limits, options).map(|()| app)
 }
 
-/// Not generic, so that the loop is compiled once for all apps.
+/// Runs the event loop. The function is not generic, so that the loop is compiled only once for all
+/// apps.
 fn host(app: &mut dyn App, limits: Limits, options: LoopOptions) -> Result<(), EngineError> {
     if let Some(cpu) = options.cpu {
         affinity::pin_to(cpu).map_err(failed("sched_setaffinity"))?;
     }
-    // Dropping it waits for the disk operations in flight.
+    // Dropping the reactor waits for the disk operations in flight.
     let mut reactor = Reactor::new(Epoll::new(options.idle)?, limits)?;
     let epoll = &reactor.backend;
     for (fd, token) in [(reactor.waker().as_raw_fd(), WAKER), (epoll.timer.as_raw_fd(), TIMER)] {
@@ -81,7 +82,8 @@ struct Socket {
     /// The latest connection in this slot.
     connection: Option<ConnectionId>,
     is_readable: bool,
-    /// An error or the end of the stream follows the data, and no further event will announce it.
+    /// Whether an error or the end of the stream follows the unread data. No further epoll event
+    /// will announce it.
     has_ended: bool,
     on_readable: Option<Operation>,
     on_writable: Option<Operation>,
@@ -92,9 +94,9 @@ struct Epoll {
     events: Events,
     timer: Timer,
     idle: Idle,
-    /// By the connection's slot.
+    /// The state of each socket, indexed by its connection's slot.
     sockets: Vec<Socket>,
-    /// Listeners whose backlog was empty.
+    /// The listeners whose backlog was empty, and which wait for the next epoll event.
     waiting_listeners: Vec<RawFd>,
     ready: VecDeque<Operation>,
     readers: Readers,
@@ -114,12 +116,12 @@ impl Epoll {
         })
     }
 
-    /// Closing `fd` ends its registration.
+    /// Registers `fd` with epoll. The registration ends when `fd` is closed.
     fn register(&self, fd: RawFd, token: Token, interest: Interest) -> io::Result<()> {
         self.poll.registry().register(&mut SourceFd(&fd), token, interest)
     }
 
-    /// The state of `connection`, which is registered at first use.
+    /// Returns the readiness state of `connection`, registering its socket with epoll on first use.
     fn socket(&mut self, connection: &Connection) -> &mut Socket {
         let (id, slot) = (connection.id, slot_of(connection.id));
         if self.sockets.len() <= slot {
@@ -277,7 +279,8 @@ impl Reactor<Epoll> {
                 let socket = &mut self.backend.sockets[slot_of(id)];
                 socket.is_readable =
                     matches!(result, Ok(length) if length == room || socket.has_ended);
-                // The read may return bytes that were sent after `now`.
+                // The clock is read again, because the read may have returned bytes that were sent
+                // after `now`.
                 self.received(id, encoded(result), clock::now());
             }
             Operation::Send(id) => self.writable(id, now),
@@ -286,7 +289,8 @@ impl Reactor<Epoll> {
     }
 }
 
-/// A system call's result as the reactor takes it.
+/// Converts a system call's result to io_uring's convention, which the reactor expects: a count, or
+/// a negated errno.
 fn encoded(result: io::Result<usize>) -> i32 {
     result.map_or_else(|error| -error.raw_os_error().unwrap_or(libc::EIO), |count| count as i32)
 }

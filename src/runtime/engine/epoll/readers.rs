@@ -1,5 +1,5 @@
-//! A shard's threads for disk reads. They are apart from those that write, so that a consumer of old
-//! data never delays a commit. Reads need no order and share one queue.
+//! A shard's threads for disk reads. They are separate from the threads that write, so that a
+//! consumer of old data never delays a commit. Reads need no order and share one queue.
 
 use std::io;
 use std::thread::{self, JoinHandle};
@@ -11,12 +11,12 @@ use crate::runtime::engine::reactor::Read;
 use crate::runtime::engine::{Waker, affinity};
 use crate::runtime::measure::threads;
 
-/// Threads are started as they are needed, up to this many.
+/// The most reader threads of one shard. Threads are started only as they are needed.
 const THREADS_MAX: usize = 8;
 
 type Done = (Read, io::Result<usize>);
 
-/// Dropping it waits for the reads handed over so far.
+/// The reader threads of one shard. Dropping them waits for all reads submitted so far.
 pub(super) struct Readers {
     jobs: Option<Sender<Read>>,
     queue: Receiver<Read>,
@@ -32,7 +32,8 @@ impl Readers {
         Readers { jobs: Some(jobs), queue, completed, done, threads: Vec::new(), in_flight: 0 }
     }
 
-    /// Starts a thread if all are busy. Fails only if there is none at all.
+    /// Starts another thread if all are busy. Fails only if that is impossible and no thread exists
+    /// yet.
     pub(super) fn reserve(&mut self, waker: Waker) -> io::Result<()> {
         if self.in_flight < self.threads.len() || self.threads.len() == THREADS_MAX {
             return Ok(());
@@ -56,7 +57,7 @@ impl Readers {
         Ok(())
     }
 
-    /// Hands a read over, after [`Readers::reserve`].
+    /// Queues a read for the threads. Call [`Readers::reserve`] first.
     pub(super) fn submit(&mut self, read: Read) {
         let delivered = self.jobs.as_ref().is_some_and(|jobs| jobs.send(read).is_ok());
         assert!(delivered, "the queue of reads closed while its shard was running");
@@ -85,7 +86,7 @@ fn perform(read: &mut Read) -> io::Result<usize> {
     loop {
         let (fd, rest) = (read.fd, &mut read.buffer[filled..]);
         let position = (read.position + filled as u64) as libc::off_t;
-        // SAFETY: `rest` outlives the call and its length is its own.
+        // SAFETY: `rest` outlives the call, and the length passed is that of `rest`.
         let length =
             retried(|| unsafe { libc::pread(fd, rest.as_mut_ptr().cast(), rest.len(), position) })?;
         filled += length;

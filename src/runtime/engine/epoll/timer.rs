@@ -24,8 +24,9 @@ impl Timer {
         Ok(Timer { fd, expires_at: None })
     }
 
-    /// Makes the descriptor readable at `deadline` or earlier: a deadline that keeps moving away
-    /// costs no system call per wait. `deadline` must be after `now`.
+    /// Makes the descriptor readable at `deadline`, which must be after `now`, or earlier. A timer
+    /// that is already set to an earlier time is left alone, so a deadline that keeps being
+    /// postponed costs no system call per wait.
     pub(super) fn expire_by(
         &mut self,
         deadline: MonotonicTime,
@@ -50,7 +51,8 @@ impl Timer {
         Ok(())
     }
 
-    /// Notes that the descriptor became readable. Setting it again clears that without a read.
+    /// Notes that the timer has fired. The descriptor need not be read, because setting the timer
+    /// again clears it.
     pub(super) fn expired(&mut self) {
         self.expires_at = None;
     }

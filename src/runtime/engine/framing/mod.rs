@@ -1,8 +1,9 @@
-//! Frames: four bytes of big-endian length, then that many bytes. Cuts them out of what arrives and
-//! queues them for sending; never looks inside one.
+//! Splits a received byte stream into frames, and queues frames for sending. A frame is a four-byte
+//! big-endian length followed by that many bytes; this module never looks at its contents.
 //!
-//! Hot path: no allocation once the buffers have grown, unless the application keeps frames. Both
-//! buffers restart at their beginning when they are empty, so a light load stays in the CPU cache.
+//! This is on the hot path: nothing is allocated once the buffers have grown, unless the
+//! application keeps frames. Both buffers restart at their beginning when they are empty, so a
+//! light load stays in the CPU cache.
 
 pub(super) mod placing;
 
@@ -13,18 +14,21 @@ use std::mem::MaybeUninit;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 const LENGTH_BYTES: usize = 4;
-/// First size of a read buffer: loopback hands over up to a segment of 64 KiB at once.
+/// The initial size in bytes of a read buffer. Loopback delivers segments of up to 64 KiB at once.
 const CHUNK_BYTES_MIN: usize = 64 * 1024;
-/// Largest read buffer taken on the word of a length prefix alone.
+/// The most bytes that are allocated for a frame merely because its length prefix says so. Beyond
+/// this, the buffer grows only as data arrives.
 const CHUNK_BYTES_MAX: usize = 1024 * 1024;
-/// Between frames a buffer is used on while it has this much room left: frames that are kept would
-/// otherwise each hold a whole buffer in memory.
+/// The least free space, in bytes, with which a read buffer is still used for the next frame.
+/// Without this reuse, each frame that the app keeps would pin a whole buffer in memory.
 const ROOM_BYTES_MIN: usize = 4 * 1024;
-/// A read buffer that reads keep filling doubles up to this size.
+/// The size in bytes up to which a read buffer doubles when reads keep filling it.
 const CHUNK_BYTES_GROWN: usize = 512 * 1024;
-/// Pieces up to this size are copied when queued, which costs less than an iovec entry each.
+/// The size in bytes up to which a piece is copied when it is queued. For small pieces, a copy
+/// costs less than an iovec entry.
 const COPY_BYTES_MAX: usize = 2 * 1024;
-/// First and largest size of the buffer that they are copied into.
+/// The initial size in bytes of the buffer that small pieces are copied into. It doubles up to
+/// `STAGING_BYTES_MAX`.
 const STAGING_BYTES_MIN: usize = 2 * COPY_BYTES_MAX;
 const STAGING_BYTES_MAX: usize = 2 * super::DEFERRED_BYTES_MAX;
 
@@ -40,15 +44,16 @@ fn rewind(buffer: &mut BytesMut) {
 pub struct FrameReader {
     buffer: BytesMut,
     frame_bytes_max: usize,
-    /// Size of the next read buffer; follows the largest frame seen, so that a connection with
-    /// large frames does not move each of them while it grows.
+    /// The size in bytes of the next read buffer. It grows with the largest frame seen, so that
+    /// large frames are not copied repeatedly while their buffer grows.
     chunk_bytes: usize,
-    /// The last read filled a buffer that may still double.
+    /// Whether the last read filled a buffer that may still double, so the next read needs a larger
+    /// one.
     must_grow: bool,
 }
 
 impl FrameReader {
-    /// A reader that refuses frames longer than `frame_bytes_max`.
+    /// Creates a reader that refuses frames longer than `frame_bytes_max` bytes.
     pub fn new(frame_bytes_max: usize) -> FrameReader {
         FrameReader {
             buffer: BytesMut::new(),
@@ -58,9 +63,11 @@ impl FrameReader {
         }
     }
 
-    /// Room to read into, never empty: what the frame begun still lacks, but no more than 1 MiB or
-    /// what arrived so far; between frames 4 KiB to 1 MiB. Its address holds until the next call of
-    /// a method of this reader.
+    /// Returns the buffer space to read into, which is never empty. Its address stays valid until
+    /// the next call of any method of this reader.
+    ///
+    /// Within a frame, the space covers at least the frame's missing bytes, capped at 1 MiB or at
+    /// what has arrived so far, whichever is more. Between frames it is 4 KiB to 1 MiB.
     pub fn spare(&mut self) -> &mut [MaybeUninit<u8>] {
         rewind(&mut self.buffer);
         let needed = match self.begun_frame_bytes() {
@@ -74,7 +81,7 @@ impl FrameReader {
         self.buffer.spare_capacity_mut()
     }
 
-    /// Takes in the first `length` bytes of [`FrameReader::spare`].
+    /// Marks the first `length` bytes of [`FrameReader::spare`] as received.
     ///
     /// # Safety
     /// Those bytes must have been written since `spare` was called, with no other call between.
@@ -87,12 +94,12 @@ impl FrameReader {
         }
     }
 
-    /// Whether the last read has filled all the room it had.
+    /// Returns whether the last read filled all the space that it was given.
     pub fn is_full(&self) -> bool {
         self.buffer.len() == self.buffer.capacity()
     }
 
-    /// Takes in a copy of `bytes`.
+    /// Appends a copy of `bytes`, as if they had been received.
     pub fn extend(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             let room = self.spare().len().min(bytes.len());
@@ -102,8 +109,9 @@ impl FrameReader {
         }
     }
 
-    /// The next whole frame without its length; `Ok(None)` until more bytes arrive. The error is
-    /// the frame length received that is negative or above the limit; the stream is unusable then.
+    /// Returns the next complete frame without its length prefix, or `Ok(None)` until more bytes
+    /// arrive. The error is a received frame length that is negative or above the limit, after
+    /// which the stream is unusable.
     pub fn next_frame(&mut self) -> Result<Option<BytesMut>, i32> {
         let Some(prefix) = self.buffer.first_chunk::<LENGTH_BYTES>() else { return Ok(None) };
         let length = i32::from_be_bytes(*prefix);
@@ -120,12 +128,14 @@ impl FrameReader {
         Ok(Some(self.buffer.split_to(frame_bytes)))
     }
 
-    /// Whether a frame has begun and not ended, once [`FrameReader::next_frame`] gave `Ok(None)`.
+    /// Returns whether a frame is partly received. This is meaningful only after
+    /// [`FrameReader::next_frame`] has returned `Ok(None)`.
     pub fn is_mid_frame(&self) -> bool {
         !self.buffer.is_empty()
     }
 
-    /// Size with prefix of the frame begun; `None` while its length is unknown or not acceptable.
+    /// Returns the size in bytes, including the prefix, of the partly received frame. Returns
+    /// `None` if there is none, or if its length is unknown or invalid.
     fn begun_frame_bytes(&self) -> Option<usize> {
         let prefix = self.buffer.first_chunk::<LENGTH_BYTES>()?;
         let frame_bytes = usize::try_from(i32::from_be_bytes(*prefix)).ok()?;
@@ -134,14 +144,14 @@ impl FrameReader {
     }
 }
 
-/// Frames on their way out of one connection.
+/// The frames that wait to be sent on one connection.
 ///
 /// The bytes of a queued piece do not move until [`SendQueue::advance`] has passed them or the
 /// queue is cleared.
 #[derive(Debug, Default)]
 pub struct SendQueue {
     pieces: VecDeque<Bytes>,
-    /// Copies of the latest small pieces; sent after `pieces`.
+    /// Copies of the most recent small pieces, which are sent after `pieces`.
     staged: BytesMut,
     /// Size of the allocation of `staged`.
     staging_bytes: usize,
@@ -172,7 +182,8 @@ impl SendQueue {
         }
     }
 
-    /// Pieces queued; adjacent small ones are merged.
+    /// Returns the number of queued pieces. Adjacent small pieces have been merged and count as
+    /// one.
     pub fn pieces(&self) -> usize {
         self.pieces.len() + usize::from(!self.staged.is_empty())
     }
@@ -187,7 +198,7 @@ impl SendQueue {
         count
     }
 
-    /// Takes the first `length` bytes off the queue.
+    /// Removes the first `length` bytes from the queue, once they have been sent.
     ///
     /// # Panics
     /// When fewer are queued.
@@ -228,7 +239,7 @@ impl SendQueue {
         self.bytes = 0;
     }
 
-    /// Queues bytes that are whole frames already, or no frames.
+    /// Queues `piece` as it is, without adding a length prefix.
     pub(super) fn push(&mut self, piece: Bytes) {
         if piece.len() <= COPY_BYTES_MAX {
             return self.stage(&piece);
@@ -251,7 +262,7 @@ impl SendQueue {
         self.bytes += piece.len();
     }
 
-    /// Makes the staged bytes a piece, so that another can follow them.
+    /// Moves the staged bytes to the end of `pieces`, so that another piece can follow them.
     fn seal(&mut self) {
         if !self.staged.is_empty() {
             self.pieces.push_back(self.staged.split().freeze());

@@ -1,7 +1,9 @@
-//! Receives large frames into memory that the app chooses after a look at their first bytes.
+//! Receives large frames directly into memory that the app chooses after it has seen their first
+//! bytes. This is called *placing* a frame.
 //!
-//! What arrived before the choice is copied. To keep that small, a read ends shortly behind such a
-//! frame, and the next few reads are short too. Other connections read as they always do.
+//! The bytes that arrived before the app chose are copied. To keep that copy small, a read ends
+//! shortly after the end of a placed frame, and the next few reads are short too. Connections
+//! without placed frames read as usual.
 
 use std::rc::Rc;
 
@@ -9,14 +11,18 @@ use bytes::{Bytes, BytesMut};
 
 use super::{FrameReader, LENGTH_BYTES};
 
-/// Derived: a log copies up to two blocks of a frame anyway, and a producer that is limited to
-/// 64 KiB should stay above it.
+/// The size in bytes of the smallest frame that is offered to the placer. Smaller frames gain
+/// little, because a log copies up to two blocks of a frame anyway. The value stays below 64 KiB so
+/// that the requests of a producer with that limit still qualify.
 pub(crate) const PLACED_BYTES_MIN: usize = 48 << 10;
-/// What the app sees of a frame. Derived: it holds the longest topic name and a client id like it.
+/// The number of bytes at the start of a frame (its head) that the placer sees. They hold the
+/// longest topic name and a client id of similar length.
 const HEAD_BYTES: usize = 768;
-/// The length of a short read, which has space for a small frame before a head.
+/// The length in bytes of a short read, which has space for a small frame followed by the head of a
+/// large one.
 const LOOKAHEAD_BYTES: usize = 1024;
-/// A connection returns to long reads after this many short ones without a large frame.
+/// The number of short reads without a placed frame after which a connection returns to full-size
+/// reads.
 const SHORT_READS: u8 = 4;
 
 /// Memory for one frame. Its bytes keep their address.
@@ -32,13 +38,14 @@ impl<T: AsRef<[u8]> + AsMut<[u8]> + Send + 'static> FrameBuffer for T {
 
 type Place = dyn Fn(&[u8], bool, usize) -> Option<Box<dyn FrameBuffer>>;
 
-/// An app's choice of memory for large frames.
+/// An app's callback that chooses the memory for large frames.
 #[derive(Clone)]
 pub struct FramePlacer(Rc<Place>);
 
 impl FramePlacer {
-    /// `place` gets a frame's first bytes, whether this side opened its connection, and the length
-    /// of the buffer to give. That length is the peer's word, so `place` must bound its memory.
+    /// Creates a placer from `place`, which is given a frame's first bytes, whether this side
+    /// opened the connection, and the length of the buffer to return. That length comes from the
+    /// peer, so `place` must bound the memory that it hands out.
     pub(crate) fn new(
         place: impl Fn(&[u8], bool, usize) -> Option<Box<dyn FrameBuffer>> + 'static,
     ) -> FramePlacer {
@@ -69,12 +76,12 @@ struct Arriving {
 
 /// A [`FrameReader`] that offers large frames to a [`FramePlacer`].
 pub(in crate::runtime::engine) struct PlacingReader {
-    /// It is empty while a frame is `arriving`.
+    /// The reader for frames that are not placed. Its buffer is empty while a frame is `arriving`.
     pub(in crate::runtime::engine) plain: FrameReader,
     placer: Option<FramePlacer>,
     is_outgoing: bool,
     arriving: Option<Arriving>,
-    /// The frame at the front of `plain` has been offered already.
+    /// Whether the frame at the front of `plain` has already been offered to the placer.
     is_offered: bool,
     short_reads: u8,
 }
@@ -96,7 +103,7 @@ impl PlacingReader {
         }
     }
 
-    /// Address and length of the room to read into, as [`FrameReader::spare`].
+    /// Returns the address and length of the space to read into, like [`FrameReader::spare`].
     pub(in crate::runtime::engine) fn spare(&mut self) -> (*mut u8, usize) {
         if let Some(Arriving { buffer, filled, .. }) = &mut self.arriving {
             let spare = &mut (**buffer).as_mut()[*filled..];
@@ -107,7 +114,8 @@ impl PlacingReader {
         (spare.as_mut_ptr().cast(), spare.len().min(length_max))
     }
 
-    /// Takes in the first `length` bytes of the room. Gives whether they filled it.
+    /// Marks the first `length` bytes of the spare space as received. Returns whether they filled
+    /// it.
     ///
     /// # Safety
     /// As for [`FrameReader::received`].
@@ -116,14 +124,15 @@ impl PlacingReader {
             arriving.filled += length;
             return arriving.filled == arriving.frame_bytes + LOOKAHEAD_BYTES;
         }
-        // SAFETY: the caller's.
+        // SAFETY: the caller guarantees that the bytes were written.
         unsafe { self.plain.received(length) };
         let was_short = self.short_reads > 0;
         self.short_reads -= u8::from(was_short);
         self.plain.is_full() || (was_short && length == LOOKAHEAD_BYTES)
     }
 
-    /// Whether the next read ends with a frame or a head, however much has arrived.
+    /// Returns whether reads are currently limited to the end of a frame or a head, so that a read
+    /// may leave received data in the socket.
     pub(in crate::runtime::engine) fn is_placing(&self) -> bool {
         self.short_reads > 0
     }
@@ -133,7 +142,8 @@ impl PlacingReader {
         self.arriving.is_some() || self.plain.is_mid_frame()
     }
 
-    /// See [`FrameReader::next_frame`]. It must have given `Ok(None)` before the next read.
+    /// Returns the next complete frame, like [`FrameReader::next_frame`]. Call it until it returns
+    /// `Ok(None)` before the next read.
     #[inline]
     pub(in crate::runtime::engine) fn next_frame(&mut self) -> Result<Option<Frame>, i32> {
         if self.arriving.is_some() {
@@ -150,8 +160,9 @@ impl PlacingReader {
         Ok(frame.map(Frame::Plain))
     }
 
-    /// Offers the frame at the front of `plain`. One that is whole already stays there, but still
-    /// shows that short reads are worth it.
+    /// Offers the frame at the front of `plain` to the placer. A frame that has already arrived
+    /// completely stays in `plain`, but if the placer accepts it, short reads are still switched on
+    /// for the next frames.
     fn offer(&mut self, frame_bytes: usize) {
         let arrived = &self.plain.buffer[LENGTH_BYTES..];
         let (Some(placer), Some(head), false) =
@@ -188,7 +199,7 @@ mod tests {
 
     use super::*;
 
-    /// Places the frames whose first byte is not zero.
+    /// Returns a reader that places the frames whose first byte is not zero.
     fn reader() -> PlacingReader {
         let placer = FramePlacer::new(|head, _, length| {
             (head[0] > 0).then(|| Box::new(vec![0xdd_u8; length]) as _)

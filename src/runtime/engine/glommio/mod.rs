@@ -1,21 +1,28 @@
-//! The `glommio` engine: one glommio executor per shard hosts the same [`App`] as the other engines.
+//! The `glommio` engine: one glommio executor per shard runs the same [`App`] as the other engines.
 //!
-//! The app runs in one task. Other tasks, one per connection that reads, one per connection whose
-//! peer is slow, one per disk operation in flight, put events into the shard's queue and wake that
-//! task; it takes all events there are and then calls `on_batch_end` once. Wakes are thus batched.
+//! The app runs in one task. There is a further task for each connection being read, each
+//! connection whose peer is slow, and each disk operation in flight. These put events into the
+//! shard's queue and wake the app's task, which takes all queued events and then calls
+//! `on_batch_end` once.
 //!
-//! glommio 0.9.0 has hazards that its shape here avoids (spec/io.md section 1):
-//! - It may sleep for ever with runnable tasks when it is preempted often: the preempt timer stays
-//!   at its default, no task queue asks for a latency, and the watchdog watches each shard.
-//! - It panics in the executor's thread where io_uring is forbidden: io_uring is probed first.
-//! - It never looks at its rings while tasks are runnable (up to the preempt timer, 100 ms): a
-//!   reader that could go on reading goes through the ring first (connection.rs).
-//! - It watches no foreign descriptor: a [`Waker`](super::Waker) is a socket pair here. It is
-//!   written to once per batch even while the shard runs, so that wakes cannot keep it from its rings.
-//! - It has no RWF_DSYNC: a file written with [`Sync::Dsync`](crate::kafka::types::Sync::Dsync) is opened
-//!   a second time with O_DSYNC (file.rs).
-//! - It takes a device for one with polled I/O after opening an empty file there (file.rs).
-//! - A task dropped by a panic may panic again: the app's panics are caught in the app's own task.
+//! The design avoids these hazards of glommio 0.9.0 (spec/io.md section 1):
+//! - glommio may sleep for ever with runnable tasks when it is preempted often. So the preempt
+//!   timer stays at its default, no task queue asks for a latency, and the watchdog watches each
+//!   shard.
+//! - glommio panics in the executor's thread where io_uring is forbidden, so io_uring is probed
+//!   first.
+//! - glommio does not poll its rings while tasks are runnable (up to the preempt timer, 100 ms). So
+//!   a reader that could keep reading goes through the ring first (connection.rs).
+//! - glommio watches only its own descriptors, so a [`Waker`](super::Waker) is a socket pair here.
+//!   The socket is written to once per batch even while the shard runs, so that wakes cannot keep
+//!   the shard from polling its rings.
+//! - glommio has no RWF_DSYNC, so a file written with
+//!   [`Sync::Dsync`](crate::kafka::types::Sync::Dsync) is opened a second time with O_DSYNC
+//!   (file.rs).
+//! - glommio wrongly concludes that a device supports polled I/O after it has opened an empty file
+//!   there (file.rs).
+//! - A task that is dropped by a panic may panic again, so the app's panics are caught in the app's
+//!   own task.
 
 mod connection;
 mod file;
@@ -38,15 +45,15 @@ use crate::kafka::types::Idle;
 use crate::runtime::measure::threads;
 
 const ENGINE: &str = "glommio";
-/// Memory for registered buffers per ring, of three. glommio's default of 10 MiB exceeds the usual
-/// memlock limit of 8 MiB, and it then goes on without registered buffers.
+/// The bytes of registered buffers for each of glommio's three rings. Its default of 10 MiB exceeds
+/// the usual memlock limit of 8 MiB, in which case it continues without registered buffers.
 const IO_MEMORY_BYTES: usize = 1 << 20;
 
-/// Hosts `app` on the calling thread until it is finished, and gives it back. What is
-/// in flight on the disk is waited for; what sockets have not taken is not.
+/// Runs `app` on the calling thread until it is finished, and returns it. Disk operations in flight
+/// are awaited, but bytes that sockets have not accepted are dropped.
 ///
 /// # Errors
-/// io_uring is forbidden, memlock is below 512 KiB, or the program panicked.
+/// io_uring is forbidden, memlock is below 512 KiB, or the app panicked.
 pub fn run<A: App>(app: A, limits: Limits, options: LoopOptions) -> Result<A, EngineError> {
     probe_io_uring()?;
     let outcome = catch_unwind(AssertUnwindSafe(|| host(app, limits, options)));
@@ -54,7 +61,8 @@ pub fn run<A: App>(app: A, limits: Limits, options: LoopOptions) -> Result<A, En
 }
 
 fn host<A: App>(app: A, limits: Limits, options: LoopOptions) -> Result<A, EngineError> {
-    // The executor starts one thread for blocking calls, and panics where the system gives none.
+    // Check that a thread can be started. The executor starts one for blocking calls, and panics if
+    // that fails.
     let tried = threads::start("glommio blocking", || ());
     let has_ended = tried.map_err(|source| failed("starting the executor", source))?.join();
     has_ended.map_err(|panic| EngineError::panicked(ENGINE, &*panic))?;
@@ -75,7 +83,8 @@ fn host<A: App>(app: A, limits: Limits, options: LoopOptions) -> Result<A, Engin
     })
 }
 
-/// The loop: take all events, tell the app that the batch ended, sleep.
+/// Runs the app's event loop: delivers all queued events, ends the batch, and sleeps until there is
+/// more to do.
 async fn live<A: App>(mut app: A, shard: &Rc<Shard>, heartbeat: &Heartbeat) -> A {
     let mut io = Rc::clone(shard);
     app.start(&mut io);
@@ -94,7 +103,8 @@ async fn live<A: App>(mut app: A, shard: &Rc<Shard>, heartbeat: &Heartbeat) -> A
     }
 }
 
-/// A panic of the app ends the app, not the executor, which can then be ended in order.
+/// Runs `program` and turns its panic into an error, so that the executor survives and can be shut
+/// down in order.
 async fn catching<A>(program: impl Future<Output = A>) -> Result<A, EngineError> {
     let mut program = pin!(program);
     poll_fn(|context| match catch_unwind(AssertUnwindSafe(|| program.as_mut().poll(context))) {

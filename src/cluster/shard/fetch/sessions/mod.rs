@@ -28,7 +28,8 @@ use crate::kafka::wire::{
 };
 use crate::runtime::engine::ConnectionId;
 
-/// Kafka's `max.incremental.fetch.session.cache.slots`, which a broker's shards divide.
+/// The most fetch sessions that a broker caches, divided among its shards. The value is the default
+/// of Kafka's `max.incremental.fetch.session.cache.slots`.
 const CACHE_SLOTS: usize = 1000;
 
 /// The fetch sessions of a shard's connections.
@@ -39,10 +40,10 @@ pub(in crate::cluster::shard) struct FetchSessions {
     timers: Timers,
     /// Sessions whose waiting request may be complete.
     changed: Vec<Slot>,
-    /// Streams whose next response waits for their socket.
+    /// The streams whose next response waits for their socket to drain.
     blocked: Vec<Slot>,
     next_read: u64,
-    /// Scratch space.
+    /// The lists of a response, which are reused to avoid allocating.
     response: FetchResponseTopics,
 }
 
@@ -52,7 +53,7 @@ struct Session {
     waiting: Option<WaitingRequest>,
     stream: Option<Stream>,
     budget: Arc<ResponseBudget>,
-    /// It is in [`FetchSessions::changed`].
+    /// Whether this session is listed in [`FetchSessions::changed`].
     has_changed: bool,
 }
 
@@ -60,8 +61,9 @@ struct WaitingRequest {
     request: RequestContext,
     params: FetchParams,
     deadline: MonotonicTime,
-    /// A request that does not wait for records needs the results of all reads that it starts: their
-    /// numbers, and how many are missing.
+    /// The numbers of the reads whose results must arrive before responding; `missing` counts those
+    /// still outstanding. Only a request that does not wait for records has any: it needs every
+    /// read that it starts.
     required: Range<u64>,
     missing: u64,
     accumulator: Option<Accumulator<TopicPartition>>,
@@ -101,7 +103,8 @@ impl FetchSessions {
         requested: &FetchTopics,
         response: &FetchResponseTopics,
     ) -> i32 {
-        // A connection may have sent several such fetches.
+        // The connection may have pipelined several fetches that each open a session, so close the
+        // previous one.
         self.close(cx, clients, connection);
         let mut partitions = FetchSession::new(is_follower);
         for ((topic, requested), (_, responses)) in requested.iter().zip(response.iter()) {
@@ -166,7 +169,7 @@ impl FetchSessions {
             return send_response(cx, clients, request, NO_SESSION, &mut self.response);
         }
         if session.partitions.len() > ELEMENTS_MAX {
-            // No full fetch could list so many.
+            // A session may not grow beyond the number of partitions that a full fetch can list.
             self.end(cx.shard, request.connection);
             let evicted = session_error(ErrorCode::FetchSessionIdNotFound);
             return clients.respond(cx.io, request, &evicted);
@@ -249,7 +252,7 @@ impl FetchSessions {
             if is_satisfied || waiting.deadline <= cx.shard.now {
                 self.respond(cx, clients, slot);
             } else if !session.budget.is_spent() {
-                // Reads that have timed out must not miss the next record.
+                // Restart the reads that have timed out, so that the next record is not missed.
                 session.start_reads(cx, replicas, slot, &mut self.next_read);
             }
         }
@@ -268,7 +271,8 @@ impl FetchSessions {
         if let Some(mut accumulator) = waiting.accumulator {
             accumulate(&mut accumulator, &mut session.partitions);
             for (id, fetched) in accumulator.into_fetched() {
-                // The read that continues these records is not at the client's own offset.
+                // Cancel the read that continues after these records, because it is not at the
+                // offset that the client will ask for next.
                 cancel(cx.shard, id, session.partitions.cancel_read(id));
                 add(cx.shard, id, fetched);
             }
@@ -367,7 +371,7 @@ impl Session {
     }
 }
 
-/// Removes the partitions that `fetch` has forgotten.
+/// Removes the partitions that `fetch` lists as forgotten, and cancels their reads.
 fn forget(
     shard: &mut Shard,
     partitions: &mut FetchSession<FetchPartition, Fetched>,

@@ -1,9 +1,10 @@
-//! A leader's side of a fetch stream: a follower's session that responds whenever it has records and
-//! credit, and then reads on from their end. Its requests have no responses. They list, forget and
-//! acknowledge partitions, and raise the credit.
+//! The leader's side of a fetch stream. A stream is a follower's fetch session in which the leader
+//! sends a response whenever it has records and credit, and then reads on from the end of those
+//! records. The follower's requests get no responses of their own. They add, forget and acknowledge
+//! partitions, and raise the credit (the bytes that the leader may send).
 //!
-//! Reads start only within `max_wait_ms` of the latest request. As in any session, a silent follower
-//! therefore stops counting as caught up.
+//! Reads start only within `max_wait_ms` of the latest request. As in any session, a silent
+//! follower therefore stops counting as caught up.
 
 use std::sync::Arc;
 
@@ -22,27 +23,30 @@ use crate::kafka::types::{MonotonicTime, TopicPartition};
 use crate::kafka::wire::{ELEMENTS_MAX, FetchParams, FetchPartition, FlatFetch};
 use crate::runtime::engine::{ConnectionId, Io};
 
-/// What a streaming session has in place of a waiting request.
+/// The state that a streaming session keeps instead of a waiting request.
 pub(super) struct Stream {
     session: Slot,
     connection: ConnectionId,
-    /// Of the latest request.
+    /// The parameters of the latest request.
     params: FetchParams,
     received: MonotonicTime,
     requests_applied: u64,
     sent_bytes: u64,
-    /// From then on a response is due even without records, to carry high watermarks and log starts.
+    /// The time from which a response is due even without records, so that the follower learns new
+    /// high watermarks and log start offsets.
     offsets_due: MonotonicTime,
 }
 
 impl Stream {
-    /// Whatever the credit, little is queued: at the connection's limit, the follower's
+    /// Returns whether the stream must wait for its socket to drain, whatever its credit. It stops
+    /// at half of the connection's limit on unsent bytes, because at the limit the follower's
     /// acknowledgements would no longer be read.
     fn is_socket_full(&self, io: &dyn Io) -> bool {
         io.unsent_bytes(self.connection) > UNSENT_BYTES_MAX / 2
     }
 
-    /// Passes a read or an acknowledgement to its partition. Returns its number.
+    /// Passes a read or an acknowledgement to its partition. Returns the number assigned to the
+    /// read.
     fn submit<P: ShardEnv>(
         &self,
         cx: &mut Context<'_, P>,
@@ -112,7 +116,9 @@ impl FetchSessions {
         for (topic, listed) in fetch.topics.iter() {
             for listed in listed {
                 let id = TopicPartition { topic: topic.id, partition: listed.partition };
-                // The fetch offset will run ahead of the follower, so it must not acknowledge.
+                // A stream's fetch offset runs ahead of what the follower has stored, so it must
+                // not count as an acknowledgement. An explicit durable offset is always set
+                // instead.
                 let end = listed.fetch_offset;
                 let durable_offset = Some(listed.durable_offset.map_or(end, |it| it.min(end)));
                 let asked = &FetchPartition { durable_offset, ..*listed };
@@ -158,7 +164,8 @@ impl FetchSessions {
         slot
     }
 
-    /// Sends a stream's next response if one is due and allowed, and reads on.
+    /// Sends a stream's next response if one is due and there is credit, and then starts the reads
+    /// for further records.
     pub(super) fn continue_stream<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
