@@ -1,4 +1,4 @@
-//! One thread's part of a cell, and how the threads of a cell start together.
+//! Divides a cell's work among its threads, and lets the threads start the load together.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -23,20 +23,22 @@ use crate::load::driver::trackers::Handover;
 /// all threads learn the start time.
 const BEGIN_PAUSE: Duration = Duration::from_millis(5);
 
-/// What the threads of a cell share. The hot path writes to it once a batch at most.
+/// The state that all threads of a cell share. The hot path writes to it at most once per batch.
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) partitioning: Partitioning,
-    /// Set if the producers are independent.
+    /// The settings of the independent producers, if the cell has any.
     pub(super) recipe: Option<Arc<Recipe>>,
     pub(super) client_id: String,
-    /// One for the consumer of each rank; empty if each thread reads just what it wrote.
+    /// The queues through which producer threads announce their batches, one for each consumer
+    /// thread. The list is empty if each thread consumes only what it produced itself.
     pub(super) handovers: Vec<Handover>,
     pub(super) other_brokers: Vec<SocketAddr>,
     pub(super) assignment: Vec<Vec<BrokerId>>,
-    /// The first thread has created the topic, and it is ready.
+    /// Whether the topic exists and is ready. The first thread creates it, and the others wait for
+    /// this flag.
     pub(super) has_topic: AtomicBool,
-    /// A thread has failed, so the others stop.
+    /// Whether a thread has failed, which makes the others stop.
     pub(super) has_failed: AtomicBool,
     /// The common start time of all threads' schedules.
     pub(super) began: OnceLock<MonotonicTime>,
@@ -53,12 +55,14 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    /// The warm-up of `spec`, or its extension through [`Options::warmup_ns`].
+    /// Returns the length of the warm-up: that of `spec`, or longer if it was extended through
+    /// [`Options::warmup_ns`].
     pub(super) fn warmup(&self, spec: &CellSpec) -> Duration {
         spec.warmup.max(Duration::from_nanos(self.warmup_ns.load(Ordering::Relaxed)))
     }
 
-    /// Each thread calls this once, when its connections are up; the last one starts the load.
+    /// Reports that the calling thread's connections are up. Each thread calls this once, and the
+    /// last call sets the load's start time.
     pub(super) fn connected(&self, now: MonotonicTime) {
         let earliest = now.plus(BEGIN_PAUSE);
         let start = self.start_at.unwrap_or(earliest);
@@ -68,8 +72,10 @@ impl Shared {
     }
 }
 
-/// A thread serves an equal part of each broker's partitions. Independent producers write to all
-/// partitions, so their threads divide the producers instead.
+/// The work of one thread, which is number `rank` of `ranks` threads of its kind.
+///
+/// Each thread serves an equal part of every broker's partitions. Independent producers write to
+/// all partitions, so their threads divide the producers among themselves instead.
 #[derive(Clone, Debug)]
 pub(super) struct Role {
     pub(super) rank: usize,
@@ -82,7 +88,7 @@ pub(super) struct Role {
 }
 
 impl Role {
-    /// The role of each thread, producers first. `spec` must be valid.
+    /// Returns the role of each thread, producers first. `spec` must be valid.
     pub(super) fn all(spec: &CellSpec, options: &Options) -> Vec<Role> {
         let ranks = options.producer_threads(spec);
         let is_split = spec.consume && options.separate_consumers;
@@ -140,7 +146,7 @@ impl Role {
         thread_of(partition / self.shared.topic.read_partitions.count, self.ranks, self.brokers)
     }
 
-    /// The numbers of this thread's producers within the cell.
+    /// Returns the cell-wide numbers of the producers that this thread runs.
     pub(super) fn producers(&self) -> impl ExactSizeIterator<Item = usize> {
         let count = match &self.shared.recipe {
             Some(recipe) if self.produces => recipe.producers,
@@ -149,12 +155,13 @@ impl Role {
         (self.rank..count).step_by(self.ranks)
     }
 
-    /// This thread's part of `total`; the parts of all ranks add up to it.
+    /// Returns this thread's part of `total`. The parts of all ranks add up to `total`.
     pub(super) fn part_of(&self, total: usize) -> usize {
         Stripe { index: self.rank, count: self.ranks }.part_of(total)
     }
 
-    /// Removes the leaders of other threads' partitions, so that nothing is sent to or for them.
+    /// Removes the leaders of other threads' partitions from `view`, so that this thread neither
+    /// produces to them nor fetches them.
     pub(super) fn restrict(&self, view: &mut View) {
         for (partition, leader) in view.leaders.iter_mut().enumerate() {
             *leader = leader.filter(|_| self.owns(partition));

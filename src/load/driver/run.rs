@@ -21,7 +21,8 @@ use crate::runtime::measure::evidence::{LoadEvidence, ThreadEvidence};
 use crate::runtime::measure::threads::own_runnable_time;
 use crate::runtime::measure::{clock, pages};
 
-/// Twice the fetch size limit, which a response may exceed by one batch.
+/// The size limit of a response frame, in bytes. It is twice the size limit of a fetch, which a
+/// response may exceed by one batch.
 const FRAME_BYTES_MAX: usize = 64 << 20;
 
 /// Runs one cell against the cluster at `bootstrap`, on the calling thread. If `stop` is set,
@@ -39,8 +40,8 @@ pub fn run_cell(
     run_roles(bootstrap, spec, &Options::default(), stop, progress).map(|part| part.outcome)
 }
 
-/// As [`run_cell`], on the threads that `options` ask for, and with what the driver observed of
-/// its own load. `progress` is called on the calling thread.
+/// Works like [`run_cell`], but on the threads that `options` specify, and also returns what the
+/// load generator observed of its own load. `progress` is called on the calling thread.
 pub(crate) fn observe_cell(
     bootstrap: SocketAddr,
     spec: &CellSpec,
@@ -88,7 +89,8 @@ pub(super) fn run_role(
         progress(now);
     };
     let cell = CellRun::new(bootstrap, spec, role, exchange, stop, &mut tick);
-    // Where the kernel refuses, timers fire some 50 us late, which the schedule lag shows.
+    // If the kernel refuses to reduce the timer slack, timers fire about 50 us late, which shows in
+    // the schedule lag.
     let _ = clock::use_finest_timers();
     let loop_options = LoopOptions { cpu, ..LoopOptions::default() };
     let cell = match &spec.access.login {
@@ -110,19 +112,21 @@ pub(super) fn run_role(
     Ok(part)
 }
 
-/// How busy the calling thread is during the measured part.
+/// Measures the calling thread's CPU utilisation during the measured period.
 #[derive(Default)]
 pub(crate) struct CpuMeter {
-    /// Elapsed time and CPU time.
+    /// The cell's elapsed time and the thread's CPU time at the first sample.
     first: Option<(Duration, Duration)>,
-    /// The share of one CPU used; `None` before the second sample.
+    /// The fraction of one CPU that the thread has used, or `None` before the second sample.
     pub(crate) share: Option<f64>,
     /// The time of the first sample, and how long the thread had been runnable by then.
     first_runnable: Option<(Instant, Duration)>,
 }
 
 impl CpuMeter {
-    /// Includes the drain, since reading the figure takes too long for every sample.
+    /// Returns the fraction of the time since the first sample in which the thread was running or
+    /// waiting for a CPU. The drain is included, because the kernel's counter is too slow to read
+    /// at every sample.
     fn runnable_share(&self) -> Option<f64> {
         let (began, before) = self.first_runnable?;
         Some(own_runnable_time()?.saturating_sub(before).div_duration_f64(began.elapsed()))

@@ -3,14 +3,15 @@
 //! The schedule does not depend on what was sent, so a stalled cluster cannot slow it down
 //! (spec/measurement.md M1, M4, M5).
 //!
-//! The cell's records are dealt to its partitions: partition `p` of `n` has records `p`, `p + n`,
-//! `p + 2n` … of a uniform schedule, and an independent Poisson process of rate `1/n` of a Poisson
-//! one (the sum of independent Poisson processes is one). Each partition can so walk its own
-//! schedule without memory, however far the cluster falls behind.
+//! By default the records go to the partitions round-robin. With uniform arrivals, partition `p` of
+//! `n` gets records `p`, `p + n`, `p + 2n` and so on. With Poisson arrivals, each partition has an
+//! independent Poisson process at `1/n` of the rate, and together they form a Poisson process at
+//! the full rate. Each partition can thus follow its own schedule without storing records, however
+//! far the cluster falls behind.
 //!
 //! Under another partitioner, record `i` of the uniform schedule belongs to the partition that has
-//! slot `i`. With Poisson arrivals that partition has all records between the uniform times `i` and
-//! `i + 1`, one on average, which again adds up to one Poisson process.
+//! slot `i`. With Poisson arrivals, that partition gets all records between the uniform times `i`
+//! and `i + 1`, one on average, which again adds up to one Poisson process.
 
 use std::sync::Arc;
 
@@ -19,12 +20,12 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::load::driver::partitioner::Slots;
 
-/// Micro-records per record: the resolution of a [`Rate`].
+/// The number of units per record in which a [`Rate`] is stored, which gives it six decimals.
 const MICRO: u128 = 1_000_000;
 /// Nanoseconds per second.
 const SECOND_NS: u128 = 1_000_000_000;
 
-/// Records per second over the whole cell; from 0.000001 to 1e12.
+/// A rate in records per second over the whole cell, from 0.000001 to 1e12.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rate {
     micro_records_per_s: u64,
@@ -36,10 +37,11 @@ pub struct Rate {
 pub struct RateError(pub f64);
 
 impl Rate {
-    /// From records per second, to six decimals.
+    /// Creates a rate of `records` per second, rounded to six decimals.
     ///
-    /// Errors: [`RateError`] for zero, negative, infinite and NaN, which would otherwise mean
-    /// "never" or "unlimited" by accident, and outside the range.
+    /// Errors: [`RateError`] if `records` is outside the supported range. That includes zero,
+    /// negative, infinite and NaN values, which could otherwise mean "never" or "unlimited" by
+    /// accident.
     pub fn per_second(records: f64) -> Result<Rate, RateError> {
         let micro = (records * MICRO as f64).round();
         if micro.is_finite() && (1.0..=1e18).contains(&micro) {
@@ -49,13 +51,14 @@ impl Rate {
         }
     }
 
-    /// Records per second.
+    /// Returns the rate in records per second.
     pub fn records_per_s(self) -> f64 {
         self.micro_records_per_s as f64 / MICRO as f64
     }
 
-    /// When record `index` of a uniform schedule is due, in nanoseconds after its start. Rational,
-    /// not a multiple of a rounded interval: off by less than a nanosecond at any index.
+    /// Returns the time at which record `index` of a uniform schedule is due, in nanoseconds after
+    /// its start. The time is computed as a fraction and not from a rounded interval, so its error
+    /// stays below a nanosecond at any index.
     #[inline]
     fn due(self, index: u64) -> Exact {
         let (scaled, rate) =
@@ -74,7 +77,8 @@ impl Rate {
     }
 }
 
-/// A time with the remainder of its division by the rate, so that sums need no division.
+/// A time in nanoseconds together with the remainder of the division by the rate that produced it,
+/// so that times can be added exactly without dividing again.
 #[derive(Clone, Copy, Debug, Default)]
 struct Exact {
     ns: u64,
@@ -84,14 +88,15 @@ struct Exact {
 /// How records are spread over time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Arrivals {
-    /// At equal intervals.
+    /// Records are due at equal intervals.
     Uniform,
-    /// As a Poisson process, with independent, exponentially distributed intervals.
+    /// Records are due as in a Poisson process, with independent, exponentially distributed
+    /// intervals.
     Poisson,
 }
 
 impl Arrivals {
-    /// The name in workloads and results.
+    /// Returns the name that workload files and results use.
     pub fn name(self) -> &'static str {
         match self {
             Arrivals::Uniform => "uniform",
@@ -100,12 +105,12 @@ impl Arrivals {
     }
 }
 
-/// One partition's share of the cell's records.
+/// Identifies one partition's part of the cell's records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Share {
     /// The partition's index, which is less than `of`.
     pub partition: u32,
-    /// How many partitions share the records; at least 1.
+    /// The number of partitions over which the records are spread, at least 1.
     pub of: u32,
 }
 
@@ -114,7 +119,8 @@ pub struct Share {
 pub struct Schedule {
     next_ns: u64,
     walk: Walk,
-    /// If set, `walk` runs over these slots alone.
+    /// The positions in the cell's schedule that a partitioner assigned to this partition. If they
+    /// are present, `walk` visits only those.
     slots: Option<Arc<Slots>>,
 }
 
@@ -124,7 +130,8 @@ pub struct Schedule {
 )]
 #[derive(Clone, Debug)]
 enum Walk {
-    /// The next `evenly` records follow the one that is `due`, each after `interval`.
+    /// Uniform arrivals. The current record is due at `due`. The next `evenly` records each follow
+    /// after `interval`, so their times need only an addition.
     Uniform {
         rate: Rate,
         index: u64,
@@ -141,8 +148,9 @@ enum Walk {
 }
 
 impl Schedule {
-    /// The schedule of `share` at `rate` over all shares. Only Poisson arrivals use the seed; each
-    /// partition draws from a stream of its own.
+    /// Creates the schedule of the partition that `share` names. `rate` is the total over all
+    /// partitions. Only Poisson arrivals use `seed`, from which each partition draws its own random
+    /// stream.
     pub fn new(rate: Rate, arrivals: Arrivals, share: Share, seed: u64) -> Schedule {
         Schedule::with_slots(rate, arrivals, share, seed, None)
     }
@@ -180,7 +188,7 @@ impl Schedule {
         schedule
     }
 
-    /// When the next record is due, in nanoseconds after the schedule's start.
+    /// Returns the time at which the next record is due, in nanoseconds after the schedule's start.
     #[inline]
     pub fn next_ns(&self) -> u64 {
         self.next_ns
@@ -200,7 +208,8 @@ impl Schedule {
         self.look_up();
     }
 
-    /// The due time of the record `records` places after the next, if it is before `limit_ns`.
+    /// Returns the due time of the record that comes `records` places after the next one, if that
+    /// time is before `limit_ns`.
     pub(super) fn ahead_ns(&self, records: u64, limit_ns: u64) -> Option<u64> {
         let mut ahead = self.clone();
         if let Walk::Uniform { index, step, .. } = &mut ahead.walk {
@@ -306,7 +315,8 @@ mod tests {
         assert_eq!(dealt, whole);
     }
 
-    /// Kolmogorov-Smirnov against the exponential distribution, at 1 % significance.
+    /// Asserts that a Kolmogorov-Smirnov test at 1 % significance accepts `gaps_ns` as
+    /// exponentially distributed with the mean `mean_ns`.
     fn assert_exponential(mut gaps_ns: Vec<f64>, mean_ns: f64) {
         gaps_ns.sort_by(f64::total_cmp);
         let n = gaps_ns.len() as f64;

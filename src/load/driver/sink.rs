@@ -1,5 +1,6 @@
-//! A Kafka endpoint on loopback that acknowledges every batch and stores nothing, to measure the
-//! driver alone. Its responses carry stage timestamps, so the driver does all its usual work.
+//! A Kafka endpoint on loopback that acknowledges every batch and stores nothing, for measuring the
+//! load generator alone. Its responses carry stage timestamps, so the load generator does all its
+//! usual work.
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -52,7 +53,8 @@ struct Sink {
 }
 
 impl Sink {
-    /// Ends when the peer closes the connection or sends what is not served.
+    /// Serves one connection until the peer closes it or sends a request that the sink does not
+    /// support.
     fn serve(self, mut socket: TcpStream) -> io::Result<()> {
         socket.set_nodelay(true)?;
         let mut buffer = BytesMut::new();
@@ -93,7 +95,7 @@ impl Sink {
         wire::encode_response(&head, &response).ok()
     }
 
-    /// Broker 0 leads everything.
+    /// Returns the metadata of a cluster in which this sink is broker 0 and leads every partition.
     fn metadata(self) -> MetadataResponse {
         let broker = MetadataResponseBroker::default()
             .with_host(StrBytes::from_string(self.address.ip().to_string()))

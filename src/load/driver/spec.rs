@@ -12,50 +12,52 @@ use crate::runtime::measure::clocks::Clocks;
 /// What to do with a batch whose produce request failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Retry {
-    /// Count it as failed.
+    /// The batch counts as failed, and is not retried.
     Never,
-    /// Retry only if the response proves that nothing was appended, so that no duplicates arise.
-    /// After any other failure the batch may or may not be in the log.
+    /// The batch is retried only if the response proves that nothing was appended, so that no
+    /// duplicates arise. After any other failure the batch may or may not be in the log.
     IfRefused,
-    /// Retry until the batch is acknowledged or the drain ends. Latency still counts from the
-    /// intended time. Without idempotence, a lost response can cause a duplicate; the checker
-    /// distinguishes these from duplicates that a broker made.
+    /// The batch is retried until it is acknowledged or the drain ends. Latency still counts from
+    /// the intended send time. Without idempotence, a lost response can cause a duplicate; the
+    /// checker distinguishes these from duplicates that a broker made.
     UntilAcknowledged,
 }
 
-/// One measured cell.
+/// The parameters of one measured cell.
 #[derive(Clone, Debug)]
 pub struct CellSpec {
-    /// A new topic, created by the cell.
+    /// The name of the topic, which the cell creates.
     pub topic: String,
     /// The topic's partition count; at least 1.
     pub partitions: u32,
     /// The topic's replication factor; at least 1.
     pub replication_factor: i16,
-    /// Topic configuration, by Kafka's names.
+    /// The topic's settings, under Kafka's names.
     pub topic_configs: Vec<(String, String)>,
-    /// What the producer waits for.
+    /// The producer's `acks` setting.
     pub acks: Acks,
     /// How load is offered.
     pub load: LoadMode,
-    /// Bytes of a record's value. At least 32.
+    /// The size of a record's value in bytes, at least 32.
     pub record_bytes: usize,
-    /// Largest encoded batch. A record that alone exceeds it makes a batch of its own.
+    /// The size limit of an encoded batch, in bytes. A record that exceeds it alone is sent as a
+    /// batch of its own.
     pub batch_bytes: usize,
-    /// A batch is sent this long after its oldest record was due, if it did not fill up before.
+    /// The time after its oldest record was due at which a batch is sent, unless it fills up
+    /// earlier.
     pub linger: Duration,
     /// The most produce requests in flight per connection; at least 1. The closed loop ignores it.
     pub in_flight_max: usize,
-    /// Producer connections to each broker that leads a partition; at least 1.
+    /// The number of producer connections to each broker that leads a partition, at least 1.
     pub connections: usize,
-    /// Fraction of each record that is zeros, 0 to 1.
+    /// The fraction of each record's body that is filled with zeros, from 0 to 1.
     pub compressible: f64,
-    /// Seeds the schedule and the payloads, so that a run can be repeated.
+    /// The seed of the schedule and the payloads, with which a run can be repeated.
     pub seed: u64,
-    /// The load before the measured part. Records due in it are excluded, however late they
-    /// complete.
+    /// The length of the load before the measured period. Records that are due in it are not
+    /// measured, however late they complete.
     pub warmup: Duration,
-    /// The measured part; follows the warm-up.
+    /// The length of the measured period, which follows the warm-up.
     pub duration: Duration,
     /// How long to wait for outstanding responses after the measured part.
     pub drain_timeout: Duration,
@@ -67,20 +69,20 @@ pub struct CellSpec {
     pub retry: Retry,
     /// Whether the producer is idempotent, so that retries cause no duplicates.
     pub idempotent: bool,
-    /// A request unanswered for this long has failed, and its connection is closed.
+    /// The time after which an unanswered request fails and its connection is closed.
     pub request_timeout: Duration,
     /// How long the topic's creation and its leaders' election may take.
     pub setup_timeout: Duration,
     /// The TLS and SASL settings.
     pub access: Access,
-    /// The clocks of brokers on other hosts, as far as they are known.
+    /// The offsets of the clocks of brokers on other hosts, as far as they are known.
     pub clocks: Clocks,
-    /// Blocks the driver for this share of each acknowledgement's latency, to test the regression
-    /// gate. Normally 0.
+    /// The fraction of each acknowledgement's latency for which the load generator blocks, in order
+    /// to test the regression gate. It is normally 0.
     pub injected_slowdown: f64,
 }
 
-/// A cell that cannot be run. Names the field, its value, and what is allowed.
+/// The error for a cell that cannot be run, which names the field, its value, and what is allowed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{field} = {value}: must be {allowed}")]
 pub struct SpecError {
@@ -92,16 +94,19 @@ pub struct SpecError {
     pub allowed: &'static str,
 }
 
-/// Bytes of a record besides its value and the varint lengths: attributes, timestamp delta (always
-/// 0), key length (below 64), header count.
+/// The bytes that a record needs besides its key, its value, its offset delta and its other varint
+/// lengths. They hold the attributes, the timestamp delta (always 0), the key length (below 64) and
+/// the header count.
 pub(super) const RECORD_FIXED_BYTES: usize = 4;
-/// Largest encoded offset delta: enough for 2^27 records, more than the largest batch holds.
+/// The most bytes that an encoded offset delta takes. That is enough for 2^27 records, more than
+/// the largest batch holds.
 const OFFSET_DELTA_BYTES_MAX: usize = 4;
-/// Largest batch size accepted: 1 GiB keeps record counts and sizes within the format's 32 bits.
+/// The largest accepted batch size, in bytes. 1 GiB keeps record counts and sizes within the
+/// format's 32 bits.
 const BATCH_BYTES_MAX: usize = 1 << 30;
 
 impl CellSpec {
-    /// Checks all fields against each other.
+    /// Checks that every field is in its range and that the fields fit together.
     ///
     /// Errors: [`SpecError`] for the first field that is out of range.
     pub fn check(&self) -> Result<(), SpecError> {
@@ -155,12 +160,13 @@ impl CellSpec {
         Ok(())
     }
 
-    /// When batches close: the most records that surely fit into `batch_bytes`, and the linger.
+    /// Returns the limits at which a batch closes: the most records that are certain to fit into
+    /// `batch_bytes`, and the linger time.
     pub fn batching(&self) -> Batching {
         self.batching_with_key(0)
     }
 
-    /// Most bytes that a record takes in a batch.
+    /// Returns the most bytes that a record with a key of `key_bytes` takes in a batch.
     pub(super) fn encoded_record_bytes(&self, key_bytes: usize) -> usize {
         let value_bytes = varint::size_of_i64(self.record_bytes as i64) + self.record_bytes;
         let body_bytes = RECORD_FIXED_BYTES + OFFSET_DELTA_BYTES_MAX + key_bytes + value_bytes;

@@ -1,4 +1,5 @@
-//! A topic that several cells load one after the other, so that only the first creates its logs.
+//! Lets several cells write to the same topic one after another, so that only the first has to
+//! create it.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
@@ -10,11 +11,13 @@ use crate::load::driver::metadata::View;
 #[derive(Debug, Default)]
 pub(crate) struct StandingTopic {
     exists: AtomicBool,
-    /// Where the consumers of the next cell start, by partition.
+    /// The offset in each partition at which the consumers of the next cell start.
     end_offsets: Vec<AtomicI64>,
-    /// Where it ended before the first cell, if it existed by then.
+    /// Each partition's end offset before the first cell. The list is empty if the topic did not
+    /// exist then.
     first_offsets: Vec<i64>,
-    /// The partitions that the cells read. They write to all, and other processes read the rest.
+    /// The partitions that this process's cells consume. The cells write to all partitions, and
+    /// other processes consume the remaining ones.
     pub(super) read_partitions: Stripe,
 }
 
@@ -24,7 +27,7 @@ impl StandingTopic {
         StandingTopic { end_offsets, ..StandingTopic::default() }
     }
 
-    /// A topic that exists already, and holds records up to these offsets.
+    /// Creates the state of an existing topic whose partitions end at `offsets`.
     pub(crate) fn ending_at(offsets: &[i64], read_partitions: Stripe) -> StandingTopic {
         let end_offsets = offsets.iter().copied().map(AtomicI64::new).collect();
         StandingTopic {
@@ -35,7 +38,7 @@ impl StandingTopic {
         }
     }
 
-    /// Removes the leaders of the partitions that other processes read.
+    /// Removes from `view` the leaders of the partitions that other processes consume.
     pub(super) fn restrict(&self, view: &mut View) {
         for (partition, leader) in view.leaders.iter_mut().enumerate() {
             *leader = leader.filter(|_| self.read_partitions.contains(partition));
@@ -46,12 +49,13 @@ impl StandingTopic {
         self.exists.load(Ordering::Relaxed)
     }
 
-    /// Whether it may hold records that are not this run's.
+    /// Returns whether the topic existed before this run, and so may hold other producers' records.
     pub(super) fn is_shared(&self) -> bool {
         !self.first_offsets.is_empty()
     }
 
-    /// No consumer reads below this offset, even after a truncation.
+    /// Returns the offset at which `partition` ended before the first cell. No consumer reads below
+    /// it, even after a truncation.
     pub(super) fn first_offset(&self, partition: usize) -> Offset {
         Offset(self.first_offsets.get(partition).copied().unwrap_or(0))
     }
@@ -60,7 +64,8 @@ impl StandingTopic {
         Offset(self.end_offsets.get(partition).map_or(0, |end| end.load(Ordering::Relaxed)))
     }
 
-    /// Records the end of one thread's load. `end_offsets` is empty if it does not consume.
+    /// Records the offset at which each partition ended when one thread finished its load.
+    /// `end_offsets` is empty if that thread does not consume.
     pub(super) fn advance(&self, end_offsets: impl Iterator<Item = Offset>) {
         self.exists.store(true, Ordering::Relaxed);
         for (known, end) in self.end_offsets.iter().zip(end_offsets) {

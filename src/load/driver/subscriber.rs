@@ -1,7 +1,8 @@
-//! An extra subscription: a consumer of the whole topic with its own connections and thread.
+//! Runs an additional subscriber, which consumes the whole topic on its own connections and thread.
 //!
-//! It takes each record's intended send time from the payload, or from the label of a reused body. One
-//! with a backlog disconnects when the measured part begins and resumes when the drain does.
+//! The subscriber takes each record's intended send time from the payload, or from the batch's
+//! label if bodies are reused. A subscriber that is to build up a backlog disconnects when the
+//! measured period begins, and reconnects when it is told to drain the backlog.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -29,20 +30,22 @@ use crate::runtime::measure::catch_up::NEVER;
 use crate::runtime::measure::histogram::LatencyHistogram;
 use crate::runtime::measure::periods::{PERIOD, PeriodSamples};
 
-/// How often an idle subscriber polls [`Shared`].
+/// The interval at which an idle subscriber polls [`Shared`].
 const TICK: Duration = Duration::from_millis(10);
 
-/// What all subscribers of a cell have in common.
+/// The state that all subscribers of a cell share.
 pub(crate) struct Shared<'a> {
     pub(crate) bootstrap: SocketAddr,
     pub(crate) spec: &'a CellSpec,
     pub(crate) tap: &'a Tap,
     pub(crate) topic: Arc<StandingTopic>,
-    /// The pace of a drain as a multiple of the producers' rate.
+    /// The rate at which a backlog is read, as a multiple of the producers' rate, or `None` to read
+    /// at maximum throughput.
     pub(crate) pace: Option<f64>,
-    /// Subscribers with a backlog that have not caught up.
+    /// The number of subscribers with a backlog that have not yet caught up.
     pub(crate) behind: AtomicUsize,
-    /// Set after the load: how many measured records to wait for, and until when.
+    /// The number of measured records that each subscriber must wait for, and the deadline for
+    /// them. They are set when the load has ended.
     pub(crate) end: OnceLock<(u64, MonotonicTime)>,
 }
 
@@ -51,15 +54,16 @@ pub(crate) struct Shared<'a> {
 pub(crate) struct Received {
     /// The time from intended send to receipt, for measured records.
     pub(crate) latency: LatencyHistogram,
-    /// Bytes of the batches received during the drain.
+    /// The bytes of the batches that were received while the backlog was drained.
     pub(crate) drained_bytes: u64,
     /// The part of `drained_bytes` that was committed before the drain began.
     pub(crate) backlog_bytes: u64,
-    /// Records that retention deleted before they were read.
+    /// The number of records that retention deleted before they were read.
     pub(crate) expired_records: u64,
 }
 
-/// Reads as subscriber `number` on the calling thread until [`Shared::end`] is met.
+/// Consumes the topic as subscriber `number` on the calling thread, until it has the records that
+/// [`Shared::end`] names or that deadline passes.
 pub(crate) fn subscribe(
     shared: &Shared<'_>,
     number: usize,
@@ -102,7 +106,8 @@ pub(crate) fn subscribe(
 enum State {
     WarmingUp,
     Paused,
-    /// Reading the backlog. Each record delays the next fetch by this many seconds.
+    /// The subscriber reads its backlog. Each record that it reads delays the next fetch by the
+    /// contained number of seconds.
     Draining(f64),
     Tailing,
 }
@@ -110,9 +115,9 @@ enum State {
 #[derive(Clone, Copy)]
 struct Position {
     next: Offset,
-    /// The first high watermark seen in the drain.
+    /// The end of the backlog, which is the first high watermark that was seen while draining it.
     backlog_end: Option<Offset>,
-    /// Whether the drain has yet to reach the high watermark.
+    /// Whether the subscriber has yet to catch up with this partition's high watermark.
     is_behind: bool,
 }
 
@@ -125,7 +130,7 @@ struct Subscriber<'a> {
     positions: Vec<Position>,
     inbox: Option<&'a Inbox>,
     labels: Vec<Labels>,
-    /// The pace allows no fetch before this.
+    /// The earliest time at which the drain's pace allows the next fetch.
     fetch_at: MonotonicTime,
     now: MonotonicTime,
     measured_from: MonotonicTime,
@@ -135,7 +140,8 @@ struct Subscriber<'a> {
 }
 
 impl Subscriber<'_> {
-    /// Applies the producers' announcements, and drops what was measured if the measured part has moved.
+    /// Applies the labels that the producers have announced. Drops the measurements so far if the
+    /// start of the measured period has moved.
     fn follow_load(&mut self) {
         while let Some((partition, produced)) = self.inbox.and_then(Inbox::pop) {
             let labels = &mut self.labels[partition];
@@ -245,7 +251,8 @@ impl Subscriber<'_> {
                 latency.record_batch(dues.iter(), at);
             }
         } else if let Ok(records) = record::records(batch) {
-            // Of the user's sample records, only the first of a batch has a header.
+            // If the records are the user's samples, only the first of a batch has a payload
+            // header, and its time applies to the others.
             let mut latest = None;
             let dues = records.filter_map(|record| {
                 latest = due(record.ok()?.value?).or(latest);
@@ -253,7 +260,8 @@ impl Subscriber<'_> {
             });
             latency.record_batch(dues, at);
         } else if let Ok(Some(first)) = record::first_value(batch) {
-            // The batch is compressed: its first record stands for all.
+            // The batch is compressed, so its first record's intended send time is used for all its
+            // records.
             let records = u64::from(header.record_count.unsigned_abs());
             latency.record_batch(due(&first).map(|due| (due, records)).into_iter(), at);
         }
@@ -332,7 +340,8 @@ impl App for Subscriber<'_> {
 
     fn is_finished(&self) -> bool {
         let is_over = |&(records, until): &(u64, MonotonicTime)| {
-            // A drain is measured only under load, so an unfinished one ends with the load.
+            // Draining a backlog is measured only under load, so a subscriber that has not caught
+            // up ends with the load.
             self.state != State::Tailing
                 || self.received.latency.count() >= records
                 || self.now >= until

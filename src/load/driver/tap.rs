@@ -1,7 +1,8 @@
 //! State shared between a cell's recorders and its subscribers: the progress of the load, and the
-//! times of a backlog's drain.
+//! times at which a backlog was drained.
 //!
-//! Hot path: atomics per batch, and only with a backlog. The lock is taken once, at the end.
+//! Hot path: a few atomic operations per batch, and only in a cell with a backlog. The lock is
+//! taken once, at the end.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -19,22 +20,26 @@ use crate::runtime::measure::stalls::finder::Finders;
 #[derive(Debug, Default)]
 pub(crate) struct Tap {
     has_backlog: bool,
-    /// Measured records acknowledged (`acks=0`: sent); counted only with a backlog.
+    /// The number of measured records that were acknowledged, or sent under `acks=0`. They are
+    /// counted only in a cell with a backlog.
     produced_records: AtomicU64,
-    /// The start of the measured part; 0 before the load. Waiting for a steady state postpones it.
+    /// The start of the measured period on the monotonic clock, or 0 before the load begins.
+    /// Waiting for a steady state postpones it.
     measured_from_ns: AtomicU64,
     pub(crate) evicted_from: OnceLock<MonotonicTime>,
     pub(crate) drained_from: OnceLock<MonotonicTime>,
     pub(crate) drained_until: OnceLock<MonotonicTime>,
     pub(crate) stalls: Arc<Finders>,
     collected: Mutex<Collected>,
-    /// One for each subscriber. They are written only if the cell reuses bodies.
+    /// One queue of the producers' announcements for each subscriber. The queues are used only if
+    /// the cell reuses batch bodies.
     inboxes: OnceLock<Vec<Inbox>>,
-    /// Set if the consumers' latency is wanted by the second. Each thread adds its own seconds.
+    /// The consumers' latency in each second, if that is to be collected. Each thread appends its
+    /// own intervals.
     pub(crate) consumed_seconds: Option<Mutex<Vec<Interval>>>,
 }
 
-/// The sum over all recorders and subscribers.
+/// The samples of all recorders and subscribers, merged.
 #[derive(Debug, Default)]
 pub(crate) struct Collected {
     pub(crate) periods: Vec<PeriodSamples>,
@@ -46,7 +51,8 @@ impl Tap {
         Tap { has_backlog, ..Tap::default() }
     }
 
-    /// Call this before the load and its subscribers start.
+    /// Creates the inboxes of `count` subscribers. Call this before the load and the subscribers
+    /// start.
     pub(crate) fn expect_subscribers(&self, count: usize) {
         self.inboxes.get_or_init(|| (0..count).map(|_| Inbox::new()).collect());
     }
@@ -55,7 +61,7 @@ impl Tap {
         self.inboxes.get().map_or(&[], Vec::as_slice)
     }
 
-    /// [`NEVER`] before the load begins.
+    /// Returns the start of the measured period, or [`NEVER`] before the load begins.
     pub(crate) fn measured_from(&self) -> MonotonicTime {
         match self.measured_from_ns.load(Ordering::Relaxed) {
             0 => NEVER,
@@ -72,7 +78,8 @@ impl Tap {
         std::mem::take(&mut *self.collected.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// The consumers' seconds. Where several threads read, each percentile is the highest of theirs.
+    /// Takes the consumers' per-second latencies. If several threads consume, a second's percentile
+    /// is the highest of the threads' percentiles.
     pub(crate) fn take_consumed_seconds(&self) -> Vec<Interval> {
         let Some(all) = &self.consumed_seconds else { return Vec::new() };
         let mut seconds = std::mem::take(&mut *all.lock().unwrap_or_else(PoisonError::into_inner));
@@ -109,7 +116,7 @@ impl Tap {
     }
 }
 
-/// One recorder's side of a [`Tap`].
+/// Collects one recorder's samples, and adds them to the shared [`Tap`] at the end.
 pub(super) struct TapWriter {
     tap: Arc<Tap>,
     own: Collected,
@@ -126,7 +133,7 @@ impl TapWriter {
         TapWriter { tap, own, period_ends: NEVER, earlier: PeriodSamples::default(), reads }
     }
 
-    /// Drops what was collected before.
+    /// Starts the measured period at `measured_from`, and drops what was collected before.
     pub(super) fn begin(&mut self, measured_from: MonotonicTime) {
         self.tap.measured_from_ns.fetch_max(measured_from.0, Ordering::Relaxed);
         let period_ends = measured_from.plus(PERIOD);
@@ -136,7 +143,8 @@ impl TapWriter {
         }
     }
 
-    /// To be called before a sample taken at `now` is added to `outcome`.
+    /// Closes every period that has ended by `now`. Call this before a sample that was taken at
+    /// `now` is added to `outcome`.
     pub(super) fn advance(&mut self, now: MonotonicTime, outcome: &CellOutcome) {
         while now >= self.period_ends {
             self.close_period(outcome);

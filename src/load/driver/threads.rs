@@ -1,4 +1,5 @@
-//! Runs a cell on several threads. The calling thread carries no load: it merges their progress.
+//! Runs a cell on several threads. The calling thread generates no load, and only merges their
+//! progress.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -22,14 +23,15 @@ use crate::load::driver::timeline::{Exchange, Slice};
 use crate::runtime::measure::histogram::LatencyHistogram;
 use crate::runtime::measure::{clock, threads};
 
-/// Empty slices per thread: one for a tick, one for the end of a second.
+/// The number of empty `Slice`s that are preallocated for each thread: one to swap in at a tick,
+/// and one at the end of a second.
 const SPARE_SLICES: usize = 2;
 
 /// A thread's [`Progress`] without its histogram.
 #[derive(Clone, Copy)]
 struct Status {
     phase: Phase,
-    /// `None` before the load.
+    /// The time since the load began, or `None` before it has begun.
     elapsed: Option<Duration>,
     sent: u64,
     acknowledged: u64,
@@ -78,7 +80,7 @@ pub(super) fn run(
         for (index, role) in roles.iter().enumerate() {
             let (report, exchange) = (report.clone(), exchange.clone());
             let work = move || {
-                // The receiver outlives the threads.
+                // The send cannot fail, because the receiver outlives the threads.
                 let send = |status: Option<Status>| report.send((index, status)).unwrap_or(());
                 let mut tick = |now: Progress<'_>| send(Some(Status::of(&now)));
                 let cpu = cpus.get(index).copied();
@@ -97,7 +99,8 @@ pub(super) fn run(
         let results = joined.map(|it| it.unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
         Ok::<Vec<_>, DriverError>(results.collect())
     })?;
-    // One thread's failure stops the others: report the cause. The sort is stable.
+    // One thread's failure makes the others fail with `Stopped`. The stable sort moves those last,
+    // so that the cause is reported.
     results.cold_sort_by_key(|result| matches!(result, Err(DriverError::Stopped)));
     let parts = results.into_iter().collect::<Result<Vec<Part>, _>>()?;
     let mut whole = merge::all(spec, roles, parts).ok_or(DriverError::Stopped)?;
@@ -106,7 +109,8 @@ pub(super) fn run(
     Ok(whole)
 }
 
-/// The cell as a whole while it runs.
+/// Merges the threads' reports into the progress and the per-second intervals of the whole cell
+/// while it runs.
 struct Monitor<'a> {
     spec: &'a CellSpec,
     shared: &'a Shared,
@@ -117,7 +121,7 @@ struct Monitor<'a> {
     filled: Receiver<(MonotonicTime, Slice)>,
     empty: Sender<Slice>,
     acknowledged: LatencyHistogram,
-    /// Seconds that some thread may still add to.
+    /// The merged samples of the seconds to which some thread may still add.
     open: BTreeMap<u64, Slice>,
     intervals: Vec<Interval>,
 }
@@ -143,7 +147,7 @@ impl<'a> Monitor<'a> {
         (monitor, Exchange { filled: filled.0, empty: empty.1 })
     }
 
-    /// Thread `index` reports a tick, or with `None` its end.
+    /// Handles a report from thread `index`: its status at a tick, or `None` when it has ended.
     fn on_report(
         &mut self,
         index: usize,

@@ -1,7 +1,7 @@
-//! A cell's acknowledgements by the second.
+//! Collects a cell's acknowledgement latencies for each second.
 //!
-//! Percentiles of threads cannot be combined, so with several threads each hands its histograms to
-//! the coordinating thread and continues with empty ones.
+//! Percentiles of different threads cannot be combined. If there are several threads, each
+//! therefore hands its histograms to the coordinating thread and continues with empty ones.
 
 use crossbeam::channel::{Receiver, Sender};
 
@@ -9,7 +9,7 @@ use crate::kafka::types::MonotonicTime;
 use crate::load::driver::outcome::Interval;
 use crate::runtime::measure::histogram::{LatencyHistogram, PERCENTILES};
 
-/// Samples that ended within one second of the measured part.
+/// The latency samples that ended during one particular second of the measured period.
 pub(super) struct Slice {
     pub(super) second: u64,
     pub(super) batches: u64,
@@ -33,7 +33,8 @@ impl Slice {
         self.acknowledged.clear();
     }
 
-    /// Summarises a slice that holds all samples of its second; `None` if it is empty.
+    /// Summarises a slice that holds all samples of its second. Returns `None` if the slice is
+    /// empty.
     pub(super) fn interval(&self) -> Option<Interval> {
         let (p50, p99) = (PERCENTILES[0], PERCENTILES[3]);
         let values = self.acknowledged.values_at_quantiles(&[p50.quantile, p99.quantile]);
@@ -50,32 +51,36 @@ impl Slice {
     }
 }
 
-/// Where a thread trades filled slices for empty ones.
+/// The channels through which a thread hands filled slices to the coordinating thread, and gets
+/// empty ones back.
 #[derive(Clone)]
 pub(super) struct Exchange {
-    /// Filled slices, each with the start time of its measured part.
+    /// The channel for filled slices, each with the start of the measured period from which its
+    /// second is counted.
     pub(super) filled: Sender<(MonotonicTime, Slice)>,
     pub(super) empty: Receiver<Slice>,
 }
 
-/// Cuts one thread's samples into slices.
+/// Divides one thread's samples into per-second slices.
 pub(super) struct Slicer {
-    /// Start of the measured part.
+    /// The start of the measured period.
     pub(super) from: MonotonicTime,
     current: Slice,
-    /// Stays empty if there is an exchange.
+    /// The summaries of the finished seconds. The list stays empty if the slices are handed over
+    /// through `exchange`.
     pub(super) intervals: Vec<Interval>,
     pub(super) exchange: Option<Exchange>,
 }
 
 impl Slicer {
-    /// Preallocates `seconds` intervals.
+    /// Creates a slicer with memory preallocated for `seconds` intervals.
     pub(super) fn new(seconds: usize) -> Slicer {
         let intervals = Vec::with_capacity(seconds);
         Slicer { from: MonotonicTime(u64::MAX), current: Slice::new(0), intervals, exchange: None }
     }
 
-    /// The slice for a sample that ends at `time`. Seconds that are over are not reopened.
+    /// Returns the slice for a sample that ends at `time`. A sample from a second that is already
+    /// closed goes into the current one.
     #[inline]
     pub(super) fn at(&mut self, time: MonotonicTime) -> &mut Slice {
         let second = time.since(self.from).as_secs();
@@ -86,7 +91,8 @@ impl Slicer {
         &mut self.current
     }
 
-    /// Hands over all seconds before `now`, and the current one if an empty slice is at hand.
+    /// Hands the slices of all seconds before `now` to the coordinating thread. The current slice
+    /// is handed over too if an empty one is available to replace it.
     pub(super) fn publish(&mut self, now: MonotonicTime) {
         let Some(has_spare) = self.exchange.as_ref().map(|it| !it.empty.is_empty()) else { return };
         self.at(now);
@@ -95,7 +101,8 @@ impl Slicer {
         }
     }
 
-    /// Ends the current slice.
+    /// Ends the current slice, by handing it to the coordinating thread or, without one, by adding
+    /// its summary to `intervals`.
     pub(super) fn cut(&mut self) {
         if self.current.batches == 0 {
             return;
@@ -106,7 +113,7 @@ impl Slicer {
         };
         let mut next = empty.try_recv().unwrap_or_else(|_| Slice::new(0));
         next.second = self.current.second;
-        // The receiver outlives the threads.
+        // The send cannot fail, because the receiver outlives the threads.
         let _ = filled.send((self.from, std::mem::replace(&mut self.current, next)));
     }
 }

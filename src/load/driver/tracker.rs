@@ -13,23 +13,27 @@ use crate::runtime::measure::clock;
 use crate::runtime::measure::clocks::Clocks;
 use crate::runtime::measure::dues::Dues;
 
-/// Batches a consumer may be behind before the oldest are forgotten (and counted as never
-/// consumed): 40 MiB per partition, beside the intended times of records of larger batches.
+/// The most batches by which a consumer may be behind. Beyond that the oldest are forgotten, and
+/// count as never consumed.
+///
+/// A full queue takes 40 MiB per partition, plus the intended send times of the records in larger
+/// batches.
 const SENT_MAX: usize = 1 << 20;
 
-/// A batch that was sent and not yet received back.
+/// A batch that was sent, and that the consumer has not yet received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sent {
     first_sequence: u64,
-    /// When its records should have been sent.
+    /// The intended send times of the batch's records.
     pub dues: Dues,
-    /// When its first attempt was sent.
+    /// The time at which the batch was first sent.
     pub at: MonotonicTime,
 }
 
-/// One partition as its consumer sees it.
+/// The consumer's state for one partition.
 ///
-/// Invariant: `steps` has growing high watermarks, all above the end of the last batch received.
+/// Invariant: the high watermarks in `steps` increase, and all are above the end of the last batch
+/// received.
 #[derive(Debug)]
 pub struct Tracker {
     next_offset: Offset,
@@ -40,11 +44,12 @@ pub struct Tracker {
     clock: ClockId,
     /// Whether a leader has reported a high watermark trace on a usable clock.
     is_traced: bool,
-    /// Set when retention has overtaken the consumer, so that older batches will never arrive.
+    /// Whether retention has deleted records that the consumer had not read, so that older batches
+    /// will never arrive.
     is_overtaken: bool,
 }
 
-/// What is known about a batch when it was received.
+/// What is known about a batch at the moment when the consumer receives it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Received {
     /// The matching sent batch; `None` for a duplicate, another cell's batch or an evicted entry.
@@ -54,7 +59,7 @@ pub struct Received {
 }
 
 impl Tracker {
-    /// A consumer at the start of an empty partition.
+    /// Creates the state of a consumer at the start of an empty partition.
     pub fn new() -> Tracker {
         Tracker {
             next_offset: Offset::ZERO,
@@ -68,54 +73,59 @@ impl Tracker {
         }
     }
 
-    /// The offset to fetch from.
+    /// Returns the offset from which to fetch next.
     pub fn next_offset(&self) -> Offset {
         self.next_offset
     }
 
-    /// The batch that begins with `first_sequence` was sent for the first time.
+    /// Records that the batch that begins with `first_sequence` was first sent at `at`.
     pub fn sent(&mut self, first_sequence: u64, dues: Dues, at: MonotonicTime) {
         if self.sent.len() == SENT_MAX {
             self.sent.pop_front();
         }
-        // The announcements of several threads may overtake each other.
+        // Announcements from several threads may arrive out of order, so the entry is inserted by
+        // its sequence.
         let later = self.sent.iter().rev().take_while(|sent| sent.first_sequence > first_sequence);
         let place = self.sent.len() - later.count();
         match place.checked_sub(1).map(|before| &mut self.sent[before]) {
-            // The first half of a batch that was split takes its place.
+            // If a batch was split, its first half has the same first sequence and replaces its
+            // entry.
             Some(whole) if whole.first_sequence == first_sequence => whole.dues = dues,
             _ => self.sent.insert(place, Sent { first_sequence, dues, at }),
         }
     }
 
-    /// Records below `end` are acknowledged: the consumer must get them.
+    /// Records that everything below the offset `end` is acknowledged, so the consumer must wait
+    /// for it.
     pub fn acknowledged(&mut self, end: Offset) {
         self.acknowledged_end = self.acknowledged_end.max(end);
     }
 
-    /// The end of all that was acknowledged or received.
+    /// Returns the offset after the last record that was acknowledged or received.
     pub(super) fn end_offset(&self) -> Offset {
         self.next_offset.max(self.acknowledged_end)
     }
 
-    /// Whether everything acknowledged was received.
+    /// Returns whether the consumer has received every acknowledged record.
     pub fn has_all_acknowledged(&self) -> bool {
         self.next_offset >= self.acknowledged_end
     }
 
-    /// Whether everything sent was received: what `acks=0` can wait for.
+    /// Returns whether the consumer has received every batch that was sent. The drain waits for
+    /// this under `acks=0`, where nothing is acknowledged.
     pub fn has_all_sent(&self) -> bool {
         self.sent.is_empty()
     }
 
-    /// Whether leaders report when their high watermark advances. Otherwise the consumer's receipt
-    /// is the only evidence of a commit.
+    /// Returns whether a leader has reported the times at which its high watermark advanced.
+    /// Otherwise the consumer's receipt is the only evidence of a commit.
     pub fn is_traced(&self) -> bool {
         self.is_traced
     }
 
-    /// Adds the high watermark trace of a fetch response; call it before the batches. Skips known
-    /// steps, and steps on a clock that is neither local nor in `others`.
+    /// Adds the high watermark trace of a fetch response. Call this before the response's batches
+    /// are handled. Steps that are already known are skipped, as are those on a clock that is
+    /// neither this host's nor in `others`.
     pub fn trace(&mut self, clock: ClockId, steps: &[HighWatermarkStep], others: &Clocks) {
         let own = self.clock;
         let here = |at| if clock == own { Some(at) } else { others.here(clock, at) };
@@ -167,13 +177,13 @@ impl Tracker {
         self.skip_to(log_start);
     }
 
-    /// Skips data that does not belong to this cell.
+    /// Advances the fetch offset to `end`, past records that do not belong to this cell.
     pub fn skip_to(&mut self, end: Offset) {
         self.next_offset = self.next_offset.max(end);
     }
 
-    /// Removes the matching entry. Retries arrive out of order, so earlier entries stay. The queue
-    /// is sorted by sequence.
+    /// Removes and returns the entry of the batch that begins with `first_sequence`. Earlier
+    /// entries stay, because retried batches arrive out of order. The queue is sorted by sequence.
     fn take_sent(&mut self, first_sequence: u64) -> Option<Sent> {
         let index =
             self.sent.binary_search_by_key(&first_sequence, |sent| sent.first_sequence).ok()?;

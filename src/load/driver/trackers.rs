@@ -1,7 +1,9 @@
-//! Tells the consumer's [`Tracker`]s what the producer did, on the same thread or on others.
+//! Tells the consumer's [`Tracker`]s what the producers did, whether they run on the same thread or
+//! on others.
 //!
-//! A batch is announced before it is sent, and the consumer applies announcements before it reads a
-//! response. It therefore knows every batch that it receives, without any wake-up.
+//! A batch is announced before it is sent, and the consumer applies pending announcements before it
+//! reads a response. The consumer therefore knows every batch that it receives, and never has to be
+//! woken for an announcement.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -13,7 +15,7 @@ use crate::load::driver::role::Role;
 use crate::load::driver::tracker::Tracker;
 use crate::runtime::measure::dues::Dues;
 
-/// What happened to a batch.
+/// A producer's announcement about a batch.
 #[derive(Clone, Debug)]
 pub(super) enum Produced {
     Labelled(Label),
@@ -21,14 +23,14 @@ pub(super) enum Produced {
     Acknowledged { first_sequence: u64, end: Offset },
 }
 
-/// Announcements, each after its partition.
+/// A queue of announcements, each with the index of its partition.
 pub(super) type Inbox = SegQueue<(usize, Produced)>;
 
 /// A queue from producer threads to one consumer thread.
 #[derive(Debug)]
 pub(super) struct Handover {
     queue: Inbox,
-    /// The threads that may still announce something.
+    /// The number of producer threads that may still announce something.
     writers: AtomicUsize,
 }
 
@@ -78,7 +80,7 @@ impl Trackers {
         if self.role.consumes { self.role.shared.handovers.get(self.role.rank) } else { None }
     }
 
-    /// Whether this thread's consumer reads what another thread writes.
+    /// Returns whether this thread's consumer reads what another thread writes.
     pub(super) fn depends_on_others(&self) -> bool {
         self.inbox().is_some()
     }
@@ -98,14 +100,14 @@ impl Trackers {
         }
     }
 
-    /// Applies the producer thread's announcements.
+    /// Applies the announcements that other threads have queued for this thread's consumer.
     pub(super) fn catch_up(&mut self) {
         while let Some((partition, produced)) = self.inbox().and_then(|it| it.queue.pop()) {
             self.apply(partition, produced);
         }
     }
 
-    /// Nothing more will be announced.
+    /// Tells the consumer threads that this thread will announce nothing more.
     pub(super) fn close(&mut self) {
         if std::mem::replace(&mut self.is_closed, true) {
             return;
@@ -118,7 +120,7 @@ impl Trackers {
         }
     }
 
-    /// Whether the consumer has received every batch that it must wait for.
+    /// Returns whether the consumer has received every batch that it must wait for.
     pub(super) fn are_drained(&self, acks: Acks) -> bool {
         let is_over =
             |it: &Handover| it.writers.load(Ordering::Acquire) == 0 && it.queue.is_empty();

@@ -1,9 +1,11 @@
-//! Compressed bodies that one thread sends again and again.
+//! Stores compressed batch bodies, so that a thread can send them repeatedly instead of compressing
+//! every batch.
 //!
-//! Offsets and timestamps within a body are relative, so it fits behind any header with its record count.
-//! It replaces only records of its own [`Shape`], which keeps the spread of sizes, counts and keys. The
-//! bodies of a shape take turns. If the next one was sent too recently, the batch is compressed instead
-//! and joins them, so each shape gets as many as its frequency needs.
+//! Offsets and timestamps within a body are relative, so a body fits behind any batch header with
+//! the same record count. A body is substituted only for records of the same [`Shape`], which
+//! preserves the distribution of sizes, record counts and keys. The bodies of a shape are used
+//! round-robin. If the next one was sent too recently, the batch is compressed instead and its body
+//! is added, so each shape gets as many bodies as its frequency requires.
 //!
 //! Hot path: only a new body allocates.
 
@@ -13,25 +15,29 @@ use super::{Recipe, Record};
 use crate::kafka::types::PartitionId;
 use crate::load::driver::labels::BodyId;
 
-/// The bodies of all threads share this memory. With the allocator's rounding it stays below 256 MiB.
+/// The bytes of memory that the bodies of all threads may take together. With the allocator's
+/// rounding the total stays below 256 MiB.
 const MEMORY_BYTES_MAX: usize = 192 << 20;
-/// At most so much is taken for a body's place in its queue, and for that queue.
+/// An upper bound on the bytes of bookkeeping for one body: its entry in a queue, and the queue
+/// itself.
 const ENTRY_BYTES: usize = 256;
-/// A cell sends so many bytes before it repeats a body. That is 32 of the blocks that Btrfs and ZFS
-/// compress.
+/// The minimum number of bytes that a cell sends between two uses of a body. That is 32 of the 128
+/// KiB blocks that Btrfs and ZFS compress, so that they see no repetition.
 const DISTANCE_BYTES: usize = 4 << 20;
-/// A body with keys stays in its partition, which gets two such blocks before it is repeated.
+/// The minimum number of bytes that a partition receives between two uses of a body with keys,
+/// which always goes to the same partition. That is two of the blocks that Btrfs and ZFS compress.
 const KEYED_DISTANCE_BYTES: usize = 256 << 10;
-/// The records between two uses of a body have each key so often on average, which leaves out 2 % of
-/// the keys at most.
+/// The minimum average number of records per key that are sent between two uses of a body. With
+/// four, at most 2 % of the keys never occur.
 const RECORDS_PER_KEY: usize = 4;
-/// Sizes count as equal if so many of their leading bits are, that is within an eighth.
+/// The number of leading bits in which two batches' sizes must agree for them to have the same
+/// shape. With four, the sizes differ by at most an eighth.
 const SIZE_BITS: u32 = 4;
 
-/// What a body must have in common with the records that it replaces.
+/// The properties that a stored body must share with the records for which it is substituted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Shape {
-    /// Set if the records have keys.
+    /// The partition, if the records have keys.
     partition: Option<PartitionId>,
     records: usize,
     rounded_bytes: usize,
@@ -53,22 +59,23 @@ pub(super) struct Body {
     pub(super) id: BodyId,
     pub(super) packed: Box<[u8]>,
     pub(super) plain_bytes: usize,
-    /// It may be used again once the thread has sent so many bytes.
+    /// The value of the thread's `sent_bytes` from which the body may be used again.
     free_at_bytes: usize,
 }
 
 pub(in crate::load::driver) struct Bodies {
-    /// Each queue begins with the body that was sent longest ago.
+    /// The bodies of each shape. Each queue begins with the body that was sent longest ago.
     by_shape: BTreeMap<Shape, VecDeque<Body>>,
     sent_bytes: usize,
-    /// These three are this thread's part of the cell's.
+    /// The minimum number of bytes that this thread sends between two uses of a body. This,
+    /// `distance_records` and `free_bytes` are the cell's values divided by the number of threads.
     distance_bytes: usize,
     distance_records: usize,
     pub(super) free_bytes: usize,
 }
 
 impl Bodies {
-    /// An empty store for one of so many `threads`.
+    /// Creates an empty store for one thread of a cell that has `threads` producer threads.
     pub(super) fn new(recipe: &Recipe, threads: usize) -> Bodies {
         let keyed_partitions = recipe.partitions.min(recipe.keys.len());
         Bodies {
@@ -84,7 +91,8 @@ impl Bodies {
         self.distance_bytes
     }
 
-    /// The next body of `shape`, unless that was sent too recently.
+    /// Returns the next body of `shape` and counts it as sent, or returns `None` if there is none
+    /// or it was sent too recently.
     pub(super) fn take_turn(&mut self, shape: Shape) -> Option<&Body> {
         let next = self.by_shape.get(&shape)?.front()?;
         if next.free_at_bytes > self.sent_bytes {
@@ -97,7 +105,7 @@ impl Bodies {
         queue.back()
     }
 
-    /// Keeps a body that is being sent, if there is memory for it.
+    /// Counts a new body as sent, and stores it if there is memory for it.
     pub(super) fn add(&mut self, shape: Shape, id: BodyId, packed: &[u8], plain_bytes: usize) {
         let free_at_bytes = self.count_sent(shape, packed.len());
         if let Some(free_bytes) = self.free_bytes.checked_sub(packed.len() + ENTRY_BYTES) {
@@ -107,12 +115,14 @@ impl Bodies {
         }
     }
 
-    /// Frees all bodies, since no broker has seen those that were prepared.
+    /// Makes every body available at once. This is called after preparation, when none has really
+    /// been sent yet.
     pub(super) fn mark_unsent(&mut self) {
         self.by_shape.values_mut().flatten().for_each(|body| body.free_at_bytes = 0);
     }
 
-    /// Returns when a body of so many `bytes` that is sent now is free again.
+    /// Counts a body of `bytes` bytes as sent, and returns the value of `sent_bytes` from which it
+    /// may be used again.
     fn count_sent(&mut self, shape: Shape, bytes: usize) -> usize {
         self.sent_bytes += bytes;
         self.sent_bytes + self.distance_bytes.max(self.distance_records * bytes / shape.records)

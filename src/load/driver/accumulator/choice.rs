@@ -1,7 +1,9 @@
-//! Draws the next sticky partition, away from slow brokers (KIP-794).
+//! Draws the sticky partitioner's next partition, and favours partitions with short queues so as to
+//! avoid slow brokers (KIP-794).
 //!
-//! A partition's weight is one more than the number of batches by which its queue is shorter than the
-//! longest. The weights are never summed: a uniform draw is accepted in proportion to its own.
+//! A partition's weight is one more than the number of batches by which its queue is shorter than
+//! the longest. Rejection sampling avoids summing the weights: a partition is drawn uniformly, and
+//! accepted with a probability proportional to its weight.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -12,11 +14,12 @@ use crate::kafka::types::BrokerId;
 pub(super) struct Choice {
     /// The partitions that have a leader, or all if none has.
     available: Vec<usize>,
-    /// The unsent batches of each partition; `None` before its first.
+    /// The number of unsent batches of each partition, or `None` if it has not had a batch yet.
     lengths: Vec<Option<usize>>,
-    /// As in Java, draws are uniform until every partition has had a batch.
+    /// The number of partitions that have not had a batch yet. As in the Java client, draws are
+    /// uniform until there are none.
     unused: usize,
-    /// How many queues have each length, up to the longest.
+    /// The number of partitions whose queue has each length, indexed by length up to the longest.
     counts: Vec<usize>,
     shortest: usize,
 }

@@ -1,8 +1,8 @@
 //! Encodes the batches of a thread's independent producers, and estimates how well they compress.
 //!
-//! A header in each of the user's sample records would spoil their compression. So only the first
-//! record of a batch gets one, in place of its first bytes. Where [`Bodies`] are reused, that mark
-//! numbers the body, and each batch gets a [`Label`].
+//! A payload header in each of the user's sample records would spoil their compression, so only the
+//! first record of a batch gets one, in place of its first bytes. If [`Bodies`] are reused, that
+//! header holds the number of the body, and each batch is identified by a [`Label`] instead.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -24,12 +24,13 @@ use crate::runtime::measure::clock;
 use crate::runtime::measure::dues::Dues;
 use crate::runtime::measure::evidence::Reuse;
 
-/// Java's estimate of the compressed share falls by at most the first step with each batch, rises by
-/// at least the second, and is used with this margin.
+/// The most by which the estimated compression ratio falls after one batch. The estimate rises by
+/// at least `RISE_STEP`, and is multiplied by `MARGIN` when it is used. All three values are those
+/// of the Java client.
 const FALL_STEP: f64 = 0.005;
 const RISE_STEP: f64 = 0.05;
 const MARGIN: f64 = 1.05;
-/// This bounds a batch's size before compression.
+/// The lowest estimate of the compression ratio, which bounds a batch's size before compression.
 const SHARE_MIN: f64 = 0.02;
 
 /// An idempotent producer's id, epoch and base sequence.
@@ -38,7 +39,7 @@ type Numbering = Option<(ProducerId, ProducerEpoch, i32)>;
 struct Encoded {
     batch: Bytes,
     plain_bytes: usize,
-    /// Set if the cell reuses bodies.
+    /// The identity of the batch's body, if the cell reuses bodies.
     body: Option<BodyId>,
 }
 
@@ -46,19 +47,21 @@ pub(in crate::load::driver) struct Encoder {
     recipe: Arc<Recipe>,
     builder: BatchBuilder,
     compressor: Compressor,
-    /// The share of their size that records are expected to keep.
+    /// The estimated compression ratio, which is the compressed size of records divided by their
+    /// uncompressed size.
     share: f64,
     times: Vec<MonotonicTime>,
     began: MonotonicTime,
     began_wall_ms: i64,
     bodies: Option<Bodies>,
     reuse: Reuse,
-    /// The labels that the consumers must be told before their batches are sent.
+    /// The labels that must be announced to the consumers before their batches are sent.
     pub(in crate::load::driver) labels: Vec<(PartitionId, Label)>,
 }
 
 impl Encoder {
-    /// The estimate begins at that of a trial batch, as in a producer that has run for long.
+    /// Creates an encoder. Its estimate of the compression ratio starts at that of a trial batch,
+    /// as in a producer that has been running for a long time.
     pub(in crate::load::driver) fn new(
         recipe: &Arc<Recipe>,
         began: MonotonicTime,
@@ -71,7 +74,7 @@ impl Encoder {
             share: 0.0,
             times: Vec::new(),
             began,
-            // A load with a given start begins some time after its encoders are made.
+            // If the load has a scheduled start, `began` may still lie in the future.
             began_wall_ms: clock::wall_ms() + began.since(clock::now()).as_millis() as i64,
             bodies,
             reuse: Reuse::default(),
@@ -87,7 +90,8 @@ impl Encoder {
         encoder
     }
 
-    /// What a byte of records counts towards `batch.size`.
+    /// Returns the factor by which a record's uncompressed size is multiplied when it is counted
+    /// towards `batch.size`.
     pub(super) fn size_factor(&self) -> f64 {
         if self.recipe.compression == Compression::None || self.recipe.client == Client::Librdkafka
         {
@@ -127,7 +131,8 @@ impl Encoder {
         self.describe(encoded, partition, records, first_sequence, producer, now)
     }
 
-    /// Adds a body of `records` to `bodies`, and returns the size of its batch.
+    /// Compresses `records` into a body, adds that to `bodies`, and returns the size of its batch
+    /// in bytes.
     pub(super) fn prepare(
         &mut self,
         partition: PartitionId,
@@ -144,12 +149,14 @@ impl Encoder {
         self.reuse
     }
 
-    /// As Java does after a batch was too large.
+    /// Resets the estimate to assume no compression, as the Java client does after a batch was
+    /// rejected as too large.
     pub(in crate::load::driver) fn forget_estimate(&mut self) {
         self.share = self.share.max(1.0);
     }
 
-    /// Encodes records that already have their numbers, in the cell and in their producer's sequence.
+    /// Encodes `records` with numbers that are already assigned: `first_sequence` within the cell,
+    /// and `producer` for idempotence.
     pub(in crate::load::driver) fn encode_as(
         &mut self,
         partition: PartitionId,
@@ -206,7 +213,8 @@ impl Encoder {
         self.share = (self.share + step).max(observed).max(SHARE_MIN);
     }
 
-    /// The facts are those of `records`, whichever body stands for them.
+    /// Returns the encoded batch with its facts, and queues its label if bodies are reused. The
+    /// facts describe `records`, even if a stored body was substituted for them.
     fn describe(
         &mut self,
         encoded: Encoded,

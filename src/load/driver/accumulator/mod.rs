@@ -1,15 +1,17 @@
-//! One independent producer's unsent batches, filled by the rules of Kafka's Java client.
+//! Holds one independent producer's unsent batches, and fills them by the rules of Kafka's Java
+//! client.
 //!
-//! A record joins the open batch of its partition, and closes it if it does not fit. A keyless record
-//! stays with the current partition until that got `batch.size` bytes and has no open batch, or got
-//! twice as many (KIP-794); `choice` then draws the next. Once the batches fill `buffer.memory`, all are
-//! ready and further records wait. `encoder` turns a batch into bytes when it is sent.
+//! A record joins the open batch of its partition. If it does not fit, that batch closes and a new
+//! one opens. Records without a key stay with the current partition until it has received
+//! `batch.size` bytes and has no open batch, or has received twice as many bytes (KIP-794).
+//! `choice` then draws the next partition. Once the batches fill `buffer.memory`, all of them are
+//! ready to send and further records wait. `encoder` turns a batch into bytes when it is sent.
 //!
-//! librdkafka differs in three ways: it counts bytes before compression, limits a batch's records too, and
-//! draws the next partition evenly after a fixed time.
+//! librdkafka differs in three ways: it counts bytes before compression, also limits the number of
+//! records in a batch, and switches to a uniformly random partition after a fixed time.
 //!
-//! Nothing is sent before a batch is ready, so the records that fall due until then are appended ahead
-//! of time. That takes one timer for each batch, whatever the rate.
+//! Nothing is sent before a batch is ready, so the records that become due until then are appended
+//! ahead of time. This needs only one timer for each batch, whatever the rate.
 //!
 //! Hot path: a batch's list of records is reused. All times are nanoseconds after the load began.
 
@@ -37,17 +39,19 @@ use crate::kafka::record::HEADER_BYTES;
 use crate::kafka::types::BrokerId;
 use crate::load::driver::schedule::{Schedule, Share};
 
-/// While a ready batch waits for its connection, records are appended at multiples of this time, so
-/// that all producers of a thread share their wake-ups.
+/// The interval, in nanoseconds, at which records are appended while a ready batch waits for its
+/// connection. All producers of a thread wake at multiples of it, and so share their wake-ups.
 const WAITING_STEP_NS: u64 = 250_000;
-/// Java enlarges a batch for a first record that may not fit, by up to so much beyond its actual size.
+/// The most bytes by which the Java client's size estimate of a record exceeds its actual size. The
+/// client enlarges a batch to that estimate if its first record might not fit.
 const OVERSIZE_SLACK_BYTES: usize = 17;
 const DRAWN_AHEAD: usize = 16;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Record {
     due_ns: u64,
-    /// These two are indices into the recipe's keys and samples, if it has any.
+    /// The index of the record's key among the recipe's keys. `sample` is the index of its value
+    /// among the recipe's samples. Each is unused if the recipe has none.
     key: u32,
     sample: u32,
 }
@@ -55,10 +59,12 @@ pub(super) struct Record {
 #[derive(Debug)]
 struct Batch {
     records: Vec<Record>,
-    /// What is left of `batch.size`, by the estimate of the compressed size.
+    /// The bytes that are left of `batch.size`, judged by the estimated size of the records after
+    /// compression.
     room_bytes: f64,
     is_full: bool,
-    /// When it was full, or else when its linger ends.
+    /// The time at which the batch is ready to send: when it became full, or else when its linger
+    /// time ends.
     ready_ns: u64,
 }
 
@@ -70,30 +76,33 @@ pub(super) struct Accumulator {
     random: ChaCha8Rng,
     /// The next record of the schedule.
     next: Record,
-    /// Those that follow it, without their due times.
+    /// The keys and samples that were drawn in advance for the records after `next`. Their due
+    /// times are not yet set.
     drawn: VecDeque<Record>,
-    /// Counts the records, for the partitioners that take turns.
+    /// A counter of the records, from which the round-robin partitioners choose the partition or
+    /// the key.
     turn: usize,
     queues: Vec<VecDeque<Batch>>,
-    /// When the oldest batch of each partition is ready.
+    /// The time at which each partition's oldest batch is ready, with the partition's index.
     heads: BTreeSet<(u64, usize)>,
-    /// The partitions whose entry in `heads` is new or has moved forward.
+    /// The partitions whose entry in `heads` is new or has moved to an earlier time.
     pub(super) changed: Vec<usize>,
     batches: usize,
     is_exhausted: bool,
     choice: Choice,
-    /// The sticky partition, and the bytes that it got.
+    /// The sticky partitioner's current partition, and the bytes that it has received.
     sticky: Option<(usize, f64)>,
-    /// When librdkafka draws the next one.
+    /// The time at which librdkafka's sticky partitioner switches to another partition.
     sticky_until_ns: u64,
     pub(super) unanswered: Unanswered,
-    /// The share of its size and linger that the next batch gets. The first batches of all producers
-    /// differ in it, or those would send in step for the whole run.
+    /// The fraction of `batch.size` and of the linger time that the next batch gets. It is random
+    /// for a producer's first batch, so that the producers do not send in lockstep for the whole
+    /// run, and 1 afterwards.
     phase: f64,
 }
 
 impl Accumulator {
-    /// The accumulator of producer `number`, for a load that ends at `end_ns`.
+    /// Creates the accumulator of producer `number`, for a load that ends at `end_ns`.
     pub(super) fn new(recipe: Arc<Recipe>, number: usize, end_ns: u64) -> Accumulator {
         let share = Share { partition: number as u32, of: recipe.producers as u32 };
         let schedule = Schedule::new(recipe.rate, recipe.arrivals, share, recipe.seed);
@@ -128,15 +137,17 @@ impl Accumulator {
         self.end_ns = end_ns;
     }
 
-    /// Appends the records that are due by `now_ns`, or before any batch is ready. The `unanswered`
-    /// batches still take their part of the buffer.
+    /// Appends the records that are due by `now_ns`, and those that will be due before any batch is
+    /// ready. `unanswered` is the number of sent batches that await a response, which still occupy
+    /// the buffer.
     pub(super) fn fill(&mut self, now_ns: u64, unanswered: usize, encoder: &Encoder) {
         self.is_exhausted = false;
         while self.next.due_ns < self.end_ns
             && (self.next.due_ns <= now_ns || self.next.due_ns <= self.first_ready_ns())
         {
             if !self.append(unanswered, encoder) {
-                // Until the record is due, a response may still make room.
+                // The buffer counts as exhausted only once the record is due, since a response may
+                // make room before then.
                 self.is_exhausted = self.next.due_ns <= now_ns;
                 break;
             }
@@ -152,8 +163,8 @@ impl Accumulator {
         }
     }
 
-    /// The key and the sample of the current turn. Several are drawn at once, so that the loads of their
-    /// sizes from memory overlap.
+    /// Returns the key and the sample for the next record. Samples are drawn several at a time, so
+    /// that the cache misses for their sizes overlap.
     #[inline]
     fn draw(&mut self) -> Record {
         let Accumulator { recipe, random, drawn, turn, .. } = self;
@@ -164,7 +175,8 @@ impl Accumulator {
         drawn.pop_front().unwrap_or_else(|| recipe.draw(0, *turn, random))
     }
 
-    /// When to call [`Accumulator::fill`] again after `filled_ns`, unless a response comes first.
+    /// Returns the time at which to call [`Accumulator::fill`] again after the call at `filled_ns`,
+    /// unless a response arrives first. Returns `None` if no record is left or the buffer is full.
     pub(super) fn fill_ns(&self, filled_ns: u64) -> Option<u64> {
         let (due_ns, has_more) = (self.next.due_ns, self.next.due_ns < self.end_ns);
         let step_ns = if self.first_ready_ns() <= filled_ns { WAITING_STEP_NS } else { 1 };
@@ -175,7 +187,8 @@ impl Accumulator {
         self.heads.first().map_or(u64::MAX, |(ready_ns, _)| *ready_ns)
     }
 
-    /// Appends the next record; `false` if it needs a new batch and the buffer has no room for one.
+    /// Appends the next record. Returns `false` if it needs a new batch and the buffer has no room
+    /// for one.
     fn append(&mut self, unanswered: usize, encoder: &Encoder) -> bool {
         let record = self.next;
         loop {
@@ -213,7 +226,7 @@ impl Accumulator {
         }
     }
 
-    /// Where the next record goes.
+    /// Returns the partition for the next record.
     fn partition(&mut self) -> usize {
         match self.recipe.partitioner {
             Partitioner::RoundRobin => self.turn % self.queues.len(),
@@ -239,7 +252,8 @@ impl Accumulator {
         }
     }
 
-    /// Begins a batch that has room for the next record. The end of the load flushes it.
+    /// Opens a batch in `partition` that has room for the next record. The batch is ready when its
+    /// linger time or the load ends, whichever is first.
     fn open(&mut self, partition: usize, records: Vec<Record>) {
         let (recipe, phase) = (&self.recipe, std::mem::replace(&mut self.phase, 1.0));
         let least_bytes = recipe.encoded_bytes(self.next, 0) + OVERSIZE_SLACK_BYTES;
@@ -257,7 +271,8 @@ impl Accumulator {
         self.choice.set_length(partition, queue.len());
     }
 
-    /// Makes the batch at `place` in the queue of `partition` ready by `at_ns`.
+    /// Makes the batch at index `place` in the queue of `partition` ready to send at `at_ns` at the
+    /// latest.
     fn hasten(&mut self, partition: usize, place: usize, at_ns: u64) {
         let ready_ns = &mut self.queues[partition][place].ready_ns;
         if place == 0 && at_ns < *ready_ns {
@@ -268,12 +283,13 @@ impl Accumulator {
         *ready_ns = at_ns.min(*ready_ns);
     }
 
-    /// When the oldest batch of `partition` is ready.
+    /// Returns the time at which the oldest batch of `partition` is ready to send.
     pub(super) fn ready_ns(&self, partition: usize) -> Option<u64> {
         self.queues[partition].front().map(|batch| batch.ready_ns)
     }
 
-    /// Takes the oldest batch of `partition`, ready or not, unless a record of it is not yet due.
+    /// Removes the oldest batch of `partition`, even if it is not ready, and returns its records.
+    /// Returns `None` if one of them is not yet due.
     pub(super) fn take(&mut self, partition: usize, now_ns: u64) -> Option<Vec<Record>> {
         let queue = &mut self.queues[partition];
         if queue.front()?.records.last()?.due_ns > now_ns {
@@ -287,12 +303,13 @@ impl Accumulator {
         Some(batch.records)
     }
 
-    /// Whether every record of the load was taken.
+    /// Returns whether every record of the load has been taken.
     pub(super) fn is_done(&self) -> bool {
         self.batches == 0 && self.next.due_ns >= self.end_ns
     }
 
-    /// Counts the records due from `from_ns` on that were never taken. This consumes the schedule.
+    /// Returns the number of records that were due at or after `from_ns` and were never taken. This
+    /// consumes the schedule.
     pub(super) fn drain_untaken(&mut self, from_ns: u64) -> u64 {
         let queued = self.queues.iter().flatten().flat_map(|batch| &batch.records);
         let mut untaken = queued.filter(|record| record.due_ns >= from_ns).count() as u64;

@@ -1,8 +1,9 @@
 //! Compresses a thread's [`Bodies`] before its load begins.
 //!
-//! One of its producers runs in virtual time, so the shapes come as often as they will in the load. It
-//! first has to wait for responses, which gives the fuller batches that follow a stall. Compressing
-//! those during the load would add to the stall.
+//! One of the thread's producers is simulated in virtual time, so that batch shapes occur as often
+//! as they will under load. At first its batches are made to wait as if responses were slow, which
+//! yields the fuller batches that follow a stall. Compressing those during the load would lengthen
+//! the stall.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -15,16 +16,20 @@ use crate::config::workload::Client;
 use crate::kafka::types::{MonotonicTime, PartitionId};
 use crate::load::driver::role::Role;
 
-/// The shortest wait of a ready batch. Waits are spread evenly over their logarithms.
+/// The shortest simulated wait of a ready batch, in nanoseconds. Waits are drawn log-uniformly
+/// between this and a part's `wait_ns_max`.
 const WAIT_NS_MIN: f64 = 1e4;
-/// A part prepares no more records than the load has in 1/4 of its length.
+/// The thread's total number of records is divided by this to give the most records that one part
+/// of the preparation compresses.
 const LENGTH_DIVISOR: f64 = 4.0;
 
 struct Part {
     wait_ns_max: f64,
-    /// It ends after so many times the distance between two uses of a body.
+    /// The bytes after which the part ends, as a multiple of the minimum distance between two uses
+    /// of a body.
     distances: usize,
-    /// It also ends once this share of the time or the memory is used.
+    /// The fraction of the preparation's time limit, or of the bodies' memory, at which the part
+    /// ends at the latest.
     share_max: f64,
 }
 
@@ -34,7 +39,8 @@ const PARTS: [Part; 3] = [
     Part { wait_ns_max: 5e5, distances: 4, share_max: 0.85 },
 ];
 
-/// The bodies for a load of `length`; `None` if the thread in `role` reuses none.
+/// Prepares the bodies for a load that lasts for `length`. Returns `None` if the thread in `role`
+/// does not reuse bodies.
 pub(in crate::load::driver) fn prepare(role: &Role, length: Duration) -> Option<Bodies> {
     let recipe = role.shared.recipe.as_ref().filter(|it| it.reuses_bodies && role.produces)?;
     let began = Instant::now();
@@ -64,16 +70,18 @@ pub(in crate::load::driver) fn prepare(role: &Role, length: Duration) -> Option<
 struct VirtualProducer {
     accumulator: Accumulator,
     now_ns: u64,
-    /// A ready batch takes along those of the partitions that are a multiple of this apart.
+    /// The distance between the indexes of partitions whose batches travel in the same request. A
+    /// ready batch takes the open batches of those partitions with it.
     stride: usize,
-    /// The partitions that the current request has yet to take a batch of.
+    /// The partitions whose batches have yet to be taken for the current request.
     request: Vec<usize>,
 }
 
 impl VirtualProducer {
     fn new(recipe: &Arc<Recipe>, role: &Role, part: usize) -> VirtualProducer {
         let mut accumulator = Accumulator::new(Arc::clone(recipe), role.rank, u64::MAX);
-        // It draws other samples than any producer of the load.
+        // Reseed the simulated producer, so that it draws different samples than any producer of
+        // the real load.
         accumulator.random = ChaCha8Rng::seed_from_u64(accumulator.random.random());
         accumulator.random.set_stream(part as u64);
         let stride = match recipe.client {
@@ -83,7 +91,8 @@ impl VirtualProducer {
         VirtualProducer { accumulator, now_ns: 0, stride, request: Vec::new() }
     }
 
-    /// Advances the time to the next batch that is sent.
+    /// Advances the virtual time to the next batch that would be sent, and returns that batch's
+    /// partition.
     fn next_partition(&mut self, part: &Part, encoder: &Encoder) -> Option<usize> {
         let accumulator = &mut self.accumulator;
         if self.request.is_empty() {

@@ -1,4 +1,4 @@
-//! What the independent producers of a cell have in common: their settings, keys and values.
+//! Holds what the independent producers of a cell have in common: their settings, keys and values.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -17,9 +17,13 @@ use crate::load::driver::payload::Payload;
 use crate::load::driver::schedule::{Arrivals, Rate};
 use crate::load::driver::spec::{CellSpec, RECORD_FIXED_BYTES};
 
-/// librdkafka reserves nothing for a batch. This is its limit on records, and so on batches of one.
+/// The most batches that a librdkafka producer's queue holds. librdkafka reserves no memory per
+/// batch and limits its queue to this many records, which is also the limit if each batch has one
+/// record.
 const LIBRDKAFKA_QUEUE_MAX: usize = 100_000;
-/// A CPU loads cache lines in pairs, and reads ahead by itself in a long sample.
+/// The distance in bytes between the reads that preload a sample, since a CPU loads 64-byte cache
+/// lines in pairs. `PRELOAD_STEPS_MAX` reads suffice, because the CPU prefetches the remainder of a
+/// long sample by itself.
 const PRELOAD_STEP_BYTES: usize = 128;
 const PRELOAD_STEPS_MAX: usize = 8;
 
@@ -27,39 +31,43 @@ const PRELOAD_STEPS_MAX: usize = 8;
 pub(in crate::load::driver) struct Recipe {
     pub(in crate::load::driver) producers: usize,
     pub(in crate::load::driver) client: Client,
-    /// With 0, the kernel sizes it.
+    /// The size of each socket's send buffer in bytes, or 0 to let the kernel choose.
     pub(in crate::load::driver) send_buffer_bytes: usize,
     pub(in crate::load::driver) request_bytes_max: usize,
     pub(super) batch_records_max: usize,
-    /// How long librdkafka keeps keyless records on one partition.
+    /// The time for which librdkafka keeps records without a key on one partition, in nanoseconds.
     pub(super) sticky_ns: u64,
     pub(super) partitions: usize,
-    /// False if another share of the load runs its first producer on the same topic.
+    /// Whether this process runs the load's first producer. It does not if it is a later share
+    /// (`--share`) of a load on one topic.
     pub(super) has_first_producer: bool,
     pub(super) rate: Rate,
     pub(super) arrivals: Arrivals,
     pub(super) seed: u64,
     pub(super) batch_bytes: usize,
     pub(super) linger: Duration,
-    /// How many batches a producer's buffer holds. Each takes its full size, however few records it has.
+    /// The most batches that a producer's buffer holds. Each batch takes its full size, however few
+    /// records it has.
     pub(super) batches_max: usize,
     pub(super) partitioner: Partitioner,
-    /// Each key after its partition; empty if records have none.
+    /// The keys, each with the partition that it hashes to. The list is empty if records have no
+    /// keys.
     pub(super) keys: Vec<(usize, Key)>,
     pub(super) payload: Payload,
     pub(super) samples: Option<Arc<Samples>>,
     pub(super) compression: Compression,
     pub(super) has_random_values: bool,
-    /// The number of the next record that any producer sends. Consumers know a batch by its first.
+    /// The sequence number for the next record that any of the producers sends. Consumers identify
+    /// a batch by the number of its first record.
     pub(super) sequence: AtomicU64,
     pub(in crate::load::driver) reuses_bodies: bool,
     pub(super) preparation_max: Duration,
-    /// The number of the next body that is compressed, if they are reused.
+    /// The number for the next body that is compressed, if bodies are reused.
     pub(super) next_body: AtomicU64,
 }
 
 impl Recipe {
-    /// `None` if the cell has no independent producers.
+    /// Creates the recipe of a cell, or returns `None` if the cell has no independent producers.
     pub(in crate::load::driver) fn new(spec: &CellSpec, options: &Options) -> Option<Recipe> {
         let (LoadMode::OpenLoop { rate, arrivals }, producers @ 1..) =
             (spec.load, options.producers(spec))
@@ -111,7 +119,8 @@ impl Recipe {
             },
             has_random_values: later.samples.is_none() && spec.compressible == 0.0,
             sequence: AtomicU64::new(0),
-            // An audit tells the records apart, and generated values never repeat.
+            // Bodies are not reused if the checker must tell all records apart, nor for generated
+            // values, which must never repeat.
             reuses_bodies: options.may_reuse_bodies
                 && later.compression != Codec::None
                 && later.samples.is_some()
@@ -133,7 +142,7 @@ impl Recipe {
         Record { due_ns, key: key as u32, sample: sample as u32 }
     }
 
-    /// `None` if values are generated.
+    /// Returns the user's sample that is the value of `record`, or `None` if values are generated.
     #[inline]
     pub(super) fn sample(&self, record: Record) -> Option<&[u8]> {
         self.samples.as_ref().map(|samples| samples.value(record.sample as usize))
@@ -144,8 +153,8 @@ impl Recipe {
         self.sample(record).map_or(self.payload.value_bytes(), <[u8]>::len)
     }
 
-    /// Brings the samples of `records` into the cache. These loads overlap, whereas a copy of each in
-    /// turn would wait for memory once for every record.
+    /// Brings the samples of `records` into the CPU's cache. These reads overlap, whereas copying
+    /// one sample after another would wait for memory once for every record.
     pub(super) fn preload(&self, records: &[Record]) {
         let samples = records.iter().filter_map(|record| self.sample(*record));
         let lines = samples
@@ -153,7 +162,7 @@ impl Recipe {
         std::hint::black_box(lines.fold(0, |sum, byte| sum ^ byte));
     }
 
-    /// What `record` takes at `place` in its batch, before compression.
+    /// Returns the bytes that `record` takes at index `place` in its batch, before compression.
     #[inline]
     pub(super) fn encoded_bytes(&self, record: Record, place: usize) -> usize {
         let varint = |number: usize| varint::size_of_i64(number as i64);

@@ -1,4 +1,5 @@
-//! The records of the batches that were sent and have not ended, which a split encodes again.
+//! Keeps the records of each sent batch until the batch is acknowledged or fails, so that they can
+//! be encoded again if it has to be split.
 
 use std::collections::VecDeque;
 
@@ -6,13 +7,13 @@ use super::Record;
 
 #[derive(Debug, Default)]
 pub(in crate::load::driver) struct Unanswered {
-    /// They are sorted by the number of their first record.
+    /// Each batch's records with the sequence number of the first, sorted by that number.
     batches: VecDeque<(u64, Vec<Record>)>,
     spare: Vec<Vec<Record>>,
 }
 
 impl Unanswered {
-    /// An empty list for a new batch.
+    /// Returns an empty list for a new batch's records, reusing an old one if possible.
     pub(super) fn spare_list(&mut self) -> Vec<Record> {
         self.spare.pop().unwrap_or_default()
     }

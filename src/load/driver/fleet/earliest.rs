@@ -1,14 +1,16 @@
-//! The earliest of a fixed number of times, as a tournament tree that never allocates.
+//! Finds the earliest of a fixed number of times, with a tournament tree that never allocates after
+//! its creation.
 
 use crate::kafka::types::MonotonicTime;
 
 const NEVER: MonotonicTime = MonotonicTime(u64::MAX);
 
-/// Node `n` holds the earlier of nodes `2n` and `2n + 1`. The second half are the entries.
+/// A tournament tree of times, each with the index of its entry. Node `n` holds the earlier of
+/// nodes `2n` and `2n + 1`, and the second half of the vector holds the entries themselves.
 pub(super) struct Earliest(Vec<(MonotonicTime, usize)>);
 
 impl Earliest {
-    /// `count` is at least 1.
+    /// Creates a tree of `count` entries that have no time yet. `count` must be at least 1.
     pub(super) fn new(count: usize) -> Earliest {
         Earliest(vec![(NEVER, 0); 2 * count])
     }
@@ -21,12 +23,12 @@ impl Earliest {
         }
     }
 
-    /// Sets entry `index` to `at`, unless it is earlier.
+    /// Sets entry `index` to `at`, unless the entry is already earlier.
     pub(super) fn hasten(&mut self, index: usize, at: MonotonicTime) {
         self.set(index, Some(at.min(self.0[self.0.len() / 2 + index].0)));
     }
 
-    /// The earliest time and its index.
+    /// Returns the earliest time and the index of its entry, or `None` if no entry has a time.
     pub(super) fn first(&self) -> Option<(MonotonicTime, usize)> {
         (self.0[1].0 != NEVER).then_some(self.0[1])
     }

@@ -1,4 +1,5 @@
-//! The producers of one thread. They share its metadata, and nothing else that a broker can see.
+//! Runs the producers of one thread. The producers share the thread's metadata, but otherwise look
+//! like separate clients to a broker.
 //!
 //! Hot path: an event or a timer visits only the producer that it concerns.
 
@@ -21,27 +22,32 @@ use crate::load::driver::spec::CellSpec;
 use crate::runtime::engine::{ConnectionId, Io};
 use crate::runtime::measure::evidence::ProducerEvidence;
 
-/// The producers of a cell connect this far apart, since a Kafka listener queues only 50 connections.
+/// The interval at which the producers of a cell connect, one after another, since a Kafka
+/// listener's backlog holds only 50 connections.
 const JOIN_INTERVAL: Duration = Duration::from_millis(2);
 
 pub(super) struct Fleet {
-    /// At least one. That of a thread that only consumes has no partitions.
+    /// The thread's producers. There is at least one: a thread that only consumes has a producer
+    /// without partitions.
     producers: Vec<Producer>,
     by_connection: BTreeMap<ConnectionId, usize>,
-    /// When each producer has work, and when it sent its oldest request in flight.
+    /// The time at which each producer next has work. `oldest_requests` has the time at which each
+    /// sent its oldest request in flight.
     deadlines: Earliest,
     oldest_requests: Earliest,
     view: Option<View>,
-    /// So many producers have begun to connect, and the next may at `join_at`.
+    /// The number of producers that have begun to connect. The next one may begin at `join_at`.
     joined: usize,
     join_at: MonotonicTime,
     join_interval: Duration,
-    /// Whether each producer has asked for new metadata, and whether any has since the last refresh.
+    /// Whether each producer is waiting for new metadata. `is_stale` is set if any has asked for it
+    /// since the last refresh.
     awaits_view: Vec<bool>,
     is_stale: bool,
     denied: Option<DriverError>,
     has_begun: bool,
-    /// So many of the first producers have finished.
+    /// The number of producers, counted from the start of `producers`, that are known to have
+    /// finished.
     done: usize,
 }
 
@@ -65,7 +71,8 @@ impl Fleet {
         }
     }
 
-    /// Passes `view` to the producers that asked for it, or to all if it has changed.
+    /// Passes the metadata `view` to the producers that asked for it, or to all of them if it has
+    /// changed.
     pub(super) fn apply(&mut self, io: &mut dyn Io, view: View) {
         let is_same = |known: &View| {
             known.leaders == view.leaders
@@ -87,7 +94,8 @@ impl Fleet {
         self.collect(index);
     }
 
-    /// Takes over what producer `index` has to report.
+    /// Collects from producer `index` its new connections, its request for new metadata, and any
+    /// authorization error.
     fn collect(&mut self, index: usize) {
         let producer = &mut self.producers[index];
         while let Some(connection) = producer.dialled.pop() {
@@ -101,7 +109,8 @@ impl Fleet {
         }
     }
 
-    /// Before the load, lets the next producer connect and the others reopen what they lost.
+    /// Lets the next producer connect during set-up. Once all have begun, reopens the connections
+    /// that they lost.
     pub(super) fn connect(&mut self, io: &mut dyn Io, now: MonotonicTime) {
         if now < self.join_at {
             return;
@@ -118,12 +127,12 @@ impl Fleet {
         }
     }
 
-    /// When the next producer may connect, if one is waiting.
+    /// Returns the time at which the next producer may connect, if one is waiting.
     pub(super) fn join_at(&self) -> Option<MonotonicTime> {
         (self.view.is_some() && self.joined < self.producers.len()).then_some(self.join_at)
     }
 
-    /// Whether every producer is connected to every leader.
+    /// Returns whether every producer is connected to every leader.
     pub(super) fn are_up(&self) -> bool {
         self.joined == self.producers.len() && self.producers.iter().all(Producer::are_up)
     }
@@ -133,7 +142,7 @@ impl Fleet {
         self.producers.iter_mut().for_each(|producer| producer.begin(at));
     }
 
-    /// Whether `pump` has run.
+    /// Returns whether `pump` has been called.
     pub(super) fn has_begun(&self) -> bool {
         self.has_begun
     }
@@ -154,14 +163,14 @@ impl Fleet {
         self.producers[*self.by_connection.get(&connection)?].peer_of(connection)
     }
 
-    /// Returns whether `connection` is a producer's.
+    /// Marks `connection` as established, and returns whether it belongs to a producer.
     pub(super) fn on_connected(&mut self, io: &mut dyn Io, connection: ConnectionId) -> bool {
         let Some(&index) = self.by_connection.get(&connection) else { return false };
         self.deadlines.hasten(index, MonotonicTime::ZERO);
         self.producers[index].on_connected(io, connection)
     }
 
-    /// Returns whether `connection` was a producer's.
+    /// Handles the closing of `connection`, and returns whether it belonged to a producer.
     pub(super) fn on_closed(&mut self, round: &mut Round<'_>, connection: ConnectionId) -> bool {
         let Some(index) = self.by_connection.remove(&connection) else { return false };
         self.deadlines.hasten(index, MonotonicTime::ZERO);
@@ -183,7 +192,8 @@ impl Fleet {
         self.collect(index);
     }
 
-    /// Pumps the producers that have work at `now`, each once at most and the longest waiting first.
+    /// Lets the producers that have work at `now` send their batches. Each runs at most once, and
+    /// the one that has waited longest runs first.
     pub(super) fn pump(
         &mut self,
         round: &mut Round<'_>,
@@ -191,7 +201,8 @@ impl Fleet {
         now: MonotonicTime,
     ) {
         self.has_begun = true;
-        // A lone producer needs no timer to see that its socket has room again.
+        // A thread's only producer runs on every call, so that it needs no timer to see that its
+        // socket has room again.
         if self.producers.len() == 1 {
             self.deadlines.hasten(0, now);
         }
@@ -214,22 +225,23 @@ impl Fleet {
         self.deadlines.first().map(|(at, _)| at)
     }
 
-    /// Whether the metadata needs a refresh.
+    /// Returns whether a producer has asked for new metadata since the last call.
     pub(super) fn take_is_stale(&mut self) -> bool {
         std::mem::take(&mut self.is_stale)
     }
 
-    /// The error that ends the cell: the user may not write to its topic.
+    /// Takes the error, if there is one, that says that the user may not write to the topic. That
+    /// error ends the cell.
     pub(super) fn take_denied(&mut self) -> Option<DriverError> {
         self.denied.take()
     }
 
-    /// All producers share one limit.
+    /// Returns whether the limit on sent bytes, which all producers share, has been reached.
     pub(super) fn is_at_write_limit(&self) -> bool {
         self.producers[0].is_at_write_limit()
     }
 
-    /// Whether every record of the load was sent, and has completed or failed.
+    /// Returns whether every record of the load was sent, and has completed or failed.
     pub(super) fn is_done(&mut self, now: MonotonicTime) -> bool {
         self.done += self.producers[self.done..].iter().take_while(|it| it.is_done(now)).count();
         self.done == self.producers.len()

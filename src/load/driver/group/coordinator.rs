@@ -1,5 +1,6 @@
-//! A member's connections to its coordinator. Responses on a connection are ordered, so by default
-//! rounds, commits and heartbeats each have their own (spec/rebalancing.md 6.1).
+//! Manages a member's connections to its group coordinator. Responses on one connection arrive in
+//! order, so by default rebalance requests, offset commits and heartbeats each have their own
+//! connection (spec/rebalancing.md 6.1).
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -15,7 +16,8 @@ use crate::load::driver::CLIENT_ID;
 use crate::runtime::engine::{ConnectionId, Io};
 use crate::runtime::measure::group::observed::{Exchange, GroupApi};
 
-/// The purpose of each connection, by index, unless they share one.
+/// The kind of request that each connection carries, by index, if the member has separate
+/// connections.
 const CONNECTIONS: [Connection; 3] =
     [Connection::Rounds, Connection::Commits, Connection::Heartbeats];
 
@@ -23,7 +25,7 @@ struct PendingRequest {
     correlation_id: i32,
     request: RequestId,
     api: GroupApi,
-    /// For a SyncGroup request, the protocol needed to decode the assignment.
+    /// The protocol with which to decode the assignment, if the request is a SyncGroup.
     protocol: Option<EmbeddedProtocol>,
     sent: MonotonicTime,
     frame_bytes: usize,
@@ -50,7 +52,7 @@ pub(super) struct Completed {
 }
 
 impl Coordinator {
-    /// Starts connecting to `address`. With `shares`, all requests use one connection.
+    /// Starts to connect to `address`. If `shares` is set, all requests use one connection.
     pub(super) fn connect(io: &mut dyn Io, address: SocketAddr, shares: bool) -> Coordinator {
         let count = if shares { 1 } else { CONNECTIONS.len() };
         let channel =

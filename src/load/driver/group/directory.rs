@@ -22,11 +22,12 @@ use crate::runtime::engine::{ConnectionId, Io};
 
 use super::spec::GroupSpec;
 
-/// Groups run only on clusters that the run starts, so the newest versions are assumed.
+/// The Produce and Fetch versions. Groups run only on clusters that the run itself starts, so the
+/// newest versions are assumed without negotiation.
 const VERSIONS: Versions = Versions { produce: PRODUCE.max, fetch: FETCH.max };
 const FIND_COORDINATOR_VERSION: i16 = 4;
-/// After this long without a response, try the next broker. A paused broker keeps its connections
-/// open.
+/// The time without a response after which the next broker is tried. A timeout is needed because a
+/// paused broker keeps its connections open.
 const TIMEOUT: Duration = Duration::from_millis(500);
 /// The pause between metadata requests while a partition has no leader.
 const RETRY_BACKOFF: Duration = Duration::from_millis(5);
@@ -91,7 +92,7 @@ impl Directory {
         self.link.on_connected();
     }
 
-    /// The connection closed; try the next known broker.
+    /// Handles the closing of the connection by moving on to the next known broker.
     pub(super) fn on_closed(&mut self, now: MonotonicTime) {
         self.pending = None;
         self.link.on_closed(now);
@@ -132,7 +133,7 @@ impl Directory {
         self.pending = Some(PendingRequest { correlation_id, api, at: now });
     }
 
-    /// When [`Directory::pump`] has something to do.
+    /// Returns the time at which [`Directory::pump`] must next be called.
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
         match (&self.pending, self.link.up()) {
             (Some(pending), _) => Some(pending.at.plus(TIMEOUT)),

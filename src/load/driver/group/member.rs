@@ -40,15 +40,15 @@ pub enum Standing {
 /// A member's place in its group.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Membership {
-    /// Whether it computed the last assignment.
+    /// Whether the member was the group leader that computed the last assignment.
     pub is_leader: bool,
-    /// The generation whose assignment is in force; 0 before the first.
+    /// The generation whose assignment is in force, or 0 before the first.
     pub generation: i32,
-    /// The number of partitions that it reads.
+    /// The number of partitions that the member reads.
     pub partitions: usize,
 }
 
-/// A member on its event loop.
+/// One member of a consumer group, with its state machine and its connections.
 pub(super) struct Member {
     number: u32,
     names: Names,
@@ -220,7 +220,7 @@ impl Member {
         }
     }
 
-    /// Returns and clears the flag that a failure suggests stale metadata.
+    /// Returns whether a fetch failure since the last call suggests that the metadata is stale.
     pub(super) fn take_is_stale(&mut self) -> bool {
         self.fetchers.take_is_stale()
     }
@@ -267,7 +267,7 @@ impl Member {
         self.fetchers.pump(turn.io, next_offset, now);
     }
 
-    /// When [`Member::pump`] has something to do.
+    /// Returns the time at which [`Member::pump`] must next be called.
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
         let is_busy = self.readers.values().any(Reader::has_next);
         let drained = self.readers.values().filter_map(|reader| reader.drained_at).min();
@@ -280,7 +280,8 @@ impl Member {
         MonotonicTime::earliest(times)
     }
 
-    /// Processes fetched batches while the lease is valid, checking the clock before each batch.
+    /// Processes fetched batches for as long as the member's lease on its partitions is valid, and
+    /// checks the clock before each batch.
     fn process(&mut self, turn: &mut Turn<'_>) {
         let mut next = 0;
         while let Some((&partition, reader)) = self.readers.range_mut(next..).next() {

@@ -37,14 +37,16 @@ pub enum Order {
     Finish,
 }
 
-/// Polls for the next order, which comes with the protocols that a joining member offers.
+/// A function that returns the next pending order, if there is one, together with the protocols
+/// that a joining member is to offer.
 pub(super) type Orders = Box<dyn FnMut() -> Option<(Order, Offers)> + Send>;
 
 /// Where the members' observations are stored.
 pub enum Notes {
-    /// In memory.
+    /// The observations are kept in memory.
     Kept,
-    /// In a file, one per line, so that they survive a kill.
+    /// The observations are written to a file, one per line, so that they survive if the process is
+    /// killed.
     File(BufWriter<File>),
 }
 
@@ -104,7 +106,8 @@ impl MemberLoop {
         };
         match order {
             Order::Join(number) => {
-                // Cutting a clean shutdown short would lose its last commit.
+                // If the member is still leaving, restart it only afterwards: cutting a clean
+                // shutdown short would lose its last commit.
                 if let Some(at) = slot(&mut self.slots, number)
                     && self.slots[at].member.is_leaving
                     && self.slots[at].member.standing != Standing::Gone
@@ -168,7 +171,7 @@ impl MemberLoop {
             if let (Standing::Gone, Some(offers)) = (slot.member.standing, slot.restart) {
                 let number = slot.member.number();
                 self.execute(io, Order::Join(number), offers);
-                // Its first turn must not wait for an event.
+                // Wake the loop, so that the restarted member runs without waiting for an event.
                 io.waker().wake();
             }
         }
@@ -191,8 +194,8 @@ impl MemberLoop {
         }
     }
 
-    /// Publishes state changes and writes out observations. Stopped members are removed, or a
-    /// killed one would look for its coordinator again.
+    /// Publishes state changes and writes out observations. Stopped members are removed, since a
+    /// killed one would otherwise look for its coordinator again.
     fn publish(&mut self) {
         for slot in self.slots.iter_mut().filter(|slot| slot.published != slot.member.standing) {
             slot.published = slot.member.standing;
@@ -224,7 +227,7 @@ fn deliver(member: &mut Member, turn: &mut Turn<'_>, event: Event) {
 impl App for MemberLoop {
     fn start(&mut self, io: &mut dyn Io) {
         self.directory = Some(Directory::open(io, self.bootstrap, &self.spec));
-        // The thread that started the loop waits for this.
+        // The thread that started the loop is waiting for this waker.
         let _ = self.wakers.send(io.waker());
     }
 

@@ -38,7 +38,7 @@ pub(super) struct Names {
     pub(super) topic_id: Uuid,
 }
 
-/// The API key and version used for each group request.
+/// Returns the API key and the version that are used for the group request `api`.
 pub(super) fn version(api: GroupApi) -> (ApiKey, i16) {
     match api {
         GroupApi::Join => (ApiKey::JoinGroup, 9),
@@ -63,7 +63,8 @@ pub(super) fn api(request: &Request) -> GroupApi {
     }
 }
 
-/// Converts `request` to its wire form. Also returns the size of its subscriptions and assignments.
+/// Converts `request` to its wire form. Also returns the size in bytes of the subscriptions and
+/// assignments in it.
 pub(super) fn encoded(names: &Names, request: &Request) -> (wire::Request, usize) {
     let group = &names.group;
     match request {
@@ -176,7 +177,7 @@ fn reconciled(names: &Names, response: ConsumerGroupHeartbeatResponse) -> (Decod
     (Decoded::Answer(Answer::Reconcile(result)), assigned_bytes)
 }
 
-/// The encoded size of a partition list, at four bytes per partition.
+/// Returns the encoded size of a partition list, at four bytes per partition.
 fn partitions_bytes(partitions: Option<&[GroupPartition]>) -> usize {
     partitions.map_or(0, |partitions| size_of::<i32>() * partitions.len())
 }
@@ -220,8 +221,8 @@ pub(super) fn offset_fetch(group: &GroupId, partitions: &[GroupPartition]) -> wi
     wire::Request::OffsetFetch(OffsetFetchRequest::default().with_groups(vec![of_group]))
 }
 
-/// Converts `response` for the state machine, and returns the size of its subscriptions and
-/// assignments. Returns `None` for an unexpected API.
+/// Converts `response` for the state machine, and also returns the size in bytes of the
+/// subscriptions and assignments in it. Returns `None` for an unexpected API.
 pub(super) fn decode(names: &Names, response: Response) -> Option<(Decoded, usize)> {
     let plain = |answer| Some((Decoded::Answer(answer), 0));
     match response {
@@ -250,8 +251,8 @@ pub(super) fn decode(names: &Names, response: Response) -> Option<(Decoded, usiz
     }
 }
 
-/// A decoded response. A SyncGroup assignment stays raw, since decoding it needs the round's
-/// protocol.
+/// A decoded response. A SyncGroup assignment stays raw, since decoding it needs the protocol that
+/// was chosen for this rebalance.
 pub(super) enum Decoded {
     Answer(Answer),
     Synced(Result<Bytes, ErrorCode>),
@@ -291,7 +292,8 @@ fn committed(response: &OffsetCommitResponse) -> Vec<(GroupPartition, ErrorCode)
     of_topic.collect()
 }
 
-/// The offsets of the response's first group; `None` where nothing is committed.
+/// Returns the committed offsets of the response's first group, with `None` for a partition that
+/// has no committed offset.
 pub(super) fn fetched(
     response: &OffsetFetchResponse,
 ) -> Result<Vec<(GroupPartition, Option<Offset>)>, ErrorCode> {

@@ -1,8 +1,8 @@
-//! Members of a consumer group as real clients: many on one event loop, or one in a process of its
-//! own.
+//! Runs the members of a consumer group as real clients, either many on one event loop or one in a
+//! process of its own.
 //!
-//! [`crate::kafka::protocol::group::member`] decides when a member joins, stops and commits; this module
-//! does its I/O. Reading order: `spec` (settings), `messages` (wire format), `coordinator`
+//! [`crate::kafka::protocol::group::member`] decides when a member joins, stops and commits; this
+//! module does its I/O. Reading order: `spec` (settings), `messages` (wire format), `coordinator`
 //! (connections), `directory` (lookups), `reader` (one partition), `member`, `member_loop` (the
 //! engine application), `run` (the entry points).
 

@@ -12,28 +12,29 @@ use crate::runtime::measure::group::observed::Batch;
 
 /// A partition that a member reads.
 pub(super) struct Reader {
-    /// The generation that gave it to the member.
+    /// The generation in which the partition was assigned to the member.
     pub(super) generation: i32,
-    /// Set while the partition is being revoked: when its drain ends, once the queue is empty.
+    /// The earliest time at which the member releases the partition, if it is being revoked. The
+    /// queued batches must be processed first.
     pub(super) drained_at: Option<MonotonicTime>,
     tracker: Tracker,
     taken: VecDeque<Batch>,
 }
 
 impl Reader {
-    /// Reads from `offset` on, by the assignment of `generation`.
+    /// Creates a reader that starts at `offset`, for a partition that was assigned in `generation`.
     pub(super) fn new(offset: Offset, generation: i32) -> Reader {
         let mut tracker = Tracker::new();
         tracker.skip_to(offset);
         Reader { generation, drained_at: None, tracker, taken: VecDeque::new() }
     }
 
-    /// Whether the partition is still being fetched.
+    /// Returns whether the partition is still being fetched, which ends when it is revoked.
     pub(super) fn is_reading(&self) -> bool {
         self.drained_at.is_none()
     }
 
-    /// Where the next fetch begins.
+    /// Returns the offset at which the next fetch begins.
     pub(super) fn next_offset(&self) -> Offset {
         self.tracker.next_offset()
     }

@@ -20,17 +20,18 @@ use crate::runtime::engine::{Limits, LoopOptions, Waker, delayed};
 use crate::runtime::measure::group::observed::Observed;
 use crate::runtime::measure::{clock, threads};
 
-/// Twice the fetch size limit, which a response may exceed by one batch.
+/// The size limit of a response frame, in bytes. It is twice the size limit of a fetch, which a
+/// response may exceed by one batch.
 const FRAME_BYTES_MAX: usize = 64 << 20;
-/// A half-received frame with no progress for this long ends its connection.
+/// The time after which a connection is closed if a partly received frame makes no progress.
 const HALF_FRAME_IDLE_MAX: Duration = Duration::from_secs(30);
 
-/// Members on a thread of their own.
+/// A handle to the group members that run on a thread of their own.
 pub struct Members {
     orders: Sender<(Order, Offers)>,
     waker: Waker,
     standings: Receiver<(u32, Standing)>,
-    /// `None` once the thread has been joined.
+    /// The members' thread, or `None` once it has been joined.
     thread: Option<JoinHandle<Result<Vec<Observed>, DriverError>>>,
 }
 
@@ -67,14 +68,14 @@ impl Members {
         self.order_offering(order, Offers::Policy);
     }
 
-    /// As [`Members::order`], with the protocols that a joining member offers.
+    /// Works like [`Members::order`], and also sets the protocols that a joining member offers.
     pub(crate) fn order_offering(&self, order: Order, offers: Offers) {
         // If the thread has exited, `finish` reports why.
         let _ = self.orders.send((order, offers));
         self.waker.wake();
     }
 
-    /// The members' state changes since the last call.
+    /// Returns the members' state changes since the last call.
     pub fn standings(&self) -> impl Iterator<Item = (u32, Standing)> + '_ {
         self.standings.try_iter()
     }
@@ -108,7 +109,7 @@ pub fn run_alone(
     run_alone_offering(bootstrap, spec, notes, orders, wakers, Offers::Policy)
 }
 
-/// As [`run_alone`], with the protocols that the member offers.
+/// Works like [`run_alone`], and also sets the protocols that the member offers.
 pub(crate) fn run_alone_offering(
     bootstrap: SocketAddr,
     spec: GroupSpec,

@@ -12,11 +12,11 @@ use crate::kafka::protocol::group::policy::{
 use crate::kafka::protocol::group::subscription::EmbeddedProtocol;
 use crate::runtime::measure::clock;
 
-/// The retry backoff. It is short, because it adds to every measured pause and an election takes
-/// only milliseconds.
+/// The pause before a member retries a request. It is short because it adds to every measured pause
+/// in consumption, and an election takes only milliseconds.
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
-/// A group and what it reads.
+/// The specification of a consumer group and of the topic that it reads.
 #[derive(Clone, Debug)]
 pub struct GroupSpec {
     /// The group's id.
@@ -25,12 +25,12 @@ pub struct GroupSpec {
     pub topic: String,
     /// The topic's partition count.
     pub partitions: u32,
-    /// How the group is run.
+    /// The group's settings from the workload, such as its rebalance policy and timeouts.
     pub group: Group,
 }
 
 impl GroupSpec {
-    /// The state machine's settings for member `number`.
+    /// Returns the settings of the state machine of member `number`.
     pub(super) fn settings(&self, number: u32, offers: Offers) -> Settings {
         let Group { session_timeout, rebalance_timeout, heartbeat_interval, .. } = self.group;
         let is_static = self.group.policy == Chosen::Static;
@@ -61,23 +61,27 @@ impl GroupSpec {
         }
     }
 
-    /// How long a member takes to release a partition.
+    /// Returns how long a member takes to release a revoked partition.
     pub(super) fn drain(&self) -> Drain {
         self.group.drain
     }
 }
 
-/// A member's heartbeat phase, from 0 to 1. In a long-lived group the phases are spread out, and an
-/// eager rebalance waits for the last one. Multiples of the golden ratio spread evenly for any
-/// group size.
+/// Returns the offset of member `number`'s heartbeats, as a fraction (0 to 1) of the heartbeat
+/// interval.
+///
+/// In a long-lived group the members' heartbeats are spread over the interval, and an eager
+/// rebalance waits for the last one. Multiples of the golden ratio spread them evenly for any group
+/// size.
 fn phase(number: u32) -> f64 {
     (f64::from(number) * 0.618_033_988_75).fract()
 }
 
-/// The protocols that a member offers, in order of preference.
+/// Returns the protocols that a member offers, in order of preference.
 fn offered(group: &Group, offers: Offers) -> Vec<Offer> {
     let own = offer(group);
-    // All protocols of a group have one protocol type.
+    // All protocols of a group must have the same protocol type, so Kafka's cooperative assignor is
+    // paired with Kafka's range assignor.
     let protocol = match own.protocol {
         EmbeddedProtocol::KafkaCooperativeSticky => EmbeddedProtocol::KafkaRange,
         _ => EmbeddedProtocol::Eager,
@@ -114,7 +118,7 @@ fn offer(group: &Group) -> Offer {
     let (protocol, policy) = match group.policy {
         Chosen::Eager | Chosen::Static => (EmbeddedProtocol::Eager, Policy::Eager(Assignor::Range)),
         Chosen::EagerSticky => (EmbeddedProtocol::Eager, Policy::Eager(Assignor::Sticky)),
-        // Backoff needs the timers of version 2.
+        // Backoff needs the timers that only version 2 of the cooperative protocol has.
         Chosen::CoopImmediate if group.backoff => {
             (EmbeddedProtocol::Cooperative2, Policy::Immediate)
         }

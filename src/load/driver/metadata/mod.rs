@@ -1,10 +1,11 @@
-//! The metadata connection: creates the topic, waits for its leaders, and refreshes the metadata when
-//! a leader has moved.
+//! Manages the metadata connection, which creates the topic, waits for its leaders, and refreshes
+//! the metadata when a leader has moved.
 //!
 //! States: `Versions` → `Create` → (`Identify`, for an idempotent producer) → `Describe` →
-//! `Settled` → `Describe` (on [`MetadataClient::refresh`]) → … . Only `Identify` pipelines requests.
-//! A lost connection moves to the next known broker. NOT_CONTROLLER leads from `Create` through
-//! `FindController` back to `Versions`, on a connection to the controller.
+//! `Settled` → `Describe` (on [`MetadataClient::refresh`]) → … . Only `Identify` pipelines
+//! requests. After a lost connection, the client moves to the next known broker. NOT_CONTROLLER
+//! leads from `Create` through `FindController` back to `Versions`, on a connection to the
+//! controller.
 
 mod known;
 mod view;
@@ -57,13 +58,14 @@ enum Step {
     Settled,
 }
 
-/// The negotiated API versions. Before negotiation they are the newest that the driver supports.
+/// The negotiated API versions. Before negotiation they are the newest that the load generator
+/// supports.
 #[derive(Clone, Copy, Debug)]
 struct NegotiatedVersions {
     api_versions: i16,
     create_topics: i16,
     metadata: i16,
-    /// Negotiated only for an idempotent producer.
+    /// The version of InitProducerId, which is negotiated only for an idempotent producer.
     init_producer_id: i16,
     load: Versions,
 }
@@ -91,7 +93,7 @@ struct Topic {
 #[derive(Clone, Copy, Debug)]
 struct PendingRequest {
     correlation_id: i32,
-    /// The number of equal requests behind it.
+    /// The number of identical requests that were pipelined after this one.
     following: usize,
     at: MonotonicTime,
 }
@@ -114,19 +116,20 @@ pub struct MetadataClient {
     producers: usize,
     producer_ids: Vec<ProducerId>,
     request_timeout: Duration,
-    /// Set under `acks=0`, where no produce response would report a missing permission.
+    /// Whether Metadata requests ask for the authorized operations. They do under `acks=0`, where
+    /// no produce response would report a missing permission.
     wants_operations: bool,
     lacks_write_permission: bool,
     lacks_topic: bool,
-    /// The retriable error of the latest response.
+    /// The error of the latest response, if it had a retriable one.
     last_error: Option<DriverError>,
     backs_off: bool,
-    /// How long quotas have delayed the creation of the topic.
+    /// The total time by which quotas have delayed the creation of the topic.
     throttled: Duration,
 }
 
 impl MetadataClient {
-    /// Connects, to create the topic of `spec` first.
+    /// Connects to `bootstrap`, and returns a client that first creates the topic of `spec`.
     pub fn create_topic(io: &mut dyn Io, bootstrap: SocketAddr, spec: &CellSpec) -> MetadataClient {
         MetadataClient {
             topic: Topic {
@@ -158,7 +161,8 @@ impl MetadataClient {
         }
     }
 
-    /// Connects for a further producer of the existing topic of `spec`.
+    /// Connects to `bootstrap`, and returns a client for an additional producer on the existing
+    /// topic of `spec`.
     pub fn produce_to_topic(
         io: &mut dyn Io,
         bootstrap: SocketAddr,
@@ -167,7 +171,8 @@ impl MetadataClient {
         MetadataClient { has_topic: true, ..MetadataClient::create_topic(io, bootstrap, spec) }
     }
 
-    /// Connects for a consumer of the existing topic of `spec`.
+    /// Connects to `bootstrap`, and returns a client for a consumer of the existing topic of
+    /// `spec`.
     pub fn describe_topic(
         io: &mut dyn Io,
         bootstrap: SocketAddr,
@@ -187,7 +192,7 @@ impl MetadataClient {
         self
     }
 
-    /// Sets the replica lists that the new topic's partitions take in turn.
+    /// Sets the replica lists that are assigned round-robin to the new topic's partitions.
     pub(super) fn with_assignment(mut self, assignment: &[Vec<BrokerId>]) -> MetadataClient {
         self.topic.assignment = assignment.to_vec();
         self
@@ -198,33 +203,35 @@ impl MetadataClient {
         MetadataClient { producers, ..self }
     }
 
-    /// Gives it, and the links to the leaders that it finds, Java's backoffs.
+    /// Makes this client, and the links to the leaders that it finds, back off as Kafka's Java
+    /// client does.
     pub(super) fn back_off_as_java(&mut self) {
         self.backs_off = true;
         self.link.back_off_as_java();
     }
 
-    /// The time that does not count against the timeout of the setup.
+    /// Returns the time by which quotas have delayed the topic's creation, which does not count
+    /// against the set-up timeout.
     pub(super) fn throttled(&self) -> Duration {
         self.throttled
     }
 
-    /// The address of the current connection.
+    /// Returns the address of the current connection.
     pub(super) fn address(&self) -> SocketAddr {
         self.link.address()
     }
 
-    /// The error of the latest response, which explains a timeout.
+    /// Takes the error of the latest response, which explains why the set-up timed out.
     pub(super) fn take_last_error(&mut self) -> Option<DriverError> {
         self.last_error.take()
     }
 
-    /// Whether the cluster reported that the user may not write to the topic.
+    /// Returns whether the cluster reported that the user may not write to the topic.
     pub(super) fn lacks_write_permission(&self) -> bool {
         self.lacks_write_permission
     }
 
-    /// Whether the broker that responded last did not know the topic.
+    /// Returns whether the broker that responded last did not know the topic.
     pub(super) fn lacks_topic(&self) -> bool {
         self.lacks_topic
     }
@@ -237,7 +244,7 @@ impl MetadataClient {
         }
     }
 
-    /// The API and version of the current step's request.
+    /// Returns the API and the version of the current step's request.
     fn current_api(&self) -> Option<(ApiKey, i16)> {
         match self.step {
             Step::Versions => Some((ApiKey::ApiVersions, self.negotiated.api_versions)),
@@ -250,12 +257,12 @@ impl MetadataClient {
         }
     }
 
-    /// The API of the pending request, for timeout messages.
+    /// Returns the API of the pending request, for timeout messages.
     pub fn waiting_for(&self) -> ApiKey {
         self.current_api().map_or(ApiKey::Metadata, |(api, _)| api)
     }
 
-    /// Whether `connection` is this client's.
+    /// Returns whether `connection` is this client's.
     pub fn owns(&self, connection: ConnectionId) -> bool {
         self.link.owns(connection)
     }
@@ -308,7 +315,7 @@ impl MetadataClient {
         Ok(())
     }
 
-    /// When [`MetadataClient::on_tick`] has something to do.
+    /// Returns the time at which [`MetadataClient::on_tick`] must next be called.
     pub fn deadline(&self) -> Option<MonotonicTime> {
         if let Some(pending) = self.pending {
             return Some(pending.at.plus(self.request_timeout));
@@ -485,7 +492,8 @@ impl MetadataClient {
         Ok(view)
     }
 
-    /// Fails at an error that no retry can cure, and keeps any other for the report of a timeout.
+    /// Returns an error if `code` is not retriable. A retriable error is kept in `last_error`, to
+    /// be reported if the set-up times out.
     fn check(&mut self, api: ApiKey, code: i16) -> Result<(), DriverError> {
         let code = ErrorCode::from_code(code);
         self.last_error = (code != ErrorCode::None).then(|| {

@@ -17,11 +17,12 @@ use crate::runtime::engine::tls::Tls;
 /// A topic's metadata, as one broker reported it.
 #[derive(Clone, Debug)]
 pub struct View {
-    /// The topic's id; zero before version 10.
+    /// The topic's id, which is nil before version 10 of Metadata.
     pub topic_id: Uuid,
     /// The brokers and where they listen.
     pub brokers: Vec<(BrokerId, SocketAddr)>,
-    /// For each broker, TLS with its advertised host as the server name; empty without TLS.
+    /// Each broker's TLS settings, with its advertised host as the server name. The map is empty
+    /// without TLS.
     pub tls: BTreeMap<BrokerId, Tls>,
     /// The leader of each partition, by index.
     pub leaders: Vec<Option<BrokerId>>,
@@ -31,7 +32,7 @@ pub struct View {
     pub not_ready: Vec<PartitionId>,
     /// The negotiated API versions.
     pub versions: Versions,
-    /// Whether new links get Java's backoff.
+    /// Whether new connections back off as Kafka's Java client does.
     pub backs_off: bool,
 }
 
@@ -86,10 +87,11 @@ impl View {
         link
     }
 
-    /// Has `link` reconnect to `broker` at `address`.
+    /// Points `link` at `address`, the current address of `broker`, for its next reconnection.
     ///
-    /// An open connection stays, because a name may have several addresses, unless another broker
-    /// has taken the old one and would refuse every request. With TLS, brokers may share addresses.
+    /// An open connection to the old address is kept, because a name may have several addresses. It
+    /// is closed only if another broker now has that address, and would refuse every request. With
+    /// TLS it is always kept, since brokers may then share an address.
     pub fn redirect<C: Copy + PartialEq>(
         &self,
         dial: &mut (impl Dial<C> + ?Sized),
@@ -108,7 +110,7 @@ impl View {
         link.set_tls(self.tls.get(&broker).cloned());
     }
 
-    /// Where a broker listens.
+    /// Returns the address of `broker`.
     pub fn address_of(&self, broker: BrokerId) -> Option<SocketAddr> {
         self.brokers.iter().find(|(id, _)| *id == broker).map(|(_, address)| *address)
     }
@@ -118,7 +120,7 @@ impl View {
 mod tests {
     use super::*;
 
-    /// The closed connections, each named by its port.
+    /// A fake network that records the closed connections, each identified by its port.
     struct Closed(Vec<u16>);
 
     impl Dial<u16> for Closed {

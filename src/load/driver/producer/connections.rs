@@ -1,9 +1,10 @@
-//! Which connection a partition sends on.
+//! Chooses the connection on which each partition sends.
 //!
-//! Every leader gets all the connections asked for. With at least as many partitions, each partition
-//! keeps one connection. With fewer, each partition owns a share of them and uses them round-robin.
-//! Requests on different connections can overtake each other, so where order matters (idempotence,
-//! or a cell whose logs are verified) a partition moves on only when it has nothing in flight.
+//! The producer opens the configured number of connections to every leader. If the leader has at
+//! least as many partitions, each partition keeps one connection. If it has fewer, each partition
+//! owns several connections and uses them round-robin. Requests on different connections can
+//! overtake each other, so where order matters (with idempotence, or in a cell whose logs are
+//! verified) a partition changes its connection only when it has nothing in flight.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -141,7 +142,8 @@ impl Channel {
         }
     }
 
-    /// Whether it has nothing to send, to time out or to reopen.
+    /// Returns whether this connection has nothing to send, no request that could time out, and no
+    /// need to reconnect.
     pub(super) fn is_idle(&self) -> bool {
         self.turns.next().is_none() && self.in_flight.is_empty() && self.link.reopen_at().is_none()
     }

@@ -1,7 +1,7 @@
-//! The producer: connections, in-flight windows and retries.
+//! Implements a producer, with its connections, its limits on requests in flight, and its retries.
 //!
-//! `requests` builds produce requests, `responses` handles responses and failures, `sequence` holds an
-//! idempotent producer's state, `turns` orders the partitions of a connection, and `connections`
+//! `requests` builds produce requests, `responses` handles responses and failures, `sequence` holds
+//! an idempotent producer's state, `turns` orders the partitions of a connection, and `connections`
 //! assigns partitions to connections. `source` says when a batch is ready, and encodes it.
 //!
 //! Hot path: requests and responses reuse their memory. Partitions with nothing to send are not
@@ -45,26 +45,27 @@ pub(super) use self::source::Encoders;
 use self::source::Source;
 use self::turns::{Turn, Turns};
 
-/// How often a full socket is polled under `acks=0`, where no response signals that it has room.
+/// The interval at which a full socket is polled under `acks=0`, where no response signals that it
+/// has room again.
 const UNSENT_PAUSE: Duration = Duration::from_millis(1);
 
-/// Batches after which no further request is sent before responses are read: a few milliseconds of
-/// work at 64 KiB a batch.
+/// The number of batches after which the producer stops sending in order to read responses. At 64
+/// KiB a batch, that is a few milliseconds of work.
 pub const PUMP_BATCHES_MAX: usize = 32;
 
 /// The state that the producer borrows for one round of work.
 pub struct Round<'a> {
-    /// The engine.
+    /// The engine's I/O interface.
     pub io: &'a mut dyn Io,
-    /// Records the results.
+    /// The recorder of the cell's measurements.
     pub recorder: &'a mut Recorder,
-    /// Tracks the batches that consumers must receive.
+    /// The trackers of the batches that the consumers must receive.
     pub(super) trackers: &'a mut Trackers,
 }
 
 impl Round<'_> {
-    /// The recorder, set to end the linger of `batch` at `ready`, when its request could first be
-    /// sent. Only the wait after that is schedule lag.
+    /// Returns the recorder, after telling it that `batch` lingered until `ready`, the time at
+    /// which its request could first be sent. Only the wait after `ready` counts as schedule lag.
     fn recorder_for(&mut self, batch: &BatchFacts, ready: Option<MonotonicTime>) -> &mut Recorder {
         if let Some(ready) = ready {
             let linger = ready.since(batch.dues.oldest());
@@ -79,19 +80,21 @@ struct Partition {
     /// Batches to retry, in their original order. They are sent before any new batch.
     resend: VecDeque<(BatchFacts, Bytes)>,
     resend_at: MonotonicTime,
-    /// Set when the leader has moved. Nothing is sent until the metadata is refreshed.
+    /// Whether the partition's leader has moved. Nothing is then sent until the metadata is
+    /// refreshed.
     awaits_view: bool,
-    /// Set if the producer is idempotent.
+    /// The partition's sequence numbers, if the producer is idempotent.
     sequence: Option<Sequence>,
     /// The index of the partition's current connection.
     channel: Option<usize>,
     turn: Option<Turn>,
-    /// Its other connections, least recently used first.
+    /// The indexes of the partition's other connections, least recently used first.
     spare: VecDeque<usize>,
-    /// The number of batches in flight.
+    /// The number of the partition's batches in flight.
     in_flight: usize,
     in_flight_max: usize,
-    /// The records of those batches, and the number from which no further batch is sent.
+    /// The number of records in the partition's batches in flight. No further batch is sent while
+    /// it is at least `unanswered_records_max`.
     unanswered_records: u64,
     unanswered_records_max: u64,
 }
@@ -108,7 +111,8 @@ struct InFlight {
 struct Request {
     correlation_id: i32,
     sent: MonotonicTime,
-    /// When its first batch was ready, if batches linger together.
+    /// The time at which the request's first batch was ready, if the request may also carry batches
+    /// that are still lingering.
     ready: Option<MonotonicTime>,
     batches: Vec<InFlight>,
 }
@@ -118,16 +122,17 @@ struct Request {
 struct Channel {
     broker: BrokerId,
     link: Link,
-    /// Its key in `by_connection`.
+    /// The id under which this connection is listed in the producer's `by_connection`.
     established: Option<ConnectionId>,
     in_flight: VecDeque<Request>,
     has_partitions: bool,
     turns: Turns,
-    /// Under `acks=0` and for librdkafka, whether the socket was full when last polled.
+    /// Whether the socket was full when it was last polled. This is checked only under `acks=0` and
+    /// for librdkafka.
     is_socket_full: bool,
-    /// Whether it is in `active`.
+    /// Whether this connection is in the producer's `active` queue.
     is_active: bool,
-    /// Whether it carried a request in the measured part.
+    /// Whether this connection carried a request during the measured period.
     was_used: bool,
 }
 
@@ -137,27 +142,29 @@ struct Rules {
     acks: Acks,
     retry: Retry,
     is_librdkafka: bool,
-    /// Whether a batch that a broker finds too large is split, as Java does.
+    /// Whether a batch that a broker rejects as too large is split in two, as the Java client does.
     splits: bool,
     request_bytes_max: usize,
     send_buffer_bytes: Option<usize>,
     linger_scope: LingerScope,
-    /// The linger, if a request for a ready batch also carries batches that are still lingering.
+    /// The linger time, if a request for a ready batch also carries batches that are still
+    /// lingering.
     shared_linger: Option<Duration>,
     connections: usize,
     /// Whether the batches of a partition must be appended in the order they were sent.
     keeps_order: bool,
-    /// The in-flight limit of a partition with several connections. It bounds memory under
-    /// overload.
+    /// The most batches in flight for a partition that uses several connections. The limit bounds
+    /// memory under overload.
     spread_batches_max: usize,
     request_timeout: Duration,
     /// The most requests in flight per connection.
     window: usize,
     /// The most batches in flight over all connections.
     window_total: usize,
-    /// The most bytes queued for a socket. Under `acks=0` this replaces the windows.
+    /// The most bytes that may be queued for a socket. Under `acks=0`, where nothing is in flight,
+    /// this replaces `window` and `window_total`.
     unsent_bytes_max: usize,
-    /// See [`CellSpec::injected_slowdown`].
+    /// The artificial slowdown that [`CellSpec::injected_slowdown`] describes.
     injected_slowdown: f64,
     late_limit: Option<Duration>,
     write_limit: Option<Arc<WriteLimit>>,
@@ -171,20 +178,22 @@ pub struct Producer {
     began: MonotonicTime,
     source: Source,
     partitions: Vec<Partition>,
-    /// Connections to the same leader are adjacent.
+    /// All of the producer's connections. Those to the same leader are adjacent.
     channels: Vec<Channel>,
     by_connection: BTreeMap<ConnectionId, usize>,
-    /// The connections that were opened since the fleet last took them.
+    /// The connections that were opened since the `Fleet` last collected them.
     pub(super) dialled: Vec<ConnectionId>,
-    /// The connections that are polled, next first: idle ones cost the event loop nothing.
+    /// The indexes of the connections that have work, in the order in which they are polled. Idle
+    /// connections are left out, and so cost the event loop nothing.
     active: VecDeque<usize>,
-    /// The number of batches in flight.
+    /// The number of batches in flight over all connections.
     in_flight: usize,
-    /// The partition and first record of each retry that is yet to be split.
+    /// The batches that were rejected as too large and are yet to be split, each as its partition
+    /// and the sequence number of its first record.
     oversized: Vec<(usize, u64)>,
     is_stale: bool,
     has_acknowledgement: bool,
-    /// An authorization error before the first acknowledgement.
+    /// An authorization error that arrived before the first acknowledgement.
     denied: Option<DriverError>,
     evidence: ProducerEvidence,
     pumped_at: MonotonicTime,
@@ -194,7 +203,7 @@ pub struct Producer {
 }
 
 impl Producer {
-    /// The cell's producer `number`, without connections yet.
+    /// Creates the cell's producer `number`, without connections.
     pub(super) fn new(spec: &CellSpec, role: &Role, number: usize) -> Producer {
         let partitions = if role.produces { spec.partitions } else { 0 };
         let batch_bytes = spec.batch_bytes.max(spec.record_bytes);
@@ -284,8 +293,8 @@ impl Producer {
     /// Reschedules partition `index` after its next send time may have changed.
     fn reschedule(&mut self, index: usize) {
         let Some(at) = self.closes(index) else { return };
-        // For fairness, a partition that has just sent queues behind all that are due, however far
-        // it lags.
+        // For fairness, a partition that has just sent is queued behind all partitions that are
+        // already due, however far it lags.
         let at = at.max(self.pumped_at);
         let Partition { channel, turn, .. } = &mut self.partitions[index];
         if let Some(channel) = *channel {
@@ -299,7 +308,7 @@ impl Producer {
         self.began = at;
     }
 
-    /// Extends the load to `until`, and resets the evidence for the new measured part.
+    /// Extends the load to `until`, and resets the evidence for the new measured period.
     pub fn extend_to(&mut self, until: MonotonicTime) {
         self.source.extend_to(self.elapsed_ns(until));
         for index in 0..self.partitions.len() {
@@ -321,7 +330,7 @@ impl Producer {
         }
     }
 
-    /// Whether every connection to a leader is up.
+    /// Returns whether every connection to a leader is up.
     pub fn are_up(&self) -> bool {
         self.channels.iter().all(|channel| channel.link.up().is_some() || !channel.has_partitions)
     }
@@ -331,30 +340,32 @@ impl Producer {
             || self.rules.gauges.as_deref().is_some_and(LoadGauges::is_out_of_room)
     }
 
-    /// The error that ends the cell: the user may not write to its topic.
+    /// Takes the error, if there is one, that says that the user may not write to the topic. That
+    /// error ends the cell.
     pub(super) fn take_denied(&mut self) -> Option<DriverError> {
         self.denied.take()
     }
 
-    /// The broker and the address that `connection` leads to, if it is one of these.
+    /// Returns the broker at the other end of `connection` and its address, if the connection is
+    /// this producer's.
     pub(super) fn peer_of(&self, connection: ConnectionId) -> Option<(BrokerId, SocketAddr)> {
         let channel = self.channels.iter().find(|channel| channel.link.owns(connection))?;
         Some((channel.broker, channel.link.address()))
     }
 
-    /// Batches in flight, over all connections.
+    /// Returns the number of batches in flight over all connections.
     pub fn in_flight_batches(&self) -> usize {
         self.in_flight
     }
 
-    /// Whether the metadata needs a refresh, because a request failed since the last call or a
-    /// leader is unreachable.
+    /// Returns whether the metadata needs a refresh, because a request failed since the last call
+    /// or a leader is unreachable.
     pub fn take_is_stale(&mut self) -> bool {
         let is_unreachable = |one: &Channel| one.has_partitions && one.link.reopen_at().is_some();
         std::mem::take(&mut self.is_stale) || self.polled().any(is_unreachable)
     }
 
-    /// Whether every due record was sent, and every batch has completed or failed.
+    /// Returns whether every record of the load was sent, and every batch has completed or failed.
     pub fn is_done(&self, now: MonotonicTime) -> bool {
         self.in_flight == 0
             && self.source.is_done(self.elapsed_ns(now))
@@ -387,8 +398,9 @@ impl Producer {
         self.active.iter().map(|&index| &self.channels[index])
     }
 
-    /// Times out overdue requests, sends closed batches and returns their number. It stops after
-    /// [`PUMP_BATCHES_MAX`] so that responses are read promptly; the deadline is then already due.
+    /// Times out overdue requests, sends the batches that are ready, and returns how many were
+    /// sent. Sending stops after [`PUMP_BATCHES_MAX`] batches so that responses are read promptly.
+    /// The next deadline has then already passed.
     pub(super) fn pump(&mut self, round: &mut Round<'_>, encoders: &mut Encoders) -> usize {
         self.pumped_at = round.io.now();
         self.expire_requests(round, self.pumped_at);
@@ -397,7 +409,8 @@ impl Producer {
             self.split(round, encoders, index, first_sequence);
         }
         self.accumulate(encoders);
-        // One request per connection in turn, so that none waits for another's whole window.
+        // Send one request per connection round-robin, so that no connection waits while another
+        // fills its whole in-flight window.
         let (mut sent, mut untried) = (0, self.active.len());
         while untried > 0
             && sent < PUMP_BATCHES_MAX
@@ -416,7 +429,8 @@ impl Producer {
         sent
     }
 
-    /// Lets an independent producer append its records.
+    /// Lets an independent producer's accumulator append its due records, and reschedules the
+    /// partitions that became ready earlier.
     fn accumulate(&mut self, encoders: &mut Encoders) {
         let now_ns = self.elapsed_ns(self.pumped_at);
         if let (Source::Accumulated(accumulator), Some(encoder)) =
@@ -429,15 +443,16 @@ impl Producer {
         }
     }
 
-    /// When the oldest request in flight was sent.
+    /// Returns the time at which the oldest request in flight was sent.
     pub(super) fn oldest_request(&self) -> Option<MonotonicTime> {
         self.polled().filter_map(|channel| Some(channel.in_flight.front()?.sent)).min()
     }
 
-    /// When [`Producer::pump`] has something to do again.
+    /// Returns the time at which [`Producer::pump`] must next be called.
     pub fn deadline(&self) -> Option<MonotonicTime> {
         let fill_ns = match &self.source {
-            // With every window full, only a response lets anything be sent.
+            // While every connection is at its in-flight limit, nothing can be sent before a
+            // response, so no timer is needed for appending.
             Source::Accumulated(accumulator)
                 if self.channels.iter().any(|it| self.has_window(it)) =>
             {
@@ -465,7 +480,8 @@ impl Producer {
         closes.into_iter().chain(timeout).min()
     }
 
-    /// When partition `index` has something to send.
+    /// Returns the time at which partition `index` next has a batch to send, or `None` if it has
+    /// none or may not send.
     fn closes(&self, index: usize) -> Option<MonotonicTime> {
         let partition = &self.partitions[index];
         if partition.awaits_view || !partition.has_room() {

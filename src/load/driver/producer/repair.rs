@@ -1,5 +1,5 @@
-//! Rewrites the batches that wait for a retry: one that was too large is split, and those behind one that
-//! was given up are numbered anew.
+//! Rewrites batches that wait for a retry. A batch that was too large is split, and the batches
+//! after one that failed permanently get new sequence numbers.
 
 use super::{Encoders, Partition, Producer, Round, Source};
 use crate::kafka::record;
@@ -8,8 +8,9 @@ use crate::load::driver::recorder::BatchFacts;
 use crate::load::driver::trackers::Produced;
 
 impl Producer {
-    /// Replaces the retry of partition `index` that begins with `first_sequence` by its two halves. Their
-    /// records keep their numbers, so the batches behind them still follow on.
+    /// Splits in two the batch of partition `index` that waits for a retry and begins with
+    /// `first_sequence`. The records keep their sequence numbers, so later batches still follow
+    /// without a gap.
     pub(super) fn split(
         &mut self,
         round: &mut Round<'_>,
@@ -55,8 +56,11 @@ impl Producer {
 }
 
 impl Partition {
-    /// Begins a new epoch once all batches before a gap have ended. No batch behind it can have been
-    /// appended, so new numbers duplicate nothing.
+    /// Begins a new producer epoch if a batch that failed permanently has left a gap in the
+    /// sequence numbers, and renumbers the batches that wait for a retry.
+    ///
+    /// This waits until all batches before the gap have ended. No batch after the gap can have been
+    /// appended, so the new numbers cause no duplicates.
     pub(super) fn close_gap(&mut self) {
         let next = self.resend.front().map_or(u64::MAX, |(facts, _)| facts.first_sequence);
         let Some(sequence) = self.sequence.as_mut().filter(|it| it.is_stuck_before(next)) else {

@@ -1,10 +1,13 @@
 //! Builds and sends produce requests.
 //!
-//! As in Kafka's `RecordAccumulator`, a request is sent when its connection has room and one batch is
-//! ready: full, or past its linger. Under [`LingerScope::Broker`] it then carries the oldest batch of
-//! every partition on that connection, ready or not, up to `max.request.size`. librdkafka sends each
-//! batch in a request of its own, once the socket has taken the one before. With idempotence, it also
-//! waits until fewer than five of the partition's records are unanswered.
+//! As in Kafka's `RecordAccumulator`, a request is sent when its connection has room and one batch
+//! is ready, which means full or past its linger time. Under [`LingerScope::Broker`] the request
+//! then carries the oldest batch of every partition on that connection, ready or not, up to
+//! `max.request.size`.
+//!
+//! librdkafka sends each batch in a request of its own, once the socket has accepted the previous
+//! one. With idempotence, it also waits until fewer than five of the partition's records are
+//! unanswered.
 
 use bytes::Bytes;
 
@@ -19,13 +22,16 @@ use crate::runtime::engine::ConnectionId;
 use super::turns::Turn;
 use super::{Encoders, InFlight, Partition, Producer, Request, Round, Source, index_of};
 
-/// Bytes of batches after which a request is full: Kafka's `max.request.size`.
+/// The bytes of batches at which a request is full, which is the default of Kafka's
+/// `max.request.size`.
 pub(super) const REQUEST_BYTES_MAX: usize = 1 << 20;
 
-/// The approximate limit on bytes in flight per connection, as Kafka's `buffer.memory`.
+/// The approximate limit on the bytes in flight per connection, which equals the default of Kafka's
+/// `buffer.memory`.
 pub(super) const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
 
-/// The most that a generated record takes beside its value: its lengths, its deltas and its key.
+/// The most bytes that a generated record takes besides its value, for its lengths, its deltas and
+/// its key.
 const RECORD_OVERHEAD_BYTES_MAX: u64 = 24;
 
 impl Producer {
@@ -51,8 +57,8 @@ impl Producer {
                 return 0;
             }
         }
-        // A partition is requeued with a later number once its batch is taken, so it appears in the
-        // request only once.
+        // A partition is requeued with a higher insertion number once its batch is taken.
+        // Considering only the insertions so far therefore puts it into the request only once.
         let places = self.channels[index].turns.count();
         let is_closed_loop = self.rules.window_total != usize::MAX;
         let (batches_max, size_max) = match self.rules.linger_scope {
@@ -64,7 +70,7 @@ impl Producer {
             Source::Planned(_) => {
                 (IN_FLIGHT_BYTES_MAX / self.rules.window).clamp(1, REQUEST_BYTES_MAX)
             }
-            // Its buffer bounds what is in flight.
+            // The accumulator's `buffer.memory` already bounds the bytes in flight.
             Source::Accumulated(_) => self.rules.request_bytes_max,
         };
         let (mut batches, mut bytes, mut last_bytes) = (std::mem::take(&mut encoders.taken), 0, 0);
@@ -97,7 +103,8 @@ impl Producer {
         count
     }
 
-    /// Counts `batch` against the room in its partition. The cell ends if it does not fit.
+    /// Counts `batch` against its partition's room under `retention.bytes`, and returns whether it
+    /// may be sent. If it may not, the cell ends.
     fn is_admitted(&self, facts: &BatchFacts, batch: &Bytes) -> bool {
         self.rules.gauges.as_ref().is_none_or(|gauges| {
             let record_bytes = facts.value_bytes_each + RECORD_OVERHEAD_BYTES_MAX;
@@ -107,8 +114,9 @@ impl Producer {
         })
     }
 
-    /// The next ready batch for connection `index`, of a partition with one of the first `places`. A
-    /// partition's retries come before its new batches. Lowers `ready` to the time the batch closed.
+    /// Takes the next ready batch for connection `index`, from a partition that was queued among
+    /// the first `places` insertions. A partition's retries come before its new batches. Lowers
+    /// `ready` to the time at which the batch became ready.
     fn next_ready(
         &mut self,
         encoders: &mut Encoders,
@@ -135,8 +143,9 @@ impl Producer {
         None
     }
 
-    /// The next batch for connection `index` that is still lingering. Such a batch closes within the
-    /// linger, so later turns are not searched. `visited` is where the search continues.
+    /// Takes the next batch for connection `index` that is still lingering. Such a batch becomes
+    /// ready within the linger time, so later entries of the queue are not searched. `visited` is
+    /// the entry after which the search continues.
     fn next_lingering(
         &mut self,
         encoders: &mut Encoders,
@@ -194,7 +203,8 @@ impl Producer {
                 round.io.send(connection, std::mem::take(head), payload);
             }
         });
-        // Unless another request follows, the bookkeeping below must not delay this one.
+        // Submit the request now, so that the bookkeeping below does not delay it, unless another
+        // request is about to follow.
         if channel.turns.next().is_none_or(|next| next > self.pumped_at) {
             round.io.submit_now();
         }
@@ -217,7 +227,8 @@ impl Producer {
         });
         let mut batches = self.spare_batches.take();
         batches.extend(outstanding);
-        // A partition with several connections shares none of them.
+        // Only a partition with several connections can rotate, and it shares none of them, so the
+        // first batch identifies it.
         let partition = index_of(batches[0].facts.partition);
         if expects_response {
             self.in_flight += batches.len();

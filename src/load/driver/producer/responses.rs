@@ -18,15 +18,18 @@ use crate::runtime::engine::ConnectionId;
 
 use super::{InFlight, Producer, Request, Round, index_of};
 
-/// The retry backoff. An immediate retry would fail again, since elections and restarts take time.
+/// The pause before a failed batch is retried. An immediate retry would fail again, since elections
+/// and restarts take time.
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
-/// The most that an injected slowdown delays one acknowledgement. Responses arrive in a burst after
-/// a stall, and delaying each in proportion would make the stall endless.
+/// The longest time by which an injected slowdown delays one acknowledgement. Responses arrive in a
+/// burst after a stall, and delaying each in proportion to its latency would make the stall
+/// endless.
 const INJECTED_DELAY_MAX: Duration = Duration::from_micros(150);
 
 impl Producer {
-    /// Fails the requests in flight on a closed connection. Returns whether it was a producer's.
+    /// Fails the requests in flight on a closed connection. Returns whether the connection was this
+    /// producer's.
     pub fn on_closed(&mut self, round: &mut Round<'_>, connection: ConnectionId) -> bool {
         let own = self.channels.iter().position(|channel| channel.link.owns(connection));
         let Some(index) = own else { return false };
@@ -72,7 +75,8 @@ impl Producer {
         self.results = results;
     }
 
-    /// Ends the batches of a request on connection `index` with their `results`.
+    /// Completes or fails each batch of `request`, which was sent on connection `index`, according
+    /// to its entry in `results`.
     fn complete(
         &mut self,
         round: &mut Round<'_>,
@@ -158,7 +162,7 @@ impl Producer {
             return;
         }
         let facts = &out.facts;
-        // Without an offset the batch could not be verified.
+        // A success without an offset counts as malformed, because the batch could not be verified.
         let Some(base_offset) = result.base_offset else {
             self.fail(round, out, Failure::Malformed, received);
             return;
@@ -177,8 +181,11 @@ impl Producer {
         round.trackers.announce(index_of(facts.partition), produced);
     }
 
-    /// Takes the records of `batch` out of its partition's window. Most batches fill such a window alone,
-    /// so it counts as full only if the next one had to wait.
+    /// Subtracts the records of `batch` from its partition's unanswered records, which idempotent
+    /// librdkafka limits.
+    ///
+    /// Most batches reach that limit on their own, so the evidence counts a full window only if the
+    /// next batch had to wait.
     fn release_records(&mut self, recorder: &Recorder, batch: &BatchFacts, at: MonotonicTime) {
         let (index, now_ns) = (index_of(batch.partition), self.elapsed_ns(at));
         let partition = &mut self.partitions[index];
@@ -190,7 +197,8 @@ impl Producer {
         }
     }
 
-    /// `received`, plus any injected slowdown.
+    /// Spins for the injected slowdown, if there is one, and returns the time that then counts as
+    /// the receipt of the acknowledgement.
     fn with_slowdown(
         &self,
         round: &Round<'_>,
@@ -321,8 +329,8 @@ impl Producer {
     }
 }
 
-/// Whether the response proves that the batch is not in the log. NOT_LEADER_OR_FOLLOWER does not: a
-/// leader also returns it for what it had appended when it was deposed.
+/// Returns whether the response proves that the batch is not in the log. NOT_LEADER_OR_FOLLOWER
+/// does not, because a deposed leader also returns it for batches that it had already appended.
 fn appended_nothing(failure: Failure) -> bool {
     matches!(
         failure,
@@ -334,7 +342,7 @@ fn appended_nothing(failure: Failure) -> bool {
     )
 }
 
-/// Whether a retry would fail in the same way.
+/// Returns whether a retry would fail in the same way.
 fn is_final(failure: Failure) -> bool {
     matches!(failure, Failure::Broker(code) if reaction(code) == Reaction::GiveUp)
 }

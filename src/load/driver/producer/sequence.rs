@@ -1,16 +1,20 @@
-//! An idempotent producer's sequence numbers, which let brokers deduplicate retries.
+//! Assigns an idempotent producer's sequence numbers, which let brokers deduplicate retries.
 //!
-//! Records that may be in the log are never resent under a new number, which could duplicate them. If the
-//! log has lost acknowledged batches and rejects their successors, the pending batches fail and a
-//! new epoch begins.
+//! Records that may be in the log are never resent under a new number, which could duplicate them.
+//! If the log has lost acknowledged batches and rejects their successors, the pending batches fail
+//! and a new epoch begins.
 
 use crate::kafka::types::{ErrorCode, ProducerEpoch, ProducerId};
 
-/// The most batches in flight per partition. Brokers remember only this many, as in Kafka.
+/// The most batches in flight per partition. For deduplication, a broker remembers only this many
+/// of a producer's batches, as in Kafka.
 const IN_FLIGHT_MAX: usize = 5;
 
-/// This many consecutive out-of-order errors mean that the log has lost batches. A deposed leader
-/// may return some too, so the limit takes two seconds to reach: five responses per 20 ms backoff.
+/// The number of OUT_OF_ORDER_SEQUENCE_NUMBER errors without a success after which the log is
+/// assumed to have lost batches.
+///
+/// A deposed leader may return some such errors too, so the limit is set to take two seconds to
+/// reach, at five responses per 20 ms backoff.
 const REFUSALS_MAX: u32 = 500;
 
 /// The sequence state of one partition.
@@ -21,9 +25,11 @@ pub struct Sequence {
     next: i32,
     in_flight: usize,
     refusals: u32,
-    /// Whether the partition has acknowledged a batch of this epoch, since any that was too large.
+    /// Whether a batch of this epoch has been acknowledged, and none has been rejected as too large
+    /// since. Until then only one batch may be in flight.
     is_ready: bool,
-    /// The first record of the earliest batch that was given up. The log takes no later one of this epoch.
+    /// The cell's sequence number of the first record of the earliest batch that failed
+    /// permanently. The broker accepts no later batch of this epoch.
     gap: Option<u64>,
 }
 
@@ -51,10 +57,11 @@ impl Sequence {
         (self.id, self.epoch, base_sequence)
     }
 
-    /// Whether another batch may be sent. After a loss, all batches in flight must complete first.
+    /// Returns whether another batch may be sent. After a loss, all batches in flight must complete
+    /// first.
     ///
-    /// The first batch travels alone. A new partition may refuse it and be ready for the second,
-    /// after which every retry of the first would be out of order.
+    /// The first batch of an epoch is sent alone. A newly created partition may refuse the first
+    /// batch and accept the second, after which every retry of the first would be out of order.
     pub(super) fn has_room(&self) -> bool {
         match self.has_lost() || !self.is_ready || self.gap.is_some() {
             true => self.in_flight == 0,
@@ -71,7 +78,8 @@ impl Sequence {
         self.gap = Some(self.gap.map_or(first_record, |gap| gap.min(first_record)));
     }
 
-    /// Whether nothing is in flight, and a gap lies before the batch that begins with `next_record`.
+    /// Returns whether nothing is in flight, and a permanently failed batch has left a gap before
+    /// the batch that begins with `next_record`.
     pub(super) fn is_stuck_before(&self, next_record: u64) -> bool {
         self.in_flight == 0 && self.gap.is_some_and(|gap| gap < next_record)
     }
@@ -80,19 +88,22 @@ impl Sequence {
         self.in_flight += 1;
     }
 
-    /// Completes a batch. `error` is the broker's code, or `None` if there was no response.
+    /// Records that a batch is no longer in flight. `error` is the broker's code, or `None` if
+    /// there was no response.
     pub(super) fn ended(&mut self, error: Option<ErrorCode>) {
         self.in_flight -= 1;
         match error {
             Some(ErrorCode::None) => (self.refusals, self.is_ready) = (0, true),
             Some(ErrorCode::OutOfOrderSequenceNumber) => self.refusals += 1,
-            // Its halves may be too large as well, and would fail whatever follows them.
+            // The halves of the split batch may be too large as well, and would make any batch that
+            // follows them fail.
             Some(ErrorCode::MessageTooLarge) => self.is_ready = false,
             _ => {}
         }
     }
 
-    /// Whether the log has lost acknowledged batches, so that no pending batch can be appended.
+    /// Returns whether the log has lost acknowledged batches, so that no pending batch can be
+    /// appended.
     pub(super) fn has_lost(&self) -> bool {
         self.refusals > REFUSALS_MAX
     }

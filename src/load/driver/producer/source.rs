@@ -1,4 +1,5 @@
-//! Where a producer's new batches come from.
+//! Supplies a producer with new batches, either from per-partition schedules or from an
+//! accumulator.
 
 use std::sync::Arc;
 
@@ -20,7 +21,7 @@ use crate::runtime::measure::evidence::Reuse;
 pub(in crate::load::driver) struct Encoders {
     began: MonotonicTime,
     planned: Batcher,
-    /// Set if the producers are independent.
+    /// The encoder of independent producers, if the cell has any.
     pub(super) accumulated: Option<Encoder>,
     pub(super) frames: FrameEncoder,
     pub(super) taken: Vec<(BatchFacts, Bytes)>,
@@ -52,16 +53,16 @@ impl Encoders {
     }
 }
 
-/// Times are nanoseconds after the load began.
+/// The source of a producer's new batches. All times are nanoseconds after the load began.
 #[derive(Debug)]
 pub(super) enum Source {
-    /// The records of each partition were chosen beforehand.
+    /// Each partition has its own schedule of records, which was chosen before the load.
     Planned(Vec<PartitionLoad>),
     Accumulated(Box<Accumulator>),
 }
 
 impl Source {
-    /// The source of the cell's producer `number`.
+    /// Creates the source of the cell's producer `number`.
     pub(super) fn new(spec: &CellSpec, role: &Role, number: usize) -> Source {
         let end_ns = u64::try_from((spec.warmup + spec.duration).as_nanos()).unwrap_or(u64::MAX);
         let load = |partition: u32| {
@@ -77,7 +78,7 @@ impl Source {
         }
     }
 
-    /// When the next batch of `partition` is ready.
+    /// Returns the time at which the next batch of `partition` is ready.
     #[inline]
     pub(super) fn ready_ns(&self, partition: usize, now_ns: u64) -> Option<u64> {
         match self {
@@ -86,7 +87,7 @@ impl Source {
         }
     }
 
-    /// Encodes the next batch of `partition`, ready or not, if its records are due.
+    /// Encodes the next batch of `partition` if its records are due, even if it is still lingering.
     pub(super) fn take(
         &mut self,
         encoders: &mut Encoders,
@@ -109,14 +110,14 @@ impl Source {
         }
     }
 
-    /// Forgets a batch that was acknowledged or given up.
+    /// Drops the records of a batch that was acknowledged or failed permanently.
     pub(super) fn release(&mut self, batch: &BatchFacts) {
         if let Source::Accumulated(accumulator) = self {
             accumulator.unanswered.release(batch.first_sequence);
         }
     }
 
-    /// A partition that may be ready sooner than it was.
+    /// Takes a partition whose next batch may now be ready earlier than it was scheduled for.
     pub(super) fn pop_changed(&mut self) -> Option<usize> {
         match self {
             Source::Planned(_) => None,
@@ -138,7 +139,7 @@ impl Source {
         }
     }
 
-    /// Counts the records due from `from_ns` on that were never taken.
+    /// Returns the number of records that were due at or after `from_ns` and were never taken.
     pub(super) fn drain_untaken(&mut self, from_ns: u64) -> u64 {
         match self {
             Source::Planned(loads) => {

@@ -5,15 +5,19 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use crate::kafka::types::MonotonicTime;
 
-/// A partition's key in [`Turns`]: its send time and insertion number. The partition stores it.
+/// A partition's key in [`Turns`], which consists of its send time and its insertion number. Each
+/// partition stores its own key.
 pub(super) type Turn = (MonotonicTime, u64);
 
-/// Entries only move earlier. If a partition's send time is postponed, its stale entry comes up
-/// once with nothing to send.
+/// The queue of one connection's partitions, ordered by send time.
+///
+/// An entry is only ever moved to an earlier time. If a partition's send time is postponed, its
+/// stale entry comes up once with nothing to send.
 #[derive(Debug, Default)]
 pub(super) struct Turns {
     order: BTreeSet<(Turn, usize)>,
-    /// Counts insertions, so that ties are first in, first out.
+    /// The number of insertions so far. Each entry gets the next number, so that equal times are
+    /// served first in, first out.
     count: u64,
 }
 
@@ -30,18 +34,18 @@ impl Turns {
         self.order.insert(((at, self.count), partition));
     }
 
-    /// The earliest scheduled time.
+    /// Returns the earliest scheduled time.
     pub(super) fn next(&self) -> Option<MonotonicTime> {
         self.order.first().map(|((at, _), _)| *at)
     }
 
-    /// The number of insertions so far.
+    /// Returns the number of insertions so far.
     pub(super) fn count(&self) -> u64 {
         self.count
     }
 
-    /// Removes the first partition, if it is due at `now` and was among the first `count`
-    /// insertions.
+    /// Removes and returns the first partition, if it is due at `now` and was among the first
+    /// `count` insertions.
     pub(super) fn take(&mut self, now: MonotonicTime, count: u64) -> Option<usize> {
         let is_taken = |((at, number), _): &&(Turn, usize)| *at <= now && *number <= count;
         let &(turn, partition) = self.order.first().filter(is_taken)?;
@@ -49,8 +53,8 @@ impl Turns {
         Some(partition)
     }
 
-    /// The first entry after `previous` that is due by `until` and was among the first `count`
-    /// insertions.
+    /// Returns the first entry after `previous` that is due by `until` and was among the first
+    /// `count` insertions.
     pub(super) fn after(
         &self,
         previous: Option<(Turn, usize)>,

@@ -1,11 +1,12 @@
-//! Gathers what one cell measures.
+//! Records the measurements of one cell.
 //!
-//! Owns the rule which samples belong to the measured part: those whose **intended** send time lies
-//! in it, whenever they end (spec/measurement.md M10). A sample is a record: a batch that straddles
-//! a boundary counts with those of its records that were due in the measured part.
+//! This module decides which samples are measured: those whose **intended** send time lies in the
+//! measured period, whenever they end (spec/measurement.md M10). Each record is one sample, so a
+//! batch that straddles a boundary of the period contributes only the records that were due within
+//! it.
 //!
-//! Hot path: recording allocates only for the lists of a verified cell and for batches that
-//! straddle a boundary.
+//! Hot path: recording allocates only for the lists of a cell whose logs are verified, and for
+//! batches that straddle a boundary.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -33,36 +34,38 @@ use crate::runtime::measure::stalls::finder::Finder;
 pub struct BatchFacts {
     /// The destination partition.
     pub partition: PartitionId,
-    /// Its first record's sequence.
+    /// The sequence number of the batch's first record within the cell.
     pub first_sequence: u64,
-    /// Bytes of each record's value.
+    /// The size of each record's value, in bytes.
     pub value_bytes_each: u64,
-    /// When its records should have been sent.
+    /// The intended send times of the batch's records.
     pub dues: Dues,
-    /// When its first attempt was sent.
+    /// The time at which the batch was first sent.
     pub first_sent: MonotonicTime,
-    /// When its latest attempt was sent.
+    /// The time at which the batch was last sent.
     pub sent: MonotonicTime,
-    /// Attempts so far.
+    /// The number of times that the batch has been sent.
     pub attempts: u32,
 }
 
 /// The cell's settings that a [`Recorder`] needs.
 #[derive(Clone, Copy, Debug)]
 pub struct CellFacts {
-    /// The measured part's length.
+    /// The length of the measured period.
     pub duration: Duration,
-    /// What the producer waits for.
+    /// The producer's `acks` setting.
     pub acks: Acks,
-    /// The clock of the driver's timestamps.
+    /// The clock that the load generator's timestamps refer to.
     pub clock: ClockId,
-    /// Whether commit times come from a consumer rather than from produce responses.
+    /// Whether the cell has a consumer. Commit times then come from its fetches instead of from
+    /// produce responses.
     pub consume: bool,
-    /// Whether the producer is idempotent: nothing is in the log twice, however often it was sent.
+    /// Whether the producer is idempotent, so that a retried batch must not appear in the log
+    /// twice.
     pub idempotent: bool,
 }
 
-/// Gathers a [`CellOutcome`].
+/// Collects one thread's samples into a [`CellOutcome`].
 pub struct Recorder {
     cell: CellFacts,
     from: MonotonicTime,
@@ -71,26 +74,30 @@ pub struct Recorder {
     pub(super) slicer: Slicer,
     pub(super) tap: TapWriter,
     pub(super) stalls: Finder,
-    /// The records and first attempt of each batch that was in flight when the drain ended.
+    /// The intended send times and the first actual send time of each batch that was in flight when
+    /// the drain ended.
     unanswered: Vec<(Dues, MonotonicTime)>,
     acknowledged_spans: Chunked<Span>,
     committed_spans: Chunked<Span>,
-    /// The parts of [`WaitEvidence`].
+    /// The time from the intended send to the receipt of each consumed batch. This, `given_up` and
+    /// `refused` become the fields of [`WaitEvidence`].
     consumed: Chunked<Range<u64>>,
     given_up: Chunked<Range<u64>>,
     refused: Chunked<(u64, u64)>,
-    /// Records acknowledged (`acks=0`: sent) by wall time within the measured part.
+    /// The number of records whose acknowledgement arrived during the measured period, whenever
+    /// they were due. Under `acks=0` the send counts instead.
     records_in_time: u64,
     leaders: Option<LeaderWatch>,
     /// The clock offsets of remote brokers.
     clocks: Clocks,
     /// Whether the consumer recognised a batch as one of this cell.
     pub(super) has_seen: bool,
-    /// Set if batches linger.
+    /// The limits at which a batch closes, if the linger time is not zero.
     pub(super) lingering: Option<Batching>,
-    /// The partitions that the cell's consumers read.
+    /// The partitions that this process's consumers read.
     pub(super) read_partitions: Stripe,
-    /// The measured records that were acknowledged in the other partitions.
+    /// The number of measured records that were acknowledged in partitions that other processes
+    /// read.
     pub(super) records_for_other_readers: u64,
 }
 
@@ -149,17 +156,18 @@ impl Recorder {
         self.leaders = Some(LeaderWatch::default());
     }
 
-    /// The clocks of brokers on other hosts.
+    /// Returns the clock offsets of the brokers on other hosts.
     pub fn clocks(&self) -> &Clocks {
         &self.clocks
     }
 
-    /// The leader watch, which exists only for the first partition and only if a history is kept.
+    /// Returns the recorder of leader changes for `partition`. It exists only for the first
+    /// partition, and only if a history is kept.
     pub fn leaders(&mut self, partition: PartitionId) -> Option<&mut LeaderWatch> {
         self.leaders.as_mut().filter(|_| partition == PartitionId(0))
     }
 
-    /// The measured part begins at `from`.
+    /// Sets the start of the measured period to `from`.
     pub fn begin(&mut self, from: MonotonicTime) {
         self.from = from;
         self.slicer.from = from;
@@ -168,7 +176,7 @@ impl Recorder {
         self.outcome.measured_from = from;
     }
 
-    /// Drops what was measured; the measured part now begins at `from`.
+    /// Drops what was measured so far, and starts the measured period again at `from`.
     pub(super) fn restart(&mut self, from: MonotonicTime) {
         let old = std::mem::replace(self, Recorder::new(self.cell, self.clocks.clone()));
         let failures: u64 = old.outcome.failures.iter().map(|count| count.batches).sum();
@@ -188,23 +196,24 @@ impl Recorder {
         self.slicer.publish(now);
     }
 
-    /// Whether a record due at `intended` is measured.
+    /// Returns whether a record that is due at `intended` is measured.
     #[inline]
     pub fn is_measured(&self, intended: MonotonicTime) -> bool {
         self.from <= intended && intended < self.until
     }
 
-    /// The records of a batch that fall in the measured part.
+    /// Returns the intended send times in `dues` that fall in the measured period, or `None` if
+    /// there are none.
     fn measured(&self, dues: &Dues) -> Option<Dues> {
         dues.within(self.from, self.until)
     }
 
-    /// The counts so far.
+    /// Returns the counts so far.
     pub fn counts(&self) -> &Counts {
         &self.outcome.counts
     }
 
-    /// The acknowledgement latency so far.
+    /// Returns the acknowledgement latency so far.
     pub fn acknowledged_latency(&self) -> &LatencyHistogram {
         &self.outcome.acknowledged_latency.response
     }
@@ -236,7 +245,8 @@ impl Recorder {
         self.outcome.schedule_lag.record_batch(dues.not_before(closed), batch.sent);
     }
 
-    /// When `batch` stopped lingering, because it was full or its time was up; `None` without linger.
+    /// Returns the time at which `batch` stopped lingering, because it was full or its linger time
+    /// was over. Returns `None` if batches do not linger.
     fn closed(&self, batch: &BatchFacts) -> Option<MonotonicTime> {
         let Batching { records_max, linger } = self.lingering?;
         let expired = batch.dues.oldest().plus(linger).min(batch.first_sent);
@@ -323,7 +333,7 @@ impl Recorder {
         }
     }
 
-    /// The consumer received a batch of `partition` that begins at `offset`.
+    /// Records that the consumer received a batch of `partition` that begins at `offset`.
     pub fn seen(
         &mut self,
         partition: PartitionId,
@@ -346,7 +356,7 @@ impl Recorder {
         }
     }
 
-    /// The high watermark passed a batch at `at`, on the driver's own clock.
+    /// Records that the high watermark passed a batch at `at`, on the load generator's clock.
     pub fn committed(&mut self, dues: &Dues, sent: MonotonicTime, at: MonotonicTime) {
         if let Some(dues) = self.measured(dues) {
             self.outcome.committed_latency.record(&dues, sent, at);
@@ -381,7 +391,8 @@ impl Recorder {
         self.outcome.counts.records_unsent += records;
     }
 
-    /// Call once the drain has ended, at `now`.
+    /// Takes the evidence of how long batches waited to be consumed or to fail. Call this once the
+    /// drain has ended, at `now`.
     pub(super) fn take_waits(&mut self, now: MonotonicTime) -> WaitEvidence {
         let mut given_up = std::mem::take(&mut self.given_up).into_vec();
         given_up.extend(self.unanswered.iter().map(|(dues, _)| dues.oldest().0..now.0));
@@ -457,7 +468,8 @@ impl Recorder {
             acked,
         };
         let gaps = stage::gaps(&trace, self.cell.acks);
-        // The stages of a retry do not say where the earlier attempts waited.
+        // A retry's stage timestamps are not used to explain a stall, since they do not say where
+        // the earlier attempts waited.
         self.stalls.ended(
             dues,
             closed,

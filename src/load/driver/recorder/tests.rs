@@ -106,8 +106,8 @@ fn failures_are_counted_by_reason_and_kept_out_of_the_latencies() {
     assert!(outcome.interrupted);
 }
 
-/// Batches of up to 300 records over four seconds, begun before the measured part and ended
-/// after it: gaps between records, sizes, and how long each answer took, stalls included.
+/// Generates batches of up to 300 records, each as the gaps between its records and the latency of
+/// its response, in nanoseconds. Some latencies are stalls of up to three seconds.
 fn batches() -> impl Strategy<Value = Vec<(Vec<u64>, u64)>> {
     let latency_ns = prop_oneof![
         8 => 1_000..2_000_000_u64,
@@ -155,7 +155,7 @@ proptest! {
                 let rank = ((quantile * expected.len() as f64).ceil() as usize).max(1);
                 let Some(exact_ns) = expected.get(rank - 1) else { continue };
                 let value_ns = latency.value_at_quantile(quantile).unwrap();
-                // Three significant digits.
+                // The histogram keeps three significant digits.
                 let error = value_ns.abs_diff(*exact_ns) as f64 / *exact_ns as f64;
                 prop_assert!(error <= 2e-3, "{}: {} for {}", quantile, value_ns, exact_ns);
             }

@@ -1,4 +1,4 @@
-//! What the driver observes of its own load.
+//! Tests what the load generator observes of its own load.
 
 use super::*;
 use crate::runtime::measure::evidence::LoadEvidence;

@@ -1,4 +1,5 @@
-//! Cells on a topic that exists already: shares of one load, and the room under `retention.bytes`.
+//! Tests cells on an existing topic: a load that is split into shares, and the limit that
+//! `retention.bytes` puts on a load.
 
 use std::sync::Arc;
 
@@ -24,7 +25,8 @@ fn on_existing_topic(spec: &CellSpec, read_partitions: Stripe, options: Options)
     Options { topic: Arc::new(topic), ..options }
 }
 
-/// The batches and the records that each partition gets from a load that is split into `shares`.
+/// Returns the numbers of batches and of records that each partition gets from a load that is split
+/// into `shares` shares.
 fn sent_by(shares: usize, partitions: u32, partitioner: Partitioner, keys: usize) -> Vec<[f64; 2]> {
     let mut sums = vec![[0.0; 2]; partitions as usize];
     for index in 0..shares {
@@ -84,7 +86,8 @@ fn shares_spread_their_records_as_one_process_does_however_few_the_keys_or_parti
     }
 }
 
-/// Runs sticky producers whose partitions each have `room_bytes`, and returns whether they were stopped.
+/// Runs producers with the sticky partitioner and a limit of `room_bytes` per partition, and
+/// returns whether the limit stopped them.
 fn run_within(fake: &mut Fake, spec: &CellSpec, client: Client, room_bytes: u64) -> bool {
     let rooms = (0..spec.partitions).map(|_| room_bytes);
     let room = Arc::new(RetentionRoom::new(u64::MAX, rooms, false));

@@ -1,5 +1,5 @@
-//! A cluster and an engine in virtual time: the cell under test runs as in production, but its
-//! clock moves only when nothing is left to do, and brokers are a few lines each.
+//! Simulates a cluster and an engine in virtual time. The cell under test runs its production code,
+//! but its clock jumps ahead whenever nothing is left to do, and the brokers are minimal stubs.
 
 use std::cell::Cell as Counter;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -39,7 +39,7 @@ const SEND_NS: u64 = 1_000;
 /// The virtual time that one iteration of the event loop takes.
 const TURN_NS: u64 = 500;
 const CONNECT_NS: u64 = 50_000;
-/// From a broker's death to the election of other leaders.
+/// The virtual time from a broker's death to the election of new leaders for its partitions.
 const ELECTION_NS: u64 = 200_000_000;
 const TURNS_MAX: u64 = 5_000_000;
 /// The id of every fetch session.
@@ -75,7 +75,7 @@ struct Session {
     requests: usize,
 }
 
-/// Brokers, their one topic, and the engine the app under test sees.
+/// The fake brokers with their one topic, and the engine that the application under test sees.
 pub struct Fake {
     now_ns: Counter<u64>,
     order: u64,
@@ -84,33 +84,35 @@ pub struct Fake {
     opened: u64,
     parked: BTreeMap<ConnectionId, Parked>,
     sessions: BTreeMap<ConnectionId, Session>,
-    /// A fetch session is evicted after this many requests.
+    /// The number of requests after which a fetch session is evicted.
     pub session_requests_max: usize,
     /// The total number of partitions listed in fetch requests.
     pub partitions_named: usize,
     is_alive: Vec<bool>,
-    /// Where broker 0 listens; the others on the ports after it.
+    /// The port of broker 0. The other brokers listen on the following ports.
     pub port: u16,
     pub logs: Vec<Log>,
     topic: StrBytes,
-    /// The brokers' response time.
+    /// The brokers' response time, in nanoseconds.
     pub answer_ns: u64,
-    /// Responses due in this span are delayed until its end.
+    /// A span of time in which the brokers stall. Responses that are due in it are delayed until
+    /// its end.
     pub stall: Option<(u64, u64)>,
-    /// In this span the brokers and the driver are all frozen, as by SIGSTOP.
+    /// A span of time in which both the brokers and the load generator are frozen, as by SIGSTOP.
     pub freeze: Option<(u64, u64)>,
-    /// The next produce requests get these codes instead of an append.
+    /// The error codes with which the next produce requests are answered instead of being appended.
     pub refuse: VecDeque<ErrorCode>,
-    /// If set, larger batches are refused, and so are gaps in a producer's sequence.
+    /// The size limit of a batch, in bytes. If it is set, larger batches are refused, and so are
+    /// gaps in a producer's sequence.
     pub message_bytes_max: Option<usize>,
-    /// The offset of the brokers' timestamps from the driver's clock.
+    /// The offset of the brokers' timestamps from the load generator's clock, in nanoseconds.
     pub skew_ns: i64,
     /// The brokers' clock.
     pub clock: ClockId,
     /// Whether produce requests get responses.
     pub answers: bool,
     pub produce_requests: u64,
-    /// The newest version that is served, of every API but ApiVersions.
+    /// The newest version that the brokers serve of every API except ApiVersions.
     pub version_max: i16,
     /// The `throttle_time_ms` of produce and fetch responses.
     pub throttle_ms: i32,
@@ -123,9 +125,9 @@ pub struct Fake {
     pub authorized_operations: i32,
     /// A broker that is advertised and refuses connections.
     pub unreachable: Option<usize>,
-    /// The size of the largest produce request's batches.
+    /// The total size of the batches in the largest produce request so far, in bytes.
     pub request_bytes_max: usize,
-    /// A broker whose responses take so much longer.
+    /// A slow broker's index, and the nanoseconds that are added to its response time.
     pub slow: Option<(usize, u64)>,
     /// The client id of each connection that carried a produce request.
     pub producing: BTreeMap<ConnectionId, String>,
@@ -171,7 +173,7 @@ impl Fake {
         }
     }
 
-    /// Replaces the topic by an empty one, whose partitions the brokers lead in turn.
+    /// Replaces the topic by an empty one, whose leaders are assigned to the brokers round-robin.
     pub fn create_topic(&mut self, name: &str, partitions: usize) {
         self.topic = StrBytes::from_string(name.to_owned());
         let brokers = self.is_alive.len();
@@ -179,7 +181,7 @@ impl Fake {
         self.logs = (0..partitions).map(log).collect();
     }
 
-    /// Where broker `broker` listens.
+    /// Returns the address of `broker`.
     pub fn address(&self, broker: usize) -> SocketAddr {
         SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), self.port + broker as u16)
     }
@@ -192,7 +194,7 @@ impl Fake {
         self.at(at_ns, Item::Restart(broker));
     }
 
-    /// Hosts `app` until it is finished.
+    /// Runs `app` until it is finished, and returns it.
     pub fn run<A: App>(&mut self, mut app: A) -> A {
         app.start(self);
         for _ in 0..TURNS_MAX {

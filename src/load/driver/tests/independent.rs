@@ -1,4 +1,4 @@
-//! Independent producers, which batch and choose partitions as Kafka's Java client does.
+//! Tests independent producers, which batch and choose partitions as Kafka's Java client does.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Which batches share a request, under each `linger_scope`.
+//! Tests which batches share a request under each `linger_scope`.
 
 use super::*;
 use crate::config::workload::{LingerScope, Partitioner};
@@ -31,7 +31,8 @@ fn a_ready_batch_takes_the_lingering_batches_of_its_broker_along() {
         let mut fake = Fake::new(3);
         let outcome =
             run_keyed(&mut fake, &CellSpec { idempotent, ..keyed() }, LingerScope::Broker);
-        // Each broker gets one request per linger and gap between its records: 3 / 10.75 ms.
+        // Each of the three brokers gets one request every 10.75 ms, which is the linger time plus
+        // the gap between its records.
         assert!((270..=290).contains(&fake.produce_requests), "{}", fake.produce_requests);
         let latency = &outcome.acknowledged_latency.response;
         assert!((5 * MS..6 * MS).contains(&latency.value_at_quantile(0.5).unwrap()));

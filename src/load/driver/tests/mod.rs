@@ -1,4 +1,4 @@
-//! Whole cells against a cluster in virtual time.
+//! Runs whole cells against a fake cluster in virtual time.
 
 mod door;
 mod evidence;
@@ -46,7 +46,7 @@ fn open_loop(records_per_s: f64) -> LoadMode {
     }
 }
 
-/// One second of 1000 records per second, each a batch of its own.
+/// Returns a cell that measures one second at 1000 records per second, with one record per batch.
 fn spec() -> CellSpec {
     CellSpec {
         topic: "cell".to_owned(),
@@ -109,13 +109,13 @@ fn read_back(fake: &Fake, spec: &CellSpec, outcome: &CellOutcome) -> Verdict {
     verdict::judge(history, &replicas, promise)
 }
 
-/// Acknowledged records, the warm-up's included.
+/// Returns the number of acknowledged records, including those of the warm-up.
 fn told(outcome: &CellOutcome) -> u64 {
     let history = outcome.history.as_ref().expect("kept");
     history.partitions.iter().map(|seen| seen.acknowledged.records()).sum()
 }
 
-/// How many samples are above a value.
+/// Returns how many acknowledgement latencies exceed `limit_ns`.
 fn above(outcome: &CellOutcome, limit_ns: u64) -> u64 {
     let response = &outcome.acknowledged_latency.response;
     let count = response.count();
@@ -154,7 +154,7 @@ fn a_healthy_cell_measures_all_three_end_points() {
 #[test]
 fn a_request_has_a_batch_of_each_partition_that_has_one() {
     let mut fake = Fake::new(3);
-    // Every partition is behind schedule when the driver resumes.
+    // Every partition is behind schedule when the load generator resumes.
     fake.freeze = Some((1_700 * MS, 2_000 * MS));
     let spec = CellSpec { partitions: 90, ..spec() };
     let outcome = run(&mut fake, &spec).unwrap();
@@ -208,9 +208,11 @@ fn a_stall_shows_in_the_response_time_and_hides_in_the_service_time() {
     assert_eq!(outcome.achieved_records_per_s, 10_000.0, "it caught up");
 }
 
-/// 10,000 records a second for five seconds of which one is lost: a fifth of the records wait, the
-/// first for a second, the last for no time. By the schedule the mean is 100 ms, and p90, p95 and
-/// p99 are 500, 750 and 950 ms.
+/// Asserts that the latencies show a stall of one second in five seconds of 10,000 records per
+/// second.
+///
+/// A fifth of the records wait, from a full second down to no time. By the schedule the mean is 100
+/// ms, and p90, p95 and p99 are 500, 750 and 950 ms.
 #[track_caller]
 fn shows_a_lost_second(fake: &mut Fake, spec: &CellSpec) {
     let outcome = run(fake, spec).unwrap();
@@ -290,7 +292,7 @@ fn warm_up_may_be_longer_than_the_measured_part_and_is_before_it() {
 #[test]
 fn warm_up_batches_that_end_in_the_measured_part_are_no_samples() {
     let mut fake = Fake::new(1);
-    // The load begins a little after one second; the warm-up lasts one.
+    // The load begins a little after one second, and its warm-up lasts one second.
     fake.stall = Some((S, 4 * S));
     let spec = CellSpec {
         warmup: Duration::from_secs(1),
@@ -319,7 +321,7 @@ fn without_answers_there_are_no_samples_only_counts() {
     assert!(outcome.acknowledged_latency.response.is_empty());
     assert_eq!(outcome.acknowledged_latency.response.max_ns(), None);
     assert_eq!(outcome.achieved_records_per_s, 0.0);
-    // The window took the first batches of the warm-up; nothing of the measured part was sent.
+    // The first batches of the warm-up filled the in-flight window, so no measured record was sent.
     assert_eq!(outcome.counts.records_sent, 0);
     assert_eq!(outcome.counts.records_unsent, 1_000);
     assert_eq!(outcome.counts.records_due, 1_000);
@@ -360,7 +362,7 @@ fn refused_batches_are_failures_unless_they_are_sent_again() {
 
     let mut fake = Fake::new(1);
     fake.refuse = refusals.into();
-    // Without a warm-up, since its retries would use up the injected errors.
+    // This cell has no warm-up, since the warm-up's retries would use up the injected errors.
     let spec = CellSpec { retry: Retry::UntilAcknowledged, warmup: Duration::ZERO, ..spec() };
     let outcome = run(&mut fake, &spec).unwrap();
     assert_eq!(outcome.counts.records_failed, 0);
@@ -380,7 +382,7 @@ fn a_batch_that_can_never_be_accepted_is_not_sent_again() {
     assert_eq!(outcome.counts.batches_resent, 0);
 }
 
-/// Three brokers, of which one leader is down for 0.7 s during the cell.
+/// Returns a cluster of three brokers and a cell, during which one leader is down for 0.7 s.
 fn outage(retry: Retry) -> (Fake, CellSpec) {
     let mut fake = Fake::new(3);
     fake.kill_at(1, 2 * S);
@@ -504,7 +506,7 @@ fn the_closed_loop_keeps_so_many_in_flight() {
     let outcome = run(&mut Fake::new(3), &spec).unwrap();
     let counts = &outcome.counts;
     assert_eq!(counts.records_sent, counts.batches_sent, "one record each");
-    // Two in flight at 0.1 ms each.
+    // Two requests in flight, of 0.1 ms each, give at most 20,000 a second.
     assert!((15_000..=20_500).contains(&counts.records_sent), "{}", counts.records_sent);
     assert_eq!(outcome.asked_records_per_s, None);
 }

@@ -1,4 +1,4 @@
-//! Keys and sticky partitioning, as found in the logs.
+//! Tests keys and sticky partitioning by what ends up in the logs.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,8 @@ use crate::load::driver::payload;
 const DRAWN: [Partitioner; 3] =
     [Partitioner::Sticky, Partitioner::KeyRoundRobin, Partitioner::KeyRandom];
 
-/// Partition and key of every stored record in schedule order, after checking the schedule.
+/// Runs a cell, checks its schedule, and returns the partition and the key of every stored record
+/// in schedule order.
 fn stored(
     spec: &CellSpec,
     partitioner: Partitioner,
@@ -49,7 +50,7 @@ fn batched(linger_ms: u64) -> CellSpec {
 #[test]
 fn a_key_decides_the_partition() {
     for partitioner in [Partitioner::KeyRoundRobin, Partitioner::KeyRandom] {
-        // Three keys leave partitions without records.
+        // With three keys, some partitions get no records.
         for key_count in [3, 40] {
             let records = stored(&batched(100), partitioner, key_count);
             for (partition, key) in &records {
@@ -64,8 +65,9 @@ fn a_key_decides_the_partition() {
 
 #[test]
 fn sticky_moves_on_at_the_first_batch_boundary_after_batch_bytes() {
-    // Ten records exceed the batch size, nine fill a batch. Batches that overflow leave no boundary,
-    // so the switch comes at twice the batch size, headers included.
+    // Ten records exceed the batch size, and nine fill a batch. If batches close by overflowing,
+    // one is always open, so the partitioner switches only at twice the batch size, including
+    // headers.
     for (linger_ms, run) in [(0, 10), (3, 12), (100, 19)] {
         let records = stored(&batched(linger_ms), Partitioner::Sticky, 1);
         assert!(records.chunks(run).all(|run| run.iter().all(|it| *it == (run[0].0, None))));

@@ -1,4 +1,4 @@
-//! Errors that the cluster reports are named, not turned into timeouts.
+//! Tests that an error from the cluster is reported by its name, and does not turn into a timeout.
 
 use super::*;
 use crate::runtime::engine::Io as _;
@@ -59,7 +59,7 @@ fn a_cell_begins_at_another_broker_if_the_bootstrap_broker_is_down() {
 fn under_acks_0_closed_connections_and_a_missing_write_permission_are_seen() {
     let mut fake = Fake::new(1);
     fake.refuse = [TOPIC_AUTHORIZATION_FAILED; 2_000].into();
-    // Read and Describe.
+    // The user may Read and Describe, but not Write.
     fake.authorized_operations = 0x108;
     let spec = CellSpec { acks: Acks::None, ..spec() };
     let evidence = run_with(&mut fake, &spec, &Options::default()).unwrap().evidence;

@@ -1,4 +1,4 @@
-//! Which failed batches are sent again, and in which order.
+//! Tests which failed batches are sent again, and in which order.
 
 use super::*;
 use crate::kafka::record;

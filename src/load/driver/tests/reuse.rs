@@ -1,4 +1,4 @@
-//! Producers that reuse compressed bodies, beside those that compress every batch.
+//! Compares producers that reuse compressed bodies with producers that compress every batch.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,7 +14,8 @@ use crate::load::driver::partitioner::partition_of;
 use crate::load::driver::run::observe_cell;
 use crate::load::driver::subscriber::{Shared, subscribe};
 
-/// Half of each sample compresses, and their sizes range from 200 to 4,000 bytes.
+/// Returns options with sample records of 200 to 4,000 bytes, of which half of each is
+/// compressible.
 fn compressing(may_reuse_bodies: bool, partitioner: Partitioner) -> Options {
     let mut random = ChaCha8Rng::seed_from_u64(3);
     let values = Vec::from_iter((0..1_000).map(|_| {
@@ -25,7 +26,8 @@ fn compressing(may_reuse_bodies: bool, partitioner: Partitioner) -> Options {
     }));
     let samples = Samples::of("file", &mut values.iter().map(Vec::as_slice)).unwrap();
     let mut options = Options { may_reuse_bodies, partitioner, ..sticky(2) };
-    // The bodies then follow from the seed alone, however busy the machine is.
+    // Without an effective time limit, the prepared bodies depend only on the seed, however busy
+    // the machine is.
     options.preparation_max = Duration::from_secs(3_600);
     (options.later.compression, options.later.samples) = (Codec::Lz4, Some(Arc::new(samples)));
     options
@@ -35,7 +37,8 @@ fn load(rate: f64) -> CellSpec {
     CellSpec { record_bytes: 2_100, ..java(rate, 5) }
 }
 
-/// The number of batches, their bytes, and the 10th, 50th and 90th percentile of their sizes and counts.
+/// Returns the number of stored batches, their total bytes, and the 10th, 50th and 90th percentiles
+/// of their sizes and of their record counts.
 fn spread(fake: &Fake) -> Vec<usize> {
     let (mut sizes, mut counts): (Vec<usize>, Vec<usize>) = (fake.logs.iter().flat_map(headers))
         .map(|header| (header.size_bytes, header.record_count as usize))
@@ -48,7 +51,7 @@ fn spread(fake: &Fake) -> Vec<usize> {
     figures
 }
 
-/// The keys in `log`, and how far it is from each repeated body back to its previous use.
+/// Returns the keys in `log`, and the distance from each repeated body back to its previous use.
 fn keys_and_distances(log: &fake::Log) -> (BTreeSet<Vec<u8>>, Vec<usize>) {
     let (mut keys, mut distances) = (BTreeSet::new(), Vec::new());
     let (mut positions, mut position) = (BTreeMap::new(), 0);

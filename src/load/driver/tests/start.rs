@@ -1,10 +1,10 @@
-//! Cells whose start is given.
+//! Tests cells that have a scheduled start time.
 
 use super::independent::{carry, java, sticky};
 use super::*;
 use crate::kafka::types::MonotonicTime;
 
-/// The wait is longer than the set-up may take.
+/// The scheduled start, which is later than the set-up timeout would allow.
 const START: MonotonicTime = MonotonicTime(15 * S);
 
 fn options() -> Options {

@@ -1,4 +1,4 @@
-//! A cell over real sockets, on the engine that measures.
+//! Runs a cell over real sockets, on the engine that real measurements use.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -30,8 +30,8 @@ pub(super) struct Server {
     sockets: BTreeMap<ConnectionId, TcpStream>,
 }
 
-/// Serves one connection until its peer closes it. Answers go out under the lock, so that a fetch
-/// woken by another connection's append cannot overtake.
+/// Serves one connection until its peer closes it. Responses are written under the lock, so that a
+/// fetch response that another connection's append triggers cannot overtake them.
 fn serve(server: &Mutex<Server>, connection: ConnectionId, mut socket: TcpStream) {
     let requires_login = server.lock().unwrap().requires_login;
     if requires_login && door::authenticate(&mut socket).is_none() {
@@ -54,7 +54,7 @@ fn serve(server: &Mutex<Server>, connection: ConnectionId, mut socket: TcpStream
     }
 }
 
-/// A broker on a port of its own, for as long as the test runs.
+/// Starts a broker on a free port, which runs for as long as the test does.
 pub(super) fn listen(requires_login: bool) -> Arc<Mutex<Server>> {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let mut fake = Fake::new(1);

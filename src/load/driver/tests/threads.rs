@@ -1,4 +1,4 @@
-//! Cells on several threads, over real sockets.
+//! Runs cells on several threads, over real sockets.
 
 use std::sync::atomic::Ordering;
 
