@@ -35,7 +35,7 @@ pub(crate) fn restore(replica: &mut Replica, history: &PartitionHistory, log_sta
     let mut log = Extents::default();
     parts.into_iter().for_each(|(offset, number, records)| log.push(offset, number, records));
     let expired = log.index();
-    replica.found.iter().for_each(|it| log.push(it.offset, it.number, it.records));
+    replica.found.iter().for_each(|extent| log.push(extent.offset, extent.number, extent.records));
     replica.found = log;
     history.acknowledged.iter().map(|told| expired.at_the_same_offsets(told).count()).sum()
 }

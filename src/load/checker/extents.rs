@@ -28,7 +28,7 @@ impl Extent {
 
     /// Returns the offset minus the record number. Two extents with the same difference would put
     /// the same record at the same offset.
-    fn slope(&self) -> i64 {
+    fn offset_minus_number(&self) -> i64 {
         self.offset.0.wrapping_sub(self.number as i64)
     }
 }
@@ -101,7 +101,7 @@ impl Index {
         let from = self.extents.partition_point(|one| one.number < first);
         let mut same = super::numbers::Numbers::default();
         for one in self.extents[from..].iter().take_while(|one| one.number < wanted.end) {
-            if one.slope() == extent.slope() {
+            if one.offset_minus_number() == extent.offset_minus_number() {
                 let own = one.numbers();
                 same.insert(own.start.max(wanted.start)..own.end.min(wanted.end));
             }

@@ -104,7 +104,7 @@ impl Judge<'_> {
         if let Some((offset, broker)) = replicas.divergence {
             self.verdict.divergent_partitions += 1;
             let end = replicas.high_watermark;
-            self.broken(format!(
+            self.add_violation(format!(
                 "replicas differ below the high watermark {end}: broker {broker} from offset \
                  {offset} on"
             ));
@@ -123,15 +123,15 @@ impl Judge<'_> {
         let Tally { records, first } = replica.damaged;
         self.verdict.damaged += records;
         if let Some(first) = first {
-            self.broken(format!(
-                "{} on broker {broker} not as sent, the first at offset {first}",
+            self.add_violation(format!(
+                "{} damaged on broker {broker}, the first at offset {first}",
                 are(records)
             ));
         }
         let Tally { records, first } = replica.phantom;
         self.verdict.phantom += records;
         if let Some(first) = first {
-            self.broken(format!(
+            self.add_violation(format!(
                 "{} on broker {broker} that no producer sent, the first at offset {first}",
                 are(records)
             ));
@@ -143,8 +143,8 @@ impl Judge<'_> {
         self.verdict.high_watermark_steps_back += told.steps_back;
         self.verdict.high_watermark_lower_at_next_leader += told.lower_at_next_leader;
         if let Some((from, to)) = told.first_step_back {
-            self.broken(format!(
-                "the high watermark was seen to go back on one broker, first from {from} to {to}"
+            self.add_violation(format!(
+                "the high watermark decreased on one broker, first from {from} to {to}"
             ));
         }
     }
@@ -196,14 +196,14 @@ impl Judge<'_> {
         self.verdict.reordered += reordered.records;
         if let Some(first) = duplicated.first {
             let records = are(duplicated.records);
-            self.broken(format!(
-                "{records} in the log again though sent once, the first at offset {first}"
+            self.add_violation(format!(
+                "{records} duplicated in the log without a retry, the first at offset {first}"
             ));
         }
         if let Some(first) = reordered.first.filter(|_| self.promise.order) {
             let records = are(reordered.records);
-            self.broken(format!(
-                "{records} behind others that were sent later, the first at offset {first}"
+            self.add_violation(format!(
+                "{records} out of order in the log, the first at offset {first}"
             ));
         }
         there
@@ -230,11 +230,11 @@ impl Judge<'_> {
             many => format!("{many} acknowledged records are"),
         };
         if let Some(first) = lost.first.filter(|_| self.promise.acknowledged) {
-            self.broken(format!("{} lost, starting at offset {first}", records(lost)));
+            self.add_violation(format!("{} lost, starting at offset {first}", records(lost)));
         }
         if let Some(first) = moved.first.filter(|_| self.promise.acknowledged) {
             let records = records(moved);
-            self.broken(format!("{records} elsewhere, starting at offset {first}"));
+            self.add_violation(format!("{records} not at the acknowledged offset, starting at offset {first}"));
         }
     }
 
@@ -247,14 +247,14 @@ impl Judge<'_> {
         }
         self.verdict.visible_lost += gone.records;
         if let Some(first) = gone.first.filter(|_| self.promise.visible) {
-            self.broken(format!(
-                "{} gone that a consumer has seen, the first at offset {first}",
+            self.add_violation(format!(
+                "{} gone after being read by a consumer, the first at offset {first}",
                 are(gone.records)
             ));
         }
     }
 
-    fn broken(&mut self, sentence: String) {
+    fn add_violation(&mut self, sentence: String) {
         self.verdict.violations.push(format!("partition {}: {sentence}", self.partition));
     }
 }

@@ -74,11 +74,11 @@ impl DriftTracker {
     ) -> io::Result<DriftTracker> {
         let mut all = read_all(access, bootstrap, timeout).unwrap_or_default();
         let first = Vec::from_iter(all.iter().map(|(broker, _, sighting)| (*broker, *sighting)));
-        all.cold_sort_by_key(|(_, _, it)| (it.clock.0, it.round_trip_ns));
-        all.dedup_by_key(|(_, _, it)| it.clock);
+        all.cold_sort_by_key(|(_, _, sighting)| (sighting.clock.0, sighting.round_trip_ns));
+        all.dedup_by_key(|(_, _, sighting)| sighting.clock);
         let clocks = Clocks::new(all.iter().map(|(_, _, sighting)| *sighting));
         let (mut starts, mut threads) = (Vec::new(), Periodic::default());
-        for (_, address, held) in all.into_iter().filter(|it| it.2.clock != clock::clock_id()) {
+        for (_, address, held) in all.into_iter().filter(|reading| reading.2.clock != clock::clock_id()) {
             let held_since = clock::now();
             starts.push((held.clock, history.add(held_since, held)));
             let mut renewal = Renewal {
@@ -142,7 +142,7 @@ fn fastest(client: &mut Client, readings: usize) -> Option<Sighting> {
     let mut best = read_clock(client)?;
     let readings = if best.clock == clock::clock_id() { 1 } else { readings };
     for _ in 1..readings {
-        best = std::cmp::min_by_key(best, read_clock(client)?, |it| it.round_trip_ns);
+        best = std::cmp::min_by_key(best, read_clock(client)?, |sighting| sighting.round_trip_ns);
     }
     Some(best)
 }

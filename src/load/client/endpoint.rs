@@ -117,9 +117,9 @@ impl Client {
             ListOffsetsRequest::default().with_replica_id((-1).into()).with_topics(vec![topic]);
         let response = self.request(LIST_OFFSETS_VERSION, request)?;
         let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-        let listed = partitions.map(|it| match ErrorCode::from_code(it.error_code) {
-            ErrorCode::None => (it.partition_index, Ok(it.offset)),
-            error => (it.partition_index, Err(error)),
+        let listed = partitions.map(|partition| match ErrorCode::from_code(partition.error_code) {
+            ErrorCode::None => (partition.partition_index, Ok(partition.offset)),
+            error => (partition.partition_index, Err(error)),
         });
         Ok(listed.collect())
     }

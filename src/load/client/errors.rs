@@ -49,7 +49,7 @@ const TABLE: &[(&[ResponseError], Reaction, &str)] = {
                 ElectionNotNeeded,
             ],
             RefreshMetadata,
-            "repeat once every partition has a stable leader",
+            "try again once every partition has a stable leader",
         ),
         (
             &[UnknownTopicOrPartition, UnknownTopicId, InconsistentTopicId],
@@ -82,9 +82,9 @@ const TABLE: &[(&[ResponseError], Reaction, &str)] = {
                 ShareSessionLimitReached,
             ],
             Retry,
-            "repeat once the brokers have settled",
+            "try again once the brokers have settled",
         ),
-        (&[CorruptMessage], Retry, "the broker's log says why it took a batch for corrupt"),
+        (&[CorruptMessage], Retry, "the broker's log says why it rejected a batch as corrupt"),
         (
             &[ThrottlingQuotaExceeded],
             AwaitQuota,
@@ -104,7 +104,7 @@ const TABLE: &[(&[ResponseError], Reaction, &str)] = {
         (
             &[OutOfOrderSequenceNumber, UnknownProducerId, InvalidProducerEpoch],
             Resend,
-            "look for the error that an earlier batch met",
+            "look for the error with which an earlier batch failed",
         ),
         (
             &[TopicAuthorizationFailed, ClusterAuthorizationFailed],
@@ -132,10 +132,11 @@ const TABLE: &[(&[ResponseError], Reaction, &str)] = {
                 InvalidTopicException,
             ],
             GiveUp,
-            "choose a --replication-factor, --min-isr, --partitions, --topic-prefix or --topic-config that it allows",
+            "choose a --replication-factor, --min-isr, --partitions, --topic-prefix or \
+             --topic-config that the cluster allows",
         ),
         (&[TopicDeletionDisabled], GiveUp, "deleting needs delete.topic.enable=true"),
-        (&[InvalidTimestamp], GiveUp, "set this machine's clock by the brokers'"),
+        (&[InvalidTimestamp], GiveUp, "synchronise this machine's clock with the brokers' clocks"),
         (&[UnsupportedCompressionType], GiveUp, "choose another --compression"),
         (
             &[

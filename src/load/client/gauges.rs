@@ -147,17 +147,17 @@ impl LoadGauges {
     /// Returns the partitions whose latest acknowledgement came from `leader`, each with the offset
     /// after its last acknowledged record.
     pub(crate) fn acknowledged_by(&self, leader: i32) -> Vec<(i32, i64)> {
-        let led = (0..).zip(&self.partitions).filter(|(_, it)| it.leader.load(Relaxed) == leader);
-        let ends = led.map(|(index, it)| (index, it.acknowledged_end.load(Relaxed)));
+        let led = (0..).zip(&self.partitions).filter(|(_, gauges)| gauges.leader.load(Relaxed) == leader);
+        let ends = led.map(|(index, gauges)| (index, gauges.acknowledged_end.load(Relaxed)));
         ends.filter(|(_, end)| *end > 0).collect()
     }
 
     pub(crate) fn acknowledged_ends(&self) -> Vec<i64> {
-        self.partitions.iter().map(|it| it.acknowledged_end.load(Relaxed)).collect()
+        self.partitions.iter().map(|partition| partition.acknowledged_end.load(Relaxed)).collect()
     }
 
     pub(crate) fn consumed_ends(&self) -> Vec<i64> {
-        self.partitions.iter().map(|it| it.consumed_end.load(Relaxed)).collect()
+        self.partitions.iter().map(|partition| partition.consumed_end.load(Relaxed)).collect()
     }
 
     /// Returns the number of records that were acknowledged in `partition`, and the range of
@@ -184,8 +184,8 @@ impl LoadGauges {
     /// Returns the consumers' lag behind the acknowledged offsets, in records, summed over the
     /// partitions that they read.
     pub(crate) fn unread_records(&self) -> i64 {
-        let unread = |it: &PartitionGauges| {
-            (it.acknowledged_end.load(Relaxed) - it.consumed_end.load(Relaxed)).max(0)
+        let unread = |partition: &PartitionGauges| {
+            (partition.acknowledged_end.load(Relaxed) - partition.consumed_end.load(Relaxed)).max(0)
         };
         let Stripe { index, count } = self.read_partitions;
         self.partitions.iter().skip(index).step_by(count).map(unread).sum()

@@ -167,7 +167,7 @@ impl TopicClient<'_> {
         retried(|| {
             let metadata = self.bootstrap()?.metadata(Some(vec![self.topic_name()]))?;
             let mut partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
-            let id = partitions.find(|it| it.partition_index == partition).map(|it| it.leader_id);
+            let id = partitions.find(|candidate| candidate.partition_index == partition).map(|found| found.leader_id);
             let leader = metadata.brokers.iter().find(|broker| Some(broker.node_id) == id);
             let leader =
                 leader.ok_or_else(|| self.refused(partition, ErrorCode::LeaderNotAvailable))?;
@@ -236,8 +236,8 @@ impl TopicClient<'_> {
             .with_configuration_keys(None);
         let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
         let described =
-            self.bootstrap()?.request(DESCRIBE_CONFIGS_VERSION, request).and_then(|mut it| {
-                let result = it.results.pop().unwrap_or_default();
+            self.bootstrap()?.request(DESCRIBE_CONFIGS_VERSION, request).and_then(|mut response| {
+                let result = response.results.pop().unwrap_or_default();
                 let what = format!("describe the settings of topic {}", self.name);
                 accepted(&what, result.error_code, result.error_message.as_deref())?;
                 Ok(result.configs)
@@ -269,7 +269,7 @@ impl TopicClient<'_> {
         facts: &TopicFacts,
         author_of: AuthorOf,
     ) -> Result<BTreeMap<i32, LogFacts>, ClientError> {
-        let led = (0..).zip(&facts.partitions).filter(|(_, it)| it.leader == broker.endpoint.id);
+        let led = (0..).zip(&facts.partitions).filter(|(_, partition)| partition.leader == broker.endpoint.id);
         let led = Vec::from_iter(led.map(|(index, _)| index));
         let mut logs = BTreeMap::new();
         let Some(&first) = led.first() else { return Ok(logs) };
@@ -385,9 +385,9 @@ impl TopicClient<'_> {
         let response = client.request(FETCH_VERSION, request)?;
         accepted(&format!("read topic {}", self.name), response.error.code(), None)?;
         let partitions = response.topics.into_iter().flat_map(|topic| topic.partitions);
-        let checked = partitions.map(|it| match it.error {
-            ErrorCode::None => Ok(it),
-            error => Err(self.refused(it.partition.0, error)),
+        let checked = partitions.map(|partition| match partition.error {
+            ErrorCode::None => Ok(partition),
+            error => Err(self.refused(partition.partition.0, error)),
         });
         checked.collect()
     }
@@ -402,7 +402,7 @@ impl TopicClient<'_> {
             .with_partitions(partitions.to_vec());
         let request = DescribeLogDirsRequest::default().with_topics(Some(vec![topic]));
         let directories = client.request(DESCRIBE_LOG_DIRS_VERSION, request)?.results;
-        let logs = directories.iter().flat_map(|it| &it.topics).flat_map(|it| &it.partitions);
+        let logs = directories.iter().flat_map(|directory| &directory.topics).flat_map(|topic| &topic.partitions);
         let sizes = logs
             .filter(|log| !log.is_future_key)
             .filter_map(|log| Some((log.partition_index, u64::try_from(log.partition_size).ok()?)));

@@ -138,7 +138,7 @@ impl Brokers {
         accepted(&format!("offsets of group {name}"), fetched.error_code, None)?;
         let offsets = fetched.topics.iter().map(|topic| {
             let partitions = topic.partitions.iter();
-            let offsets = partitions.map(|it| (it.partition_index, it.committed_offset)).collect();
+            let offsets = partitions.map(|partition| (partition.partition_index, partition.committed_offset)).collect();
             (topic.name.to_string(), offsets)
         });
         Ok(Group {
@@ -149,7 +149,7 @@ impl Brokers {
                 coordinator,
             },
             protocol: described.protocol_data.to_string(),
-            members: described.members.iter().map(|it| member(&described, it)).collect(),
+            members: described.members.iter().map(|entry| member(&described, entry)).collect(),
             offsets: offsets.collect(),
         })
     }
@@ -163,7 +163,7 @@ impl Brokers {
         let request = DeleteGroupsRequest::default().with_groups_names(vec![group_id(name)]);
         let response = client.request(DELETE_VERSION, request)?;
         let mut results = response.results.iter();
-        results.try_for_each(|it| accepted(&format!("delete group {name}"), it.error_code, None))
+        results.try_for_each(|result| accepted(&format!("delete group {name}"), result.error_code, None))
     }
 
     /// Connects to a group's coordinator, retrying while the offsets topic is being created.
@@ -199,7 +199,7 @@ fn member(group: &DescribedGroup, member: &DescribedGroupMember) -> Member {
         .or_else(|| (&*group.protocol_type == "consumer").then_some(EmbeddedProtocol::KafkaRange));
     let assignment = match member.member_assignment.is_empty() {
         true => Some(Default::default()),
-        false => protocol.and_then(|it| wire::read_assignment(it, &member.member_assignment)),
+        false => protocol.and_then(|protocol| wire::read_assignment(protocol, &member.member_assignment)),
     };
     let assigned = assignment.map(|assignment| {
         let mut topics: BTreeMap<String, Vec<i32>> = BTreeMap::new();

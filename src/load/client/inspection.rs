@@ -338,7 +338,7 @@ impl Defaults {
             compacts: policies.map(|all| all.iter().any(|policy| policy.contains("compact"))),
             deletes_topics: by_key
                 .get("delete.topic.enable")
-                .map(|all| !all.iter().any(|it| it.eq_ignore_ascii_case("false"))),
+                .map(|all| !all.iter().any(|value| value.eq_ignore_ascii_case("false"))),
             limits_addresses: None,
             connections_max: count("max.connections"),
             segment_bytes: highest("segment.bytes"),

@@ -21,13 +21,13 @@ use crate::runtime::engine::tls::Tls;
 use crate::runtime::measure::{clock, threads};
 
 /// The HTTP statuses after which a token request is retried.
-const TRANSIENT: [u16; 6] = [408, 429, 500, 502, 503, 504];
+const TRANSIENT_STATUSES: [u16; 6] = [408, 429, 500, 502, 503, 504];
 const RESPONSE_BYTES_MAX: u64 = 1 << 20;
 /// The lifetime, in seconds, that is assumed for a token that states no expiry.
-const LIFETIME_S: u64 = 600;
+const DEFAULT_LIFETIME_S: u64 = 600;
 /// The first character of a [`Login`]'s user name if the login uses OAUTHBEARER. The remainder is
 /// an index into [`MESSAGES`]. No real SASL user name contains this character.
-const MARKER: char = '\0';
+const OAUTH_USER_PREFIX: char = '\0';
 
 /// The first SASL message of each OAUTHBEARER login of this process, with its current token. The
 /// messages are kept here because [`Login`] and [`Mechanism`] are released types that cannot gain a
@@ -92,13 +92,13 @@ pub(crate) fn log_in(source: Source, extensions: &[(String, String)]) -> Result<
         }
     };
     threads::start::<()>("oauth-refresh", refresh).map_err(|error| error.to_string())?;
-    let user = format!("{MARKER}{slot}");
+    let user = format!("{OAUTH_USER_PREFIX}{slot}");
     Ok(Login { mechanism: Mechanism::Plain, user, password: Arc::from("") })
 }
 
 /// Returns the first SASL message with the current token, if `login` was made by [`log_in`].
 pub(super) fn message_of(login: &Login) -> Option<String> {
-    let slot: usize = login.user.strip_prefix(MARKER)?.parse().ok()?;
+    let slot: usize = login.user.strip_prefix(OAUTH_USER_PREFIX)?.parse().ok()?;
     messages().get(slot).cloned()
 }
 
@@ -129,7 +129,7 @@ impl Source {
             return Err("the token must be one word of ASCII characters".to_owned());
         }
         let claimed_s = expiry_s(&token).map(|expiry_s| expiry_s.saturating_sub(now_s));
-        Ok((token, claimed_s.or(stated_s).unwrap_or(LIFETIME_S)))
+        Ok((token, claimed_s.or(stated_s).unwrap_or(DEFAULT_LIFETIME_S)))
     }
 }
 
@@ -174,7 +174,7 @@ impl Endpoint {
     fn post(&self) -> Result<Vec<u8>, String> {
         let Endpoint { authority, path, tls, credentials, parameters, timing } = self;
         let mut body = "grant_type=client_credentials".to_owned();
-        body.extend(parameters.iter().map(|(name, it)| format!("&{name}={}", form_encoded(it))));
+        body.extend(parameters.iter().map(|(name, value)| format!("&{name}={}", form_encoded(value))));
         let request = format!(
             "POST {path} HTTP/1.1\r\nHost: {authority}\r\nAuthorization: Basic {}\r\n\
              Accept: application/json\r\nContent-Type: application/x-www-form-urlencoded\r\n\
@@ -195,7 +195,7 @@ impl Endpoint {
             });
         }
         let exchanged = socket.and_then(|socket| {
-            socket.set_read_timeout(Some(timing.read_timeout).filter(|it| !it.is_zero()))?;
+            socket.set_read_timeout(Some(timing.read_timeout).filter(|timeout| !timeout.is_zero()))?;
             let Some(tls) = tls else { return exchange(socket, &request) };
             let connection = tls.for_host(host).greet(socket.peer_addr()?);
             exchange(StreamOwned::new(connection.map_err(std::io::Error::other)?, socket), &request)
@@ -207,7 +207,7 @@ impl Endpoint {
 /// Returns whether `response` is worth a retry: the endpoint was busy, or closed the connection
 /// without responding.
 fn is_transient(response: &[u8]) -> bool {
-    response.is_empty() || Response::parse(response).is_some_and(|it| TRANSIENT.contains(&it.code))
+    response.is_empty() || Response::parse(response).is_some_and(|parsed| TRANSIENT_STATUSES.contains(&parsed.code))
 }
 
 fn exchange(mut stream: impl Read + Write, request: &str) -> std::io::Result<Vec<u8>> {

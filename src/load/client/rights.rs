@@ -86,7 +86,7 @@ mod tests {
                 .with_error_code(error)
                 .with_topic_authorized_operations(operations);
             let asked = [Operation::Read, Operation::Write, Operation::Describe];
-            assert_eq!(asked.map(|it| Rights::of(&topic).lacks(it)), expected, "{topic:?}");
+            assert_eq!(asked.map(|operation| Rights::of(&topic).lacks(operation)), expected, "{topic:?}");
         }
     }
 }

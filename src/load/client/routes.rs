@@ -23,7 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const DESCRIBE_CONFIGS_VERSION: i16 = 4;
 /// The number of consecutive checks that must find an address misrouted before that is reported.
 /// One check is not enough, because brokers learn of a new leader at different times.
-const TRACES: usize = 4;
+const CHECKS_BEFORE_ERROR: usize = 4;
 /// The largest number of topics whose offsets are requested from one leader. Several are tried
 /// because a single topic may be broken.
 const TOPICS_PER_LEADER: usize = 3;
@@ -59,7 +59,7 @@ impl Expected {
         let mut led = BTreeMap::new();
         for topic in &metadata.topics {
             let Some(name) = &topic.name else { continue };
-            for partition in topic.partitions.iter().filter(|it| it.leader_id.0 >= 0) {
+            for partition in topic.partitions.iter().filter(|partition| partition.leader_id.0 >= 0) {
                 let own: &mut Vec<Partition> = led.entry(partition.leader_id.0).or_default();
                 if own.len() < TOPICS_PER_LEADER && own.iter().all(|(topic, _)| topic != name) {
                     own.push((name.clone(), partition.partition_index));
@@ -143,7 +143,7 @@ pub(super) fn check(
 ) -> Result<Vec<i32>, ClientError> {
     let mut unconfirmed = Vec::new();
     let mut suspects = brokers.to_vec();
-    for trace in 1..=TRACES {
+    for trace in 1..=CHECKS_BEFORE_ERROR {
         let expected = Expected::of(&bootstrap.metadata(Some(topics.to_vec()))?);
         let traced = in_parallel(std::mem::take(&mut suspects), |broker| {
             (broker, expected.trace(access, broker))
@@ -159,10 +159,10 @@ pub(super) fn check(
                 Route::ToBroker(other) => format!("broker {other}"),
                 Route::WithoutLeadership => "a broker that does not lead its partitions".to_owned(),
                 Route::WithoutTopic => {
-                    "a broker without its topics, as of another cluster".to_owned()
+                    "a broker that does not know its topics, possibly in another cluster".to_owned()
                 }
             };
-            if trace == TRACES || matches!(route, Route::ToCluster(_)) {
+            if trace == CHECKS_BEFORE_ERROR || matches!(route, Route::ToCluster(_)) {
                 return Err(misrouted(broker, &reached));
             }
             suspects.push(broker);
@@ -199,7 +199,7 @@ impl Peer for Client {
 
     fn list_offset(&mut self, (topic, index): &Partition) -> Result<ErrorCode, ClientError> {
         let listed = self.offsets(topic, iter::once(*index), LogEdge::Latest)?.remove(index);
-        Ok(listed.map_or(ErrorCode::UnknownServerError, |it| it.err().unwrap_or(ErrorCode::None)))
+        Ok(listed.map_or(ErrorCode::UnknownServerError, |offset| offset.err().unwrap_or(ErrorCode::None)))
     }
 
     fn describe_broker(&mut self, id: i32) -> Result<ErrorCode, ClientError> {
@@ -209,7 +209,7 @@ impl Peer for Client {
             .with_configuration_keys(Some(vec!["broker.id".into()]));
         let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
         let result = self.request(DESCRIBE_CONFIGS_VERSION, request)?.results.pop();
-        Ok(result.map_or(ErrorCode::UnknownServerError, |it| ErrorCode::from_code(it.error_code)))
+        Ok(result.map_or(ErrorCode::UnknownServerError, |result| ErrorCode::from_code(result.error_code)))
     }
 }
 

@@ -19,7 +19,7 @@ pub enum DriverError {
     #[error(transparent)]
     Spec(#[from] SpecError),
     /// The event loop failed.
-    #[error("the driver's event loop failed: {0}")]
+    #[error("the load generator's event loop failed: {0}")]
     Engine(#[from] EngineError),
     /// A request timed out during set-up.
     #[error("bootstrap {address}: no response to {waiting_for} within {waited:?}")]
@@ -32,7 +32,11 @@ pub enum DriverError {
         waited: Duration,
     },
     /// The broker supports no version of an API that the load generator can use.
-    #[error("bootstrap {address}: serves no {api} of version {} to {}", usable.min, usable.max)]
+    #[error(
+        "bootstrap {address}: the broker supports no {api} of version {} to {}",
+        usable.min,
+        usable.max
+    )]
     Version {
         /// The broker's address.
         address: SocketAddr,

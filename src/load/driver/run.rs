@@ -101,7 +101,7 @@ pub(super) fn run_role(
         }
     };
     let mut part = cell.into_result()?;
-    let runnable = meter.runnable_share();
+    let runnable = meter.runnable_fraction();
     part.evidence.threads = ThreadEvidence {
         producers: role.produces.into(),
         consumers: (!role.produces).into(),
@@ -127,7 +127,7 @@ impl CpuMeter {
     /// Returns the fraction of the time since the first sample in which the thread was running or
     /// waiting for a CPU. The drain is included, because the kernel's counter is too slow to read
     /// at every sample.
-    fn runnable_share(&self) -> Option<f64> {
+    fn runnable_fraction(&self) -> Option<f64> {
         let (began, before) = self.first_runnable?;
         Some(own_runnable_time()?.saturating_sub(before).div_duration_f64(began.elapsed()))
     }

@@ -64,15 +64,15 @@ impl Rate {
         let (scaled, rate) =
             (u128::from(index) * SECOND_NS * MICRO, u128::from(self.micro_records_per_s));
         let ns = scaled / rate;
-        Exact { ns: u64::try_from(ns).unwrap_or(u64::MAX), rest: (scaled - ns * rate) as u64 }
+        Exact { ns: u64::try_from(ns).unwrap_or(u64::MAX), remainder: (scaled - ns * rate) as u64 }
     }
 
     #[inline]
     fn add(self, time: Exact, interval: Exact) -> Exact {
-        let (ns, rest) = (time.ns.saturating_add(interval.ns), time.rest + interval.rest);
-        match rest.checked_sub(self.micro_records_per_s) {
-            Some(rest) => Exact { ns: ns.saturating_add(1), rest },
-            None => Exact { ns, rest },
+        let (ns, remainder) = (time.ns.saturating_add(interval.ns), time.remainder + interval.remainder);
+        match remainder.checked_sub(self.micro_records_per_s) {
+            Some(remainder) => Exact { ns: ns.saturating_add(1), remainder },
+            None => Exact { ns, remainder },
         }
     }
 }
@@ -82,7 +82,7 @@ impl Rate {
 #[derive(Clone, Copy, Debug, Default)]
 struct Exact {
     ns: u64,
-    rest: u64,
+    remainder: u64,
 }
 
 /// How records are spread over time.

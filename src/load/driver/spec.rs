@@ -142,7 +142,7 @@ impl CellSpec {
             return fault(
                 "acks",
                 "0".to_owned(),
-                "1 or all in the closed loop, which waits for answers",
+                "1 or all in the closed loop, which waits for responses",
             );
         }
         if self.connections == 0 {

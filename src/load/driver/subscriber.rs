@@ -281,7 +281,7 @@ impl Subscriber<'_> {
                 self.fetch_at = self.now;
                 self.connect(io);
             }
-            State::Draining(_) if !self.positions.iter().any(|it| it.is_behind) => {
+            State::Draining(_) if !self.positions.iter().any(|position| position.is_behind) => {
                 self.state = State::Tailing;
                 if behind.fetch_sub(1, Ordering::Relaxed) == 1 {
                     tap.drained_until.get_or_init(|| self.now);

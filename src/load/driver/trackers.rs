@@ -68,7 +68,7 @@ impl Trackers {
             return;
         }
         if shared.recipe.as_ref().is_some_and(|recipe| recipe.reuses_bodies) {
-            shared.tap.inboxes().iter().for_each(|it| it.push((partition, produced.clone())));
+            shared.tap.inboxes().iter().for_each(|inbox| inbox.push((partition, produced.clone())));
         }
         match &self.role.shared.handovers[..] {
             [] => self.apply(partition, produced),
@@ -102,7 +102,7 @@ impl Trackers {
 
     /// Applies the announcements that other threads have queued for this thread's consumer.
     pub(super) fn catch_up(&mut self) {
-        while let Some((partition, produced)) = self.inbox().and_then(|it| it.queue.pop()) {
+        while let Some((partition, produced)) = self.inbox().and_then(|handover| handover.queue.pop()) {
             self.apply(partition, produced);
         }
     }
@@ -123,7 +123,7 @@ impl Trackers {
     /// Returns whether the consumer has received every batch that it must wait for.
     pub(super) fn are_drained(&self, acks: Acks) -> bool {
         let is_over =
-            |it: &Handover| it.writers.load(Ordering::Acquire) == 0 && it.queue.is_empty();
+            |handover: &Handover| handover.writers.load(Ordering::Acquire) == 0 && handover.queue.is_empty();
         let is_consumed = |tracker: &Tracker| match acks {
             Acks::None => tracker.has_all_sent(),
             Acks::Leader | Acks::All => tracker.has_all_acknowledged(),

@@ -80,7 +80,7 @@ fn a_record_elsewhere_than_told_is_found() {
     let promise = Promise { order: false, ..ALL };
     let verdict = judge(&history, &replicas(replica), promise);
     assert_eq!((verdict.lost, verdict.moved, verdict.unknown_kept), (0, 6, 1));
-    assert_broken(&verdict, "6 acknowledged records are elsewhere, starting at offset 4");
+    assert_broken(&verdict, "6 acknowledged records are not at the acknowledged offset, starting at offset 4");
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn a_duplicate_breaks_a_promise_only_if_it_was_sent_once() {
     let numbers = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 3, 4];
     let verdict = judged(&history(), &numbers);
     assert_eq!((verdict.duplicated, verdict.duplicated_by_retries), (2, 0));
-    let sentence = "2 records are in the log again though sent once, the first at offset 10";
+    let sentence = "2 records are duplicated in the log without a retry, the first at offset 10";
     assert_broken(&verdict, sentence);
 
     let mut history = history();
@@ -111,7 +111,7 @@ fn records_out_of_order_are_found_unless_they_were_sent_again() {
     }
     let verdict = judged(&history, &numbers);
     assert_eq!((verdict.reordered, verdict.reordered_by_retries), (3, 0));
-    let sentence = "3 records are behind others that were sent later, the first at offset 5";
+    let sentence = "3 records are out of order in the log, the first at offset 5";
     assert_broken(&verdict, sentence);
 
     let unordered = Promise { order: false, ..ALL };
@@ -133,7 +133,7 @@ fn a_high_watermark_that_goes_back_on_one_broker_is_found() {
     let verdict = judged(&history, &WHOLE);
     assert_eq!(verdict.high_watermark_steps_back, 2);
     assert_eq!(verdict.high_watermark_lower_at_next_leader, 1, "not a promise");
-    let sentence = "the high watermark was seen to go back on one broker, first from 7 to 6";
+    let sentence = "the high watermark decreased on one broker, first from 7 to 6";
     assert_broken(&verdict, sentence);
 }
 
@@ -152,7 +152,7 @@ fn records_that_nobody_sent_and_damaged_ones_are_found() {
     replica.found(Offset(10), Found::Damaged, 10);
     let verdict = judge(&history(), &replicas(replica), NOTHING);
     assert_eq!(verdict.damaged, 2);
-    let sentence = "partition 0: 1 record is on broker 1 not as sent, the first at offset 10";
+    let sentence = "partition 0: 1 record is damaged on broker 1, the first at offset 10";
     assert_eq!(verdict.violations[0], sentence);
 }
 
@@ -162,7 +162,7 @@ fn what_a_consumer_saw_must_stay() {
     history.partitions[0].acknowledged = Default::default();
     let verdict = judged(&history, &[0, 1, 2, 3, 4, 5, 6, 7, 9]);
     assert_eq!((verdict.visible_lost, verdict.unknown_kept, verdict.unknown_lost), (2, 9, 1));
-    let sentence = "2 records are gone that a consumer has seen, the first at offset 8";
+    let sentence = "2 records are gone after being read by a consumer, the first at offset 8";
     assert_broken(&verdict, sentence);
 }
 

@@ -186,14 +186,14 @@ impl Client {
 /// again.
 fn is_not_controller(response: &Response) -> bool {
     let codes: Vec<i16> = match response {
-        Response::CreateTopics(it) => it.topics.iter().map(|one| one.error_code).collect(),
-        Response::DeleteTopics(it) => it.responses.iter().map(|one| one.error_code).collect(),
-        Response::UpdateFeatures(it) => vec![it.error_code],
-        Response::AlterPartitionReassignments(it) => vec![it.error_code],
-        Response::ListPartitionReassignments(it) => vec![it.error_code],
-        Response::ElectLeaders(it) => {
-            let partitions = it.topics.iter().flat_map(|topic| &topic.partitions);
-            let whole = Some(it.error).filter(|error| *error != ErrorCode::None);
+        Response::CreateTopics(body) => body.topics.iter().map(|one| one.error_code).collect(),
+        Response::DeleteTopics(body) => body.responses.iter().map(|one| one.error_code).collect(),
+        Response::UpdateFeatures(body) => vec![body.error_code],
+        Response::AlterPartitionReassignments(body) => vec![body.error_code],
+        Response::ListPartitionReassignments(body) => vec![body.error_code],
+        Response::ElectLeaders(body) => {
+            let partitions = body.topics.iter().flat_map(|topic| &topic.partitions);
+            let whole = Some(body.error).filter(|error| *error != ErrorCode::None);
             partitions.map(|one| one.error).chain(whole).map(ErrorCode::code).collect()
         }
         _ => Vec::new(),

@@ -186,7 +186,7 @@ impl MetadataLogReader {
                 if self.unknown == Unknown::IsPassedOver =>
             {
                 let is_first = self.skipped_types.insert(api);
-                let told = || format!("metadata log, offset {offset}: {source}: passed over");
+                let told = || format!("metadata log, offset {offset}: {source}: skipped");
                 Ok(is_first.then(told))
             }
             source => Err(ReadError::Record { offset, source }),

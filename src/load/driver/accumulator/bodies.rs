@@ -23,10 +23,10 @@ const MEMORY_BYTES_MAX: usize = 192 << 20;
 const ENTRY_BYTES: usize = 256;
 /// The minimum number of bytes that a cell sends between two uses of a body. That is 32 of the 128
 /// KiB blocks that Btrfs and ZFS compress, so that they see no repetition.
-const DISTANCE_BYTES: usize = 4 << 20;
+const REUSE_DISTANCE_BYTES: usize = 4 << 20;
 /// The minimum number of bytes that a partition receives between two uses of a body with keys,
 /// which always goes to the same partition. That is two of the blocks that Btrfs and ZFS compress.
-const KEYED_DISTANCE_BYTES: usize = 256 << 10;
+const KEYED_REUSE_DISTANCE_BYTES: usize = 256 << 10;
 /// The minimum average number of records per key that are sent between two uses of a body. With
 /// four, at most 2 % of the keys never occur.
 const RECORDS_PER_KEY: usize = 4;
@@ -81,7 +81,7 @@ impl Bodies {
         Bodies {
             by_shape: BTreeMap::new(),
             sent_bytes: 0,
-            distance_bytes: DISTANCE_BYTES.max(keyed_partitions * KEYED_DISTANCE_BYTES) / threads,
+            distance_bytes: REUSE_DISTANCE_BYTES.max(keyed_partitions * KEYED_REUSE_DISTANCE_BYTES) / threads,
             distance_records: RECORDS_PER_KEY * recipe.keys.len() / threads,
             free_bytes: MEMORY_BYTES_MAX / threads,
         }
@@ -93,7 +93,7 @@ impl Bodies {
 
     /// Returns the next body of `shape` and counts it as sent, or returns `None` if there is none
     /// or it was sent too recently.
-    pub(super) fn take_turn(&mut self, shape: Shape) -> Option<&Body> {
+    pub(super) fn take_next(&mut self, shape: Shape) -> Option<&Body> {
         let next = self.by_shape.get(&shape)?.front()?;
         if next.free_at_bytes > self.sent_bytes {
             return None;

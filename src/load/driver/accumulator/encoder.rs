@@ -31,7 +31,7 @@ const FALL_STEP: f64 = 0.005;
 const RISE_STEP: f64 = 0.05;
 const MARGIN: f64 = 1.05;
 /// The lowest estimate of the compression ratio, which bounds a batch's size before compression.
-const SHARE_MIN: f64 = 0.02;
+const COMPRESSION_RATIO_MIN: f64 = 0.02;
 
 /// An idempotent producer's id, epoch and base sequence.
 type Numbering = Option<(ProducerId, ProducerEpoch, i32)>;
@@ -49,7 +49,7 @@ pub(in crate::load::driver) struct Encoder {
     compressor: Compressor,
     /// The estimated compression ratio, which is the compressed size of records divided by their
     /// uncompressed size.
-    share: f64,
+    compression_ratio: f64,
     times: Vec<MonotonicTime>,
     began: MonotonicTime,
     began_wall_ms: i64,
@@ -71,7 +71,7 @@ impl Encoder {
             recipe: Arc::clone(recipe),
             builder: BatchBuilder::with_capacity(recipe.batch_bytes),
             compressor: Compressor::new(recipe.compression, recipe.has_random_values),
-            share: 0.0,
+            compression_ratio: 0.0,
             times: Vec::new(),
             began,
             // If the load has a scheduled start, `began` may still lie in the future.
@@ -97,7 +97,7 @@ impl Encoder {
         {
             1.0
         } else {
-            MARGIN * self.share
+            MARGIN * self.compression_ratio
         }
     }
 
@@ -115,7 +115,7 @@ impl Encoder {
             return self.encode_as(partition, records, first_sequence, producer, now);
         };
         let shape = Shape::of(&self.recipe, partition, records);
-        let encoded = match bodies.take_turn(shape) {
+        let encoded = match bodies.take_next(shape) {
             Some(body) => {
                 self.reuse.reused_batches += 1;
                 self.builder.start(self.timestamp_ms(now));
@@ -152,7 +152,7 @@ impl Encoder {
     /// Resets the estimate to assume no compression, as the Java client does after a batch was
     /// rejected as too large.
     pub(in crate::load::driver) fn forget_estimate(&mut self) {
-        self.share = self.share.max(1.0);
+        self.compression_ratio = self.compression_ratio.max(1.0);
     }
 
     /// Encodes `records` with numbers that are already assigned: `first_sequence` within the cell,
@@ -209,8 +209,8 @@ impl Encoder {
 
     fn estimate(&mut self, encoded: &Encoded) {
         let observed = (encoded.batch.len() - HEADER_BYTES) as f64 / encoded.plain_bytes as f64;
-        let step = if observed > self.share { RISE_STEP } else { -FALL_STEP };
-        self.share = (self.share + step).max(observed).max(SHARE_MIN);
+        let step = if observed > self.compression_ratio { RISE_STEP } else { -FALL_STEP };
+        self.compression_ratio = (self.compression_ratio + step).max(observed).max(COMPRESSION_RATIO_MIN);
     }
 
     /// Returns the encoded batch with its facts, and queues its label if bodies are reused. The
@@ -226,7 +226,7 @@ impl Encoder {
     ) -> Option<(BatchFacts, Bytes)> {
         self.estimate(&encoded);
         self.times.clear();
-        self.times.extend(records.iter().map(|it| MonotonicTime(self.began.0 + it.due_ns)));
+        self.times.extend(records.iter().map(|record| MonotonicTime(self.began.0 + record.due_ns)));
         let dues = Dues::of(&self.times)?;
         if let Some(body) = encoded.body {
             let label = Label {

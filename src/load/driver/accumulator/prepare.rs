@@ -30,19 +30,19 @@ struct Part {
     distances: usize,
     /// The fraction of the preparation's time limit, or of the bodies' memory, at which the part
     /// ends at the latest.
-    share_max: f64,
+    budget_fraction_max: f64,
 }
 
 const PARTS: [Part; 3] = [
-    Part { wait_ns_max: 2e8, distances: 2, share_max: 0.25 },
-    Part { wait_ns_max: 1e7, distances: 2, share_max: 0.45 },
-    Part { wait_ns_max: 5e5, distances: 4, share_max: 0.85 },
+    Part { wait_ns_max: 2e8, distances: 2, budget_fraction_max: 0.25 },
+    Part { wait_ns_max: 1e7, distances: 2, budget_fraction_max: 0.45 },
+    Part { wait_ns_max: 5e5, distances: 4, budget_fraction_max: 0.85 },
 ];
 
 /// Prepares the bodies for a load that lasts for `length`. Returns `None` if the thread in `role`
 /// does not reuse bodies.
 pub(in crate::load::driver) fn prepare(role: &Role, length: Duration) -> Option<Bodies> {
-    let recipe = role.shared.recipe.as_ref().filter(|it| it.reuses_bodies && role.produces)?;
+    let recipe = role.shared.recipe.as_ref().filter(|recipe| recipe.reuses_bodies && role.produces)?;
     let began = Instant::now();
     let mut bodies = Bodies::new(recipe, role.ranks);
     let memory_bytes = bodies.free_bytes as f64;
@@ -53,8 +53,8 @@ pub(in crate::load::driver) fn prepare(role: &Role, length: Duration) -> Option<
         let (mut records_done, mut bytes_done) = (0, 0);
         while (records_done as f64) < records / LENGTH_DIVISOR
             && bytes_done < part.distances * bodies.distance_bytes()
-            && bodies.free_bytes as f64 > (1.0 - part.share_max) * memory_bytes
-            && began.elapsed() < recipe.preparation_max.mul_f64(part.share_max)
+            && bodies.free_bytes as f64 > (1.0 - part.budget_fraction_max) * memory_bytes
+            && began.elapsed() < recipe.preparation_max.mul_f64(part.budget_fraction_max)
             && let Some(partition) = producer.next_partition(part, &encoder)
         {
             if let Some(records) = producer.accumulator.take(partition, producer.now_ns) {
@@ -105,7 +105,7 @@ impl VirtualProducer {
             }
             accumulator.changed.clear();
             let open = accumulator.heads.iter().map(|(_, partition)| *partition);
-            self.request.extend(open.filter(|it| it % self.stride == first % self.stride));
+            self.request.extend(open.filter(|partition| partition % self.stride == first % self.stride));
         }
         self.request.pop()
     }

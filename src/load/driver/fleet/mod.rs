@@ -76,7 +76,7 @@ impl Fleet {
     pub(super) fn apply(&mut self, io: &mut dyn Io, view: View) {
         let is_same = |known: &View| {
             known.leaders == view.leaders
-                && view.brokers.iter().all(|it| known.brokers.contains(it))
+                && view.brokers.iter().all(|broker| known.brokers.contains(broker))
         };
         let is_new = !self.view.as_ref().is_some_and(is_same);
         self.view = Some(view);
@@ -243,7 +243,7 @@ impl Fleet {
 
     /// Returns whether every record of the load was sent, and has completed or failed.
     pub(super) fn is_done(&mut self, now: MonotonicTime) -> bool {
-        self.done += self.producers[self.done..].iter().take_while(|it| it.is_done(now)).count();
+        self.done += self.producers[self.done..].iter().take_while(|producer| producer.is_done(now)).count();
         self.done == self.producers.len()
     }
 

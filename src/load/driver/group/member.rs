@@ -130,8 +130,8 @@ impl Member {
         self.awaits_coordinator = false;
         match address {
             Some(address) => {
-                let shares = self.spec.group.one_connection;
-                self.coordinator = Some(Coordinator::connect(turn.io, address, shares));
+                let one_connection = self.spec.group.one_connection;
+                self.coordinator = Some(Coordinator::connect(turn.io, address, one_connection));
             }
             None => self.step(turn, Input::CoordinatorLost),
         }

@@ -48,7 +48,7 @@ impl Producer {
                 let open = |_| Channel::new(leader, view.connect(&mut *io, leader, address));
                 self.channels.extend((0..count).map(open));
                 self.dialled
-                    .extend(self.channels[first..].iter().filter_map(|it| it.link.connection()));
+                    .extend(self.channels[first..].iter().filter_map(|channel| channel.link.connection()));
             }
             for channel in &mut self.channels[first..first + count] {
                 view.redirect(io, &mut channel.link, leader, address);

@@ -208,7 +208,7 @@ impl Producer {
         let partitions = if role.produces { spec.partitions } else { 0 };
         let batch_bytes = spec.batch_bytes.max(spec.record_bytes);
         let recipe = role.shared.recipe.as_deref();
-        let is_librdkafka = recipe.is_some_and(|it| it.client == Client::Librdkafka);
+        let is_librdkafka = recipe.is_some_and(|recipe| recipe.client == Client::Librdkafka);
         let counts_records = is_librdkafka && spec.idempotent;
         let partition = |_| Partition {
             resend: VecDeque::new(),
@@ -250,8 +250,8 @@ impl Producer {
                 is_librdkafka,
                 splits: recipe.is_some() && !is_librdkafka,
                 request_bytes_max: recipe
-                    .map_or(requests::REQUEST_BYTES_MAX, |it| it.request_bytes_max),
-                send_buffer_bytes: recipe.map(|it| it.send_buffer_bytes).filter(|bytes| *bytes > 0),
+                    .map_or(requests::REQUEST_BYTES_MAX, |recipe| recipe.request_bytes_max),
+                send_buffer_bytes: recipe.map(|recipe| recipe.send_buffer_bytes).filter(|bytes| *bytes > 0),
                 linger_scope,
                 shared_linger: (lingers && linger_scope == LingerScope::Broker)
                     .then_some(spec.linger),
@@ -454,7 +454,7 @@ impl Producer {
             // While every connection is at its in-flight limit, nothing can be sent before a
             // response, so no timer is needed for appending.
             Source::Accumulated(accumulator)
-                if self.channels.iter().any(|it| self.has_window(it)) =>
+                if self.channels.iter().any(|channel| self.has_window(channel)) =>
             {
                 accumulator.fill_ns(self.elapsed_ns(self.pumped_at))
             }

@@ -15,7 +15,7 @@ const IN_FLIGHT_MAX: usize = 5;
 ///
 /// A deposed leader may return some such errors too, so the limit is set to take two seconds to
 /// reach, at five responses per 20 ms backoff.
-const REFUSALS_MAX: u32 = 500;
+const OUT_OF_ORDER_ERRORS_MAX: u32 = 500;
 
 /// The sequence state of one partition.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub struct Sequence {
     epoch: ProducerEpoch,
     next: i32,
     in_flight: usize,
-    refusals: u32,
+    out_of_order_errors: u32,
     /// Whether a batch of this epoch has been acknowledged, and none has been rejected as too large
     /// since. Until then only one batch may be in flight.
     is_ready: bool,
@@ -40,7 +40,7 @@ impl Sequence {
             epoch: ProducerEpoch(0),
             next: 0,
             in_flight: 0,
-            refusals: 0,
+            out_of_order_errors: 0,
             is_ready: false,
             gap: None,
         }
@@ -93,8 +93,8 @@ impl Sequence {
     pub(super) fn ended(&mut self, error: Option<ErrorCode>) {
         self.in_flight -= 1;
         match error {
-            Some(ErrorCode::None) => (self.refusals, self.is_ready) = (0, true),
-            Some(ErrorCode::OutOfOrderSequenceNumber) => self.refusals += 1,
+            Some(ErrorCode::None) => (self.out_of_order_errors, self.is_ready) = (0, true),
+            Some(ErrorCode::OutOfOrderSequenceNumber) => self.out_of_order_errors += 1,
             // The halves of the split batch may be too large as well, and would make any batch that
             // follows them fail.
             Some(ErrorCode::MessageTooLarge) => self.is_ready = false,
@@ -105,7 +105,7 @@ impl Sequence {
     /// Returns whether the log has lost acknowledged batches, so that no pending batch can be
     /// appended.
     pub(super) fn has_lost(&self) -> bool {
-        self.refusals > REFUSALS_MAX
+        self.out_of_order_errors > OUT_OF_ORDER_ERRORS_MAX
     }
 }
 

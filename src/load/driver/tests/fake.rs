@@ -399,7 +399,7 @@ impl Fake {
             topic.partitions.iter().map(|sent| self.take_in(broker, sent)).collect();
         // Kafka does not keep the request's order.
         answers.reverse();
-        if request.acks == 0 && answers.iter().any(|it| is_unauthorized(it.error)) {
+        if request.acks == 0 && answers.iter().any(|answer| is_unauthorized(answer.error)) {
             self.close(connection);
             let reason = CloseReason::Orderly;
             self.after(self.answer_ns, Item::Deliver(Event::Closed { connection, reason }));

@@ -26,7 +26,7 @@ pub(super) fn sticky(producers: u32) -> Options {
 }
 
 /// Runs a cell in which every record must be acknowledged and consumed.
-pub(super) fn carry(fake: &mut Fake, spec: &CellSpec, options: &Options) -> CellOutcome {
+pub(super) fn sustain(fake: &mut Fake, spec: &CellSpec, options: &Options) -> CellOutcome {
     let outcome = run_with(fake, spec, options).unwrap().outcome;
     let due = outcome.asked_records_per_s.unwrap() * spec.duration.as_secs_f64();
     let counts = &outcome.counts;
@@ -46,7 +46,7 @@ fn each_has_its_own_connections_id_and_sequence_in_every_partition() {
     for partitioner in [Partitioner::Sticky, Partitioner::KeyRandom, Partitioner::RoundRobin] {
         let (mut fake, mut options) = (Fake::new(3), Options { partitioner, ..sticky(4) });
         options.later.client_id = "orders".to_owned();
-        let outcome = carry(&mut fake, &java(2_000.0, 5), &options);
+        let outcome = sustain(&mut fake, &java(2_000.0, 5), &options);
         assert!(outcome.acknowledged_latency.response.max_ns() < Some(6 * MS));
         assert_eq!(Vec::from_iter(fake.producing.values()), ["orders"; 12]);
         for log in &fake.logs {
@@ -69,7 +69,7 @@ fn eight_windows_carry_what_one_cannot() {
         let mut fake = Fake::new(1);
         fake.answer_ns = 100 * MS;
         let spec = CellSpec { partitions: 1, ..java(1_440.0, 5) };
-        let rate = carry(&mut fake, &spec, &sticky(producers)).achieved_records_per_s;
+        let rate = sustain(&mut fake, &spec, &sticky(producers)).achieved_records_per_s;
         assert!(expected.contains(&rate), "{producers}: {rate}");
     }
 }
@@ -77,7 +77,7 @@ fn eight_windows_carry_what_one_cannot() {
 #[test]
 fn a_partition_is_left_between_two_batches_so_that_no_record_waits_out_a_long_linger() {
     let spec = CellSpec { partitions: 12, ..java(1_000.0, 60_000) };
-    let outcome = carry(&mut Fake::new(3), &spec, &sticky(1));
+    let outcome = sustain(&mut Fake::new(3), &spec, &sticky(1));
     assert!((15 * MS..16 * MS).contains(&outcome.acknowledged_latency.response.max_ns().unwrap()));
 }
 
@@ -87,7 +87,7 @@ fn only_keyless_records_avoid_a_slow_broker() {
     {
         let mut fake = Fake::new(3);
         fake.slow = Some((2, 200 * MS));
-        carry(&mut fake, &java(4_000.0, 5), &Options { partitioner, ..sticky(1) });
+        sustain(&mut fake, &java(4_000.0, 5), &Options { partitioner, ..sticky(1) });
         let percent = fake.logs[2].end / 60;
         assert!(expected.contains(&percent), "{partitioner:?}: {percent}");
     }
@@ -97,7 +97,7 @@ fn only_keyless_records_avoid_a_slow_broker() {
 fn a_full_buffer_ends_the_linger_and_what_never_left_it_is_counted() {
     let mut options = Options { partitioner: Partitioner::RoundRobin, ..sticky(2) };
     options.later.buffer_bytes = 2 * 16_384;
-    let outcome = carry(&mut Fake::new(3), &java(1_000.0, 500), &options);
+    let outcome = sustain(&mut Fake::new(3), &java(1_000.0, 500), &options);
     assert!(outcome.acknowledged_latency.response.max_ns() < Some(5 * MS));
     let mut silent = Fake::new(3);
     silent.answers = false;
@@ -110,7 +110,7 @@ fn a_full_buffer_ends_the_linger_and_what_never_left_it_is_counted() {
 fn all_follow_a_new_leader() {
     let mut fake = Fake::new(3);
     fake.kill_at(1, 2 * S);
-    let outcome = carry(&mut fake, &java(1_000.0, 5), &sticky(9));
+    let outcome = sustain(&mut fake, &java(1_000.0, 5), &sticky(9));
     assert!(
         (190 * MS..300 * MS).contains(&outcome.acknowledged_latency.response.max_ns().unwrap())
     );
@@ -129,10 +129,10 @@ fn the_batch_size_counts_compressed_bytes() {
             batch_bytes: 2_048,
             ..java(1_000.0, 999)
         };
-        carry(&mut fake, &spec, &options);
+        sustain(&mut fake, &spec, &options);
         let all = Vec::from_iter(fake.logs.iter().flat_map(headers));
-        assert!(all.iter().all(|it| it.attributes == bits && it.size_bytes < 2_200), "{codec:?}");
-        assert_eq!(all.iter().any(|it| it.record_count > 40), codec != Codec::None, "{codec:?}");
+        assert!(all.iter().all(|header| header.attributes == bits && header.size_bytes < 2_200), "{codec:?}");
+        assert_eq!(all.iter().any(|header| header.record_count > 40), codec != Codec::None, "{codec:?}");
     }
 }
 
@@ -243,6 +243,6 @@ fn a_record_beyond_the_batch_size_travels_alone() {
         let mut options = sticky(1);
         options.later.client = client;
         let spec = CellSpec { record_bytes: 1_040_000, ..java(4.0, 5) };
-        assert_eq!(carry(&mut Fake::new(1), &spec, &options).counts.batches_sent, 4);
+        assert_eq!(sustain(&mut Fake::new(1), &spec, &options).counts.batches_sent, 4);
     }
 }

@@ -469,7 +469,7 @@ fn an_older_cluster_is_spoken_to_as_it_understands() {
     fake = Fake::new(3);
     fake.version_max = 2;
     let error = run(&mut fake, &spec()).expect_err("nothing in common").to_string();
-    assert!(error.ends_with("serves no Metadata of version 4 to 12"), "{error}");
+    assert!(error.ends_with("the broker supports no Metadata of version 4 to 12"), "{error}");
 }
 
 #[test]

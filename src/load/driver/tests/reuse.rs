@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::independent::{carry, headers, java, sticky};
+use super::independent::{sustain, headers, java, sticky};
 use super::*;
 use crate::config::workload::{Codec, Partitioner, Samples};
 use crate::load::driver::mark;
@@ -75,7 +75,7 @@ fn the_brokers_get_the_same_sizes_counts_and_keys_and_no_body_twice_in_a_block()
         let [(fresh, expected), (reused, outcome)] = [false, true].map(|reuses| {
             let mut fake = Fake::new(3);
             fake.stall = Some((3 * S, 3 * S + 100 * MS));
-            let outcome = carry(&mut fake, &spec, &compressing(reuses, partitioner));
+            let outcome = sustain(&mut fake, &spec, &compressing(reuses, partitioner));
             (fake, outcome)
         });
         for (expected, found) in spread(&fresh).into_iter().zip(spread(&reused)) {
@@ -83,7 +83,7 @@ fn the_brokers_get_the_same_sizes_counts_and_keys_and_no_body_twice_in_a_block()
         }
         for quantile in [0.5, 0.99, 1.0] {
             let [expected, found] = [&expected, &outcome]
-                .map(|it| it.consumed_latency.response.value_at_quantile(quantile).unwrap());
+                .map(|measured| measured.consumed_latency.response.value_at_quantile(quantile).unwrap());
             assert!(found.abs_diff(expected) < expected / 10, "{found} ns, not {expected}");
         }
         for (partition, (fresh, reused)) in fresh.logs.iter().zip(&reused.logs).enumerate() {
@@ -104,7 +104,7 @@ fn every_record_is_consumed_once_after_a_split_or_a_failover() {
     failing.answer_ns = 40 * MS;
     failing.kill_at(1, 2 * S);
     for fake in [&mut refusing, &mut failing] {
-        let outcome = carry(fake, &load(1_000.0), &compressing(true, Partitioner::Sticky));
+        let outcome = sustain(fake, &load(1_000.0), &compressing(true, Partitioner::Sticky));
         assert!(outcome.counts.batches_resent > 0);
     }
 }

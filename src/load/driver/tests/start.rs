@@ -1,6 +1,6 @@
 //! Tests cells that have a scheduled start time.
 
-use super::independent::{carry, java, sticky};
+use super::independent::{sustain, java, sticky};
 use super::*;
 use crate::kafka::types::MonotonicTime;
 
@@ -14,7 +14,7 @@ fn options() -> Options {
 #[test]
 fn the_warm_up_begins_at_the_given_time() {
     let spec = java(1_000.0, 5);
-    let outcome = carry(&mut Fake::new(3), &spec, &options());
+    let outcome = sustain(&mut Fake::new(3), &spec, &options());
     assert_eq!(outcome.measured_from, START.plus(spec.warmup));
 }
 

@@ -43,7 +43,7 @@ fn threads_keep_one_schedule_and_count_every_record_once() {
             outcome.schedule_lag.count(),
             outcome.stages.sum.count() + outcome.stages.anomaly_count,
             outcome.spans.acknowledged.len() as u64,
-            outcome.intervals.iter().map(|it| it.records).sum(),
+            outcome.intervals.iter().map(|interval| interval.records).sum(),
             outcome.counts.records_consumed,
         ];
         assert_eq!(counted, [300; 8]);
@@ -52,9 +52,9 @@ fn threads_keep_one_schedule_and_count_every_record_once() {
         let verdict = read_back(fake, &spec, &outcome);
         assert!(verdict.is_sound() && verdict.acknowledged == 400, "{verdict:?}");
         let history = outcome.history.unwrap().partitions;
-        assert_eq!(history.iter().map(|it| it.seen.records()).sum::<u64>(), 400);
+        assert_eq!(history.iter().map(|partition| partition.seen.records()).sum::<u64>(), 400);
         let values =
-            fake.logs.iter().flat_map(|log| &log.batches).map(|it| record::first_value(it));
+            fake.logs.iter().flat_map(|log| &log.batches).map(|batch| record::first_value(batch));
         let headers = values.map(|value| payload::parse_header(&value.unwrap().unwrap()).unwrap());
         let mut times: Vec<u64> = headers.map(|header| header.intended.0).collect();
         times.sort_unstable();
@@ -93,7 +93,7 @@ fn a_failure_before_the_load_is_reported_with_its_cause() {
 fn every_thread_produces_to_every_broker() {
     let options = Options { brokers: 3, ..threads(3, false) };
     for role in Role::all(&CellSpec { partitions: 9, ..brief() }, &options) {
-        let mut leaders = Vec::from_iter((0..9).filter(|it| role.owns(*it)).map(|it| it % 3));
+        let mut leaders = Vec::from_iter((0..9).filter(|partition| role.owns(*partition)).map(|partition| partition % 3));
         leaders.sort_unstable();
         assert_eq!(leaders, [0, 1, 2]);
     }
@@ -121,7 +121,7 @@ fn an_extended_warmup_drops_what_was_measured_and_keeps_the_load_going() {
         let (outcome, _) =
             observe_cell(bootstrap, &spec, &options, &AtomicBool::new(false), &mut progress)
                 .unwrap();
-        let by_second = outcome.intervals.iter().map(|it| it.records).sum();
+        let by_second = outcome.intervals.iter().map(|interval| interval.records).sum();
         assert_eq!(
             [outcome.counts.records_due, outcome.counts.records_consumed, by_second],
             [1_000; 3]
@@ -138,6 +138,6 @@ fn the_merged_service_time_leaves_out_the_wait_in_the_driver() {
     let (outcome, _) = observe_cell(bootstrap, &spec, &options, &stop, &mut |_| {}).unwrap();
     let latency = &outcome.acknowledged_latency;
     let [response, service, lag] = [&latency.response, &latency.service, &outcome.schedule_lag]
-        .map(|it| it.mean_ns().unwrap());
+        .map(|histogram| histogram.mean_ns().unwrap());
     assert!((service + lag - response).abs() <= 0.002 * response, "{service} {lag} {response}");
 }
