@@ -21,7 +21,7 @@ impl Extent {
         self.number..self.number + self.records
     }
 
-    /// The offset of record `number`, which must be in this extent.
+    /// Returns the offset of record `number`, which must be in this extent.
     pub fn offset_of(&self, number: u64) -> Offset {
         self.offset.plus(number as i64 - self.number as i64)
     }

@@ -1,7 +1,7 @@
 //! Runs one thread's part of a measured cell as an [`App`], which connects to the brokers and takes
 //! the load through its phases.
 //!
-//! Phases: describing → connecting → running (warm-up, then the measured part) → draining →
+//! Phases: describing → connecting → running (warm-up, then the measured period) → draining →
 //! finished. All connections are up before the load begins, so that every partition enters each
 //! phase together (spec/measurement.md M11, M12).
 

@@ -154,9 +154,9 @@ pub struct CellOutcome {
     pub fetch_errors: u64,
     /// The acknowledgements of each second.
     pub intervals: Vec<Interval>,
-    /// When the measured part began.
+    /// The start of the measured period.
     pub measured_from: MonotonicTime,
-    /// The time from the start of the measured part to the end of the drain.
+    /// The time from the start of the measured period to the end of the drain.
     pub wall: Duration,
     /// Whether the cell was stopped early.
     pub interrupted: bool,

@@ -59,7 +59,7 @@ pub struct CellSpec {
     pub warmup: Duration,
     /// The length of the measured period, which follows the warm-up.
     pub duration: Duration,
-    /// How long to wait for outstanding responses after the measured part.
+    /// How long to wait for outstanding responses after the measured period.
     pub drain_timeout: Duration,
     /// Whether a consumer reads the topic during the load.
     pub consume: bool,

@@ -162,8 +162,8 @@ impl Client {
     /// requires SASL.
     ///
     /// Such a listener disconnects at the first request after ApiVersions without giving a reason.
-    /// It is recognised by a SaslHandshake on a new connection: its response lists mechanisms,
-    /// while that of other listeners lists none.
+    /// A SaslHandshake on a new connection reveals it: a SASL listener's response lists
+    /// mechanisms, while that of any other listener lists none.
     fn missing_login(&self) -> Option<ClientError> {
         if self.access.login.is_some() || self.correlation_id > 2 {
             return None;
