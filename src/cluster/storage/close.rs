@@ -1,4 +1,4 @@
-//! The orderly end of a log's run.
+//! Closes logs cleanly, so that the next start need not scan them.
 
 use std::sync::{Mutex, PoisonError};
 use std::thread;
@@ -13,13 +13,14 @@ use super::format::{checkpoint, producer_state};
 use super::recovery::stored_files;
 use super::{DiskFaults, PartitionLog, StorageError};
 
-/// Holds the offset a log was closed at. Present only while nothing was written since: removed
-/// before the first write of the next run.
+/// The name of a log's clean shutdown marker, which holds the log end offset at the close. The next
+/// process removes it before its first write.
 pub(super) const CLEAN_SHUTDOWN_FILE: &str = "clean-shutdown";
-/// Logs that [`close_all`] closes at once. Each takes a file more meanwhile, which a broker near
-/// its limit on open files must still have.
+/// The most logs that [`close_all`] closes in parallel. Each needs one more file descriptor
+/// meanwhile, which a broker near its open-file limit must still have.
 const CLOSING_THREADS_MAX: usize = 16;
-/// The largest `commit_pipeline_depth`.
+/// The most commit groups in flight while a log closes. It is the largest allowed
+/// `commit_pipeline_depth`.
 const CLOSING_GROUPS_MAX: usize = 64;
 
 impl PartitionLog {
@@ -30,11 +31,13 @@ impl PartitionLog {
         self.writes.is_closing = true;
     }
 
-    /// Makes what was appended durable for the next start, so that it needs no scan, and lets the
-    /// files go. The log takes and gives nothing afterwards. Gives the files as they lie there.
+    /// Syncs the log, marks it as cleanly closed so that the next start needs no scan, and closes
+    /// its files. Returns a description of each stored file. The log cannot be appended to or read
+    /// afterwards.
     ///
-    /// Errors: [`StorageError::Busy`] while something is not durable; any other leaves a log that
-    /// the next start scans.
+    /// # Errors
+    /// [`StorageError::Busy`] if some appends are not durable yet. After any other error, the next
+    /// start scans the log.
     pub fn close(&mut self, io: &mut dyn Io) -> Result<Vec<StoredFile>, StorageError> {
         self.check_closable()?;
         let closed = self.settle();
@@ -52,7 +55,8 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// What of [`PartitionLog::close`] waits for the disk.
+    /// Does the blocking part of [`PartitionLog::close`]: finishes background tasks, syncs, and
+    /// writes the marker.
     fn settle(&mut self) -> Result<Vec<StoredFile>, StorageError> {
         if !self.has_files() {
             self.health.close();
@@ -77,14 +81,15 @@ impl PartitionLog {
             if end_offset <= files.recovery_point && !is_active {
                 continue;
             }
-            // A segment gets its file with its first write.
+            // A segment's file is created at its first write, so an empty segment may have none.
             let is_new = segment.end_position == 0 && !path.exists();
             let file = device::open_segment(path, is_new, false)?;
             if !is_active || (is_closing && segments.spec.preparation != Preparation::ZeroFill) {
                 let trimmed = segments.spec.trim(&file, segment.end_position);
                 trimmed.map_err(StorageError::io("trim the segment", path))?;
             } else if !is_closing {
-                // No allowance of this process counts what a killed one has reserved.
+                // Free the space that a killed process reserved, since this process's accounting
+                // does not include it.
                 release_reservation(&file).map_err(StorageError::io("trim the segment", path))?;
             }
             let refusal = segments.faults().and_then(DiskFaults::sync_refusal);
@@ -105,7 +110,7 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Has the next start trust what lies here.
+    /// Writes the clean shutdown marker, so that the next start trusts the files without a scan.
     fn mark_clean(&self) -> Result<(), StorageError> {
         let text = format!("0\n{}\n", self.log_end_offset());
         let directory = self.directory();
@@ -114,9 +119,10 @@ impl PartitionLog {
     }
 }
 
-/// [`PartitionLog::close`] for each of `logs`, several at once: each waits for some syncs, one
-/// after another, and file systems serve the syncs of several threads together. Gives what became
-/// of each, in their order.
+/// Runs [`PartitionLog::close`] for each of `logs`, and returns the results in the same order.
+///
+/// Several logs are closed in parallel, because each waits for a series of syncs, and file systems
+/// combine the syncs of several threads.
 pub fn close_all<'a>(
     logs: impl Iterator<Item = &'a mut PartitionLog>,
     io: &mut dyn Io,
@@ -132,7 +138,7 @@ pub fn close_all<'a>(
     let left = Mutex::new(closing.iter_mut());
     let settle_some = || {
         loop {
-            // The lock is held for this line alone.
+            // The lock is released at the end of this statement, before the log is synced.
             let next = left.lock().unwrap_or_else(PoisonError::into_inner).next();
             let Some((log, outcome)) = next else { return };
             if outcome.is_ok() {
@@ -141,7 +147,7 @@ pub fn close_all<'a>(
         }
     };
     thread::scope(|scope| {
-        // This thread works too, and alone where the system gives no other.
+        // This thread also closes logs, so the work gets done even if no thread can be started.
         let start = |_| threads::start_in(scope, "log-closer", settle_some).ok();
         let _others: Vec<_> = (1..thread_count).map_while(start).collect();
         settle_some();

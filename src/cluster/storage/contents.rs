@@ -1,28 +1,30 @@
-//! What the batches of a log add up to: where it ends, its leader epochs, its idempotent producers.
+//! Tracks the state that follows from a log's batches: its end offset, its leader epochs and its
+//! idempotent producers.
 
 use crate::kafka::record::{self, BatchHeader, Producers};
 use crate::kafka::types::{LeaderEpoch, Offset};
 
 use super::StorageError;
 
-/// See the module.
+/// The state that follows from a log's batches, updated at each append and truncation.
 #[derive(Debug)]
 pub struct Contents {
-    /// Offset the next record gets.
+    /// The offset that the next record gets.
     pub log_end_offset: Offset,
-    /// Every leader epoch that has batches here, with the base offset of its first.
+    /// Every leader epoch that has batches in the log, with the base offset of its first batch.
     pub epochs: Vec<(LeaderEpoch, Offset)>,
-    /// Up to the log end offset.
+    /// The state of the idempotent producers at the log end offset.
     pub producers: Producers,
 }
 
 impl Contents {
-    /// Of an empty log that begins at `at`.
+    /// Creates the state of an empty log that begins at offset `at`.
     pub fn starting_at(at: Offset) -> Contents {
         Contents { log_end_offset: at, epochs: Vec::new(), producers: Producers::starting_at(at) }
     }
 
-    /// Whether a batch is what the caller says and may come next; gives its header.
+    /// Checks that `batch` has the stated offsets and leader epoch and may be appended next, and
+    /// returns its header. With `stamp`, the batch need not carry its base offset and epoch yet.
     ///
     /// # Errors
     /// [`StorageError::NotContiguous`], [`StorageError::OlderEpoch`], [`StorageError::BadBatch`] or
@@ -52,7 +54,7 @@ impl Contents {
         Ok(header)
     }
 
-    /// Adds a batch that was checked.
+    /// Records the append of a batch that has passed `check`.
     pub fn append(&mut self, header: &BatchHeader, end_offset: Offset, leader_epoch: LeaderEpoch) {
         let base_offset = self.log_end_offset;
         if self.latest_epoch().is_none_or(|latest| latest < leader_epoch) {
@@ -62,7 +64,7 @@ impl Contents {
         self.log_end_offset = end_offset;
     }
 
-    /// The batches from `end` on are no more.
+    /// Records that the batches from offset `end` on were truncated.
     pub fn truncate(&mut self, end: Offset) {
         self.epochs.retain(|(_, start)| *start < end);
         self.producers.truncate(end);

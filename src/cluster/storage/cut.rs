@@ -1,8 +1,8 @@
-//! Shortening a log: truncation after a leader change, and a restart at another offset.
+//! Cuts a log: truncates it after a leader change, or restarts it empty at another offset.
 //!
-//! What readers see changes at once. The files follow in the background, once the writes in flight
-//! are done or the journal holds the change, and no later batch reaches them before that.
-//! Until then [`PartitionLog::has_pending_cut`] holds, and the replica acknowledges nothing.
+//! Readers see the cut at once. The files follow in the background, once the writes in flight have
+//! completed or the journal holds the change, and no later batch reaches them before that. Until
+//! then [`PartitionLog::has_pending_cut`] is true, and the replica acknowledges nothing.
 
 use super::background::Gate;
 use super::background::tasks::{Task, Truncation};
@@ -15,20 +15,24 @@ use crate::kafka::types::Offset;
 use crate::runtime::engine::Io;
 
 impl PartitionLog {
-    /// Drops the batches with offsets at or above `to` and gives the new log end offset: `to`, or
-    /// less if `to` is inside a batch, which then goes whole. Below the log start offset it is a
-    /// [`PartitionLog::restart`]; at or above the log end offset it does nothing.
+    /// Drops the batches with offsets at or above `to`, and returns the new log end offset.
     ///
-    /// Errors: any takes the log offline.
+    /// If `to` is inside a batch, that whole batch is dropped and the new end is below `to`. A `to`
+    /// below the log start offset causes a [`PartitionLog::restart`], and one at or above the log
+    /// end offset does nothing.
+    ///
+    /// # Errors
+    /// Any error takes the log offline.
     pub fn truncate(&mut self, io: &mut dyn Io, to: Offset) -> Result<Offset, StorageError> {
         self.truncate_to(to)?;
         self.segments.close_unused(io);
         Ok(self.log_end_offset())
     }
 
-    /// Drops everything; the log starts and ends at `at`.
+    /// Drops all batches, so that the log starts and ends at offset `at`.
     ///
-    /// Errors: any takes the log offline.
+    /// # Errors
+    /// Any error takes the log offline.
     pub fn restart(&mut self, io: &mut dyn Io, at: Offset) -> Result<(), StorageError> {
         self.restart_at(at)?;
         self.segments.close_unused(io);
@@ -45,7 +49,7 @@ impl PartitionLog {
         }
         self.write_behind();
         let found = self.boundary(to).map_err(|error| self.health.fail(error))?;
-        // With the position unknown, appends go on in a new segment.
+        // If the byte position of `to` is not known yet, appends continue in a new segment.
         let place = found.unwrap_or(LogPosition { segment: to, position: 0, offset: to });
         self.cuts += 1;
         self.writes.cut(place, self.segments.spec.block_bytes);
@@ -79,7 +83,8 @@ impl PartitionLog {
         self.change_files(Change::Truncate(place.offset), Task::Truncate(Box::new(cut)))
     }
 
-    /// Where the batch that holds `to` begins. `None` if finding out would block a shard.
+    /// Returns where the batch that contains `to` begins, or `None` if finding it would block a
+    /// shard on a disk read.
     fn boundary(&mut self, to: Offset) -> Result<Option<LogPosition>, StorageError> {
         if let Some(place) = self.writes.tail.boundary(to) {
             return Ok(Some(place));
@@ -89,7 +94,8 @@ impl PartitionLog {
         let (offset, position) = if to == *base_offset {
             (to, 0)
         } else if self.segments.background.is_standalone() {
-            // A seal that trims the file under the walk would look like damage.
+            // Finish the background tasks first: a seal that trimmed the file during the search
+            // would look like corruption.
             drop(self.segments.background.queue.drain());
             find_batch(path, index, to)?
         } else {
@@ -101,7 +107,8 @@ impl PartitionLog {
     pub(super) fn restart_at(&mut self, at: Offset) -> Result<(), StorageError> {
         self.health.check()?;
         if self.journaled.is_some() {
-            // Replay must find the new start after a checkpoint has dropped its entry.
+            // The log needs files, so that replay finds the new start even after a checkpoint has
+            // dropped its journal entry.
             self.make_files()?;
             self.write_behind();
         }

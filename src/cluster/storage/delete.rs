@@ -1,4 +1,5 @@
-//! Deleting a log. Its directory is renamed first, so a crash never leaves part of a log.
+//! Deletes logs. A log's directory is renamed first, so that a crash never leaves a partial log
+//! under its name.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -13,14 +14,16 @@ use super::segment::{list_names, list_segments, remove_if_there, remove_segment,
 use super::{PartitionLog, StorageError, remove_tree};
 use crate::runtime::engine::Io;
 
-/// Suffix of a directory that is being removed. A partition's directory ends in digits.
+/// The suffix of a directory that is being removed. It cannot clash with a partition's directory,
+/// whose name ends in digits.
 const DELETED_SUFFIX: &str = ".deleted-log";
 
 impl PartitionLog {
-    /// Deletes the log with its directory, whatever was not durable included. Called with nothing in
-    /// flight.
+    /// Deletes the log and its directory, including appends that are not durable. No operation of
+    /// the log may be in flight.
     ///
-    /// Errors: [`StorageError::Io`]; files may be left then.
+    /// # Errors
+    /// [`StorageError::Io`], in which case files may be left.
     pub fn delete(mut self, io: &mut dyn Io) -> Result<(), StorageError> {
         if self.is_deleted {
             return Ok(());
@@ -31,15 +34,15 @@ impl PartitionLog {
     }
 }
 
-/// Removes the log in `directory`, if there is one; atomic under a crash.
+/// Removes the log in `directory`, if there is one. A crash leaves either the whole log or none.
 pub(crate) fn remove_log(directory: &Path) -> Result<(), StorageError> {
     let renamed = rename_deleted(directory)?;
     device::sync_parent(directory)?;
     remove_directory(&renamed)
 }
 
-/// Frees what a killed process has reserved for a log that will not be opened. A failure only wastes
-/// that space.
+/// Frees the disk space that a killed process preallocated for a log that will not be opened.
+/// Errors are ignored, since they only waste that space.
 pub(crate) fn release_reservations(directory: &Path) {
     for segment in list_segments(directory).unwrap_or_default() {
         if let Ok(file) = device::open_segment(&segment_path(directory, segment), false, false) {
@@ -55,10 +58,11 @@ pub(crate) fn move_log(from: &Path, to: &Path) -> io::Result<()> {
     parents.try_for_each(|parent| device::sync_all(&File::open(parent)?))
 }
 
-/// Frees the name `directory`, and gives the path to remove once its parent has been synced.
+/// Renames `directory` for deletion, and returns the new path, which the caller removes once the
+/// parent has been synced.
 ///
-/// On a full disk the new name may not fit. Segments then go first, the newest first, so that a
-/// crash leaves a shorter log.
+/// On a full disk the rename may fail. Segments are then removed until it succeeds, newest first,
+/// so that a crash leaves a shorter but valid log.
 pub(super) fn rename_deleted(directory: &Path) -> Result<PathBuf, StorageError> {
     let renamed = directory.with_file_name(format!("{}{DELETED_SUFFIX}", Uuid::new_v4().simple()));
     loop {

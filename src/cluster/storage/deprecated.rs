@@ -1,10 +1,11 @@
-//! Accessors of release 1722c1f that the broker no longer uses.
+//! Deprecated accessors that the broker no longer uses. They remain because they are part of the
+//! released API.
 
 use super::PartitionLog;
 use crate::kafka::types::{LeaderEpoch, Offset};
 
 impl PartitionLog {
-    /// The alignment of writes to a segment.
+    /// Returns the alignment of writes to a segment, in bytes.
     #[deprecated(note = "use `DirectIo::block_bytes`")]
     pub fn block_bytes(&self) -> usize {
         self.segments.spec.block_bytes

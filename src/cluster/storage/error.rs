@@ -1,4 +1,4 @@
-//! What can go wrong between the log and the disk.
+//! The errors of partition logs.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -9,22 +9,23 @@ use thiserror::Error;
 use crate::kafka::record::BatchError;
 use crate::kafka::types::{DurabilityMode, LeaderEpoch, Offset, TopicId};
 
-/// A fault of a partition log. Whatever failed on the disk itself leaves the log failed for good:
-/// see [`StorageError::Failed`].
+/// An error of a partition log. After a failed disk operation the log stays offline: see
+/// [`StorageError::Failed`].
 #[derive(Debug, Error)]
 pub enum StorageError {
-    /// A call failed.
+    /// A file system call failed.
     #[error("{}: cannot {action}", path.display())]
     Io {
-        /// What was tried, as a verb phrase.
+        /// The operation that failed, as a verb phrase.
         action: &'static str,
-        /// On what.
+        /// The file or directory of the operation.
         path: PathBuf,
-        /// The system's answer.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
-    /// A direct mode was asked for where O_DIRECT does not reach a device.
+    /// A direct durability mode was requested in a directory where O_DIRECT does not reach a
+    /// device.
     #[error(
         "{}: durability mode {mode} needs O_DIRECT: {reason}; use fsync or page-cache, or a \
          directory on a block device",
@@ -33,92 +34,93 @@ pub enum StorageError {
     DirectUnavailable {
         /// The log's directory.
         directory: PathBuf,
-        /// The mode asked for.
+        /// The requested durability mode.
         mode: DurabilityMode,
-        /// What was found.
+        /// Why O_DIRECT cannot be used there.
         reason: String,
     },
     /// The directory holds another topic's log.
     #[error("{}: topic id is {found}, expected {expected}", path.display())]
     TopicId {
-        /// The metadata file.
+        /// The path of the metadata file that holds the topic id.
         path: PathBuf,
-        /// The id in it.
+        /// The topic id in the file.
         found: TopicId,
-        /// The id asked for.
+        /// The topic id with which the log was opened.
         expected: TopicId,
     },
-    /// A small text file does not have the form it must have.
+    /// A checkpoint or another small text file is malformed.
     #[error("{}: line {line}: {problem}", path.display())]
     Checkpoint {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
-        /// Counted from 1.
+        /// The number of the malformed line, counted from 1.
         line: usize,
         /// What is wrong and what is allowed.
         problem: String,
     },
-    /// The configuration contradicts itself.
+    /// The log's configuration is inconsistent.
     #[error("{0}")]
     Config(String),
-    /// An append does not continue the log.
+    /// An appended batch does not begin at the log end offset.
     #[error("append at offset {base_offset}, but the log ends at {log_end_offset}")]
     NotContiguous {
         /// The batch's base offset.
         base_offset: Offset,
-        /// Where it would have to be.
+        /// The log end offset, at which the batch should begin.
         log_end_offset: Offset,
     },
-    /// An append carries an epoch below the log's latest.
+    /// An appended batch has a leader epoch below the log's latest.
     #[error("append with leader epoch {leader_epoch}, below the log's latest {latest}")]
     OlderEpoch {
-        /// The batch's epoch.
+        /// The batch's leader epoch.
         leader_epoch: LeaderEpoch,
-        /// The latest in the log.
+        /// The latest leader epoch in the log.
         latest: LeaderEpoch,
     },
-    /// An append does not fit a segment.
+    /// An appended batch is larger than a segment.
     #[error("batch of {batch_bytes} bytes: a segment holds {segment_bytes}")]
     BatchTooLarge {
-        /// Its size.
+        /// The size of the batch, in bytes.
         batch_bytes: usize,
-        /// What a segment holds.
+        /// The capacity of a segment, in bytes.
         segment_bytes: u64,
     },
-    /// The bytes given to append are not one whole batch, or not the span they are said to be.
+    /// The appended bytes cannot be parsed as a record batch.
     #[error("append of bytes that are not the batch they are said to be")]
     BadBatch(#[source] BatchError),
-    /// A batch spans other offsets than the caller says.
+    /// An appended batch does not match the offsets or the leader epoch that the caller stated, or
+    /// has trailing bytes.
     #[error("append of offsets {base_offset} to {end_offset}, but the batch holds {records}")]
     BadSpan {
-        /// First offset as said.
+        /// The base offset that the caller stated.
         base_offset: Offset,
-        /// Exclusive end as said.
+        /// The exclusive end offset that the caller stated.
         end_offset: Offset,
-        /// Offsets the batch spans.
+        /// The number of offsets that the batch spans.
         records: i64,
     },
     /// A read starts outside the log.
     #[error("offset {offset} is outside the log, {log_start_offset} to {log_end_offset}")]
     OffsetOutOfRange {
-        /// The offset asked for.
+        /// The requested offset.
         offset: Offset,
-        /// First offset kept.
+        /// The log start offset.
         log_start_offset: Offset,
-        /// Exclusive end.
+        /// The log end offset, which is exclusive.
         log_end_offset: Offset,
     },
-    /// What came back from disk is not the batch that was written there.
+    /// The bytes read from disk are not the batch that was written there.
     #[error("{}: no batch with offset {expected} at byte {position}: the segment is corrupt", path.display())]
     CorruptRead {
-        /// The segment.
+        /// The path of the segment.
         path: PathBuf,
-        /// Where in it.
+        /// The byte position in the segment.
         position: u64,
-        /// The batch that should be there.
+        /// The base offset of the batch that should be at that position.
         expected: Offset,
     },
-    /// A completion names an operation that is not in flight here.
+    /// A completion names an operation that this log does not have in flight.
     #[error("completion of operation {0}, which this log did not start")]
     UnknownOperation(u64),
     /// The log was asked to close with writes outstanding.
@@ -126,22 +128,23 @@ pub enum StorageError {
     Busy {
         /// The log's directory.
         directory: PathBuf,
-        /// Bytes appended and not durable.
+        /// The number of appended bytes that are not durable yet.
         undurable_bytes: usize,
     },
     /// An earlier write or sync failed, or the log was closed. What is durable is no longer known,
-    /// so the log takes and gives nothing more; reopening it recovers what the disk holds.
+    /// so the log rejects all appends and reads. Reopening it recovers what the disk holds.
     #[error("{}: the log is offline: {reason}", directory.display())]
     Failed {
         /// The log's directory.
         directory: PathBuf,
-        /// The first failure.
+        /// The description of the first failure.
         reason: Arc<str>,
     },
 }
 
 impl StorageError {
-    /// Wraps `source` with what was tried on what: for `map_err`.
+    /// Returns a function for `map_err` that wraps an I/O error with the `action` that failed and
+    /// its `path`.
     pub(super) fn io(
         action: &'static str,
         path: &Path,
@@ -156,7 +159,7 @@ impl StorageError {
     }
 }
 
-/// The whole chain of causes in one line.
+/// Formats `error` and its whole chain of causes on one line.
 pub(super) fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();

@@ -1,4 +1,4 @@
-//! Whether a log may be used. One that failed to write or to sync is never trusted again.
+//! Tracks whether a log is online. A log that has failed to write or to sync stays offline.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use super::{StorageError, error};
 
-/// See the module.
+/// Whether a log is online, and if not, why.
 #[derive(Debug)]
 pub(super) struct Health {
     directory: PathBuf,
-    /// Why the log is offline.
+    /// The reason why the log is offline; `None` while it is online.
     failure: Option<Arc<str>>,
 }
 
@@ -23,7 +23,7 @@ impl Health {
         self.failure.is_none()
     }
 
-    /// Errors: [`StorageError::Failed`].
+    /// Fails with [`StorageError::Failed`] if the log is offline.
     pub(super) fn check(&self) -> Result<(), StorageError> {
         match &self.failure {
             None => Ok(()),
@@ -31,7 +31,7 @@ impl Health {
         }
     }
 
-    /// Takes the log offline for `error`, and gives it back.
+    /// Takes the log offline because of `error`, and returns the error.
     pub(super) fn fail(&mut self, error: StorageError) -> StorageError {
         if self.failure.is_none() {
             self.failure = Some(error::chain(&error).into());
@@ -49,7 +49,7 @@ impl Health {
         result.map_err(|source| self.fail(StorageError::io(action, path)(source)))
     }
 
-    /// The log takes and gives nothing any more.
+    /// Takes the log offline because it was closed.
     pub(super) fn close(&mut self) {
         self.failure = Some("closed".into());
     }

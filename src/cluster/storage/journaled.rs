@@ -1,8 +1,9 @@
-//! A log under the journal layout. Its appends become durable in the shard's journal; its own files
-//! follow in large background writes, and are synced by seals and checkpoints only.
+//! The write path of a log under the journal layout. Appends become durable in the shard's journal.
+//! The log's own files follow in large background writes, and are synced only by seals and
+//! checkpoints.
 //!
-//! Files may be ahead of the journal with appends, but a truncation or restart reaches them only
-//! after the journal holds it. Replay relies on that.
+//! An append may reach the files before the journal, but a truncation or restart reaches them only
+//! after the journal holds it. Replay relies on that order.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -15,8 +16,8 @@ use super::{PartitionLog, StorageError};
 use crate::kafka::types::Offset;
 use crate::runtime::measure::storage::{Counter, StorageCounters};
 
-/// Appends are written to the segment once this many bytes wait. Larger writes would keep the
-/// device from the journal for longer.
+/// Appends are written to their segment once this many bytes have accumulated. Larger writes would
+/// delay the journal's writes on the same device for longer.
 const WRITE_BEHIND_BYTES: usize = 256 << 10;
 
 /// Batches that are durable once journal group `sequence` is.
@@ -29,24 +30,26 @@ struct Commit {
 
 #[derive(Debug)]
 pub(super) struct Journaled {
-    /// Name of the log's directory.
+    /// The name of the log's directory, which identifies the log in journal entries.
     pub(super) name: String,
-    /// Not in the journal yet. They precede the batches from `journaled_offset` on.
+    /// The truncations, restarts and other changes that are not in the journal yet. They precede
+    /// the batches from `journaled_offset` on.
     changes: Vec<Change>,
     journaled_offset: Offset,
     commits: VecDeque<Commit>,
     /// The log start offset that is durable in the journal.
     pub(super) start_offset: Offset,
-    /// Later ones, each with the sequence number of its group.
+    /// Later log start offsets that are not durable yet, each with the sequence number of its
+    /// journal group.
     pending_starts: VecDeque<(u64, Offset)>,
     pub(super) undurable_bytes: usize,
-    /// Appended since the last write to a segment was queued.
+    /// The bytes appended since the last write to a segment was queued.
     unwritten_bytes: usize,
-    /// End offsets of the queued writes.
+    /// The end offsets of the queued segment writes.
     file_writes: VecDeque<Offset>,
-    /// Everything below can be read from the files.
+    /// The offset below which all batches can be read from the segment files.
     pub(super) written_offset: Offset,
-    /// A checkpoint's sync is queued.
+    /// Whether a sync for a journal checkpoint is queued.
     pub(super) is_syncing: bool,
 }
 
@@ -76,7 +79,8 @@ impl Journaled {
         self.written_offset = self.file_writes.pop_front().unwrap_or(self.written_offset);
     }
 
-    /// Notes a change that `tail` already reflects. Late completions cannot pass the new end.
+    /// Queues `change` for the journal; `tail` already reflects it. After a truncation or restart,
+    /// pending offsets are adjusted so that late completions cannot pass the new log end.
     pub(super) fn record(&mut self, change: Change, tail: &Tail) {
         self.changes.push(change);
         let offsets = (self.commits.iter_mut().map(|commit| &mut commit.end_offset))
@@ -93,7 +97,8 @@ impl Journaled {
 }
 
 impl PartitionLog {
-    /// Adds what is new to the journal; gives the last group that took something.
+    /// Appends the log's new changes and batches to `journal`. Returns the sequence number of the
+    /// last journal group that received any.
     pub(super) fn append_to_journal(
         &mut self,
         journal: &mut Journal,
@@ -129,7 +134,8 @@ impl PartitionLog {
         Ok(last)
     }
 
-    /// The journal's groups below `durable_sequence` are durable.
+    /// Advances the durable offset and releases waiting tasks, now that the journal groups below
+    /// `durable_sequence` are durable.
     pub(super) fn follow_journal(&mut self, durable_sequence: u64) {
         let Some(log) = self.journaled.as_deref_mut() else { return };
         while log.commits.front().is_some_and(|commit| commit.sequence < durable_sequence)
@@ -149,7 +155,7 @@ impl PartitionLog {
         self.writes.tail.trim(self.evictable_offset());
     }
 
-    /// Queues the writes of all batches that no segment has yet.
+    /// Queues background writes for all batches that have not been written to a segment yet.
     pub(super) fn write_behind(&mut self) {
         let Some(log) = self.journaled.as_deref_mut() else { return };
         log.unwritten_bytes = 0;
@@ -165,10 +171,12 @@ impl PartitionLog {
         self.segments.send_seals(self.contents.log_end_offset);
     }
 
-    /// Has the files take over all that is durable in the journal.
+    /// Queues the writes and the sync that make the log's files hold everything that is durable in
+    /// the journal.
     ///
-    /// The sync overtakes held tasks. Those wait for a journal entry that is not durable, so the
-    /// checkpoint does not cover them; and in a full journal that entry waits for the checkpoint.
+    /// The sync overtakes held tasks. Those wait for a journal entry that is not durable yet, so
+    /// the checkpoint does not cover them. In a full journal that entry also waits for the
+    /// checkpoint, so waiting for them would deadlock.
     pub(super) fn sync_for_checkpoint(&mut self, shared_device: Option<u64>) {
         self.write_behind();
         if let Some(log) = &mut self.journaled {

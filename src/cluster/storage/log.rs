@@ -1,4 +1,4 @@
-//! The state of one partition's log, and the append.
+//! Defines the partition log, and appends batches to it.
 
 use std::path::Path;
 
@@ -19,68 +19,71 @@ use super::recovery::lone_epoch::LoneEpoch;
 use super::segments::Segments;
 use super::write::Writes;
 
-/// What a log has done since it was opened. Counts only grow.
+/// Counters of a log's activity since it was opened. They never decrease.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogStats {
-    /// Commit groups issued.
+    /// The number of commit groups issued.
     pub groups: u64,
-    /// Bytes of batches in them.
+    /// The bytes of record batches in those commit groups.
     pub payload_bytes: u64,
-    /// Bytes that filled groups up to the block.
+    /// The bytes of padding that filled commit groups up to a block boundary.
     pub padding_bytes: u64,
-    /// Syncs and synced writes issued for commit groups and `flush.ms`.
+    /// The number of syncs and synced writes issued for commit groups and for `flush.ms`.
     pub syncs: u64,
-    /// Buffered writes that kept the shard longer than 1 ms: the kernel made the writer wait.
+    /// The number of buffered writes that blocked the shard for more than 1 ms, because the kernel
+    /// made the writer wait.
     pub writeback_stalls: u64,
-    /// Segments whose file was not ready for their first write.
+    /// The number of segments whose file was not ready for their first write.
     pub preparation_stalls: u64,
-    /// Segments begun, the first included.
+    /// The number of segments begun, including the first.
     pub segments: u64,
-    /// Bytes of segments prepared (written full of zeros, or reserved).
+    /// The total bytes of the segments that were prepared, by zero-filling or preallocation.
     pub prepared_bytes: u64,
 }
 
-/// The log of one partition: memory, segments, and what of it is durable.
+/// The log of one partition: its segments, its recent batches in memory, and its durable offset.
 ///
-/// One thread owns it. Hot path: `append`, `start_writes`, `written` and `read` do not allocate per
-/// record, and make no system call but those of the write route chosen.
+/// One thread owns the log. The hot path (`append`, `start_writes`, `written` and `read`) does not
+/// allocate per record, and makes no system calls except those of the chosen commit route.
 ///
-/// Invariants: `log_start_offset <= durable_offset <= log_end_offset`; the last segment is the one
-/// appended to; what is not durable is in memory.
+/// Invariants: `log_start_offset <= durable_offset <= log_end_offset`; appends go to the last
+/// segment; every batch that is not durable is in memory.
 #[derive(Debug)]
 pub struct PartitionLog {
     pub(super) health: Health,
     pub(super) contents: Contents,
     pub(super) segments: Segments,
     pub(super) writes: Writes,
-    /// Set under the journal layout.
+    /// The log's journal state; `None` under the segments layout.
     pub(super) journaled: Option<Box<Journaled>>,
     pub(super) topic_id: TopicId,
     pub(super) start_offset: Offset,
     pub(super) has_files: bool,
-    /// See [`PartitionLog::set_compacted`].
+    /// Whether the log is compacted. See [`PartitionLog::set_compacted`].
     pub(super) is_compacted: bool,
-    /// The shard's storage removes its directory.
+    /// Whether the log's deletion has begun, in which case the shard's storage removes its
+    /// directory.
     pub(super) is_deleted: bool,
-    /// Truncations and restarts so far: a disk read from before one is stale.
+    /// The number of truncations and restarts so far. A disk read that was planned before one of
+    /// them is stale.
     pub(super) cuts: u64,
     pub(super) confirmed: Confirmed,
     pub(super) lone_epoch: Option<LoneEpoch>,
 }
 
 impl PartitionLog {
-    /// Takes one batch, whole and valid, with `base_offset..end_offset` as its offsets. `stamp`
-    /// (leader) writes base offset and leader epoch into the log's copy; without it (follower) the
-    /// batch must carry them already.
+    /// Appends one complete, valid batch with the offsets `base_offset..end_offset`.
     ///
-    /// The batch can be read from now on; it is durable once [`PartitionLog::start_writes`] or
-    /// [`PartitionLog::written`] says so.
+    /// With `stamp` (on a leader), the base offset and leader epoch are written into the log's
+    /// copy. Without it (on a follower), the batch must already carry them. The batch can be read
+    /// at once. It is durable once [`PartitionLog::start_writes`] or [`PartitionLog::written`]
+    /// returns an offset past it.
     ///
-    /// Errors: none of the first four changes the log.
-    /// [`StorageError::NotContiguous`], [`StorageError::OlderEpoch`],
-    /// [`StorageError::BadBatch`] or [`StorageError::BadSpan`] (a batch that is not what the caller
-    /// says), [`StorageError::BatchTooLarge`]; those of [`PartitionLog::make_files`];
-    /// [`StorageError::Failed`].
+    /// # Errors
+    /// [`StorageError::NotContiguous`], [`StorageError::OlderEpoch`], [`StorageError::BadBatch`]
+    /// and [`StorageError::BadSpan`] reject the batch and leave the log unchanged. The other errors
+    /// are [`StorageError::BatchTooLarge`], [`StorageError::Failed`] and those of
+    /// [`PartitionLog::make_files`].
     pub fn append(
         &mut self,
         batch: &[u8],
@@ -92,7 +95,8 @@ impl PartitionLog {
         self.append_with(batch, None, base_offset, end_offset, leader_epoch, stamp)
     }
 
-    /// As [`PartitionLog::append`]. A large batch that was received into the shard's memory stays there.
+    /// Appends like [`PartitionLog::append`], but does not copy a large batch that was received
+    /// into the shard's memory.
     pub(crate) fn append_received(
         &mut self,
         batch: &Bytes,
@@ -105,7 +109,8 @@ impl PartitionLog {
         self.append_with(batch, shared, base_offset, end_offset, leader_epoch, stamp)
     }
 
-    /// `shared` is the same batch, if the log may keep its memory.
+    /// Appends `batch`. If `shared` is set, it holds the same bytes, and the log may keep its
+    /// memory instead of copying.
     pub(super) fn append_with(
         &mut self,
         batch: &[u8],
@@ -118,7 +123,7 @@ impl PartitionLog {
         self.health.check()?;
         let header = self.contents.check(batch, base_offset, end_offset, leader_epoch, stamp)?;
         self.make_files()?;
-        // The journal takes its batches from the tail in one piece.
+        // A journaled log never splices, because the journal needs each batch in one piece.
         let may_splice = shared.is_some() && self.journaled.is_none();
         let (position, is_spliced) = self.place(batch, may_splice, leader_epoch)?;
         let spliced = shared.filter(|_| is_spliced);
@@ -136,52 +141,53 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// First offset kept.
+    /// Returns the log start offset: the first offset that can be read.
     pub fn log_start_offset(&self) -> Offset {
         self.start_offset
     }
 
-    /// Offset the next record gets.
+    /// Returns the log end offset: the offset that the next record gets.
     pub fn log_end_offset(&self) -> Offset {
         self.contents.log_end_offset
     }
 
-    /// Everything below is as safe as the durability mode makes it.
+    /// Returns the offset below which all records are as safe as the durability mode makes them.
     pub fn durable_offset(&self) -> Offset {
         self.writes.durable_offset
     }
 
-    /// What its batches add up to.
+    /// Returns the log's end offset, leader epochs and producer state.
     pub fn contents(&self) -> &Contents {
         &self.contents
     }
 
-    /// Another hour has passed for them.
+    /// Ages the state of idempotent producers by one hour.
     pub fn age_producers(&mut self) {
         self.contents.producers.age();
     }
 
-    /// See [`record::Producers::bound_forgotten`].
+    /// Passes the first unissued producer id to [`record::Producers::bound_forgotten`].
     pub(crate) fn bound_forgotten_producers(&mut self, first_unissued: ProducerId) {
         self.contents.producers.bound_forgotten(first_unissued);
     }
 
-    /// Bytes appended that are not durable yet.
+    /// Returns the number of appended bytes that are not durable yet.
     pub fn undurable_bytes(&self) -> usize {
         self.journaled.as_ref().map_or(self.writes.undurable_bytes(), |log| log.undurable_bytes)
     }
 
-    /// Operations whose completion is still to come: commit groups, and the sync of `flush.ms`.
+    /// Returns the number of operations in flight: commit groups, and the sync for `flush.ms`.
     pub fn in_flight(&self) -> usize {
         self.groups_in_flight() + usize::from(self.writes.is_flushing())
     }
 
     pub(super) fn groups_in_flight(&self) -> usize {
-        // A held task waits for a journal group, if not for one of these.
+        // A held task counts as one group, because it waits either for a commit group or for a
+        // journal group.
         self.writes.in_flight().max(usize::from(self.segments.background.holds_tasks()))
     }
 
-    /// What it did so far.
+    /// Returns the log's counters since it was opened.
     pub fn stats(&self) -> LogStats {
         let Segments { begun_count, stall_count, spec, .. } = &self.segments;
         LogStats {
@@ -192,17 +198,18 @@ impl PartitionLog {
         }
     }
 
-    /// Bytes of all segments up to their last batches, padding between commit groups included.
+    /// Returns the total size of all segments up to their last batches, in bytes, including the
+    /// padding between commit groups.
     pub fn stored_bytes(&self) -> u64 {
         self.segments.list.iter().map(|segment| segment.end_position).sum()
     }
 
-    /// Where the log lives.
+    /// Returns the log's directory.
     pub fn directory(&self) -> &Path {
         &self.segments.directory
     }
 
-    /// Panics if the log's own rules are broken; for tests and debug builds.
+    /// Panics if one of the log's invariants is violated. Tests and debug builds call this.
     pub fn check_invariants(&self) {
         let (Contents { log_end_offset, epochs, .. }, writes) = (&self.contents, &self.writes);
         assert!(self.log_start_offset() <= writes.durable_offset, "start past durable");
@@ -217,14 +224,16 @@ impl PartitionLog {
         }
     }
 
-    /// Batches below are durable and can be read from the files.
+    /// Returns the offset below which batches may be evicted from memory, because they are durable
+    /// and can be read from the files.
     pub(super) fn evictable_offset(&self) -> Offset {
         let durable = self.writes.durable_offset;
         self.journaled.as_ref().map_or(durable, |log| log.written_offset.min(durable))
     }
 
-    /// Makes room for the next batch where its payload cannot be taken for a batch. Gives its
-    /// position in the active segment, and whether the room is for splicing it.
+    /// Makes room for `batch` at a position where recovery could not mistake a part of its payload
+    /// for a batch. Returns that byte position in the active segment, and whether the batch is to
+    /// be spliced.
     fn place(
         &mut self,
         batch: &[u8],
@@ -232,7 +241,8 @@ impl PartitionLog {
         leader_epoch: LeaderEpoch,
     ) -> Result<(u64, bool), StorageError> {
         let base_offset = self.log_end_offset();
-        // Twice at most: a new segment has no earlier offset.
+        // The loop runs at most twice, because a new segment has no earlier offset that a lookalike
+        // could claim.
         loop {
             let fits = |position| self.segments.spec.fits(position, batch.len());
             let is_spliced = may_splice && self.writes.tail.make_room_to_splice(batch, fits);
@@ -260,7 +270,8 @@ impl PartitionLog {
             false => tail.next_chunk_position(),
         };
         if !fits(position) {
-            // A broker's topic may have segments smaller than its batches: each gets its own.
+            // A broker's topic may have segments smaller than its batches. Each such batch then
+            // gets its own segment.
             if !fits(0) && self.segments.background.is_standalone() && self.journaled.is_none() {
                 return Err(StorageError::BatchTooLarge { batch_bytes, segment_bytes });
             }
@@ -292,18 +303,18 @@ impl PartitionLog {
     }
 }
 
-/// First offset of the segment that still grows.
+/// Returns the base offset of the log's active segment.
 pub fn active_segment_start(log: &PartitionLog) -> Offset {
     log.segments.active().base_offset
 }
 
-/// Bytes of memory that a log's recent batches take.
+/// Returns the bytes of memory that the log's recent batches occupy.
 pub fn memory_bytes(log: &PartitionLog) -> usize {
     log.writes.tail.held_bytes()
 }
 
-/// Gives memory back: the oldest batches there, if they are durable, are read from disk from now on. Gives
-/// whether there were any.
+/// Evicts the log's oldest durable batches from memory, so that they are read from disk from now
+/// on. Returns whether any were evicted.
 pub fn forget_oldest(log: &mut PartitionLog) -> bool {
     if log.writes.tail.is_held_by_unissued() && !log.is_deleted {
         log.write_behind();

@@ -1,23 +1,23 @@
-//! Bytes on disk: the partition log.
+//! Stores partition logs on disk.
 //!
-//! A [`PartitionLog`] plans and issues writes through [`crate::runtime::engine::Io`], holds the recent end of
-//! the log in memory, and recovers what a disk holds. It knows the log format and the durability
-//! modes; it knows no engine, no replication rule and no Kafka request.
+//! A [`PartitionLog`] plans and issues writes through [`crate::runtime::engine::Io`], keeps its
+//! most recent batches in memory, and recovers its files at start-up. It knows the log format and
+//! the durability modes, but no engine, replication rule or Kafka request.
 //!
 //! A broker opens its logs through `shard`, which owns what they share: the memory pool, the
 //! `journal`, and deletions. Such a log never waits for the file system on the event loop. A log
-//! from [`PartitionLog::open`] is standalone: it runs the same code, and blocks where the other
-//! would be woken.
+//! from [`PartitionLog::open`] is *standalone*: it runs the same code, but blocks where a broker's
+//! log would be woken by a background thread.
 //!
 //! | part | modules |
 //! |---|---|
 //! | append and read | `log`, `runs`, `contents`, `memory`, `read` |
 //! | `segments` layout | `write` |
 //! | `journal` layout | `journaled`, `journal`, `shard` |
-//! | rolling and shortening | `segments`, `segment`, `cut`, `salvage`, `retention`, `delete`, `unwritten` |
+//! | rolling, truncation and deletion | `segments`, `segment`, `cut`, `salvage`, `retention`, `delete`, `unwritten` |
 //! | blocking file operations | `background` |
-//! | start and stop | `open`, `recovery`, `close` |
-//! | what is stored, and where | `format`, `disk`, `simulated` |
+//! | start-up and shutdown | `open`, `recovery`, `close` |
+//! | file formats and disks | `format`, `disk`, `simulated` |
 
 mod background;
 mod close;

@@ -1,4 +1,4 @@
-//! Opening a log: claims the directory, recovers what it holds, and readies a segment to append to.
+//! Opens a log: claims its directory, recovers its files, and prepares a segment for appends.
 
 use std::fs;
 use std::path::Path;
@@ -30,29 +30,32 @@ use crate::config::node::LogConfig;
 use crate::kafka::types::{Preparation, TopicId};
 use crate::runtime::engine::Io;
 
-/// Everything a log is opened with.
+/// The parameters for opening a log.
 pub(super) struct LogOptions<'a> {
     pub(super) directory: &'a Path,
     pub(super) topic_id: TopicId,
     pub(super) config: &'a LogConfig,
     pub(super) spec: SegmentSpec,
     pub(super) preparer: &'a Preparer,
-    /// `None` for a standalone log.
+    /// The means to wake the log's shard; `None` for a standalone log.
     pub(super) notifier: Option<Notifier>,
     pub(super) pool: Option<Arc<Pool>>,
     pub(super) is_journaled: bool,
 }
 
 impl PartitionLog {
-    /// Opens the log in `directory`. If that is not there it is made, or only once there is a record:
-    /// see [`PartitionLog::has_files`]. Blocks: a log that was not closed is scanned, and the first
-    /// segment is prepared.
+    /// Opens a standalone log in `directory`, and returns it with a report of its recovery.
     ///
-    /// What is found is synced, so everything is durable then: `durable_offset` is the log end
-    /// offset. All files are registered with `io`, which must be the one used from then on.
+    /// A missing directory is created, possibly only with the first record: see
+    /// [`PartitionLog::has_files`]. The call blocks while it scans a log that was not closed
+    /// cleanly, and while it prepares the first segment.
     ///
-    /// Errors: [`StorageError::Config`], [`StorageError::DirectUnavailable`],
-    /// [`StorageError::TopicId`], [`StorageError::Checkpoint`], [`StorageError::Io`].
+    /// The recovered batches are synced, so `durable_offset` equals the log end offset. All files
+    /// are registered with `io`, which all later calls must use too.
+    ///
+    /// # Errors
+    /// [`StorageError::Config`], [`StorageError::DirectUnavailable`], [`StorageError::TopicId`],
+    /// [`StorageError::Checkpoint`] or [`StorageError::Io`].
     pub fn open(
         directory: &Path,
         topic_id: TopicId,
@@ -64,7 +67,7 @@ impl PartitionLog {
         PartitionLog::open_prepared(directory, topic_id, config, preparation, preparer, io)
     }
 
-    /// [`PartitionLog::open`] with a preparation of choice.
+    /// Opens a log like [`PartitionLog::open`], but prepares its segments as `preparation` says.
     pub(crate) fn open_prepared(
         directory: &Path,
         topic_id: TopicId,
@@ -107,7 +110,8 @@ impl PartitionLog {
             let prepared = segments.prepare_now()?;
             segments.list.pop_if(|last| last.base_offset == end);
             if let Some(last) = segments.list.last() {
-                // It gets no more appends and is synced: as good as sealed.
+                // The previous segment is synced and gets no more appends, so storing its index
+                // seals it.
                 last.store_index(end)?;
             }
             segments.begin(end);
@@ -125,7 +129,7 @@ impl PartitionLog {
 }
 
 impl<'a> LogOptions<'a> {
-    /// Of a log outside a shard's storage.
+    /// Returns the options for a standalone log, which belongs to no shard's storage.
     pub(super) fn standalone(
         directory: &'a Path,
         topic_id: TopicId,
@@ -152,14 +156,16 @@ impl<'a> LogOptions<'a> {
         let recovered = recover(directory, self.spec, is_of_broker)?;
         let (report, is_clean) = (recovered.report, recovered.is_clean);
         self.resume_trailers(stored, &recovered)?;
-        // Buffered appends would overwrite a part of the last trailer.
+        // Roll if the log no longer writes trailers, because buffered appends would overwrite a
+        // part of the last one.
         let rolls = !self.spec.recycles() && stored.is_some_and(|it| it.from.is_some());
         let mut log = self.assemble(recovered, true);
         log.ready_active_segment(is_clean, rolls)?;
         Ok((log, report))
     }
 
-    /// Stores from where on batches need trailers, now that those recovered are on the device.
+    /// Stores the offset from which commit groups must have trailers, which is the recovered log
+    /// end unless the stored offset is still valid.
     fn resume_trailers(
         &mut self,
         stored: Option<Trailers>,
@@ -180,7 +186,7 @@ impl<'a> LogOptions<'a> {
         device::sync_directory(self.directory)
     }
 
-    /// An empty log; the disk is not looked at.
+    /// Creates an empty log without touching the disk.
     pub(super) fn without_files(self) -> PartitionLog {
         let nothing = Recovered::empty(self.directory);
         self.assemble(nothing, false)
@@ -219,7 +225,8 @@ impl<'a> LogOptions<'a> {
             cuts: 0,
             confirmed: Confirmed { start_offset, cuts: 0 },
             has_files,
-            // Replaying a journal deletes records before the owner can say.
+            // Assume compaction, the safe choice, because a journal replay deletes records before
+            // the owner can call `set_compacted`.
             is_compacted: true,
             is_deleted: false,
             lone_epoch: recovered.lone_epoch,
@@ -227,7 +234,7 @@ impl<'a> LogOptions<'a> {
     }
 }
 
-/// Makes the directory and its name durable.
+/// Creates `directory` and any missing parents, and syncs their names.
 pub(super) fn make_directory(directory: &Path) -> Result<(), StorageError> {
     if directory.is_dir() {
         return Ok(());
@@ -239,7 +246,8 @@ pub(super) fn make_directory(directory: &Path) -> Result<(), StorageError> {
     device::sync_parent(directory)
 }
 
-/// With each segment allocated whole, and sealed at its roll.
+/// Returns the default segment settings for `config`: each segment is allocated in full, and is
+/// sealed when it rolls.
 pub(super) fn segment_spec(
     config: &LogConfig,
     preparation: Preparation,

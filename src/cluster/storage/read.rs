@@ -1,4 +1,5 @@
-//! Batches out of the log: from memory at once, or a disk read the caller has to make.
+//! Reads batches from a log. Batches in memory are returned at once; for older ones, the caller
+//! gets a disk read to submit.
 
 use std::path::PathBuf;
 
@@ -14,57 +15,63 @@ use super::memory::tail::Tail;
 use super::segments::Segments;
 use super::{PartitionLog, Runs, StorageError};
 
-/// No disk read is longer unless one batch is: larger reads block the device for others
-/// (spec/io.md section 1).
+/// The longest disk read, in bytes, unless a single batch is longer. Larger reads would block the
+/// device for other requests (spec/io.md section 1).
 const DISK_READ_BYTES_MAX: usize = 1 << 20;
 
-/// Read beyond what is asked for, as the index does not name every batch.
+/// The bytes that a disk read fetches beyond the requested amount, because the index is sparse and
+/// the read may begin before the wanted batch.
 const DISK_READ_SLACK_BYTES: usize = 8 << 10;
 
-/// Stands for a segment that is not open. Engines fail a read from it.
+/// A placeholder id for a segment that is not open. Engines fail a read from it.
 const CLOSED_FILE: FileId = FileId(u64::MAX);
 
-/// Where the batches asked for are.
+/// The outcome of a read: the batches were in memory, or they must be read from disk.
 #[derive(Debug)]
 pub enum Read {
-    /// In memory: pushed already.
+    /// The batches were in memory, and have been pushed to the caller's list.
     Memory {
-        /// Offset after the last batch pushed; where the read started if there was none.
+        /// The offset after the last batch pushed, or the read's start if none was.
         end_offset: Offset,
-        /// Bytes pushed.
+        /// The number of bytes pushed.
         bytes: usize,
     },
-    /// On disk: submit this and give the result to [`PartitionLog::complete_disk_read`].
+    /// The batches are on disk. Submit this read, and pass its result to
+    /// [`PartitionLog::complete_disk_read`].
     Disk(DiskRead),
 }
 
 /// A read for [`crate::runtime::engine::Io::submit_read`].
 #[derive(Clone, Debug)]
 pub struct DiskRead {
-    /// Which file.
+    /// The segment file to read.
     pub file: FileId,
-    /// From which byte; aligned as the file needs it.
+    /// The byte position of the read, aligned as the file requires.
     pub position: u64,
-    /// How many bytes; aligned likewise.
+    /// The length of the read in bytes, aligned as the file requires.
     pub length: usize,
     path: PathBuf,
-    /// First offset wanted.
+    /// The first offset that the caller wants.
     from: Offset,
     until: Offset,
     bytes_max: usize,
-    /// A known batch start at or before `from`, and its byte in the file.
+    /// The base offset of an indexed batch at or before `from`. `batch_position` is its byte
+    /// position in the file.
     batch_offset: Offset,
     batch_position: u64,
-    /// Cuts of the log when the read was planned.
+    /// The log's count of truncations and restarts when the read was planned.
     cuts: u64,
 }
 
 impl PartitionLog {
-    /// Reads whole batches from the one with offset `from` on, none that ends past `until`: one at
-    /// least if there is one, then no more than `bytes_max`. Batches in memory are pushed to `out`
-    /// as few ranges, shared without a copy.
+    /// Reads whole batches, from the one that contains `from` to the last that ends at or before
+    /// `until`.
     ///
-    /// Errors: [`StorageError::OffsetOutOfRange`], [`StorageError::Failed`].
+    /// The first batch is returned whatever its size; further ones only within `bytes_max`. Batches
+    /// in memory are pushed to `out` without a copy, in as few ranges as possible.
+    ///
+    /// # Errors
+    /// [`StorageError::OffsetOutOfRange`] or [`StorageError::Failed`].
     pub fn read(
         &self,
         from: Offset,
@@ -75,7 +82,8 @@ impl PartitionLog {
         self.read_as(from, until, bytes_max, Runs::Whole, out)
     }
 
-    /// As [`PartitionLog::read`], with a choice of how batches in memory are pushed.
+    /// Reads like [`PartitionLog::read`]. `runs` says whether a batch in memory may be pushed in
+    /// several pieces.
     pub(crate) fn read_as(
         &self,
         from: Offset,
@@ -101,8 +109,8 @@ impl PartitionLog {
         Ok(Read::Disk(DiskRead { cuts: self.cuts, ..read }))
     }
 
-    /// Starts a disk read. A sealed segment is open only while it is read; at the limit on open
-    /// files nothing is started and this gives `false`.
+    /// Starts a disk read, opening a sealed segment just for this read. Returns false, and starts
+    /// nothing, if the limit on open files is reached.
     pub(crate) fn submit_read(
         &self,
         io: &mut dyn Io,
@@ -126,17 +134,21 @@ impl PartitionLog {
         true
     }
 
-    /// Whether [`PartitionLog::read`] finds what is there from this offset on in memory.
+    /// Returns whether [`PartitionLog::read`] can serve the batches from offset `from` on from
+    /// memory.
     pub fn is_in_memory(&self, from: Offset) -> bool {
         from >= self.writes.tail.start_offset()
     }
 
-    /// Pushes the batches of a finished disk read, sliced out of `bytes`; gives the offset after
-    /// the last. Nothing is pushed, and the read's start given, if the log was cut meanwhile.
+    /// Pushes the batches of a finished disk read to `out`, as slices of `bytes`, and returns the
+    /// offset after the last.
     ///
-    /// Checks the offset, length, leader epoch and CRC of every batch, and stops before a bad one.
+    /// If the log was truncated or restarted meanwhile, nothing is pushed and the read's start is
+    /// returned. The offset, length, leader epoch and CRC of every batch are checked, and the read
+    /// stops before a bad one.
     ///
-    /// Errors: [`StorageError::CorruptRead`] if the first batch wanted is missing or corrupt.
+    /// # Errors
+    /// [`StorageError::CorruptRead`] if the first wanted batch is missing or corrupt.
     pub fn complete_disk_read(
         &self,
         read: &DiskRead,
@@ -152,13 +164,15 @@ impl PartitionLog {
 }
 
 impl Segments {
-    /// Batches that are in memory no more, of which `tail` is what is.
+    /// Plans a disk read of batches that are no longer in memory. `tail` holds those that still
+    /// are.
     #[cold]
     fn plan_read(&self, tail: &Tail, from: Offset, until: Offset, bytes_max: usize) -> DiskRead {
         let at = self.holding(from);
         let (segment, until) = (&self.list[at], until.min(self.end_offset(at, until)));
         let (batch_offset, batch_position) = segment.index.floor(from);
-        // Memory takes over at its start; below that, all is written.
+        // Stop where the batches in memory begin, because only the bytes before that are sure to be
+        // written.
         let end_position = match tail.start_place() {
             Some((base_offset, position)) if base_offset == segment.base_offset => position,
             _ => segment.end_position,
@@ -229,7 +243,8 @@ impl DiskRead {
     }
 }
 
-/// The CRC does not cover the leader epoch, so that is compared with the log's own record.
+/// Checks a batch's CRC and its leader epoch. The CRC does not cover the epoch, so that is compared
+/// with the log's `epochs`.
 fn is_intact(bytes: &[u8], header: &BatchHeader, epochs: &[(LeaderEpoch, Offset)]) -> bool {
     let begun = &epochs[..epochs.partition_point(|(_, start)| *start <= header.base_offset)];
     begun.last().is_none_or(|(epoch, _)| *epoch == header.leader_epoch)

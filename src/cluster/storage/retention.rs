@@ -1,4 +1,4 @@
-//! Deleting the front of a log.
+//! Raises a log's start offset and deletes the segments below it, for retention and DeleteRecords.
 
 use super::background::tasks::Task;
 use super::format::log_start::LogStart;
@@ -9,22 +9,23 @@ use super::{PartitionLog, StorageError};
 use crate::kafka::types::Offset;
 use crate::runtime::engine::Io;
 
-/// What retention needs to know of a segment.
+/// The facts about a segment that retention needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SegmentSummary {
-    /// Offset of its first record.
+    /// The offset of the segment's first record.
     pub base_offset: Offset,
-    /// Offset after its last record.
+    /// The offset after the segment's last record.
     pub end_offset: Offset,
-    /// Bytes used; preallocated space does not count.
+    /// The bytes used, not counting preallocated space.
     pub bytes: u64,
-    /// The largest record timestamp, or the time of the last write if the records have none.
+    /// The largest record timestamp, or the time of the last write if the records have none, in
+    /// milliseconds since the Unix epoch.
     pub largest_timestamp_ms: i64,
 }
 
 impl PartitionLog {
-    /// Its segments, oldest first.
+    /// Returns a summary of each segment, oldest first.
     pub(crate) fn segment_summaries(&self) -> Vec<SegmentSummary> {
         let summary = |(at, segment): (usize, &Segment)| SegmentSummary {
             base_offset: segment.base_offset,
@@ -42,17 +43,21 @@ impl PartitionLog {
         spec.capacity_bytes = bytes - bytes % spec.block_bytes as u64;
     }
 
-    /// A compacted log has copied its live keys to its end, so all of it is synced before older
-    /// records go. Any other is synced only up to its new start, because a sync of the active
-    /// segment holds up appends.
+    /// Sets whether the log is compacted, which decides how much is synced before old records are
+    /// deleted.
+    ///
+    /// A compacted log has copied its live keys to its end, so all of it must be synced first. Any
+    /// other log is synced only up to its new start, because a sync of the active segment delays
+    /// appends.
     pub(crate) fn set_compacted(&mut self, is_compacted: bool) {
         self.is_compacted = is_compacted;
     }
 
-    /// Raises the log start offset to `to`, at most to the durable offset. It is stored, and the
-    /// segments wholly below it are removed, in the background.
+    /// Raises the log start offset to `to`, but at most to the durable offset. A background task
+    /// stores the new offset and removes the segments that lie wholly below it.
     ///
-    /// Errors: [`StorageError::Failed`].
+    /// # Errors
+    /// [`StorageError::Failed`] if the log is offline.
     pub(crate) fn advance_log_start(
         &mut self,
         io: &mut dyn Io,
@@ -78,7 +83,7 @@ impl PartitionLog {
         let expired = segments.remove(..count);
         segments.has_expired |= count > 0;
         let first_segment = segments.list[0].base_offset;
-        // The epoch that covers the first batch stays.
+        // Keep the leader epoch that covers the first remaining batch.
         let epochs = &mut self.contents.epochs;
         let started = epochs.partition_point(|(_, start)| *start <= first_segment);
         epochs.drain(..started.saturating_sub(1));

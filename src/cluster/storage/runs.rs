@@ -1,6 +1,8 @@
-//! Appends a follower's fetched batches as runs, which stay in the memory that received them.
+//! Appends a follower's fetched batches without copying them, in runs of consecutive batches that
+//! stay in the receive buffer.
 //!
-//! A follower stamps nothing, so consecutive batches can be spliced as if they were one large one.
+//! A follower does not modify batches, so a run can be spliced into the log as if it were one large
+//! batch.
 
 use bytes::Bytes;
 
@@ -10,8 +12,8 @@ use super::{PartitionLog, StorageError};
 use crate::kafka::record::{self, BatchHeader};
 use crate::runtime::measure::clock;
 
-/// A run ends with the batch that reaches this length, so that chunks and their writes keep their
-/// size, and little is copied before a roll.
+/// The target length of a run, in bytes: a run ends with the batch that reaches it. This keeps
+/// chunks and their writes at their usual size, and leaves little to copy before a roll.
 const RUN_BYTES: usize = 256 << 10;
 
 impl PartitionLog {
@@ -22,10 +24,11 @@ impl PartitionLog {
         if self.writes.tail.may_splice(records) { self.splice_runs(records) } else { Ok(0) }
     }
 
-    /// As [`PartitionLog::append_in_place`], whatever the length and memory of `records`.
+    /// Appends like [`PartitionLog::append_in_place`], without checking the length and the memory
+    /// of `records`.
     pub(super) fn splice_runs(&mut self, records: &Bytes) -> Result<usize, StorageError> {
         self.health.check()?;
-        // The journal takes its batches from the tail in one piece.
+        // A journaled log never splices, because the journal needs each batch in one piece.
         if self.journaled.is_some() {
             return Ok(0);
         }
@@ -50,8 +53,9 @@ impl PartitionLog {
         Ok(appended)
     }
 
-    /// Enters the first batches of `run` that may follow in the active segment into its index and the
-    /// log's contents. Returns their number and length.
+    /// Adds the leading batches of `run` to the index and the log's contents, up to the first that
+    /// may not follow in the active segment. Returns the number of batches added and their total
+    /// bytes.
     fn admit(&mut self, run: &[u8]) -> (usize, usize) {
         let (tail, segment) = (&self.writes.tail, self.segments.active().base_offset);
         let (mut batches, mut bytes) = (0, 0);
@@ -77,7 +81,8 @@ impl PartitionLog {
     }
 }
 
-/// The length of the first run in `records`. It takes in a rest that is too short to be spliced.
+/// Returns the length of the first run in `records`, in bytes. The run includes any remainder that
+/// would be too short to splice.
 fn run_bytes(records: &[u8]) -> usize {
     let mut ends = record::batches(records).flatten().map(|(_, range)| range.end);
     match ends.find(|end| *end >= RUN_BYTES) {

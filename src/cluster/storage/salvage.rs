@@ -1,4 +1,4 @@
-//! Keeps records that a log is about to drop, in no more space than they take in the log.
+//! Saves a copy of records that a log is about to drop, in no more space than they take in the log.
 
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
@@ -12,8 +12,8 @@ use super::open::make_directory;
 use super::segment::{list_segments, segment_path};
 use crate::kafka::types::Offset;
 
-/// Durably keeps the batches of `offsets` as segments in the directory `to`. A segment that is about
-/// to be unlinked only gets a second name. Blocks.
+/// Durably saves the batches of `offsets` as segments in the directory `to`. A segment that the log
+/// is about to unlink is hard-linked instead of copied. The call blocks.
 pub(crate) fn keep_records(
     directory: &Path,
     offsets: Range<Offset>,
@@ -56,7 +56,8 @@ fn copy_batches(
     let path = segment_path(to, first);
     let failed = |error| StorageError::io("copy the records", &path)(error);
     let copy = File::create(&path).map_err(failed)?;
-    // A disk that is full for a moment would fail the writes of other logs, which ends the broker.
+    // Check for space first: filling the disk even briefly would fail other logs' writes, which
+    // ends the broker.
     if !space::may_reserve(&copy, batches.iter().map(|&(_, bytes)| bytes as u64).sum()) {
         return Err(failed(space::no_space()));
     }

@@ -1,4 +1,5 @@
-//! One segment: a file, its index, and how far it is filled.
+//! Describes one segment (its file, its index and how far it is filled), and names, lists and
+//! removes segment files.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -16,23 +17,23 @@ use crate::runtime::engine::{FileId, Io};
 const LOG_SUFFIX: &str = ".log";
 const INDEX_SUFFIX: &str = ".index";
 
-/// The event loop's hold on a segment's file.
+/// The state of the event loop's handle to a segment's file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Handle {
-    /// The segment waits for a prepared file.
+    /// The segment has no file yet, and waits for a prepared one.
     Missing,
-    /// Opened by its path when needed.
+    /// The file exists, and is opened by its path when needed.
     Closed,
     Open(FileId),
 }
 
-/// How far a segment is on its way from active to sealed.
+/// A segment's progress from active to sealed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sealing {
     No,
     Queued,
-    /// Truncated to this offset, whose position is being looked up: `end_position` is an upper
-    /// bound until then.
+    /// The segment was truncated to this offset, and a background task is finding its byte
+    /// position. Until then, `end_position` is an upper bound.
     Locating(Offset),
     Done,
 }
@@ -43,23 +44,25 @@ pub(super) struct Segment {
     pub(super) path: PathBuf,
     pub(super) handle: Handle,
     pub(super) sealing: Sealing,
-    /// Shared with the background thread once nothing is appended any more.
+    /// The offset index, which is shared with a background thread once the segment gets no more
+    /// appends.
     pub(super) index: Arc<Index>,
-    /// At most [`Index::next_position`], so that most appends need not touch the index's memory.
+    /// A lower bound of [`Index::next_position`], cached so that most appends need not touch the
+    /// index's memory.
     next_indexed_position: u64,
-    /// Byte after the last batch appended.
+    /// The byte position after the last appended batch.
     pub(super) end_position: u64,
-    /// Byte after the last write issued, padding included.
+    /// The byte position after the last issued write, including padding.
     pub(super) issued_end: u64,
     pub(super) allocated_bytes: u64,
     /// Writes below this byte overwrite the blocks of an expired segment.
     pub(super) recycled_bytes: u64,
-    /// Not lowered by truncation.
+    /// The largest timestamp of any appended batch, in milliseconds. Truncation does not lower it.
     pub(super) largest_timestamp_ms: i64,
 }
 
 impl Segment {
-    /// An empty segment.
+    /// Creates an empty segment, without touching the disk.
     pub(super) fn new(directory: &Path, base_offset: Offset, handle: Handle) -> Segment {
         Segment {
             base_offset,
@@ -76,7 +79,7 @@ impl Segment {
         }
     }
 
-    /// The engine's id of the file, which is opened if it is closed.
+    /// Returns the engine's id of the segment's file, opening the file if it is closed.
     pub(super) fn open(&mut self, io: &mut dyn Io, direct: bool) -> Result<FileId, StorageError> {
         if let Some(file) = self.registered_file() {
             return Ok(file);
@@ -94,12 +97,13 @@ impl Segment {
         }
     }
 
-    /// Gives up the open file, for the caller to close.
+    /// Marks the file as closed, and returns its id for the caller to close.
     pub(super) fn take_file(&mut self) -> Option<FileId> {
         self.registered_file().inspect(|_| self.handle = Handle::Closed)
     }
 
-    /// Notes a batch at `position`. `written_ms` stands in for a missing timestamp.
+    /// Records a batch at byte `position` in the index, end position and largest timestamp.
+    /// `written_ms` supplies the time if the batch has no timestamp.
     pub(super) fn note(
         &mut self,
         base_offset: Offset,
@@ -131,7 +135,8 @@ impl Segment {
     }
 }
 
-/// Base offset and position of the batch that holds `offset`, read from the file at `path`.
+/// Returns the base offset and the byte position of the batch that contains `offset`, by reading
+/// the segment at `path`.
 pub(super) fn find_batch(
     path: &Path,
     index: &Index,
@@ -153,24 +158,24 @@ pub(super) fn find_batch(
     Ok((expected, position))
 }
 
-/// Path of the segment that starts at `base_offset`.
+/// Returns the path of the segment that starts at `base_offset`.
 pub(super) fn segment_path(directory: &Path, base_offset: Offset) -> PathBuf {
     directory.join(format!("{:020}{LOG_SUFFIX}", base_offset.0))
 }
 
-/// Path of the index beside the segment at `path`.
+/// Returns the path of the index of the segment at `path`.
 pub(super) fn index_path(path: &Path) -> PathBuf {
     path.with_extension(&INDEX_SUFFIX[1..])
 }
 
-/// The base offset in a segment's file name.
+/// Parses the base offset from a segment's file name. Returns `None` for any other name.
 pub(super) fn base_offset_of(name: &str) -> Option<Offset> {
     let digits = name.strip_suffix(LOG_SUFFIX)?;
     let is_plain = digits.len() == 20 && digits.bytes().all(|byte| byte.is_ascii_digit());
     if is_plain { digits.parse().ok().map(Offset) } else { None }
 }
 
-/// Names in `directory`, sorted; none if it does not exist.
+/// Returns the sorted names in `directory`, or none if it does not exist.
 pub(super) fn list_names(directory: &Path) -> Result<Vec<String>, StorageError> {
     let names = fs::read_dir(directory).and_then(|entries| {
         entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned())).collect()
@@ -183,12 +188,12 @@ pub(super) fn list_names(directory: &Path) -> Result<Vec<String>, StorageError> 
     Ok(names)
 }
 
-/// Base offsets of the segments in `directory`, ascending.
+/// Returns the base offsets of the segments in `directory`, in ascending order.
 pub(super) fn list_segments(directory: &Path) -> Result<Vec<Offset>, StorageError> {
     Ok(list_names(directory)?.iter().filter_map(|name| base_offset_of(name)).collect())
 }
 
-/// Removes a segment and its index; durable once the directory is.
+/// Removes a segment and its index. The removal is durable once the directory is synced.
 pub(super) fn remove_segment(path: &Path) -> Result<(), StorageError> {
     remove_if_there(&index_path(path))?;
     remove_if_there(path)

@@ -1,8 +1,9 @@
-//! The segments of an open log: rolling, their files, and sealing.
+//! Manages the segments of an open log: rolling, their files, and sealing.
 //!
-//! A roll changes memory only. The new segment is written to a file that was prepared ahead and is
-//! renamed in the background; should power fail before that, recovery finds it by its first batch.
-//! A rolled segment is sealed once all of it is written, and its descriptor is closed then.
+//! A roll changes only memory. The new segment is written to a file that was prepared ahead and is
+//! renamed in the background. If power fails before the rename, recovery identifies the file by its
+//! first batch. A rolled segment is sealed (synced and indexed) once all of it is written, and its
+//! descriptor is then closed.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -24,53 +25,56 @@ use crate::runtime::engine::{FileId, Io};
 use crate::runtime::measure::clock;
 use crate::runtime::measure::storage::{Awaited, Counter, StorageCounters};
 
-/// Rolled segments that may wait for their seal, each with an open file, before writes wait too.
+/// The most rolled segments that may wait for their seal, each with an open file. At this limit,
+/// writes to a new segment wait.
 const SEALS_QUEUED_MAX: usize = 32;
-/// The same limit in bytes. Deletions wait behind seals, so a log that outruns its drive exceeds its
-/// retention by this much.
+/// The most bytes of rolled segments that may wait for their seal. Deletions wait behind seals, so
+/// a log that outruns its disk exceeds its retention by this much.
 const SEAL_BACKLOG_BYTES_MAX: u64 = 512 << 20;
-/// The lowest limit. Derived: the throttle then leaves a log alone whose seals end before its next
-/// roll, and so any load that the drive keeps up with.
+/// The lowest limit on queued seals, however large segments are. With it, the throttle never slows
+/// a log whose seals finish before its next roll, as they do under any load that the disk sustains.
 const SEALS_QUEUED_MIN: usize = 3;
-/// The limit while the disk is running out, with which a roll still does not wait for its own seal.
+/// The limit on queued seals while the disk is running out of space. It is the lowest at which a
+/// roll does not wait for its own seal.
 const SEALS_QUEUED_WITHOUT_SPACE: usize = 2;
 
-/// Paced write-back starts whenever this much of a segment has been written.
+/// Paced write-back starts each time that this many bytes of a segment have been written.
 const WRITE_BACK_BYTES: u64 = 1 << 20;
 
 #[derive(Debug)]
 pub(super) struct Segments {
     pub(super) directory: PathBuf,
     pub(super) spec: SegmentSpec,
-    /// Oldest first; never empty once the log is open. The last is the active one.
+    /// The segments, oldest first. The last is the active one, so the list is never empty once the
+    /// log is open.
     pub(super) list: Vec<Segment>,
     pub(super) background: Background,
     preparer: Preparer,
-    /// The next segment's file.
+    /// The request to the preparer thread for the next segment's file.
     pub(super) order: Option<Arc<Order>>,
-    /// They are used before `order`.
+    /// The files of expired segments that can be recycled. They are used before `order`.
     pub(super) spares: Vec<Spare>,
-    /// Of rolled segments that are not completely written yet.
+    /// The seals of rolled segments that are not completely written yet, and so cannot be queued.
     pub(super) seals: VecDeque<Seal>,
     pub(super) seals_queued: usize,
     pub(super) seals_finished: u64,
     /// Whether a segment has expired since the log was opened.
     pub(super) has_expired: bool,
     space: Gauge,
-    /// Files for the engine to close.
+    /// The files that the engine is to close at the next opportunity.
     closing: Vec<FileId>,
-    /// Segments begun since the log was opened.
+    /// The number of segments begun since the log was opened.
     pub(super) begun_count: u64,
-    /// Those whose file was not ready for their first write.
+    /// The number of segments whose file was not ready for their first write.
     pub(super) stall_count: u64,
-    /// Since when a write has waited for its file.
+    /// The time since which a write has been waiting for its segment's file.
     stalled_since: Option<MonotonicTime>,
-    /// Since when the throttle has held writes back.
+    /// The time since which the throttle has been holding writes back.
     slowed_since: Option<MonotonicTime>,
-    /// The last segment whose writes it held back.
+    /// The base offset of the last segment whose writes the throttle held back.
     slowed_segment: Option<Offset>,
-    /// `order` repeats one that failed, and a write has waited for nothing else since. Only then is
-    /// its failure recent enough to end the log.
+    /// Whether `order` retries a failed order, and a write has waited for nothing else since. Only
+    /// then is a failure of `order` recent enough to take the log offline.
     is_reordered: bool,
 }
 
@@ -124,20 +128,21 @@ impl Segments {
         found.ok().map(|at| &mut self.list[at])
     }
 
-    /// Index of the segment that holds `offset`, or would.
+    /// Returns the index of the segment that contains `offset`, or would contain it.
     pub(super) fn holding(&self, offset: Offset) -> usize {
         let after = self.list.partition_point(|segment| segment.base_offset <= offset);
         after.saturating_sub(1)
     }
 
-    /// Offset after the segment at index `at`.
+    /// Returns the end offset of the segment at index `at`.
     pub(super) fn end_offset(&self, at: usize, log_end_offset: Offset) -> Offset {
         self.list.get(at + 1).map_or(log_end_offset, |next| next.base_offset)
     }
 
     // --- files -----------------------------------------------------------------------------------
 
-    /// The file that writes to the segment at `base_offset` go to; `None` while it is not ready.
+    /// Returns the file for writes to the segment at `base_offset`, or `None` while it is not
+    /// ready.
     pub(super) fn file_to_write(
         &mut self,
         io: &mut dyn Io,
@@ -160,7 +165,8 @@ impl Segments {
         self.list[at].open(io, direct).map(Some)
     }
 
-    /// The file for the segment at index `at`.
+    /// Takes a recycled or prepared file for the segment at index `at`. Returns `None` if the write
+    /// must wait for the file or for earlier seals.
     fn take_prepared(&mut self, at: usize) -> Result<Option<Prepared>, StorageError> {
         if self.background.is_standalone() {
             if let Some(Ok(prepared)) = self.order.take().and_then(|order| order.take()) {
@@ -184,7 +190,7 @@ impl Segments {
         let prepared = self.order.take().and_then(|order| order.take()).transpose();
         self.is_reordered = prepared.is_err() && !self.is_reordered;
         if self.is_reordered {
-            // It may have failed long ago, on a disk that was full then.
+            // Retry once, because the order may have failed long ago, on a disk that was full then.
             return self.take_prepared(at);
         }
         prepared
@@ -198,7 +204,8 @@ impl Segments {
         is_low && self.has_expired && self.seals_queued >= SEALS_QUEUED_WITHOUT_SPACE
     }
 
-    /// Deferred seals run in bulk.
+    /// Returns the most seals that may be queued. A log that defers its syncs gets the highest
+    /// limit, because its seals run in bulk.
     fn seals_queued_max(&self) -> usize {
         if self.spec.defers_syncs {
             return SEALS_QUEUED_MAX;
@@ -207,14 +214,15 @@ impl Segments {
         seals.clamp(SEALS_QUEUED_MIN, SEALS_QUEUED_MAX)
     }
 
-    /// The backlog once a segment is written up to byte `end`.
+    /// Returns the backlog of seals once the current segment is written up to byte `end`.
     pub(super) fn backlog(&self, end: u64) -> Backlog {
         let (limit, segment_bytes) = (self.seals_queued_max() as f64, self.spec.capacity_bytes);
         let headroom = limit - self.seals_queued as f64 - end as f64 / segment_bytes as f64;
         Backlog { segment_bytes, headroom, headroom_max: limit - 1.0 }
     }
 
-    /// The throttle holds back a write to `segment`. That counts as one wait for each segment.
+    /// Records that the throttle holds back a write to `segment`. Each slowed segment counts as one
+    /// segment wait.
     pub(super) fn note_slowdown(&mut self, segment: Offset) {
         self.slowed_since.get_or_insert_with(clock::now);
         if self.slowed_segment.replace(segment) != Some(segment) {
@@ -262,8 +270,9 @@ impl Segments {
         }
     }
 
-    /// The event loop writes the segment at `base_offset` up to byte `end`. Keeps space allocated
-    /// ahead, orders the next file at half the capacity, and hurries it at three quarters.
+    /// Records that the event loop is writing the segment at `base_offset` up to byte `end`. Keeps
+    /// space allocated ahead of the writes, orders the next file at half the capacity, and makes
+    /// that order urgent at three quarters.
     pub(super) fn issued(&mut self, base_offset: Offset, end: u64) {
         let (at, spec) = (self.holding(base_offset), self.spec);
         let segment = &mut self.list[at];
@@ -271,7 +280,7 @@ impl Segments {
         let overwrites = end <= segment.recycled_bytes || spec.preparation == Preparation::ZeroFill;
         StorageCounters::global().count_write(overwrites);
         if spec.paces_write_back && start / WRITE_BACK_BYTES < end / WRITE_BACK_BYTES {
-            // It stays clear of this write, which could otherwise wait for its pages.
+            // The write-back stops short of this write, which could otherwise wait for its pages.
             let bytes = start - start % WRITE_BACK_BYTES;
             self.background.push(Task::WriteBack { segment: base_offset, bytes });
         }
@@ -290,7 +299,7 @@ impl Segments {
         }
     }
 
-    /// Takes the segments at these indexes out of the log; gives their base offsets.
+    /// Removes the segments at the indexes `range` from the list, and returns their base offsets.
     pub(super) fn remove(&mut self, range: impl std::ops::RangeBounds<usize>) -> Vec<Offset> {
         let removed = self.list.drain(range).map(|mut segment| {
             self.closing.extend(segment.take_file());
@@ -304,7 +313,8 @@ impl Segments {
         removed
     }
 
-    /// Closes the files of sealed and removed segments; operations in flight on them still end.
+    /// Closes the files of sealed and removed segments. Operations in flight on them still
+    /// complete.
     pub(super) fn close_unused(&mut self, io: &mut dyn Io) {
         self.closing.drain(..).for_each(|file| io.close_file(file));
     }
@@ -322,7 +332,8 @@ impl Segments {
         }
     }
 
-    /// Calls the background threads off: nothing of this log is written from now on.
+    /// Cancels the log's background work and waits for any running task, so that nothing more is
+    /// written to its files.
     pub(super) fn abandon(&self) {
         self.cancel_order();
         self.background.queue.cancel();
@@ -337,7 +348,8 @@ impl Segments {
         self.begun_count += 1;
     }
 
-    /// Ends the active segment, whose batches end `contents`, and begins the next.
+    /// Rolls to a new active segment at the end offset of `contents`, and prepares the seal of the
+    /// old one.
     pub(super) fn roll(&mut self, contents: &Contents) {
         self.seals.push_back(self.seal_of_active(contents));
         self.begin(contents.log_end_offset);
@@ -389,7 +401,8 @@ impl Segments {
         }
     }
 
-    /// Gives the segment, unless it was truncated or removed since it became `expected`.
+    /// Marks the segment at `base_offset` as sealed and returns it. Returns `None` if its state is
+    /// no longer `expected`, because it was truncated or removed meanwhile.
     fn finish_sealing(&mut self, base_offset: Offset, expected: Sealing) -> Option<&mut Segment> {
         let at = self.holding(base_offset);
         let segment = &mut self.list[at];

@@ -1,5 +1,5 @@
-//! A log's batches as they are on disk, read by somebody who does not own the log: nothing is
-//! changed, nothing is trusted but the bytes.
+//! Reads a log's batches directly from its files, for tools that do not own the log. The reader
+//! changes nothing, and trusts neither indexes nor checkpoints.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -18,16 +18,18 @@ use super::format::scan::FileWindow;
 use super::format::trailer::Trailers;
 use super::segment::{list_segments, segment_path};
 
-/// The batches of a directory, in order, from its first segment to the first bytes that are not the
-/// batch that must come next. CRCs are not checked: that is for the reader to judge.
+/// An iterator over the batches in a log's directory, in order.
 ///
-/// Read while nothing is appended, or the end is where the reader happened to be.
-/// The owner may trim and expire segments meanwhile. Those that expire before the first batch is
-/// given are skipped. If unread batches expire later, that is an error of kind
+/// It starts at the first segment, and ends at the first bytes that are not the expected next
+/// batch. CRCs are left for the caller to check.
+///
+/// If the log is being appended to, the iterator ends wherever it catches up. The log's owner may
+/// trim and expire segments meanwhile. Segments that expire before the first batch is returned are
+/// skipped. If unread batches expire later, the iterator returns an error of kind
 /// [`ErrorKind::NotFound`], never a gap or an early end.
 pub struct StoredBatches {
     directory: PathBuf,
-    /// Base offsets of the segments not yet begun.
+    /// The base offsets of the segments that have not been opened yet.
     segments: VecDeque<Offset>,
     trailers: Option<Trailers>,
     current: Option<SegmentReader>,
@@ -37,12 +39,12 @@ pub struct StoredBatches {
     next: Offset,
 }
 
-/// One batch.
+/// A record batch as it is stored in a segment.
 #[derive(Clone, Debug)]
 pub struct StoredBatch {
-    /// Its header.
+    /// The batch's parsed header.
     pub header: BatchHeader,
-    /// As stored, header included.
+    /// The batch's bytes, including the header.
     pub bytes: Bytes,
 }
 
@@ -65,7 +67,7 @@ impl StoredBatches {
         })
     }
 
-    /// The next commit group; empty at the end of the log.
+    /// Reads the batches of the next commit group. The result is empty at the end of the log.
     fn next_group(&mut self) -> Result<VecDeque<StoredBatch>, StorageError> {
         loop {
             let group = match &mut self.current {
@@ -128,7 +130,7 @@ impl SegmentReader {
         Ok(SegmentReader { window: FileWindow::new(file, path.clone())?, path, inode, scan })
     }
 
-    /// The next commit group; empty at the end of the segment.
+    /// Reads the batches of the next commit group. The result is empty at the end of the segment.
     fn next_group(&mut self) -> Result<VecDeque<StoredBatch>, StorageError> {
         loop {
             let (scan, reads) = (self.scan.clone(), self.window.reads());
@@ -157,7 +159,7 @@ impl SegmentReader {
         found.into_iter().map(copy).collect()
     }
 
-    /// The file's present length; an error if it is no longer the segment.
+    /// Returns the file's current length. Fails if the segment's path no longer names this file.
     fn length_by_name(&self) -> Result<u64, StorageError> {
         let length = fs::metadata(&self.path).and_then(|named| match named.ino() == self.inode {
             true => Ok(named.len()),

@@ -1,7 +1,8 @@
-//! A log that never held a record has no directory and no open file. Most logs of a broker with
-//! thousands are like that, and cost its start, its stop and its limits nothing.
+//! Creates a log's files lazily. A log that has never held a record has no directory and no open
+//! file, so thousands of empty logs add nothing to a broker's start-up, shutdown or open files.
 //!
-//! Zero-filled logs are the exception: their first record would wait for the fill.
+//! Zero-filled logs get their files at once, because their first record would otherwise wait for
+//! the fill.
 
 use std::fs;
 
@@ -13,14 +14,14 @@ use super::{PartitionLog, StorageError};
 use crate::kafka::types::Preparation;
 
 impl PartitionLog {
-    /// Whether it has files. One that has none takes its first record only after
-    /// [`PartitionLog::make_files`], which [`PartitionLog::append`] calls if nobody else did.
+    /// Returns whether the log has files. A log without them needs [`PartitionLog::make_files`]
+    /// before its first record, which [`PartitionLog::append`] calls if necessary.
     pub fn has_files(&self) -> bool {
         self.has_files
     }
 
-    /// Whether the disk has space for [`PartitionLog::make_files`], beside the logs that are being
-    /// created.
+    /// Returns whether the disk has space for [`PartitionLog::make_files`], allowing for other logs
+    /// that are being created.
     pub(crate) fn has_space_for_files(&self) -> bool {
         self.directory().parent().is_none_or(|it| space::admits_log(it, self.first_fill_bytes()))
     }
@@ -30,10 +31,11 @@ impl PartitionLog {
         if spec.preparation == Preparation::ZeroFill { spec.capacity_bytes } else { 0 }
     }
 
-    /// Makes directory and first segment, if they are not there yet. A log from
+    /// Creates the log's directory and first segment, if they do not exist yet. A log from
     /// [`PartitionLog::open`] blocks for a few syncs.
     ///
-    /// Errors: [`StorageError::Io`]. The log is as it was, and may be asked again.
+    /// # Errors
+    /// [`StorageError::Io`]. The log is then unchanged, and the call may be retried.
     #[inline]
     pub fn make_files(&mut self) -> Result<(), StorageError> {
         if self.has_files { Ok(()) } else { self.create_files() }
@@ -50,7 +52,8 @@ impl PartitionLog {
         };
         if segments.background.is_standalone() {
             segments.background.queue.drain().execute(task).inspect_err(|_| {
-                // What is left would be taken for a log that had lost something.
+                // Remove the partial directory, which recovery would mistake for a log that has
+                // lost data.
                 let _ = fs::remove_dir_all(&segments.directory);
             })?;
         } else {

@@ -1,5 +1,5 @@
-//! A log's side of its background tasks: holding them back until they may run, and taking their
-//! results.
+//! Manages a log's background tasks from the event loop: holds each back until it may run, and
+//! applies its result.
 
 pub(super) mod preparer;
 pub(super) mod queue;
@@ -16,15 +16,15 @@ use self::tasks::{Confirmed, Done, LogFiles, Task};
 use super::{PartitionLog, StorageError};
 use crate::kafka::types::Offset;
 
-/// What a task waits for. Later tasks wait behind it.
+/// The condition that a held task waits for. Later tasks wait behind it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Gate {
     Open,
-    /// The log's writes in flight.
+    /// The task waits for the log's writes in flight.
     Writes,
-    /// The journal entry that announces it, which is in no group yet.
+    /// The task waits for its journal entry, which has not been added to a journal group yet.
     JournalEntry,
-    /// The journal group with this sequence number.
+    /// The task waits until the journal group with this sequence number is durable.
     JournalGroup(u64),
 }
 
@@ -32,12 +32,13 @@ pub(super) enum Gate {
 pub(super) struct Background {
     pub(super) queue: Arc<Queue<LogFiles>>,
     held: VecDeque<(Gate, Task)>,
-    /// Unfinished tasks that the event loop's writes must not overtake.
+    /// The number of unfinished tasks that the event loop's writes must not overtake.
     barriers: usize,
-    /// Tasks in the queue whose results were not taken, or more. At zero, polling need not touch
-    /// the queue's memory.
+    /// An upper bound on the queued tasks whose results have not been taken. At zero, polling need
+    /// not touch the queue's memory.
     queued: usize,
-    /// A deleted log's directory of the same name has not been removed yet.
+    /// Whether all tasks are held because a deleted log of the same name still occupies the
+    /// directory.
     pub(super) awaits_directory: bool,
 }
 
@@ -46,12 +47,13 @@ impl Background {
         Background { queue, held: VecDeque::new(), barriers: 0, queued: 0, awaits_directory: false }
     }
 
-    /// A log outside a shard's storage has nobody to wake it, so it waits for its barriers.
+    /// Returns whether the log is outside a shard's storage. Nothing wakes such a log, so it blocks
+    /// on its barrier tasks.
     pub(super) fn is_standalone(&self) -> bool {
         self.queue.notifier().is_none()
     }
 
-    /// Has the shard call the log again.
+    /// Wakes the shard, so that it polls this log again.
     pub(super) fn wake(&self) {
         self.queue.notifier().into_iter().for_each(Notifier::notify);
     }
@@ -75,7 +77,8 @@ impl Background {
         !self.held.is_empty()
     }
 
-    /// The pending journal entries are in group `sequence` or earlier ones.
+    /// Records that the pending journal entries are now in group `sequence` or earlier, so that
+    /// their tasks wait for that group.
     pub(super) fn journaled(&mut self, sequence: u64) {
         for (gate, _) in self.held.iter_mut().filter(|(gate, _)| *gate == Gate::JournalEntry) {
             *gate = Gate::JournalGroup(sequence);
@@ -98,8 +101,9 @@ impl Background {
         self.queue.push(task);
     }
 
-    /// A new log start offset is about to be pushed. Drops the last one with its confirmation, if it
-    /// still waits and no task relies on it: starts can come faster than they are stored.
+    /// Withdraws the last queued change of the log start offset, with its confirmation, before a
+    /// newer one is pushed. It is withdrawn only if it has not started and no task relies on it.
+    /// This bounds the queue when start offsets change faster than they are stored.
     pub(super) fn supersede_start(&mut self) {
         if self.holds_tasks() {
             return;
@@ -124,8 +128,9 @@ impl Background {
 }
 
 impl PartitionLog {
-    /// The log start offset that its files have, and its journal if there is one. The files alone do
-    /// not suffice, since replaying an earlier restart or deletion rebuilds them from the journal.
+    /// Returns the log start offset that is stored in both the log's files and its journal, if it
+    /// has one. The files alone do not suffice, since replaying an earlier restart or deletion
+    /// rebuilds them from the journal.
     pub(crate) fn stored_start_offset(&self) -> Offset {
         let in_files = self.confirmed.start_offset.min(self.start_offset);
         self.journaled.as_ref().map_or(in_files, |log| log.start_offset.min(in_files))
@@ -137,7 +142,8 @@ impl PartitionLog {
         self.confirmed.cuts < self.cuts || self.segments.background.awaits_directory
     }
 
-    /// Counts the changes so far as stored once their tasks have run.
+    /// Queues a marker that confirms the truncations, restarts and start offsets so far as stored,
+    /// once their tasks have run.
     pub(super) fn confirm_changes(&mut self) {
         let confirmed = Confirmed { start_offset: self.start_offset, cuts: self.cuts };
         self.segments.background.push(Task::Confirm(confirmed));

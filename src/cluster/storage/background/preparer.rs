@@ -23,13 +23,16 @@ use crate::cluster::storage::disk::{device, space};
 use crate::runtime::measure::storage::StorageCounters;
 use crate::runtime::measure::threads;
 
-/// Zero-fill rate while no log is about to roll: about a tenth of what a plain SSD writes.
+/// The rate of zero-filling while no log is about to roll, in bytes per second. It is about a tenth
+/// of what an ordinary SSD writes.
 const FILL_BYTES_PER_SECOND: u64 = 64 << 20;
 
-/// Logs whose background tasks can run at the same time.
+/// The number of threads for background tasks, and so the number of logs whose tasks can run at the
+/// same time.
 const TASK_THREADS: usize = 4;
 
-/// Suffix of a segment prepared ahead. It is renamed after the roll, when its base offset is known.
+/// The suffix of a segment file that is prepared ahead. The file is renamed after the roll, when
+/// its base offset is known.
 pub(in crate::cluster::storage) const PREPARED_SUFFIX: &str = ".prepared";
 
 /// Counts prepared files, so that no two of a process share a name.
@@ -39,12 +42,12 @@ static PREPARED_COUNT: AtomicU64 = AtomicU64::new(0);
 #[derive(Debug)]
 pub(in crate::cluster::storage) struct Prepared {
     pub(in crate::cluster::storage) path: PathBuf,
-    /// Opened with O_DIRECT if the spec says so.
+    /// The open file, with O_DIRECT if the segment settings require it.
     pub(in crate::cluster::storage) file: File,
     pub(in crate::cluster::storage) allocated_bytes: u64,
-    /// Bytes from its start that an expired segment has left written.
+    /// The number of leading bytes that an expired segment has already written; 0 for a new file.
     pub(in crate::cluster::storage) recycled_bytes: u64,
-    /// The free space that a new file left on the disk.
+    /// The disk's free bytes just after a new file was created; `None` for a recycled file.
     pub(in crate::cluster::storage) available_bytes: Option<u64>,
 }
 
@@ -82,7 +85,8 @@ pub(in crate::cluster::storage) struct Order {
     allocated_bytes: u64,
     outcome: Mutex<Outcome>,
     is_urgent: AtomicBool,
-    /// Urgent orders of the process that are not done.
+    /// The number of unfinished urgent orders in the process. While it is above zero, zero-fills
+    /// run at full speed.
     urgent: Arc<AtomicUsize>,
     notifier: Option<Notifier>,
 }
@@ -95,7 +99,7 @@ enum Outcome {
 }
 
 impl Order {
-    /// Fills at full speed from now on.
+    /// Marks the order as urgent, so that zero-fills run at full speed until it is done.
     pub(in crate::cluster::storage) fn hurry(&self) {
         if !self.is_urgent.swap(true, Ordering::Relaxed) {
             self.urgent.fetch_add(1, Ordering::Relaxed);
@@ -106,7 +110,7 @@ impl Order {
         matches!(*lock(&self.outcome), Outcome::Pending)
     }
 
-    /// See [`Prepared::available_bytes`]. It is known once the file is ready.
+    /// Returns [`Prepared::available_bytes`] once the file is ready, and `None` before.
     pub(in crate::cluster::storage) fn available_bytes(&self) -> Option<u64> {
         match &*lock(&self.outcome) {
             Outcome::Finished(Ok(prepared)) => prepared.available_bytes,
@@ -114,7 +118,7 @@ impl Order {
         }
     }
 
-    /// The result, if there is one. Otherwise the order is cancelled.
+    /// Takes the order's result. If there is none yet, cancels the order and returns `None`.
     pub(in crate::cluster::storage) fn take(&self) -> Option<Result<Prepared, StorageError>> {
         match std::mem::replace(&mut *lock(&self.outcome), Outcome::Taken) {
             Outcome::Finished(result) => Some(result),
@@ -162,8 +166,8 @@ impl Job for Order {
     }
 }
 
-/// Handle of the background threads that serve all logs of a process. They end when the last
-/// handle and the last log are dropped.
+/// A handle to the background threads that serve all logs of a process. The threads end when the
+/// last handle and the last log are dropped.
 #[derive(Clone, Debug)]
 pub struct Preparer {
     orders: Sender<Arc<dyn Job>>,
@@ -175,7 +179,7 @@ pub struct Preparer {
 }
 
 impl Preparer {
-    /// The same threads, for logs whose writes can be made to fail.
+    /// Returns a handle to the same threads, whose logs are subject to the injected `faults`.
     pub fn with_faults(self, faults: Arc<DiskFaults>) -> Preparer {
         Preparer { faults: Some(faults), ..self }
     }
@@ -189,9 +193,10 @@ impl Preparer {
         Arc::clone(&self.activity)
     }
 
-    /// Starts the threads.
+    /// Starts the background threads.
     ///
-    /// Errors: [`StorageError::Io`] if a thread cannot be started.
+    /// # Errors
+    /// [`StorageError::Io`] if a thread cannot be started.
     pub fn start() -> Result<Preparer, StorageError> {
         let activity = Arc::default();
         let orders = start_threads("log-preparer", 1, &activity)?;
@@ -201,7 +206,8 @@ impl Preparer {
         Ok(Preparer { orders, tasks, reclaimer, urgent: Arc::default(), faults: None, activity })
     }
 
-    /// Without threads: the caller runs the jobs, in the order it likes.
+    /// Creates a preparer without threads. The caller receives its jobs, and runs them in any
+    /// order.
     pub(in crate::cluster::storage) fn manual() -> (Preparer, Receiver<Arc<dyn Job>>) {
         let (tasks, jobs) = unbounded();
         let (orders, reclaimer) = (tasks.clone(), Reclaimer::default());
@@ -233,7 +239,7 @@ impl Preparer {
             urgent: Arc::clone(&self.urgent),
             notifier,
         });
-        // The thread outlives every sender.
+        // The send cannot fail, because the thread outlives every sender.
         let _ = self.orders.send(Arc::clone(&order) as Arc<dyn Job>);
         order
     }

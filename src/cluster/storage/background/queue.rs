@@ -48,10 +48,11 @@ impl Notifier {
 
 #[derive(Debug)]
 pub(in crate::cluster::storage) struct Queue<E: Executor> {
-    /// Locked while a task runs. The event loop takes it only to open and close.
+    /// The executor, which is locked while a task runs. The event loop locks it only to open and
+    /// close a log.
     executor: Mutex<E>,
     state: Mutex<State<E>>,
-    /// Lets the event loop poll without locking.
+    /// Whether results are waiting, so that the event loop can poll without locking.
     has_results: AtomicBool,
     threads: Sender<Arc<dyn Job>>,
     notifier: Option<Notifier>,
@@ -97,7 +98,7 @@ impl<E: Executor> Queue<E> {
         }
     }
 
-    /// The result of the oldest finished task that was not taken yet.
+    /// Takes the result of the oldest finished task, if there is one.
     pub(in crate::cluster::storage) fn take_result(&self) -> Option<Result<E::Done, StorageError>> {
         if !self.has_results.load(Ordering::Acquire) {
             return None;
@@ -132,7 +133,7 @@ impl<E: Executor> Queue<E> {
     }
 
     fn schedule(self: &Arc<Self>) {
-        // The threads outlive every sender.
+        // The send cannot fail, because the threads outlive every sender.
         let _ = self.threads.send(Arc::clone(self) as Arc<dyn Job>);
     }
 
@@ -151,7 +152,8 @@ impl<E: Executor> Queue<E> {
 }
 
 impl<E: Executor> Job for Queue<E> {
-    /// One task, then back to the end of the line: a busy log does not starve the others.
+    /// Runs one task and then reschedules the queue behind the others, so that a busy log does not
+    /// starve them.
     fn run(self: Arc<Self>) {
         self.run_next(&mut lock(&self.executor));
         let has_more = {
@@ -166,7 +168,8 @@ impl<E: Executor> Job for Queue<E> {
     }
 }
 
-/// Ignores poisoning: the guarded values are consistent between any two statements.
+/// Locks `mutex`, ignoring poisoning, since the guarded values are consistent between any two
+/// statements.
 pub(in crate::cluster::storage) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

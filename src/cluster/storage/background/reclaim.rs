@@ -20,15 +20,18 @@ use crate::cluster::storage::segment::{index_path, remove_if_there, remove_segme
 use crate::runtime::measure::storage::{Counter, StorageCounters};
 use crate::runtime::measure::threads;
 
-/// Files are truncated to multiples of this.
+/// The granularity of the steps, in bytes: files are truncated to multiples of it.
 const STEP_BYTES: u64 = 256 << 10;
-/// The mean pause between steps. Each is random: replicas that share a device delete at the same
-/// time, and with equal pauses their discards would queue behind each other at every step.
+/// The mean pause between steps. Each pause is random, because replicas that share a device delete
+/// at the same time, and with equal pauses their discards would queue behind each other at every
+/// step.
 const PAUSE: Duration = Duration::from_millis(8);
-/// After this many pauses without a write, the rest is freed at once.
+/// After this many consecutive pauses in which the process wrote nothing, the remainder of a file
+/// is freed at once.
 const IDLE_PAUSES: u32 = 32;
 
-/// Handle of the thread; the default has none and frees at once.
+/// A handle to the thread that frees segments gradually. The default handle has no thread, and
+/// frees them at once.
 #[derive(Clone, Debug, Default)]
 pub(in crate::cluster::storage) struct Reclaimer(Option<Sender<PathBuf>>);
 
@@ -39,7 +42,8 @@ impl Reclaimer {
             for first in &paths {
                 let mut budget = Budget::new(written_bytes());
                 for path in [first].into_iter().chain(paths.try_iter()) {
-                    // It may have gone with its log. After other errors the close frees the rest.
+                    // Errors are ignored: the file may have been deleted with its log, and
+                    // otherwise closing it frees the remainder.
                     let _ = free(&path, &mut budget);
                 }
             }
@@ -47,7 +51,8 @@ impl Reclaimer {
         Ok(Reclaimer(Some(sender)))
     }
 
-    /// Removes the segment at `path`; its space follows, at once if the disk is full.
+    /// Removes the segment at `path` from its log. Its space is freed gradually, or at once if the
+    /// disk is full.
     pub(in crate::cluster::storage) fn remove(&self, path: &Path) -> Result<(), StorageError> {
         let Some(paths) = self.0.as_ref().filter(|_| !reserve::is_short()) else {
             return remove_segment(path);
@@ -59,19 +64,19 @@ impl Reclaimer {
             Err(error) if space::is_full(&error) => return remove_segment(path),
             renamed => renamed.map_err(StorageError::io("remove the file", path))?,
         }
-        // The thread outlives every sender.
+        // The send cannot fail, because the thread outlives every sender.
         let _ = paths.send(deleted);
         Ok(())
     }
 }
 
-/// What the process has written to segments.
+/// Returns the total bytes that the process has written to segments.
 fn written_bytes() -> u64 {
     let counters = StorageCounters::global();
     counters.get(Counter::PayloadBytes) + counters.get(Counter::PaddingBytes)
 }
 
-/// How much may be freed before the next pause.
+/// The number of bytes that may be freed before the next pause.
 struct Budget {
     bytes: u64,
     written_bytes: u64,
@@ -83,14 +88,16 @@ impl Budget {
         Budget { bytes: 0, written_bytes, idle_pauses: 0 }
     }
 
-    /// After a pause.
+    /// Refills the budget after a pause, with an eighth more than was written meanwhile and at
+    /// least one step.
     fn refill(&mut self, written_bytes: u64) {
         let written = written_bytes - std::mem::replace(&mut self.written_bytes, written_bytes);
         self.idle_pauses = if written == 0 { self.idle_pauses + 1 } else { 0 };
         self.bytes = (self.bytes + written + written / 8).max(STEP_BYTES);
     }
 
-    /// The length to which a file of `length` may shrink now.
+    /// Spends the budget on a file of `length` bytes, and returns the length to which it may shrink
+    /// now.
     fn spend(&mut self, length: u64) -> u64 {
         if self.idle_pauses >= IDLE_PAUSES {
             return 0;
@@ -110,8 +117,9 @@ fn free(path: &Path, budget: &mut Budget) -> io::Result<()> {
     })
 }
 
-/// Leaves the last step to the close, and leaves a file alone that has another name: a backup's.
-/// `pause` returns the bytes written so far.
+/// Truncates the unlinked `file` in steps, leaving the last step to its close. A file with another
+/// hard link, such as a backup's, is left alone. `pause` waits between steps, and returns the bytes
+/// written so far.
 fn shrink(file: &File, budget: &mut Budget, mut pause: impl FnMut() -> u64) -> io::Result<()> {
     let metadata = file.metadata()?;
     let mut length = metadata.len();
@@ -131,7 +139,8 @@ fn shrink(file: &File, budget: &mut Budget, mut pause: impl FnMut() -> u64) -> i
 mod tests {
     use super::*;
 
-    /// The file's length in steps at each pause, during which `bytes_per_pause` are written.
+    /// Shrinks a file of `steps` steps, and returns its length in steps at each pause.
+    /// `bytes_per_pause` are written during each pause.
     fn lengths(file: &File, steps: u64, bytes_per_pause: u64) -> Vec<u64> {
         file.set_len(steps * STEP_BYTES).unwrap();
         let mut seen = Vec::new();

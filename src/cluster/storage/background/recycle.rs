@@ -26,24 +26,25 @@ use crate::cluster::storage::disk::allocation::SegmentSpec;
 use crate::cluster::storage::disk::{device, reserve, space};
 use crate::cluster::storage::segment::index_path;
 
-/// Unused spare files of a log. Retention is not in step with rolls, so two segments may expire
-/// between two rolls and none before the next.
+/// The most unused spare files that a log keeps. Retention is not in step with rolls, so two
+/// segments may expire between two rolls and none before the next.
 pub(in crate::cluster::storage) const SPARES_MAX: usize = 2;
 
-/// An expired segment under a prepared file's name.
+/// The file of an expired segment, renamed like a prepared file so that it can be reused.
 #[derive(Clone, Debug)]
 pub(in crate::cluster::storage) struct Spare {
     pub(in crate::cluster::storage) path: PathBuf,
     bytes: u64,
     written_bytes: u64,
-    /// The event loop sets it. The task that names the file may wait behind many seals, and the
-    /// segments that expire meanwhile must still be kept.
+    /// Whether the event loop has begun to write a segment to the file. A used spare must not count
+    /// against the limit, although the task that renames it may wait behind many seals.
     is_used: Arc<AtomicBool>,
 }
 
 impl Spare {
-    /// Renames the segment at `path`. `None` if it does not exist, has a second name (a backup's),
-    /// is larger than segments now are, or if a full disk needs its space.
+    /// Renames the segment at `path` to a spare. Returns `None` if it does not exist, has another
+    /// hard link (such as a backup's), is larger than segments now are, or if a full disk needs its
+    /// space.
     pub(super) fn take(
         path: &Path,
         spec: SegmentSpec,
@@ -62,7 +63,7 @@ impl Spare {
         reserve::with_space(path, space::is_full, || fs::rename(path, &spare))
             .map_err(StorageError::io("recycle the segment", path))?;
         let mut written_bytes = device::written_bytes(&spare);
-        // Only a seal has zeroed the rest already.
+        // Zero the remainder of the file, unless the segment's seal has done so already.
         if spec.zero_rest(&spare, written_bytes - written_bytes % spec.block_bytes as u64)? {
             written_bytes = spec.capacity_bytes;
         }
@@ -70,7 +71,7 @@ impl Spare {
         Ok(Some(Spare { path: spare, bytes, written_bytes, is_used: Arc::default() }))
     }
 
-    /// Whether a segment is being written to it.
+    /// Returns whether a segment is being written to this file.
     pub(in crate::cluster::storage) fn is_used(&self) -> bool {
         self.is_used.load(Ordering::Relaxed)
     }

@@ -18,14 +18,14 @@ use crate::cluster::storage::segment::remove_if_there;
 
 pub(in crate::cluster::storage) const SPARE_SUFFIX: &str = ".spare.tmp";
 
-/// A device writes this much whole or not at all.
+/// The size of a sector in bytes, which a device writes either whole or not at all.
 const SECTOR_BYTES: usize = 512;
 
 type Exchange = fn(&Path, &Path) -> io::Result<()>;
 
 #[derive(Debug)]
 pub(super) struct SmallFiles {
-    /// `None` if the log does not recycle.
+    /// The function that atomically exchanges two names; `None` if the log does not recycle.
     exchange: Option<Exchange>,
     checkpoints: Vec<PathBuf>,
     indexes: Vec<PathBuf>,
@@ -39,8 +39,9 @@ impl SmallFiles {
         SmallFiles { exchange, checkpoints: Vec::new(), indexes: Vec::new() }
     }
 
-    /// As [`checkpoint::replace`]. The directory must be synced before `path` is replaced again:
-    /// until then, a power loss can give the spare its old name back.
+    /// Replaces the file at `path` like [`checkpoint::replace`]. The directory must be synced
+    /// before `path` is replaced again: until then, a power loss can give the spare its old name
+    /// back.
     pub(super) fn replace(&mut self, path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
         match self.exchange {
             Some(exchange) => self.replace_by_spare(path, bytes, device::sync_data, exchange),
@@ -48,8 +49,8 @@ impl SmallFiles {
         }
     }
 
-    /// As [`checkpoint::replace_unsynced`]. More than a sector goes to a new file, because a mixture
-    /// of two versions could pass for a whole one.
+    /// Replaces the file at `path` like [`checkpoint::replace_unsynced`]. Contents longer than a
+    /// sector go to a new file, because a torn mixture of two versions could pass for a valid one.
     pub(super) fn replace_unsynced(
         &mut self,
         path: &Path,
@@ -78,7 +79,8 @@ impl SmallFiles {
         }
         let write = || {
             sync(&overwrite(&spare, bytes)?)?;
-            // This is the file's first version, or the file system cannot exchange names.
+            // The exchange fails for the file's first version, or if the file system does not
+            // support it.
             exchange(&spare, path).or_else(|_| fs::rename(&spare, path))
         };
         reserve::with_space(path, space::is_full, write)
@@ -95,7 +97,8 @@ impl SmallFiles {
         Ok(())
     }
 
-    /// As [`checkpoint::replace`].
+    /// Stores an index like [`checkpoint::replace`], reusing the file of an expired segment's index
+    /// if there is one.
     pub(super) fn store_index(&mut self, path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
         let Some(spare) = self.indexes.pop() else { return checkpoint::replace(path, bytes) };
         let write = || {
@@ -118,7 +121,8 @@ fn spare_path(path: &Path) -> PathBuf {
     name.into()
 }
 
-/// Creates the file if it is missing, or if a backup links to it.
+/// Overwrites the file at `path` in place with `bytes`. Creates a new file if it is missing, or if
+/// a backup has a hard link to it.
 fn overwrite(path: &Path, bytes: &[u8]) -> io::Result<File> {
     if fs::metadata(path).is_ok_and(|it| it.nlink() > 1) {
         fs::remove_file(path)?;

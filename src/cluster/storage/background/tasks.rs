@@ -31,10 +31,11 @@ use crate::kafka::types::{LeaderEpoch, Offset, TopicId};
 use crate::runtime::engine::helper::start_write_back;
 use crate::runtime::measure::storage::{Counter, StorageCounters};
 
-/// Bounds what recovery scans of a log that defers its syncs.
+/// The most seals that a log with deferred syncs postpones before it runs them all. This bounds the
+/// segments that recovery must scan.
 const DEFERRED_SEALS_MAX: usize = 64;
 
-/// Segments are named by their base offsets.
+/// A blocking file operation of a log. Segments are identified by their base offsets.
 #[derive(Debug)]
 pub(in crate::cluster::storage) enum Task {
     /// Creates the directory and its first segment.
@@ -53,7 +54,8 @@ pub(in crate::cluster::storage) enum Task {
     Allocate {
         segment: Offset,
         bytes: u64,
-        /// The topic's segment size, which may have changed.
+        /// The topic's current segment size in bytes, which may have changed since the log was
+        /// opened.
         capacity_bytes: u64,
     },
     /// Starts write-back of the first `bytes` of a segment.
@@ -61,14 +63,14 @@ pub(in crate::cluster::storage) enum Task {
         segment: Offset,
         bytes: u64,
     },
-    /// Journal layout: writes batches to their segment, without a sync.
+    /// Writes batches to their segment, without a sync. Only the journal layout uses this.
     Write {
         segment: Offset,
         position: u64,
         data: Bytes,
     },
-    /// Journal layout: makes the writes so far durable, unless the log is on `shared_device`, whose
-    /// file system the checkpoint syncs afterwards.
+    /// Makes the writes so far durable, for a journal checkpoint. A log on `shared_device` skips
+    /// its own sync, because the checkpoint syncs that whole file system afterwards.
     Sync {
         shared_device: Option<u64>,
     },
@@ -77,14 +79,15 @@ pub(in crate::cluster::storage) enum Task {
     SyncUnsealed(Vec<Offset>),
     Seal(Box<Seal>),
     Truncate(Box<Truncation>),
-    /// Removes all segments; the log starts at this offset.
+    /// Removes all segments, and restarts the log at this offset.
     Restart(Offset),
     /// Syncs `unsealed`, stores the log start offset, and removes `expired`.
     AdvanceStart {
         start: LogStart,
         unsealed: Vec<Offset>,
         expired: Vec<Offset>,
-        /// The topic's segment size, which may have changed.
+        /// The topic's current segment size in bytes, which may have changed since the log was
+        /// opened.
         capacity_bytes: u64,
     },
     /// Does nothing: its result tells the log that the tasks before it have run.
@@ -106,41 +109,44 @@ pub(in crate::cluster::storage) struct Seal {
     pub(in crate::cluster::storage) index: Arc<Index>,
     pub(in crate::cluster::storage) end_offset: Offset,
     pub(in crate::cluster::storage) end_position: u64,
-    /// The topic's segment size, which may have changed.
+    /// The topic's current segment size in bytes, which may have changed since the log was opened.
     pub(in crate::cluster::storage) capacity_bytes: u64,
     pub(in crate::cluster::storage) largest_timestamp_ms: i64,
-    /// As of `end_offset`.
+    /// The log's leader epochs as of `end_offset`.
     pub(in crate::cluster::storage) epochs: Vec<(LeaderEpoch, Offset)>,
-    /// As of `end_offset`.
+    /// The log's producer state as of `end_offset`.
     pub(in crate::cluster::storage) producers: Producers,
 }
 
 #[derive(Debug)]
 pub(in crate::cluster::storage) struct Truncation {
-    /// The segment that is cut, as it is afterwards.
+    /// The segment that is truncated, described as it is after the truncation.
     pub(in crate::cluster::storage) kept: Seal,
-    /// If not, the position is looked up on disk and the segment is sealed there.
+    /// Whether `kept.end_position` is exact. If not, the task finds the position on disk and seals
+    /// the segment there.
     pub(in crate::cluster::storage) is_position_known: bool,
-    /// No write went past this byte.
+    /// The byte position that no write to the segment has passed.
     pub(in crate::cluster::storage) written_end: u64,
-    /// Kept batches from here on are written after the truncation.
+    /// The offset from which the kept batches have not been written yet. They are written after the
+    /// truncation.
     pub(in crate::cluster::storage) issued_offset: Offset,
     pub(in crate::cluster::storage) removed: Vec<Offset>,
 }
 
-/// What a log learns from a finished task.
+/// The result of a finished task, which the log applies on the event loop.
 #[derive(Debug)]
 pub(in crate::cluster::storage) enum Done {
     Nothing,
-    /// Files are as the log expects them: writes may go on.
+    /// A barrier task has finished, so the log's writes may continue.
     Unblocked,
-    /// As `Unblocked`, after a truncation to `end_offset` that looked its position up.
+    /// A truncation to `end_offset` has finished and found its byte position. The log's writes may
+    /// continue.
     Located {
         segment: Offset,
         end_offset: Offset,
         end_position: u64,
     },
-    /// As `Unblocked`; the spare files are gone too.
+    /// A restart has finished and removed the spare files. The log's writes may continue.
     Restarted,
     Recycled(Vec<Spare>),
     Sealed(Offset),
@@ -149,27 +155,30 @@ pub(in crate::cluster::storage) enum Done {
     Confirmed(Confirmed),
 }
 
-/// The background side of one log.
+/// The state of one log that background threads use to run its tasks.
 #[derive(Debug)]
 pub(in crate::cluster::storage) struct LogFiles {
     directory: PathBuf,
     spec: SegmentSpec,
     reclaimer: Reclaimer,
-    /// Each until it is named as a segment.
+    /// The recycled files, each of which stays here until it is renamed to a segment.
     spares: Vec<Spare>,
     small_files: SmallFiles,
-    /// One for each segment that is reserved in one piece, until it is trimmed or removed.
+    /// The space allowance of each segment that is preallocated in one piece, held until the
+    /// segment is trimmed or removed.
     allowances: BTreeMap<Offset, Allowance>,
-    /// As stored.
+    /// The recovery point as it is stored on disk.
     pub(in crate::cluster::storage) recovery_point: Offset,
     /// The segment that [`Task::Write`] wrote last.
     writing: Option<(Offset, File)>,
-    /// See [`SegmentSpec::defers_syncs`]. They run before any task that relies on them.
+    /// The seals postponed under [`SegmentSpec::defers_syncs`]. They run before any task that
+    /// relies on them.
     deferred: Vec<Seal>,
-    /// The start of a log that has deferred all its syncs so far. Its retention does not sync
-    /// either: it has nothing durable to lose.
+    /// The log start of a log that has deferred all its syncs so far. Retention does not sync such
+    /// a log either, since it has nothing durable to lose.
     unsynced_start: Option<LogStart>,
-    /// The next rename may name the first segment. That is never deferred: recovery begins there.
+    /// Whether the next rename may name the log's first segment. The sync of that name is never
+    /// deferred, because recovery begins there.
     lacks_first_segment: bool,
     has_unsynced_names: bool,
     has_unsynced_directory: bool,
@@ -206,7 +215,8 @@ impl Executor for LogFiles {
                 Ok(Done::Nothing)
             }
             Task::WriteBack { segment, bytes } => {
-                // Only a hint: the seal syncs the segment and reports errors.
+                // Errors are ignored, because write-back is only a hint. The seal syncs the segment
+                // and reports errors.
                 if let Ok(file) = open(&self.path(segment)) {
                     start_write_back(&file, bytes);
                 }
@@ -298,7 +308,8 @@ impl LogFiles {
         segment_path(&self.directory, segment)
     }
 
-    /// The topic id is stored first: after a crash nothing else says whose records these are.
+    /// Creates the log's directory and first segment. The topic id is stored first, because after a
+    /// crash nothing else identifies the topic of the records.
     fn create(
         &mut self,
         topic_id: TopicId,
@@ -314,7 +325,8 @@ impl LogFiles {
             device::sync_directory(directory)?;
         }
         spec.create(&self.path(segment), spec.allocation(0), || Ok(()))?;
-        // A journaled log leaves its names, like its records, to the checkpoints' syncs.
+        // A journaled log does not sync its file names here. The journal's checkpoints sync them,
+        // like its records.
         if spec.defers_syncs && syncs_names {
             let start = LogStart { offset: segment, first_segment: Some(segment) };
             log_start::create_unsynced(directory, start)?;
@@ -324,7 +336,7 @@ impl LogFiles {
         if syncs_names { self.sync_names() } else { Ok(()) }
     }
 
-    /// Makes the directory's entries durable, and its own name.
+    /// Syncs the log's directory, and also its parent if the directory is new.
     pub(in crate::cluster::storage) fn sync_names(&mut self) -> Result<(), StorageError> {
         device::sync_directory(&self.directory)?;
         self.has_unsynced_names = false;
@@ -344,7 +356,8 @@ impl LogFiles {
             Some((open, file)) if open == segment => file,
             _ => {
                 let is_new = !path.exists();
-                // Recovery begins at the lowest name, so the second must not outlive the first.
+                // Recovery begins at the lowest name, so the first segment's name must be durable
+                // before the second exists.
                 if is_new && self.has_unsynced_names && list_segments(&self.directory)?.len() == 1 {
                     self.sync_names()?;
                 }
@@ -367,7 +380,8 @@ impl LogFiles {
         self.writing = None;
     }
 
-    /// Earlier segments were sealed before this one was written.
+    /// Syncs the segment that was written last and any new names, unless the log is on
+    /// `shared_device`. Earlier segments were synced by their seals.
     fn sync_written(&mut self, shared_device: Option<u64>) -> Result<(), StorageError> {
         let is_on = |device| fs::metadata(&self.directory).is_ok_and(|it| it.dev() == device);
         if shared_device.is_some_and(is_on) {
@@ -384,10 +398,12 @@ impl LogFiles {
         std::mem::take(&mut self.deferred).iter().try_for_each(|seal| self.seal(seal))
     }
 
-    /// The recovery point moves last: only over what is on the device.
+    /// Trims, syncs and indexes a rolled segment. The recovery point advances last, so that it
+    /// covers only what is on the device.
     fn seal(&mut self, seal: &Seal) -> Result<(), StorageError> {
         let path = self.path(seal.segment);
-        // Either way no stale bytes remain, but a trim frees blocks that the file will need again.
+        // Zeroing and trimming both remove stale bytes, but a trim frees blocks that a recycled
+        // file will need again.
         let spec = SegmentSpec { capacity_bytes: seal.capacity_bytes, ..self.spec };
         let is_zeroed = spec.recycles()
             && !spec.defers_syncs
@@ -430,8 +446,8 @@ impl LogFiles {
         Ok(())
     }
 
-    /// The recovery point is lowered first, so a crash leaves a log that is longer than asked for,
-    /// never one with a hole.
+    /// Truncates the log's files. The recovery point is lowered first, so a crash may leave the log
+    /// longer than requested, but never with a hole.
     fn truncate(&mut self, truncation: Truncation) -> Result<Done, StorageError> {
         let Truncation { mut kept, is_position_known, written_end, issued_offset, removed } =
             truncation;
@@ -467,7 +483,8 @@ impl LogFiles {
         Ok(Done::Located { segment, end_offset, end_position: kept.end_position })
     }
 
-    /// The seals before this task have stored the producer state.
+    /// Durably stores the log start, after syncing the `unsealed` segments. The producer state of
+    /// expired batches was stored by the earlier seals.
     fn store_start(&mut self, start: LogStart, unsealed: &[Offset]) -> Result<(), StorageError> {
         self.seal_deferred()?;
         self.sync_segments(unsealed)?;
@@ -477,12 +494,14 @@ impl LogFiles {
         self.store_checkpoint(log_start::FILE, &start.text())
     }
 
-    /// Expired segments are never sealed; only their producers are kept.
+    /// Stores the log start without a sync. Expired segments are dropped without being sealed, and
+    /// only their producer state is stored.
     fn store_unsynced_start(&mut self, start: LogStart) -> Result<(), StorageError> {
         let expired = self.deferred.partition_point(|it| Some(it.segment) < start.first_segment);
         if let Some(last) = self.deferred.drain(..expired).next_back() {
             let path = self.directory.join(producer_state::FILE);
-            // Recovery does not use a file that a power loss has torn.
+            // No sync is needed, because recovery ignores a producer state file that a power loss
+            // has torn.
             self.small_files
                 .replace_unsynced(&path, producer_state::text(&last.producers).as_bytes())?;
         }
@@ -507,7 +526,8 @@ impl LogFiles {
             self.allowances.remove(&segment);
             StorageCounters::global().mark(Counter::Deletions);
         }
-        // Under its old name, recovery would remove a file with the appends that it gets next.
+        // Sync the new spares' names. If a crash restored an old name, recovery would remove the
+        // file as expired, together with its new appends.
         if self.spares.len() > known && self.unsynced_start.is_none() {
             self.sync_names()?;
         }
@@ -526,7 +546,7 @@ impl LogFiles {
         self.reclaimer.remove(path)
     }
 
-    /// Durable once the directory is.
+    /// Removes the log's spare files. The removal is durable once the directory is synced.
     pub(in crate::cluster::storage) fn remove_spares(&mut self) -> Result<(), StorageError> {
         self.small_files.remove_spares()?;
         self.spares.drain(..).try_for_each(|spare| remove_if_there(&spare.path))

@@ -1,5 +1,5 @@
-//! Publishes what a broker's acknowledgements are waiting for, so that another thread can tell a
-//! hung disk from an idle or a slow one. [`super::watch`] has the rule.
+//! Publishes which disk operations a broker's acknowledgements are waiting for, so that another
+//! thread can tell a hung disk from an idle or a slow one. [`super::watch`] makes that decision.
 
 use std::cell::RefCell;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,9 +19,9 @@ thread_local! {
 pub(crate) enum Disk {
     /// The disk of the data directory.
     Data,
-    /// The disk of the journals, which may be the same.
+    /// The disk of the journals, which may be the same as the data disk.
     Journal,
-    /// Either of them: an event loop does not say which call blocks it.
+    /// Either disk. An event loop uses this, because it cannot say which call blocks it.
     Either,
 }
 
@@ -36,7 +36,8 @@ pub(crate) struct WaitId {
 /// The waits and completed operations of one broker.
 #[derive(Debug, Default)]
 pub(crate) struct DiskActivity {
-    /// Locked to open a log and to take a reading, but never to write.
+    /// One slot per waiter. The lock is taken to open a log and to take a reading, but never on the
+    /// write path.
     slots: Mutex<Vec<Weak<Slot>>>,
     next_waiter: AtomicU64,
     completions: AtomicU64,
@@ -107,7 +108,8 @@ impl Waiter {
         }
     }
 
-    /// Begins or ends a wait. One that continues keeps its age.
+    /// Begins or ends a wait, according to `is_waiting`. A wait that is already in progress keeps
+    /// its id, and so its age.
     pub(crate) fn set(&mut self, is_waiting: bool) {
         if !is_waiting {
             self.end();

@@ -1,4 +1,5 @@
-//! Disk space of a segment file under each [`Preparation`]: creating, extending, truncating.
+//! Manages the disk space of a segment file under each [`Preparation`]: creating, extending and
+//! truncating it.
 
 use std::fs::File;
 use std::io;
@@ -17,35 +18,37 @@ use crate::cluster::storage::memory::aligned::Chunk;
 use crate::kafka::types::Preparation;
 use crate::runtime::measure::storage::{Counter, StorageCounters};
 
-/// Files are filled and scanned in pieces of this size: the largest write whose latency is still
-/// near that of a small one (spec/io.md section 2, "Group commit").
+/// The size in bytes of the pieces in which files are filled and scanned. It is the largest write
+/// whose latency is still near that of a small one (spec/io.md section 2, "Group commit").
 pub(in crate::cluster::storage) const PIECE_BYTES: usize = 1 << 20;
 
-/// The most that [`SegmentSpec::zero_rest`] writes: two batches of the default maximum size.
+/// The most bytes that [`SegmentSpec::zero_rest`] writes. It equals two batches of the default
+/// maximum size.
 const ZEROED_REST_BYTES_MAX: u64 = 2 << 20;
 
-/// The length of ext4's largest extent.
+/// The length of ext4's largest extent, in bytes.
 const EXTENT_BYTES_MAX: u64 = 128 << 20;
 
-/// How the segment files of a log are made.
+/// The settings by which a log's segment files are created, allocated and synced.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::cluster::storage) struct SegmentSpec {
     pub(in crate::cluster::storage) capacity_bytes: u64,
-    /// The least that fallocate reserves; more follows as the log is written.
+    /// The fewest bytes that fallocate reserves. More are reserved as the segment is written.
     pub(in crate::cluster::storage) allocation_bytes_min: u64,
     pub(in crate::cluster::storage) preparation: Preparation,
-    /// Whether fallocate leaves the file size alone. Where appends are synced it does not, so that
-    /// a sync carries no size change.
+    /// Whether fallocate leaves the file size unchanged. Where appends are synced it sets the size
+    /// instead, so that a sync need not commit a size change.
     pub(in crate::cluster::storage) keeps_size: bool,
-    /// The `direct` mode leaves its appends in the device's cache. Any sync flushes all of that and
-    /// holds up the appends meanwhile, so its rolls do not sync.
+    /// Whether rolls postpone their syncs, as in the `direct` mode. That mode leaves its appends in
+    /// the device's cache, and any sync would flush all of them and delay new appends.
     pub(in crate::cluster::storage) defers_syncs: bool,
-    /// Whether a prepared file's name is durable before it takes appends. On a busy drive that
-    /// sync outlasts half a segment, so appends that are not synced themselves must not need it.
+    /// Whether a prepared file's name is synced before the file takes appends. On a busy disk that
+    /// sync takes longer than writing half a segment, so logs with unsynced appends skip it.
     pub(in crate::cluster::storage) syncs_prepared_name: bool,
     /// Whether write-back follows the appends closely, so that a seal has little left to sync.
     pub(in crate::cluster::storage) paces_write_back: bool,
-    /// Set if expired segments are reused, which only a shard's logs do.
+    /// The key of the commit group trailers. It is set if the log recycles expired segments, which
+    /// only a shard's logs do.
     pub(in crate::cluster::storage) trailer_key: Option<Key>,
     pub(in crate::cluster::storage) direct: bool,
     pub(in crate::cluster::storage) block_bytes: usize,
@@ -56,7 +59,8 @@ impl SegmentSpec {
         self.trailer_key.is_some()
     }
 
-    /// Byte after a commit group whose batches end at `batches_end`: its trailer and padding.
+    /// Returns the byte position after the trailer and padding of a commit group whose batches end
+    /// at `batches_end`.
     pub(in crate::cluster::storage) fn group_end(&self, batches_end: u64) -> u64 {
         let trailer_bytes = if self.recycles() && batches_end > 0 { TRAILER_BYTES } else { 0 };
         device::align_up(batches_end + trailer_bytes as u64, self.block_bytes)
@@ -67,7 +71,7 @@ impl SegmentSpec {
         self.group_end(position + batch_bytes as u64) <= self.capacity_bytes
     }
 
-    /// Space to allocate for a segment that is expected to take `wanted_bytes`.
+    /// Returns the bytes to allocate for a segment that is expected to take `wanted_bytes`.
     pub(in crate::cluster::storage) fn allocation(&self, wanted_bytes: u64) -> u64 {
         match self.preparation {
             Preparation::Growing => 0,
@@ -100,13 +104,13 @@ impl SegmentSpec {
         Ok(file)
     }
 
-    /// Reserves the first `bytes`. A file system without fallocate, or nearly full, may still take
-    /// the appends.
+    /// Preallocates the first `bytes` of `file`. It is no error if the file system lacks fallocate
+    /// or is nearly full, since the appends may still succeed.
     pub(in crate::cluster::storage) fn allocate(&self, file: &File, bytes: u64) -> io::Result<()> {
         if bytes == 0 || !space::may_reserve(file, bytes) {
             return Ok(());
         }
-        // The size of a zero-filled file shows how far the fill came.
+        // Zero-fill keeps the size too, so that the file's size shows how far the fill got.
         let flags = match self.keeps_size || self.preparation == Preparation::ZeroFill {
             true => FallocateFlags::KEEP_SIZE,
             false => FallocateFlags::empty(),
@@ -151,7 +155,8 @@ impl SegmentSpec {
             if self.direct {
                 activity::count_completion();
             } else {
-                // One sync at the end would send all of it to the device at once.
+                // Sync each piece, because one sync at the end would flood the device with the
+                // whole file.
                 device::sync_data(file)?;
             }
             StorageCounters::global().add(Counter::ZeroFillBytes, length);
@@ -159,12 +164,12 @@ impl SegmentSpec {
         Ok(())
     }
 
-    /// Durably erases the bytes from `position` on, none of which lie past `written_end`. `file` is
-    /// buffered.
+    /// Durably erases the bytes of the buffered `file` from `position` on. No written byte lies
+    /// past `written_end`.
     ///
-    /// The block that holds `position` is rewritten with its kept bytes unchanged. A device that
+    /// The block that contains `position` is rewritten with its kept bytes unchanged. A device that
     /// tears a sector could damage them. The next start then ends the log before the damage, and
-    /// the replica fetches them again.
+    /// the replica fetches the records again.
     pub(in crate::cluster::storage) fn erase(
         &self,
         file: &File,
@@ -184,8 +189,8 @@ impl SegmentSpec {
         device::sync_all(file)
     }
 
-    /// Writes zeros from byte `from` to the capacity if the file at `path` is nearly full, so that
-    /// all its blocks are written ones when it is recycled. Gives whether it did.
+    /// Writes zeros from byte `from` to the segment's capacity if the file at `path` is nearly
+    /// full, so that it has no unwritten extents when it is recycled. Returns whether it did.
     pub(in crate::cluster::storage) fn zero_rest(
         &self,
         path: &Path,
@@ -210,8 +215,9 @@ impl SegmentSpec {
         Ok(true)
     }
 
-    /// Frees what a rolled segment has beyond its last batch. Readers such as `kafka-dump-log` take
-    /// trailing zeros for damage; direct files keep their last block whole.
+    /// Truncates a rolled segment after its last commit group, because readers such as
+    /// `kafka-dump-log` mistake trailing zeros for corruption. Direct files keep their last block
+    /// whole.
     pub(in crate::cluster::storage) fn trim(
         &self,
         file: &File,
@@ -226,7 +232,7 @@ pub(in crate::cluster::storage) fn release_reservation(file: &File) -> io::Resul
     file.set_len(file.metadata()?.len())
 }
 
-/// Zeros in memory that is aligned for O_DIRECT.
+/// Returns `length` zero bytes in memory that is aligned for O_DIRECT.
 pub(in crate::cluster::storage) fn zeros(length: usize, block_bytes: usize) -> Bytes {
     let mut chunk = Chunk::new(length, device::memory_alignment(block_bytes));
     chunk.pad_to(length);

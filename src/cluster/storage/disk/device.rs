@@ -1,7 +1,8 @@
-//! What the directory's file system and device ask of O_DIRECT, and the opening of segment files.
+//! Finds the alignment that O_DIRECT needs in a directory, opens segment files, and syncs files and
+//! directories.
 //!
 //! A direct mode is verified, never assumed: file systems without a device accept O_DIRECT and keep
-//! the bytes in memory (spec/io.md finding 8), so the flag being set proves nothing alone.
+//! the bytes in memory (spec/io.md finding 8), so the flag alone proves nothing.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -19,32 +20,34 @@ use super::{space, substitute};
 use crate::cluster::storage::StorageError;
 use crate::cluster::storage::memory::aligned::MEMORY_ALIGNMENT_BYTES;
 
-/// Assumed where the device behind a directory is unknown: what today's disks use inside.
+/// The physical block size in bytes that is assumed if the device is unknown. Current disks use 4
+/// KiB internally.
 const PHYSICAL_BLOCK_BYTES_ASSUMED: usize = 4096;
 
-/// Of the files that O_DIRECT is checked with.
+/// The name prefix of the trial files with which O_DIRECT is checked.
 pub(in crate::cluster::storage) const TRIAL_PREFIX: &str = "direct-check-";
 
-/// `statfs` types that are named in messages.
+/// The `statfs` types of in-memory file systems, with the names that messages use for them.
 const FILE_SYSTEMS_IN_MEMORY: [(u64, &str); 2] = [(0x0102_1994, "tmpfs"), (0x8584_58f6, "ramfs")];
 
-/// What O_DIRECT needs on a directory that has it.
+/// The alignments that O_DIRECT requires in a directory that supports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DirectIo {
-    /// File positions and lengths must be multiples of this.
+    /// The alignment of file positions and lengths, in bytes.
     pub offset_align: usize,
-    /// Memory addresses must be multiples of this.
+    /// The alignment of memory addresses, in bytes.
     pub memory_align: usize,
-    /// What writes should be multiples of, so that neither the file system nor the device reads
-    /// before it writes: the largest of the alignments, the device's physical block and the file
-    /// system's block.
+    /// The write unit in bytes that avoids a read-modify-write in the file system and the device.
+    /// It is the largest of the two alignments, the device's physical block and the file system's
+    /// block.
     pub block_bytes: usize,
 }
 
-/// The unit every write in `directory` must be aligned to: 1 in the buffered modes; in the direct
-/// ones [`DirectIo::block_bytes`].
+/// Returns the alignment of writes in `directory`, in bytes: 1 in the buffered modes, and
+/// [`DirectIo::block_bytes`] in the direct ones.
 ///
-/// Errors: [`StorageError::DirectUnavailable`] if a direct mode cannot reach a device from here.
+/// # Errors
+/// [`StorageError::DirectUnavailable`] if a direct mode cannot reach a device from this directory.
 pub(in crate::cluster::storage) fn block_bytes(
     directory: &Path,
     mode: DurabilityMode,
@@ -55,7 +58,7 @@ pub(in crate::cluster::storage) fn block_bytes(
     if let Some(disk) = substitute::current() {
         return Ok(disk.block_bytes());
     }
-    // Shards may check the same directory at the same time.
+    // The name is unique, because shards may check the same directory at the same time.
     let trial = format!("{TRIAL_PREFIX}{}.tmp", uuid::Uuid::new_v4().simple());
     let direct = direct_io(&directory.join(trial))?;
     direct.map(|direct| direct.block_bytes).map_err(|reason| StorageError::DirectUnavailable {
@@ -65,25 +68,31 @@ pub(in crate::cluster::storage) fn block_bytes(
     })
 }
 
-/// The unit of buffered writes to recycled files in `directory`. The kernel would have to read a
-/// block that is overwritten in part.
+/// Returns the unit of buffered writes to recycled files in `directory`, in bytes. The kernel would
+/// have to read a block before overwriting a part of it.
 pub(in crate::cluster::storage) fn overwrite_block_bytes(directory: &Path) -> usize {
     substitute::current()
         .map_or_else(|| file_system_block_bytes(directory), |disk| disk.block_bytes())
 }
 
-/// Bytes of the file at `path` before its first hole or unwritten extent; 0 if that is unknown.
+/// Returns the bytes of the file at `path` before its first hole or unwritten extent, or 0 if that
+/// is unknown.
 pub(in crate::cluster::storage) fn written_bytes(path: &Path) -> u64 {
     File::open(path).map_or(0, |file| rustix::fs::seek(file, SeekFrom::Hole(0)).unwrap_or(0))
 }
 
-/// What O_DIRECT needs for files beside `trial`, a file that is made and removed again; or why it
-/// reaches no device there. The one check of everybody who writes directly, since the flag, and even
-/// a stated alignment, prove nothing: a trial write is looked for in the page cache.
+/// Returns the alignments that O_DIRECT requires in the directory of `trial`, or the reason why it
+/// reaches no device there.
 ///
-/// Errors: the trial file could not be made, looked at or removed, or the disk is full.
+/// The file `trial` is created and removed again. All code that writes with O_DIRECT uses this
+/// check. Neither the flag nor a reported alignment proves anything, so it makes a trial write and
+/// verifies that the page cache was bypassed.
+///
+/// # Errors
+/// Fails if the trial file cannot be created, inspected or removed, or if the disk is full.
 pub fn direct_io(trial: &Path) -> Result<Result<DirectIo, String>, StorageError> {
-    // A plain open first, so that a full or read-only disk is not blamed on O_DIRECT.
+    // Create the file without O_DIRECT first, so that a full or read-only disk is not blamed on
+    // O_DIRECT.
     File::create(trial).map_err(StorageError::io("create a file to check O_DIRECT with", trial))?;
     let checked = check_direct(trial);
     let removed = fs::remove_file(trial);
@@ -118,19 +127,19 @@ pub(in crate::cluster::storage) fn open_segment(
     Ok(file)
 }
 
-/// fsync(2). Every blocking sync of this module goes through here, [`sync_data`] or
-/// [`sync_file_system`], where the crash tests' simulated disk sees it.
+/// Calls fsync(2). Every blocking sync of the storage code goes through this function,
+/// [`sync_data`] or [`sync_file_system`], so that the crash tests' simulated disk sees it.
 pub(in crate::cluster::storage) fn sync_all(file: &File) -> io::Result<()> {
     sync(file, File::sync_all)
 }
 
-/// fdatasync(2).
+/// Calls fdatasync(2).
 pub(in crate::cluster::storage) fn sync_data(file: &File) -> io::Result<()> {
     sync(file, File::sync_data)
 }
 
-/// syncfs(2) of the file system that holds `directory`. The fsync(2) flushes the device once more:
-/// ext4 without a journal writes metadata after the first flush.
+/// Calls syncfs(2) on the file system that holds `directory`. An fsync(2) then flushes the device
+/// once more, because ext4 without a journal writes metadata after the first flush.
 pub(in crate::cluster::storage) fn sync_file_system(directory: &File) -> io::Result<()> {
     #[cfg(test)]
     if crate::cluster::storage::tests::power::intercept_file_system_sync() {
@@ -154,20 +163,20 @@ fn sync(file: &File, call: fn(&File) -> io::Result<()>) -> io::Result<()> {
     }
 }
 
-/// Starts write-back of a range that was just written, so that the next sync has little left to
-/// do. A hint; Linux drops no page for it that is still dirty.
+/// Starts write-back of a range that was just written, so that the next sync has little left to do.
+/// This uses `POSIX_FADV_DONTNEED`, for which Linux drops no page that is still dirty.
 pub(in crate::cluster::storage) fn start_writeback(file: &File, position: u64, length: usize) {
     let length = std::num::NonZeroU64::new(length as u64);
     let _ = rustix::fs::fadvise(file, position, length, Advice::DontNeed);
 }
 
-/// A hint.
+/// Asks the kernel to drop the clean cached pages of `file`. This is only a hint.
 pub(in crate::cluster::storage) fn drop_clean_pages(file: &File) {
     let _ = rustix::fs::fadvise(file, 0, None, Advice::DontNeed);
 }
 
-/// Block size of the file system at `path`. ext4 and XFS serialise direct writes that are not
-/// aligned to it, and io_uring hands them to a kernel worker.
+/// Returns the block size of the file system at `path`, in bytes. ext4 and XFS serialise direct
+/// writes that are not aligned to it, and io_uring hands them to a kernel worker.
 pub(in crate::cluster::storage) fn file_system_block_bytes(path: &Path) -> usize {
     let stated = rustix::fs::statvfs(path).map_or(0, |status| status.f_frsize as usize);
     // Network file systems and ZFS state a transfer size instead.
@@ -184,7 +193,7 @@ pub(crate) fn sync_directory(directory: &Path) -> Result<(), StorageError> {
         .map_err(StorageError::io("sync the directory", directory))
 }
 
-/// Makes the name of a directory durable.
+/// Syncs the parent of `directory`, which makes the name of `directory` durable.
 pub(in crate::cluster::storage) fn sync_parent(directory: &Path) -> Result<(), StorageError> {
     let parent = directory.parent().filter(|parent| !parent.as_os_str().is_empty());
     parent.map_or(Ok(()), sync_directory)
@@ -203,7 +212,7 @@ fn check_direct(path: &Path) -> Result<Result<DirectIo, String>, StorageError> {
     let is_stated = status.stx_mask & StatxFlags::DIOALIGN.bits() != 0;
     let (offset_align, memory_align) = match is_stated {
         true => (status.stx_dio_offset_align as usize, status.stx_dio_mem_align as usize),
-        // Not every file system says; the trial write does.
+        // Not every file system reports an alignment. The trial write checks the assumed one.
         false => (PHYSICAL_BLOCK_BYTES_ASSUMED, MEMORY_ALIGNMENT_BYTES),
     };
     if offset_align == 0 {
@@ -218,7 +227,7 @@ fn check_direct(path: &Path) -> Result<Result<DirectIo, String>, StorageError> {
         .max(crate::cluster::storage::format::scan::PADDING_UNIT_BYTES)
         .max(file_system_block_bytes(path))
         .max(physical.unwrap_or(PHYSICAL_BLOCK_BYTES_ASSUMED));
-    // Memory that is the medium itself has no page cache to be past of.
+    // A DAX file has no page cache to bypass, so it needs no trial write.
     if !status.stx_attributes.contains(StatxAttributes::DAX) {
         match passes_page_cache(&file, block_bytes) {
             Ok(true) => {}
@@ -255,7 +264,7 @@ fn buffered_reason(file: &File) -> String {
     }
 }
 
-/// Physical block size of the device under `directory`, if sysfs knows it.
+/// Returns the physical block size in bytes of the device under `directory`, if sysfs reports it.
 fn physical_block_bytes(directory: &Path) -> Option<usize> {
     let device = fs::metadata(directory).ok()?.dev();
     let (major, minor) = (rustix::fs::major(device), rustix::fs::minor(device));
@@ -268,12 +277,12 @@ fn physical_block_bytes(directory: &Path) -> Option<usize> {
     })
 }
 
-/// Alignment of the memory that is written in units of `block_bytes`.
+/// Returns the alignment in bytes of memory that is written in units of `block_bytes`.
 pub(in crate::cluster::storage) fn memory_alignment(block_bytes: usize) -> usize {
     block_bytes.max(MEMORY_ALIGNMENT_BYTES)
 }
 
-/// `position` rounded up to a multiple of `block_bytes`, a power of two.
+/// Rounds `position` up to a multiple of `block_bytes`, which is a power of two.
 pub(in crate::cluster::storage) fn align_up(position: u64, block_bytes: usize) -> u64 {
     position.next_multiple_of(block_bytes as u64)
 }

@@ -1,6 +1,6 @@
-//! Faults of a disk on demand: what the writes and syncs of all logs of a process are told instead of
-//! going to the device, switched while the process runs. Absent unless asked for: then a commit
-//! group costs one look at a pointer that is not there.
+//! Injects disk faults into a running process: the writes and syncs of all its logs can be made to
+//! fail, slow down or hang. Without fault injection, a commit group pays only for one check of an
+//! `Option`.
 
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
@@ -9,10 +9,10 @@ use std::{io, thread};
 use crate::kafka::types::Sync;
 use crate::runtime::engine::Write;
 
-/// What goes wrong.
+/// An error that is injected into disk operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskFault {
-    /// Nothing.
+    /// No error is injected.
     None,
     /// Writes fail with ENOSPC.
     Full,
@@ -25,7 +25,7 @@ pub enum DiskFault {
 const FAULTS: [DiskFault; 4] =
     [DiskFault::None, DiskFault::Full, DiskFault::WriteError, DiskFault::SyncError];
 
-/// The switches.
+/// The disk faults that are currently injected into a process. They can be changed from any thread.
 #[derive(Debug, Default)]
 pub struct DiskFaults {
     fault: AtomicU8,
@@ -36,34 +36,35 @@ pub struct DiskFaults {
 }
 
 impl DiskFaults {
-    /// How often a hung write looks whether it may complete.
+    /// The interval at which a hung write checks whether the hang has ended.
     pub(crate) const HUNG_POLL: Duration = Duration::from_millis(10);
 
-    /// From now on this goes wrong.
+    /// Injects `fault` from now on, in place of the previous one.
     pub fn set(&self, fault: DiskFault) {
         let index = FAULTS.iter().position(|known| *known == fault).unwrap_or(0);
         self.fault.store(index as u8, Ordering::Relaxed);
     }
 
-    /// From now on every sync takes so much longer.
+    /// Adds the delay `by` to every sync from now on.
     pub fn slow_down(&self, by: Duration) {
         let us = u64::try_from(by.as_micros()).unwrap_or(u64::MAX);
         self.sync_delay_us.store(us, Ordering::Relaxed);
     }
 
-    /// What every sync takes longer; `None` if nothing.
+    /// Returns the delay that is added to every sync, or `None` if there is none.
     pub fn sync_delay(&self) -> Option<Duration> {
         let us = self.sync_delay_us.load(Ordering::Relaxed);
         (us > 0).then(|| Duration::from_micros(us))
     }
 
-    /// While this is set, no commit completes.
+    /// Starts or ends a hang, during which no commit completes.
     pub(crate) fn set_hung(&self, is_hung: bool) {
         self.spares_page_cache.store(false, Ordering::Relaxed);
         self.is_hung.store(is_hung, Ordering::Relaxed);
     }
 
-    /// From now on no sync or direct write of a commit completes, but writes into the page cache do.
+    /// Starts a hang in which no sync or direct write of a commit completes, but writes into the
+    /// page cache do.
     pub(crate) fn hang_device(&self) {
         self.spares_page_cache.store(true, Ordering::Relaxed);
         self.is_hung.store(true, Ordering::Relaxed);
@@ -87,13 +88,13 @@ impl DiskFaults {
         }
     }
 
-    /// What the device would say to a sync of a whole file, if not what it says.
+    /// Returns the injected error for a sync of a whole file, if there is one.
     pub(in crate::cluster::storage) fn sync_refusal(&self) -> Option<io::Error> {
         let fault = FAULTS[usize::from(self.fault.load(Ordering::Relaxed)) % FAULTS.len()];
         (fault == DiskFault::SyncError).then(|| io::Error::from_raw_os_error(libc::EIO))
     }
 
-    /// What the device would say to `write`, if not what it says.
+    /// Returns the injected error for `write`, if there is one.
     pub(crate) fn refusal(&self, write: &Write) -> Option<io::Error> {
         let fault = FAULTS[usize::from(self.fault.load(Ordering::Relaxed)) % FAULTS.len()];
         let errno = match fault {

@@ -1,9 +1,11 @@
-//! `disk-reserve`: space that a broker holds back for the small files beside its segments.
+//! Manages the file `disk-reserve`: space that a broker holds back for the small files beside its
+//! segments.
 //!
-//! Deleting segments needs space first: the log start offset is stored before they go, and opening
-//! or rolling a log writes indexes and checkpoints. When such a write finds the disk full, the
-//! reserve shrinks to make room. The broker then takes no records until the reserve is whole again,
-//! because an append that fails would end it before retention has freed anything.
+//! Deleting segments needs space first, because the log start offset is stored before they are
+//! removed. Opening or rolling a log also writes indexes and checkpoints. When such a write finds
+//! the disk full, the reserve shrinks to make room. The broker then rejects records until the
+//! reserve is complete again, because a failed append would end the broker before retention has
+//! freed anything.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -16,23 +18,24 @@ use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
 use super::space;
 
 const FILE: &str = "disk-reserve";
-/// Indexes grow with their segments, so the reserve is a share of a segment, within these bounds.
+/// The reserve is the segment size divided by this, clamped to `BYTES_MIN..=BYTES_MAX`, because
+/// indexes grow with their segments.
 const SEGMENT_SHARE: u64 = 16;
 const BYTES_MIN: u64 = 1 << 20;
 const BYTES_MAX: u64 = 32 << 20;
-/// It takes no more than this share of a small disk.
+/// The reserve is at most the disk's size divided by this, but no less than `BYTES_MIN`.
 const DISK_SHARE: u64 = 16;
-/// Released for each further attempt of a write.
+/// The bytes that the reserve releases before each further attempt of a write.
 const STEP_BYTES: u64 = 128 << 10;
 
-/// Of the process's broker. Standalone and simulated logs have none.
+/// The reserve of this process's broker. Standalone and simulated logs have none.
 static RESERVE: OnceLock<Reserve> = OnceLock::new();
 
 struct Reserve {
     directory: PathBuf,
     bytes: u64,
     is_short: AtomicBool,
-    /// Held while the file changes its size.
+    /// A lock that is held while the file is resized.
     resizing: Mutex<()>,
 }
 
@@ -62,7 +65,8 @@ pub(crate) fn is_short() -> bool {
     RESERVE.get().is_some_and(|reserve| reserve.is_short.load(Ordering::Relaxed))
 }
 
-/// Makes the reserve whole if it is short. Returns `false` while the disk has no space for that.
+/// Restores the reserve to its full size if some of it is in use. Returns `false` while the disk
+/// has no space for that.
 pub(crate) fn replenish() -> bool {
     !is_short() || RESERVE.get().is_some_and(Reserve::replenish)
 }
@@ -88,7 +92,8 @@ pub(crate) fn with_space<T, E>(
     result
 }
 
-/// The file is not kept open, so that an operator who deletes it gets its space.
+/// Opens the reserve's file. It is not kept open, so that an operator who deletes it gets its space
+/// back.
 fn open_file(directory: &Path) -> io::Result<File> {
     OpenOptions::new().write(true).create(true).truncate(false).open(directory.join(FILE))
 }
@@ -105,7 +110,8 @@ impl Reserve {
         file.sync_all()
     }
 
-    /// Runs on an event loop, so it does not wait for the lock.
+    /// Tries to restore the reserve's full size, and returns whether it did. This runs on an event
+    /// loop, so it does not wait for the lock.
     #[cold]
     fn replenish(&self) -> bool {
         let Ok(_resizing) = self.resizing.try_lock() else { return false };

@@ -1,5 +1,6 @@
-//! Free disk space. Files are created in the background, where a failure ends the broker, so a log
-//! is admitted only if its first files will fit, and reservations leave space for those.
+//! Accounts for free disk space. Files are created in the background, where a failure ends the
+//! broker, so a new log is admitted only if its first files will fit, and preallocation leaves
+//! space for those.
 
 use std::fs::{self, File};
 use std::io;
@@ -11,27 +12,31 @@ use rustix::fs::{StatVfs, fstatvfs, statvfs};
 
 use super::substitute;
 
-/// Directory, two small files and a segment, and two blocks for the file system's own records.
+/// The file system blocks that a new log needs: one each for its directory, two small files and a
+/// segment, and two for the file system's own metadata.
 const BLOCKS_PER_LOG: u64 = 6;
 const INODES_PER_LOG: u64 = 4;
-/// Logs that other shards may admit at the same moment.
+/// The number of extra logs for which space is left, because other shards may admit logs at the
+/// same moment.
 const RACING_LOGS: u64 = 8;
-/// Reservations leave this much, or a quarter of a smaller file system, to appends and small files.
+/// The bytes that preallocation leaves free for appends and small files. On a small file system it
+/// leaves a quarter of the size instead.
 const HEADROOM_BYTES: u64 = 64 << 20;
-/// A disk with this much free space is not running out, however much it had.
+/// The free bytes at which a disk never counts as running out, however much more it had before.
 const AMPLE_BYTES: u64 = 64 << 30;
-/// A process's allowances share 1/32 of the free space. Those of three brokers then fit into the
-/// tenth that a run's space check leaves spare.
+/// A process's allowances together take at most the free space divided by this. Those of three
+/// brokers then fit into the tenth that a run's space check leaves spare.
 const ALLOWANCE_DIVISOR: u64 = 32;
 
 static ALLOWED_BYTES: AtomicU64 = AtomicU64::new(0);
 static PROMISED_LOGS: AtomicU64 = AtomicU64::new(0);
 static PROMISED_BYTES: AtomicU64 = AtomicU64::new(0);
 
-/// Space for a log that was admitted and is not on disk yet. Counted for the whole process.
+/// An RAII claim on the space for a log that was admitted but is not on disk yet. Claims are
+/// totalled for the whole process.
 #[derive(Debug)]
 pub(in crate::cluster::storage) struct Promise {
-    /// Of a first segment that is written in full.
+    /// The size in bytes of the log's first segment if that is zero-filled, and otherwise 0.
     bytes: u64,
 }
 
@@ -50,7 +55,8 @@ impl Drop for Promise {
     }
 }
 
-/// Space that a log may reserve although it may never write it. Counted for the whole process.
+/// An RAII claim on space that a log preallocates although it may never write it. Claims are
+/// totalled for the whole process.
 #[derive(Debug)]
 pub(in crate::cluster::storage) struct Allowance {
     total: &'static AtomicU64,
@@ -58,7 +64,7 @@ pub(in crate::cluster::storage) struct Allowance {
 }
 
 impl Allowance {
-    /// `None` if the file system of `file` cannot spare `bytes`.
+    /// Claims `bytes` on the file system of `file`. Returns `None` if it cannot spare them.
     pub(in crate::cluster::storage) fn take(file: &File, bytes: u64) -> Option<Allowance> {
         Allowance::take_from(&ALLOWED_BYTES, available_bytes(file)?, bytes)
     }
@@ -90,7 +96,8 @@ impl Gauge {
     }
 }
 
-/// What may still be written to the file system of `file`; `None` if unknown or unlimited.
+/// Returns the bytes that may still be written to the file system of `file`, or `None` if that is
+/// unknown or unlimited.
 pub(in crate::cluster::storage) fn available_bytes(file: &File) -> Option<u64> {
     if let Some(disk) = substitute::current() {
         return disk.available_bytes();
@@ -99,8 +106,8 @@ pub(in crate::cluster::storage) fn available_bytes(file: &File) -> Option<u64> {
     Some(space.f_bavail.saturating_mul(space.f_frsize))
 }
 
-/// Whether `bytes` are free beside what was promised. A file system without a limit states a size
-/// of zero.
+/// Returns whether `bytes` are free in addition to the space promised to new logs. A file system
+/// without a limit reports a size of zero, and always has room.
 pub(in crate::cluster::storage) fn fits(space: &StatVfs, bytes: u64) -> bool {
     let logs = PROMISED_LOGS.load(Ordering::Relaxed) + RACING_LOGS;
     let promised = PROMISED_BYTES.load(Ordering::Relaxed) + logs * BLOCKS_PER_LOG * space.f_frsize;
@@ -109,7 +116,7 @@ pub(in crate::cluster::storage) fn fits(space: &StatVfs, bytes: u64) -> bool {
     (has_blocks || space.f_blocks == 0) && (has_inodes || space.f_files == 0)
 }
 
-/// Whether `parent` takes another log, and `bytes` more.
+/// Returns whether the file system of `parent` has space for another log, plus `bytes`.
 pub(in crate::cluster::storage) fn admits_log(parent: &Path, bytes: u64) -> bool {
     if let Some(disk) = substitute::current() {
         return disk.check_space().is_ok();
@@ -117,15 +124,16 @@ pub(in crate::cluster::storage) fn admits_log(parent: &Path, bytes: u64) -> bool
     statvfs(parent).ok().is_none_or(|space| fits(&space, bytes))
 }
 
-/// Whether the first `bytes` of `file` may be reserved. A reservation that fails can keep what it
-/// got, which is all that was free.
+/// Returns whether there is space to preallocate the first `bytes` of `file`. This is checked
+/// first, because a failed fallocate can keep all the space that was free.
 pub(in crate::cluster::storage) fn may_reserve(file: &File, bytes: u64) -> bool {
     let (Ok(space), Ok(metadata)) = (fstatvfs(file), file.metadata()) else { return true };
     let headroom = HEADROOM_BYTES.min(space.f_blocks.saturating_mul(space.f_frsize) / 4);
     fits(&space, bytes.saturating_sub(allocated_bytes(&metadata)) + headroom)
 }
 
-/// Fails at once where writing `bytes` to `file` would fill the disk and then fail.
+/// Fails with `ENOSPC` if `bytes` would not fit into the file system of `file`, so that the caller
+/// does not fill the disk before it fails.
 pub(in crate::cluster::storage) fn require(file: &File, bytes: u64) -> io::Result<()> {
     match fstatvfs(file) {
         Ok(space) if free_bytes(&space) < bytes => Err(no_space()),
@@ -133,7 +141,8 @@ pub(in crate::cluster::storage) fn require(file: &File, bytes: u64) -> io::Resul
     }
 }
 
-/// What `directory` could hold if it were emptied, and `other` too; `None` if unknown.
+/// Returns the bytes that `directory` could hold if both it and `other` were emptied, or `None` if
+/// that is unknown.
 pub(in crate::cluster::storage) fn attainable_bytes(directory: &Path, other: &Path) -> Option<u64> {
     let device = fs::metadata(directory).ok()?.dev();
     let own = if directory.starts_with(other) { 0 } else { used_bytes(directory, device) };
@@ -149,7 +158,7 @@ pub(crate) fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-/// With the blocks that only root may use.
+/// Returns the free bytes of a file system, including the blocks that only root may use.
 fn free_bytes(space: &StatVfs) -> u64 {
     if space.f_blocks == 0 { u64::MAX } else { space.f_bfree.saturating_mul(space.f_frsize) }
 }
@@ -158,7 +167,7 @@ fn allocated_bytes(metadata: &fs::Metadata) -> u64 {
     metadata.blocks() * 512
 }
 
-/// Of the files on `device` below `directory`.
+/// Returns the bytes allocated to the files below `directory` that are on `device`.
 fn used_bytes(directory: &Path, device: u64) -> u64 {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let size = |entry: fs::DirEntry| match entry.metadata() {

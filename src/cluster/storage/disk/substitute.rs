@@ -5,19 +5,20 @@ use std::fs::File;
 use std::io;
 use std::rc::Rc;
 
-/// What `device` calls instead of the kernel. O_DIRECT is not used meanwhile.
+/// A simulated disk, which `device` calls instead of the kernel. O_DIRECT is not used while one is
+/// installed.
 pub(in crate::cluster::storage) trait Substitute {
     fn sync(&self, file: &File) -> io::Result<()>;
     fn sync_file_system(&self) -> io::Result<()>;
-    /// Whether a file can be created.
+    /// Fails if the disk has no space for a new file.
     fn check_space(&self) -> io::Result<()>;
-    /// The free space, if the disk has a size.
+    /// Returns the free bytes, if the disk has a size.
     fn available_bytes(&self) -> Option<u64> {
         None
     }
-    /// The alignment of direct writes.
+    /// Returns the alignment of direct writes, in bytes.
     fn block_bytes(&self) -> usize;
-    /// See [`trusts_stale_batches`].
+    /// Returns whether this disk injects the defect described at [`trusts_stale_batches`].
     fn trusts_stale_batches(&self) -> bool {
         false
     }
@@ -31,13 +32,14 @@ pub(in crate::cluster::storage) fn current() -> Option<Rc<dyn Substitute>> {
     CURRENT.with_borrow(Clone::clone)
 }
 
-/// A negative control: whether recovery is to take a batch behind a segment's end for a sign of lost
-/// writes, and drop the later segments. Never without a simulated disk.
+/// Returns whether a deliberate defect is injected as a negative control: recovery then mistakes a
+/// batch beyond a segment's end for a sign of lost writes, and drops the later segments. This is
+/// always false without a simulated disk.
 pub(in crate::cluster::storage) fn trusts_stale_batches() -> bool {
     current().is_some_and(|disk| disk.trusts_stale_batches())
 }
 
-/// Returns the previous one.
+/// Installs `substitute` for this thread, and returns the previous one.
 pub(in crate::cluster::storage) fn replace(
     substitute: Option<Rc<dyn Substitute>>,
 ) -> Option<Rc<dyn Substitute>> {

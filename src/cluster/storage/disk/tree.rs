@@ -15,7 +15,8 @@ pub(crate) fn remove_tree(path: impl AsRef<Path>) -> io::Result<()> {
     remove_at(CWD, path.as_ref().as_os_str(), path.as_ref())
 }
 
-/// rmdir(2) tells a mount point from a directory with entries. Device numbers would miss a bind mount.
+/// Removes `name` in `parent` recursively. It tries rmdir(2) first, whose error tells a mount point
+/// from a directory with entries; comparing device numbers would miss a bind mount.
 fn remove_at(parent: BorrowedFd<'_>, name: &OsStr, path: &Path) -> io::Result<()> {
     let removed = match unlinkat(parent, name, AtFlags::REMOVEDIR) {
         Err(Errno::NOTDIR) => unlinkat(parent, name, AtFlags::empty()),

@@ -1,8 +1,9 @@
 //! Decides from regular readings whether a broker's disk is hung.
 //!
-//! A disk is hung if acknowledgements have waited for it for the replica lag limit, and the device
-//! has completed nothing in that time. It is also hung if they have waited for [`LAG_LIMITS_MAX`]
-//! lag limits, whatever the device does. It stays hung until that wait ends.
+//! The *lag limit* is `replica.lag.time.max.ms`. A disk is hung if acknowledgements have waited for
+//! it for the lag limit, and the device has completed nothing in that time. It is also hung if they
+//! have waited for [`LAG_LIMITS_MAX`] lag limits, whatever the device does. It stays hung until
+//! that wait ends.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -11,11 +12,13 @@ use std::time::Duration;
 
 use super::activity::{Disk, DiskActivity, WaitId};
 
-/// The longest wait, in lag limits, on a device that completes requests. A bound is needed because
-/// a frozen file system can share a busy device.
+/// The longest wait on a device that still completes requests, as a multiple of
+/// `replica.lag.time.max.ms`. A bound is needed because a frozen file system can share a busy
+/// device.
 pub(crate) const LAG_LIMITS_MAX: u32 = 10;
 
-/// The kernel's counts of completed requests. Each is `None` if it cannot be read.
+/// The kernel's counts of completed requests on the data and journal devices. Each is `None` if it
+/// cannot be read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct DeviceCompletions {
     pub(crate) data: Option<u64>,
@@ -25,7 +28,7 @@ pub(crate) struct DeviceCompletions {
 /// Why a disk counts as hung.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Hang {
-    /// Nothing was completed for the lag limit.
+    /// The device has completed nothing for the lag limit, while acknowledgements waited.
     NoProgress,
     /// A wait has lasted [`LAG_LIMITS_MAX`] lag limits.
     Overdue,
@@ -117,8 +120,9 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// Returns the seconds at which the disk is hung under a lag limit of 3 s. `disk` is awaited
-    /// during `waiting`. `second_passes` returns the counters at a second.
+    /// Returns the seconds at which the disk counts as hung, under a lag limit of 3 s. An
+    /// acknowledgement waits for `disk` during the seconds `waiting`, and `second_passes` returns
+    /// the device counters at each second.
     fn hung_at(
         disk: Disk,
         waiting: Range<u64>,

@@ -1,10 +1,12 @@
-//! The small text files beside the segments, in Kafka's style, replaced whole and durably.
+//! Reads and writes the small text files beside the segments. They are in Kafka's style, and are
+//! replaced atomically.
 //!
-//! - `partition.metadata`: whose log this is (`version: 0`, `topic_id: <base64>`). Version 1, of a
-//!   log that has had trailers, adds `trailer_key: <number>` and `trailers_from: <offset or none>`.
-//! - `leader-epoch-checkpoint`: version, count, then one `epoch start-offset` per line. Complete
-//!   below the recovery point only: newer epochs are read from the batches by the recovery scan.
-//! - `recovery-point`: version, then the offset below which everything is on the device.
+//! - `partition.metadata` names the log's topic (`version: 0`, `topic_id: <base64>`). Version 1,
+//!   for a log that has had trailers, adds `trailer_key: <number>` and `trailers_from: <offset or
+//!   none>`.
+//! - `leader-epoch-checkpoint` has a version, a count, and one `epoch start-offset` per line. It is
+//!   complete only below the recovery point; the recovery scan reads newer epochs from the batches.
+//! - `recovery-point` has a version, and the offset below which all batches are on the device.
 
 use std::fs::{self, File};
 use std::io::ErrorKind;
@@ -27,16 +29,16 @@ pub(in crate::cluster::storage) const METADATA_FILE: &str = "partition.metadata"
 pub(in crate::cluster::storage) const METADATA_VERSION: u32 = 1;
 pub(in crate::cluster::storage) const EPOCHS_FILE: &str = "leader-epoch-checkpoint";
 pub(in crate::cluster::storage) const RECOVERY_POINT_FILE: &str = "recovery-point";
-/// Suffix of a file that is not yet whole; removed when a log is opened.
+/// The suffix of a file that is still being written. Such files are removed when a log is opened.
 pub(in crate::cluster::storage) const TEMPORARY_SUFFIX: &str = ".tmp";
 
-/// Puts `bytes` in place of the file at `path`: whole or not at all. Durable after the directory's
-/// sync, which the caller may share among several files.
+/// Atomically replaces the file at `path` with `bytes`. The change is durable once the directory is
+/// synced, which the caller may do once for several files.
 pub(in crate::cluster::storage) fn replace(path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
     replace_with(path, bytes, sync_all)
 }
 
-/// As [`replace`], but a power loss may leave the file torn.
+/// Replaces a file like [`replace`], but without a sync, so a power loss may leave it torn.
 pub(in crate::cluster::storage) fn replace_unsynced(
     path: &Path,
     bytes: &[u8],
@@ -57,8 +59,8 @@ fn replace_with(
         .map_err(StorageError::io("replace the checkpoint", temporary))
 }
 
-/// Checks that the log in `directory` is `topic_id`'s; a new directory becomes it. Gives what is
-/// stored of its trailers.
+/// Checks that the log in `directory` belongs to `topic_id`, or stores that id in a new directory.
+/// Returns the log's stored trailer settings.
 pub(in crate::cluster::storage) fn claim(
     directory: &Path,
     topic_id: TopicId,
@@ -124,7 +126,7 @@ pub(in crate::cluster::storage) fn load_metadata(
     Ok(Some((topic_id, Some(Trailers { key, from }))))
 }
 
-/// Whose log is in `directory`; `None` if it does not say.
+/// Returns the topic id of the log in `directory`, or `None` if it has no `partition.metadata`.
 pub(in crate::cluster::storage) fn load_topic(
     directory: &Path,
 ) -> Result<Option<TopicId>, StorageError> {
@@ -169,12 +171,12 @@ pub(in crate::cluster::storage) fn load_epochs(
     Ok(epochs)
 }
 
-/// The content of `recovery-point`.
+/// Returns the contents of the file `recovery-point` for `offset`.
 pub(in crate::cluster::storage) fn recovery_point_text(offset: Offset) -> String {
     format!("0\n{offset}\n")
 }
 
-/// Reads `recovery-point`; zero, which trusts nothing, if there is none.
+/// Reads `recovery-point`. Without the file it returns zero, so that recovery scans the whole log.
 pub(in crate::cluster::storage) fn load_recovery_point(
     directory: &Path,
 ) -> Result<Offset, StorageError> {
@@ -185,7 +187,7 @@ pub(in crate::cluster::storage) fn load_recovery_point(
     lines.next_with("an offset", number).map(Offset)
 }
 
-/// Trusts nothing any more.
+/// Removes `recovery-point`, so that recovery scans the whole log.
 pub(in crate::cluster::storage) fn remove_recovery_point(
     directory: &Path,
 ) -> Result<(), StorageError> {
@@ -200,18 +202,18 @@ pub(crate) fn read(path: &Path) -> Result<Option<String>, StorageError> {
     }
 }
 
-/// A number that is not negative.
+/// Parses a non-negative number.
 pub(in crate::cluster::storage) fn number<T: FromStr + PartialOrd + From<u8>>(
     text: &str,
 ) -> Option<T> {
     text.parse().ok().filter(|number| *number >= T::from(0))
 }
 
-/// The lines of a checkpoint, with errors that name the line.
+/// A reader of a checkpoint's lines, whose errors name the line.
 pub(in crate::cluster::storage) struct Lines<'a> {
     path: &'a Path,
     lines: std::str::Lines<'a>,
-    /// Number of the line last taken, from 1.
+    /// The number of the line read last, counted from 1.
     line: usize,
 }
 

@@ -1,5 +1,5 @@
-//! Reads a segment whose end is unknown. Where the log has trailers, it gives a commit group's
-//! batches only once the group's trailer has confirmed them.
+//! Scans a segment whose end is unknown. If the log has trailers, a commit group's batches are
+//! returned only once the group's trailer has confirmed them.
 
 use std::borrow::Borrow;
 use std::fs::File;
@@ -11,35 +11,38 @@ use crate::cluster::storage::StorageError;
 use crate::kafka::record::BatchHeader;
 use crate::kafka::types::Offset;
 
-/// A batch and its position.
+/// A batch's byte position in its segment, and its header.
 pub(in crate::cluster::storage) type Found = (u64, BatchHeader);
 
 #[derive(Clone, Debug)]
 pub(in crate::cluster::storage) struct GroupScan {
-    /// With the first offset that needs a trailer.
+    /// The trailer key and the first offset that needs a trailer, if the log has trailers.
     trailers: Option<(Key, Offset)>,
     position: u64,
-    /// Offset after the last valid batch, confirmed or not.
+    /// The offset after the last valid batch, whether or not a trailer has confirmed it.
     pub(in crate::cluster::storage) expected: Offset,
-    /// Byte after the last batch given, and after its trailer if it has one.
+    /// The byte position after the last batch returned, and after its trailer if it has one.
     pub(in crate::cluster::storage) end_position: u64,
 }
 
 impl GroupScan {
-    /// Of the segment at `base_offset`, which is followed by the one at `next`.
+    /// Starts a scan of the segment at `base_offset`. `next` is the base offset of the following
+    /// segment, if there is one.
     pub(in crate::cluster::storage) fn new(
         trailers: Option<Trailers>,
         base_offset: Offset,
         next: Option<Offset>,
     ) -> GroupScan {
-        // Stale bytes may follow a rolled segment until it is sealed.
+        // Require trailers from the next segment's base offset on, because stale bytes may follow a
+        // rolled segment until it is sealed.
         let limit = |from: Offset| next.map_or(from, |next| from.min(next));
         let trailers = trailers.and_then(|it| Some((it.key, limit(it.from?))));
         GroupScan { trailers, position: 0, expected: base_offset, end_position: 0 }
     }
 
-    /// Replaces `group` with the next batches; gives `false` at the end of the segment's part of
-    /// the log. `is_valid` gets each header, the bytes from it on, and whether padding precedes it.
+    /// Replaces the contents of `group` with the next batches. Returns `false` at the end of the
+    /// segment's valid data. `is_valid` is called with each header, the bytes from that header on,
+    /// and whether padding precedes it.
     pub(in crate::cluster::storage) fn next_group<F: Borrow<File>, P: AsRef<Path>>(
         &mut self,
         window: &mut FileWindow<F, P>,

@@ -1,10 +1,12 @@
-//! Where batches are in one segment: one entry per few KiB of log, in memory and on disk.
+//! The sparse offset index of a segment, with one entry per few KiB of log, in memory and on disk.
 //!
-//! The file (`%020d.index`) is written when nothing more is appended to the segment: at the roll,
-//! at a clean close, after recovery. It is a hint that saves a scan: `AKIX` and the version (4),
-//! entries of relative offset and position (4 + 4, as in Kafka's offset index), then end offset (8),
-//! end position (8), largest timestamp (8) and CRC-32C of all before (4); big-endian. Version 0 has
-//! neither the first eight bytes nor the timestamp. A file that does not check out is ignored.
+//! The file (`%020d.index`) is written when a segment gets no more appends: at its roll, at a clean
+//! close, or after recovery. It only saves a scan, so an invalid file is ignored.
+//!
+//! All numbers are big-endian, with their sizes in bytes: `AKIX` and the version (4), entries of
+//! relative offset and position (4 + 4, as in Kafka's offset index), then end offset (8), end
+//! position (8), largest timestamp (8) and the CRC-32C of everything before it (4). Version 0 has
+//! neither the first eight bytes nor the timestamp.
 
 use std::fs;
 use std::path::Path;
@@ -14,43 +16,45 @@ use crate::kafka::types::{Offset, crc};
 use super::checkpoint;
 use crate::cluster::storage::StorageError;
 
-/// One entry for so much log (Kafka's `index.interval.bytes`): a reader walks at most that far.
+/// The bytes of log between two index entries (Kafka's `index.interval.bytes`), and so roughly the
+/// furthest that a reader must scan.
 const INTERVAL_BYTES: u64 = 4096;
 
 const ENTRY_BYTES: usize = 8;
 const MAGIC: [u8; 4] = *b"AKIX";
 pub(in crate::cluster::storage) const VERSION: u32 = 1;
 
-/// The version that the front of an index file states.
+/// Returns the version in the first `bytes` of an index file, or `None` if they lack the magic.
 pub(in crate::cluster::storage) fn version(bytes: &[u8]) -> Option<u32> {
     bytes.strip_prefix(&MAGIC)?.first_chunk().copied().map(u32::from_be_bytes)
 }
 
-/// A batch's start.
+/// An index entry, which locates the start of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Entry {
-    /// Base offset minus the segment's.
+    /// The batch's base offset minus the segment's.
     relative_offset: u32,
-    /// Byte in the segment.
+    /// The batch's byte position in the segment.
     position: u32,
 }
 
-/// Sparse index of one segment. Invariant: both columns of `entries` grow strictly.
+/// The sparse index of one segment. Invariant: offsets and positions in `entries` increase
+/// strictly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::cluster::storage) struct Index {
     base_offset: Offset,
     entries: Vec<Entry>,
 }
 
-/// What an index file says about its segment.
+/// The contents of an index file.
 #[derive(Debug, PartialEq, Eq)]
 pub(in crate::cluster::storage) struct StoredIndex {
     pub(in crate::cluster::storage) index: Index,
-    /// Offset after the segment's last batch.
+    /// The offset after the segment's last batch.
     pub(in crate::cluster::storage) end_offset: Offset,
-    /// Byte after it.
+    /// The byte position after the segment's last batch.
     pub(in crate::cluster::storage) end_position: u64,
-    /// `None` in version 0.
+    /// The segment's largest timestamp in milliseconds; `None` in version 0.
     pub(in crate::cluster::storage) largest_timestamp_ms: Option<i64>,
 }
 
@@ -59,7 +63,8 @@ impl Index {
         Index { base_offset, entries: Vec::new() }
     }
 
-    /// Notes a batch appended at `position`; keeps it if the last entry is far enough back.
+    /// Adds an entry for the batch at byte `position`, unless the last entry is less than
+    /// `INTERVAL_BYTES` before it.
     pub(in crate::cluster::storage) fn note(&mut self, base_offset: Offset, position: u64) {
         let last = self.entries.last().map(|entry| u64::from(entry.position));
         if last.is_some_and(|last| position < last + INTERVAL_BYTES) {
@@ -71,12 +76,13 @@ impl Index {
         }
     }
 
-    /// The lowest position at which [`Index::note`] keeps a batch.
+    /// Returns the lowest byte position at which [`Index::note`] adds an entry.
     pub(in crate::cluster::storage) fn next_position(&self) -> u64 {
         self.entries.last().map_or(0, |last| u64::from(last.position) + INTERVAL_BYTES)
     }
 
-    /// The last known batch start at or before `offset`; the segment's start if none is known.
+    /// Returns the offset and byte position of the last indexed batch at or before `offset`, or the
+    /// segment's start if there is none.
     pub(in crate::cluster::storage) fn floor(&self, offset: Offset) -> (Offset, u64) {
         let after = self.first_after(offset);
         match after.checked_sub(1) {
@@ -85,7 +91,7 @@ impl Index {
         }
     }
 
-    /// Position of the first known batch start after `offset`.
+    /// Returns the byte position of the first indexed batch after `offset`.
     pub(in crate::cluster::storage) fn ceiling(&self, offset: Offset) -> Option<u64> {
         let after = self.first_after(offset);
         self.entries.get(after).map(|entry| u64::from(entry.position))
@@ -97,7 +103,7 @@ impl Index {
         self.entries.truncate(kept);
     }
 
-    /// Writes the file; durable once the directory is.
+    /// Writes the index file, which is durable once the directory is synced.
     pub(in crate::cluster::storage) fn store(
         &self,
         path: &Path,
@@ -127,7 +133,7 @@ impl Index {
         bytes
     }
 
-    /// Reads the file; `None` if it is missing or does not check out.
+    /// Reads an index file. Returns `None` if it is missing or invalid.
     pub(in crate::cluster::storage) fn load(
         path: &Path,
         base_offset: Offset,

@@ -1,12 +1,13 @@
-//! `log-start-offset`: where a log begins, once that is not simply its first segment.
+//! Reads and writes the file `log-start-offset`, which says where a log begins after retention,
+//! DeleteRecords or a restart.
 //!
-//! Three lines: the version, the log start offset, and the base offset of the first segment that
-//! belongs to the log. The last is `none` while a restart removes all segments. The file is durable
-//! before any segment is removed, and recovery finishes the removal.
+//! The file has three lines: the version, the log start offset, and the base offset of the first
+//! segment that belongs to the log. The last is `none` while a restart removes all segments. The
+//! file is durable before any segment is removed, and recovery finishes the removal.
 //!
 //! A log that has never been synced may instead have a fourth line, `unsynced`, and numbers of a
 //! fixed width. That file is one sector which is overwritten without a sync, so after a power loss
-//! it may name a first segment that is gone. Recovery then keeps no later one either.
+//! it may name a first segment that is gone. Recovery then drops all later segments too.
 
 use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt;
@@ -25,7 +26,7 @@ const UNSYNCED: &str = "unsynced";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::cluster::storage) struct LogStart {
-    /// May lie inside a segment or a batch.
+    /// The log start offset, which may lie inside a segment or a batch.
     pub(in crate::cluster::storage) offset: Offset,
     pub(in crate::cluster::storage) first_segment: Option<Offset>,
 }
@@ -55,7 +56,8 @@ pub(in crate::cluster::storage) fn store(
     device::sync_directory(directory)
 }
 
-/// Creates the file for [`overwrite_unsynced`]; durable once the directory is.
+/// Creates the file in the form that [`overwrite_unsynced`] needs. It is durable once the directory
+/// is synced.
 pub(in crate::cluster::storage) fn create_unsynced(
     directory: &Path,
     start: LogStart,
@@ -63,7 +65,8 @@ pub(in crate::cluster::storage) fn create_unsynced(
     checkpoint::replace(&directory.join(FILE), start.unsynced_text().as_bytes())
 }
 
-/// Survives the process, but not necessarily a power loss.
+/// Overwrites the file in place without a sync. The new start survives a crash of the process, but
+/// not necessarily a power loss.
 pub(in crate::cluster::storage) fn overwrite_unsynced(
     directory: &Path,
     start: LogStart,
@@ -77,7 +80,8 @@ pub(in crate::cluster::storage) fn overwrite_unsynced(
     written.map_err(StorageError::io("write the checkpoint", &path))
 }
 
-/// The stored start, and whether it is marked as unsynced.
+/// Returns the stored log start and whether it is marked as unsynced, or `None` if there is no
+/// file.
 pub(in crate::cluster::storage) fn load(
     directory: &Path,
 ) -> Result<Option<(LogStart, bool)>, StorageError> {
@@ -94,7 +98,8 @@ pub(in crate::cluster::storage) fn load(
     Ok(Some((LogStart { offset, first_segment }, text.lines().nth(3) == Some(UNSYNCED))))
 }
 
-/// Empties the log, which then starts at `at`. Atomic under a crash.
+/// Removes all segments, so that the log starts at `at`. After a crash, recovery finds either the
+/// old log or the empty one.
 pub(in crate::cluster::storage) fn restart(
     directory: &Path,
     at: Offset,

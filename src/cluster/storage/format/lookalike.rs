@@ -1,27 +1,28 @@
-//! Keeps record values that are themselves batches from being taken for a part of a log that has
-//! no trailers.
+//! Keeps recovery from mistaking a record value that contains a batch (a *lookalike*) for a batch
+//! of the log, in logs without trailers.
 //!
-//! A scan goes from each batch to the next, so it enters a payload only where a power loss has left
-//! zeros. It skips those as padding and goes on at a sector boundary. An append therefore looks at
-//! each boundary for a header that could stand in for a lost batch of the segment. If there is one,
-//! it begins a new segment, at whose start no padding is accepted.
+//! A scan jumps from each batch to the next, so it enters a payload only where a power loss has
+//! left zeros. It skips those as padding and continues at a sector boundary. An append therefore
+//! checks each sector boundary in its batch for a header that could stand in for a lost batch of
+//! the segment. If there is one, it begins a new segment, at whose start no padding is accepted.
 //!
-//! Hot path: reads one byte for each sector.
+//! This is on the hot path, and reads one byte per sector.
 
 use super::scan::PADDING_UNIT_BYTES;
 use crate::kafka::record::{self, HEADER_BYTES};
 use crate::kafka::types::{LeaderEpoch, Offset};
 
-/// Positions in a batch header, and the only magic.
+/// The byte position of the magic in a batch header. The next constants are the positions of two
+/// other fields, and the only valid magic.
 pub(in crate::cluster::storage) const MAGIC_AT: usize = 16;
 const LAST_OFFSET_DELTA_AT: usize = 23;
 const RECORD_COUNT_AT: usize = 57;
 pub(in crate::cluster::storage) const MAGIC: u8 = 2;
 
-/// Where and how a batch is about to be stored.
+/// The position, offset and leader epoch with which a batch is about to be stored.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::cluster::storage) struct Placement {
-    /// Base offset of the segment.
+    /// The base offset of the segment.
     pub(in crate::cluster::storage) segment: Offset,
     pub(in crate::cluster::storage) position: u64,
     pub(in crate::cluster::storage) base_offset: Offset,
@@ -29,8 +30,8 @@ pub(in crate::cluster::storage) struct Placement {
 }
 
 impl Placement {
-    /// Whether `batch` would put the magic of such a header into the segment. `previous` gives the
-    /// end of the batch before it, if that is in memory.
+    /// Returns whether storing `batch` would put a lookalike header at a sector boundary of the
+    /// segment. `previous` returns the last bytes of the preceding batch, if that is in memory.
     pub(in crate::cluster::storage) fn has_lookalike<'a>(
         self,
         batch: &[u8],
@@ -38,7 +39,8 @@ impl Placement {
     ) -> bool {
         let behind = (self.position % PADDING_UNIT_BYTES as u64) as usize;
         let mut at = PADDING_UNIT_BYTES - behind;
-        // These two headers overlap the fields that are not stamped yet.
+        // A header that begins just before or just after the batch's start overlaps the fields that
+        // are not stamped yet, so those two cases stamp a copy.
         if (1..=MAGIC_AT).contains(&behind) && self.completes_header(batch, behind, previous) {
             return true;
         }
@@ -61,7 +63,7 @@ impl Placement {
         false
     }
 
-    /// For the header that begins `behind` bytes before `batch`.
+    /// Returns whether `batch` completes a lookalike header that begins `behind` bytes before it.
     #[cold]
     fn completes_header<'a>(
         self,
@@ -81,7 +83,8 @@ impl Placement {
         })
     }
 
-    /// Whether `bytes` begin with such a header, or with a part that later bytes could complete.
+    /// Returns whether `bytes` begin with a lookalike header, or with a part of one that later
+    /// bytes could complete.
     fn is_header(self, bytes: &[u8]) -> bool {
         let offsets = self.segment.0 + 1..=self.base_offset.0;
         bytes[MAGIC_AT] == MAGIC
@@ -91,8 +94,8 @@ impl Placement {
     }
 }
 
-/// Whether the record count in a header fits its offsets, as in every batch that a broker stores.
-/// A broker's recovery accepts no other after padding.
+/// Returns whether the record count in `header` matches its offset range, as in every batch that a
+/// broker stores. After padding, a broker's recovery accepts only such batches.
 pub(in crate::cluster::storage) fn has_counts(header: &[u8]) -> bool {
     let number = |at: usize| header.get(at..)?.first_chunk().copied().map(i32::from_be_bytes);
     let count = number(LAST_OFFSET_DELTA_AT).and_then(|delta| delta.checked_add(1));
@@ -111,7 +114,8 @@ mod tests {
         builder.finish().to_vec()
     }
 
-    /// The log's bytes are given, so each batch is stamped as its header in them says.
+    /// The test fixes the log's bytes, so it stamps each batch with the values that those bytes
+    /// already have.
     #[test]
     fn a_header_at_a_sector_boundary_is_found_wherever_two_batches_meet() {
         let mut forged = batch(1);

@@ -1,7 +1,8 @@
-//! The file of a broker's copy of the metadata; `shard::metadata_copy` has its bytes.
+//! Writes the file that holds a broker's copy of the cluster metadata. `shard::metadata_copy`
+//! defines its encoding.
 //!
-//! An append reaches the page cache at once, so it survives the process. Its sync follows in the
-//! background: a change of leader must not wait for the disk.
+//! An append reaches the page cache at once, so it survives a crash of the process. Its sync
+//! follows in the background, because a change of leader must not wait for the disk.
 
 use std::fs::{File, OpenOptions};
 use std::io::Write;
@@ -14,11 +15,11 @@ use crate::cluster::storage::disk::{device, reserve};
 use crate::cluster::storage::{Preparer, StorageError};
 
 pub(crate) const METADATA_COPY_FILE: &str = "metadata-copy";
-/// Its name once the logs have turned out to be ahead of it.
+/// The name that the file gets once the broker's logs have turned out to be newer than it.
 pub(crate) const OUTDATED_METADATA_FILE: &str = "metadata-copy.outdated";
 
-/// The file is replaced once this much was appended. That blocks, so it is rare: the size is that
-/// of Kafka's `metadata.log.max.record.bytes.between.snapshots`.
+/// The appended bytes after which the file is replaced by a snapshot. Replacing blocks, so it is
+/// rare: the value is that of Kafka's `metadata.log.max.record.bytes.between.snapshots`.
 const APPENDED_BYTES_MAX: usize = 20 << 20;
 
 #[derive(Debug)]
@@ -43,7 +44,7 @@ pub(crate) struct MetadataFile {
 }
 
 impl MetadataFile {
-    /// Durably replaces the file in `directory` by `bytes`. Blocks.
+    /// Durably replaces the file in `directory` with `bytes`. The call blocks.
     pub(crate) fn replace(
         directory: &Path,
         bytes: &[u8],
@@ -58,15 +59,16 @@ impl MetadataFile {
         Ok(MetadataFile { file, syncs, appended_bytes: 0 })
     }
 
-    /// Returns `false` if the file has to be replaced instead: it is long, a write or sync has
-    /// failed, or it would use up the space that the reserve has released.
+    /// Appends `bytes`, and queues a sync. Returns `false` if the file has to be replaced instead:
+    /// it is too long, a write or sync has failed, or the append would use up the space that the
+    /// disk reserve has released.
     pub(crate) fn append(&mut self, bytes: &[u8]) -> bool {
         self.appended_bytes += bytes.len();
         let is_appended = self.appended_bytes <= APPENDED_BYTES_MAX
             && reserve::replenish()
             && std::iter::from_fn(|| self.syncs.take_result()).all(|synced| synced.is_ok())
             && self.file.write_all(bytes).is_ok();
-        // One waiting sync covers all appends.
+        // Keep at most one sync waiting, since it covers all earlier appends.
         self.syncs.cancel();
         self.syncs.push(());
         is_appended

@@ -1,4 +1,5 @@
-//! What is stored: the small files beside the segments, and how batches are framed and found in one.
+//! The on-disk formats of a log: the small files beside the segments, and how batches are framed
+//! and found in a segment.
 
 pub(super) mod checkpoint;
 pub(super) mod group_scan;

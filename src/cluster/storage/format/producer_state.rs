@@ -1,9 +1,11 @@
-//! `producer-state`: what a log's batches say of their idempotent producers, up to an offset.
-//! Spares the next start reading them all; one that cannot be used is made anew from the batches.
+//! Reads and writes the file `producer-state`, a snapshot of a log's idempotent producers up to an
+//! offset. It spares the next start from reading all batches; an unusable file is rebuilt from
+//! them.
 //!
-//! Version; end offset and the id below which producers may have been forgotten; then a line for
-//! each producer: its id, the epoch of older batches (-1: there are none), and of each batch
-//! remembered offset, sequence, records and epoch.
+//! The first line is the version. The second has the end offset, and the id below which producers
+//! may have been forgotten. Each further line is one producer: its id, the epoch of its older
+//! batches (-1 if there are none), and the offset, sequence, record count and epoch of each
+//! remembered batch.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -19,7 +21,7 @@ use crate::cluster::storage::segment::remove_if_there;
 pub(in crate::cluster::storage) const FILE: &str = "producer-state";
 const VERSION: &str = "0";
 
-/// Writes the file; durable once the directory is.
+/// Writes the file, which is durable once the directory is synced.
 pub(in crate::cluster::storage) fn store(
     directory: &Path,
     producers: &Producers,
@@ -42,15 +44,15 @@ pub(in crate::cluster::storage) fn text(producers: &Producers) -> String {
     text
 }
 
-/// What is written of the log that begins at `start`; if it cannot be used, nothing is taken in
-/// yet.
+/// Returns the stored producer state of the log that begins at `start`. If the file is unusable,
+/// returns an empty state at `start`.
 pub(in crate::cluster::storage) fn load(directory: &Path, start: Offset) -> Producers {
     let text = fs::read_to_string(directory.join(FILE)).ok();
     let stored = text.as_deref().and_then(parse).filter(|stored| stored.end_offset() >= start);
     stored.unwrap_or_else(|| Producers::starting_at(start))
 }
 
-/// Has the next start read the batches.
+/// Removes the file, so that the next start rebuilds the state from the batches.
 pub(in crate::cluster::storage) fn remove(directory: &Path) -> Result<(), StorageError> {
     remove_if_there(&directory.join(FILE))
 }

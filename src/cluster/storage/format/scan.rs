@@ -1,13 +1,13 @@
-//! Steps over the batches of a segment's bytes, across the padding between commit groups.
+//! Steps through the batches in a segment's bytes, skipping the padding between commit groups.
 //!
-//! Direct modes fill the last block of a commit group with zeros, so a walk goes from batch to
-//! batch and over zeros to the next block boundary. The block size of the run that wrote a file is
-//! not stored; every block size is a multiple of [`PADDING_UNIT_BYTES`], so walking boundary by
-//! boundary of that unit reaches the next group whatever the block was.
+//! Direct modes fill the last block of a commit group with zeros. The block size with which a file
+//! was written is not stored, but every block size is a multiple of [`PADDING_UNIT_BYTES`].
+//! Skipping zeros one such unit at a time therefore always reaches the next group.
 //!
-//! Zeros and batches cannot be confused: a batch is accepted only with the offset that must come
-//! next, and a header that starts inside padding would need an offset of zero past the log's start.
-//! A segment never begins with padding, which `lookalike` relies on. Padding may end in a `trailer`.
+//! Zeros and batches cannot be confused: a batch is accepted only with the expected next offset,
+//! and a header that starts inside padding would have offset zero, which cannot follow another
+//! batch. A segment never begins with padding, which `lookalike` relies on. Padding may end in a
+//! `trailer`.
 
 use std::borrow::Borrow;
 use std::fs::File;
@@ -21,17 +21,18 @@ use super::trailer;
 use crate::cluster::storage::StorageError;
 use crate::cluster::storage::disk::allocation::PIECE_BYTES;
 
-/// Smallest block any device writes, and the grid padding is skipped on.
+/// The unit in which padding is skipped, in bytes. It is the smallest block that any device writes.
 pub(in crate::cluster::storage) const PADDING_UNIT_BYTES: usize = 512;
 
-/// What lies at a position.
+/// What a scan finds at a position in a segment.
 #[derive(Debug, PartialEq, Eq)]
 pub(in crate::cluster::storage) enum Step {
-    /// The batch that must come next; its CRC has not been checked.
+    /// The expected next batch. Its CRC has not been checked.
     Batch(BatchHeader),
-    /// So many bytes up to the next boundary: zeros, and maybe a trailer.
+    /// Padding up to the next boundary, with its length in bytes. It consists of zeros, and may end
+    /// in a trailer.
     Padding(usize),
-    /// The bytes given end too early to say; at least so many are needed.
+    /// The input is too short to decide. The field is the number of bytes needed at least.
     Short(usize),
     /// Neither the next batch nor padding.
     Bad,
@@ -61,7 +62,8 @@ fn starts_with(bytes: &[u8], expected: Offset) -> bool {
     bytes.get(..8) == Some(&expected.0.to_be_bytes()[..])
 }
 
-/// `length` is the distance to the next boundary.
+/// Classifies `bytes`, which do not begin with the expected batch. `length` is the distance to the
+/// next padding boundary.
 fn padding(bytes: &[u8], position: u64, length: usize) -> Step {
     match bytes.get(..length) {
         Some(_) if position == 0 => Step::Bad,
@@ -71,23 +73,23 @@ fn padding(bytes: &[u8], position: u64, length: usize) -> Step {
     }
 }
 
-/// A file that somebody else has open, seen through one buffer.
+/// A `FileWindow` on a borrowed file.
 pub(in crate::cluster::storage) type Window<'f> = FileWindow<&'f File, &'f Path>;
 
-/// A file seen through one buffer that follows the reader.
+/// A buffered view of a file, whose buffer moves to wherever the reader reads.
 #[derive(Debug)]
 pub(in crate::cluster::storage) struct FileWindow<F, P> {
     file: F,
     path: P,
     length: u64,
-    /// Holds the file's bytes from `start` on.
+    /// The file's bytes from position `start` on.
     buffer: Vec<u8>,
     start: u64,
     reads: u64,
 }
 
 impl<F: Borrow<File>, P: AsRef<Path>> FileWindow<F, P> {
-    /// A window on `file`, whose length is read once.
+    /// Creates a window on `file`, whose length is read only now.
     pub(in crate::cluster::storage) fn new(
         file: F,
         path: P,
@@ -98,12 +100,12 @@ impl<F: Borrow<File>, P: AsRef<Path>> FileWindow<F, P> {
         Ok(FileWindow { file, path, length, buffer: Vec::new(), start: 0, reads: 0 })
     }
 
-    /// The file's length.
+    /// Returns the file's length in bytes, as last read.
     pub(in crate::cluster::storage) fn length(&self) -> u64 {
         self.length
     }
 
-    /// How often it has read from the file.
+    /// Returns the number of reads from the file so far.
     pub(in crate::cluster::storage) fn reads(&self) -> u64 {
         self.reads
     }
@@ -114,8 +116,8 @@ impl<F: Borrow<File>, P: AsRef<Path>> FileWindow<F, P> {
         self.buffer.clear();
     }
 
-    /// The bytes from `position` on: at least `wanted` and at least a batch header, or all there
-    /// are. `position` is not past the end.
+    /// Returns the bytes from `position` on: at least `wanted` and at least a batch header, unless
+    /// the file ends earlier. `position` must not be past the end.
     pub(in crate::cluster::storage) fn bytes(
         &mut self,
         position: u64,
@@ -136,9 +138,9 @@ impl<F: Borrow<File>, P: AsRef<Path>> FileWindow<F, P> {
         Ok(&self.buffer[(position - self.start) as usize..])
     }
 
-    /// The batch with base offset `expected` at `position` or behind padding from there on, whole
-    /// but with its CRC unchecked: `position` is where it begins then. `None` if something else, or
-    /// nothing, is there: `position` is where that begins.
+    /// Finds the batch with base offset `expected` at `position`, skipping any padding, and moves
+    /// `position` to its start. The batch is complete, but its CRC is unchecked. Returns `None` if
+    /// anything else is there, and leaves `position` where that begins.
     pub(in crate::cluster::storage) fn next_batch(
         &mut self,
         position: &mut u64,
@@ -157,7 +159,8 @@ impl<F: Borrow<File>, P: AsRef<Path>> FileWindow<F, P> {
         Ok(None)
     }
 
-    /// At most `length_max` of the bytes from `position` on, and one at least unless it is the end.
+    /// Returns up to `length_max` bytes from `position` on, and at least one unless the file ends
+    /// there.
     pub(in crate::cluster::storage) fn piece(
         &mut self,
         position: u64,

@@ -22,16 +22,18 @@ use crate::kafka::types::Offset;
 
 pub(in crate::cluster::storage) const TRAILER_BYTES: usize = 16;
 
-/// Every byte has its high bit set. Whatever zeros precede it, a batch header there would have a
-/// negative offset or length, or no length.
+/// The first half of every trailer. Each byte has its high bit set, so that with any number of
+/// zeros before it, it would parse as a batch header with a negative offset or length, or no
+/// length.
 const TAG: [u8; 8] = [0xa7, 0xc3, 0xd2, 0xe9, 0xf1, 0x8b, 0x96, 0xbd];
 
-/// Base offset, length, leader epoch, CRC and last offset delta, in whole words.
+/// The leading bytes of a batch header that the digest covers, rounded up to whole words. They
+/// include the base offset, length, leader epoch, CRC and last offset delta.
 const DIGESTED_BYTES: usize = 28;
 const WORD_BYTES: usize = 7;
 const PRIME: u64 = (1 << 61) - 1;
 
-/// A log's secret.
+/// The secret key of a log's trailer digests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::cluster::storage) struct Key(u64);
 
@@ -52,17 +54,18 @@ impl From<u64> for Key {
     }
 }
 
-/// What is stored of a log that has ever had trailers.
+/// The stored trailer settings of a log that has ever had trailers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::cluster::storage) struct Trailers {
     pub(in crate::cluster::storage) key: Key,
-    /// Batches from this offset on need one; `None` once the log no longer recycles. It is raised
-    /// only over batches that are on the device.
+    /// The offset from which commit groups need a trailer; `None` once the log no longer recycles.
+    /// It is raised only past batches that are on the device.
     pub(in crate::cluster::storage) from: Option<Offset>,
 }
 
 impl Trailers {
-    /// Of the log in `directory`. Batches below its recovery point are on the device too.
+    /// Loads the settings of the log in `directory`. Batches below its recovery point are on the
+    /// device, so they need no trailer either.
     pub(in crate::cluster::storage) fn load(
         directory: &Path,
     ) -> Result<Option<Trailers>, StorageError> {
@@ -73,7 +76,7 @@ impl Trailers {
         Ok(Some(Trailers { from: stored.from.map(|from| from.max(recovery_point)), ..stored }))
     }
 
-    /// Stores another [`Trailers::from`]; durable once the directory is.
+    /// Stores a new value of [`Trailers::from`], which is durable once the directory is synced.
     pub(in crate::cluster::storage) fn store_from(
         directory: &Path,
         from: Offset,
@@ -85,8 +88,8 @@ impl Trailers {
         checkpoint::store_metadata(directory, topic_id, Some(trailers))
     }
 
-    /// Before a truncation cuts a trailer off: syncs the segments from the one that holds
-    /// `recovery_point` on, and durably stores that batches below `offset` need no trailer.
+    /// Durably stores that batches below `offset` need no trailer, before a truncation cuts one
+    /// off. The segments from the one that contains `recovery_point` on are synced first.
     pub(in crate::cluster::storage) fn waive_below(
         directory: &Path,
         offset: Offset,
@@ -136,7 +139,8 @@ impl Digest {
     }
 }
 
-/// Byte after the trailer of a group whose batches end at `batches_end`.
+/// Returns the byte position after the trailer of a commit group whose batches end at
+/// `batches_end`.
 pub(in crate::cluster::storage) fn end_after(batches_end: u64) -> u64 {
     (batches_end + TRAILER_BYTES as u64).next_multiple_of(PADDING_UNIT_BYTES as u64)
 }
@@ -157,7 +161,7 @@ mod tests {
         digest.trailer()
     }
 
-    /// Stored files depend on it.
+    /// This pins the digest's definition, on which stored files depend.
     #[test]
     fn the_digest_is_the_polynomial() {
         let (key, word) = (PRIME - 2, (1 << 56) - 1);

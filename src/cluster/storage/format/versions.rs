@@ -1,4 +1,4 @@
-//! Refusing files that a newer release wrote, before anything is changed.
+//! Rejects files that a newer release wrote, before anything is changed.
 
 use std::fs::File;
 use std::io::Read;
@@ -12,7 +12,7 @@ use crate::cluster::storage::segment::list_names;
 use crate::cluster::storage::{METADATA_COPY_FILE, StorageError, is_log};
 use crate::kafka::types::Format;
 
-/// Each begins with a line that holds its version.
+/// The text files of a log. Each begins with a line that holds its format version.
 const TEXT_FILES: [&str; 6] = [
     METADATA_FILE,
     EPOCHS_FILE,
@@ -22,12 +22,12 @@ const TEXT_FILES: [&str; 6] = [
     log_start::FILE,
 ];
 
-/// Checks every log and journal of a broker. Only reads.
+/// Checks the format versions of every log and journal of a broker, without changing anything.
 pub(crate) fn check_versions(
     data_directory: &Path,
     journal_directory: Option<&Path>,
 ) -> Result<(), StorageError> {
-    // Whoever claims the directory reports what is wrong with it.
+    // A directory that cannot be listed is reported later, when the broker claims it.
     let Ok(names) = list_names(data_directory) else { return Ok(()) };
     check_text(&data_directory.join(METADATA_COPY_FILE))?;
     let logs = names.iter().map(|name| data_directory.join(name));
@@ -55,7 +55,8 @@ pub(in crate::cluster::storage) fn check_text(path: &Path) -> Result<(), Storage
     check(path, "checkpoint", line.and_then(|line| line.parse().ok()), newest)
 }
 
-/// A file without a readable version is damaged, which is for its reader to handle.
+/// Fails if the version `found` is newer than `newest`. A file without a readable version passes,
+/// since it is damaged and its own reader handles that.
 pub(in crate::cluster::storage) fn check(
     path: &Path,
     name: &'static str,

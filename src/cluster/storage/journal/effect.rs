@@ -1,4 +1,4 @@
-//! What the entries of a journal do to one log, and its application to the log's files.
+//! Computes the net effect of a journal's entries on one log, and applies it to the log's files.
 
 use std::ops::Range;
 use std::path::PathBuf;
@@ -17,23 +17,24 @@ use crate::kafka::types::{
     DurabilityMode, Offset, PartitionId, Preparation, TopicId, TopicPartition,
 };
 
-/// The net effect, in the order in which it is applied. Entries are known by their numbers.
+/// The net effect of a journal's entries on one log, with its fields in the order in which they are
+/// applied. Entries are identified by their numbers in the journal.
 pub(super) struct Effect {
     directory: PathBuf,
     topic_id: TopicId,
     deletes: bool,
     restart: Option<Offset>,
     truncations: Vec<(u64, Offset)>,
-    /// Those after the last deletion or restart.
+    /// The numbers of the entries from the last deletion or restart on.
     entries: Range<u64>,
     start_offset: Offset,
-    /// Batches that the files have yet to get.
+    /// The batches that are still to be written to the files.
     held: Vec<u8>,
-    /// Opened for the first write.
+    /// The log, which is opened for the first write.
     log: Option<PartitionLog>,
-    /// Its active segment was written to and closed.
+    /// Whether the active segment was written to and closed without a sync.
     needs_sync: bool,
-    /// The files do not lead up to the remaining batches.
+    /// Whether the log's files do not match the remaining batches, which are then not replayed.
     is_damaged: bool,
 }
 
@@ -54,7 +55,7 @@ impl Effect {
         }
     }
 
-    /// Of the log that the directory holds in the end.
+    /// Returns the partition of the log that the directory holds after the replay.
     pub(super) fn id(&self) -> Option<TopicPartition> {
         let (_, partition) = self.directory.file_name()?.to_str()?.rsplit_once('-')?;
         Some(TopicPartition {
@@ -63,7 +64,7 @@ impl Effect {
         })
     }
 
-    /// First pass.
+    /// Adds `entry` to the net effect, during the first pass.
     pub(super) fn note(&mut self, number: u64, entry: &Entry<'_>) {
         (self.topic_id, self.entries.end) = (entry.topic_id, number + 1);
         self.restart = match entry.change {
@@ -81,12 +82,13 @@ impl Effect {
         (self.entries.start, self.start_offset) = (number, Offset::ZERO);
     }
 
-    /// Between the passes.
+    /// Removes the log if an entry deleted it. This runs between the two passes.
     pub(super) fn delete(&self) -> Result<(), StorageError> {
         if self.deletes { delete::remove_log(&self.directory) } else { Ok(()) }
     }
 
-    /// Second pass: keeps the batch of `entry` unless a later entry drops it. Gives its size.
+    /// Buffers the batch of `entry` during the second pass, unless a later entry drops it. Returns
+    /// the bytes buffered.
     pub(super) fn hold(&mut self, number: u64, entry: &Entry<'_>) -> usize {
         let Ok(header) = parse_batch(entry.batch) else { return 0 };
         let mut later = self.truncations.iter().rev().take_while(|(at, _)| *at > number);
@@ -115,13 +117,13 @@ impl Effect {
         Ok(())
     }
 
-    /// Applies the rest, durably.
+    /// Applies the remaining batches and the log start offset, and syncs the log.
     pub(super) fn finish(mut self, replay: &mut Replay<'_>) -> Result<(), StorageError> {
         self.append_held(replay)?;
         let Some(mut log) = self.log else { return Ok(()) };
         log.expire_below(self.start_offset.min(log.log_end_offset()));
         log.finish_background()?;
-        // Earlier segments were sealed.
+        // Only the active segment needs a sync, because the earlier ones were sealed.
         let path = &log.segments.active().path;
         if self.needs_sync && path.exists() {
             let synced = device::sync_data(&device::open_segment(path, false, false)?);
@@ -150,7 +152,8 @@ impl Effect {
         Ok(())
     }
 
-    /// Recovers the log, and applies what precedes the batches.
+    /// Recovers the log from its files, and applies the restart and truncations that precede the
+    /// batches.
     fn open(&mut self, replay: &mut Replay<'_>) -> Result<(), StorageError> {
         if checkpoint::load_topic(&self.directory)?.is_some_and(|found| found != self.topic_id) {
             self.give_up(replay, "holds another topic");
@@ -161,16 +164,19 @@ impl Effect {
         let mut options =
             LogOptions::standalone(&self.directory, self.topic_id, config, spec, replay.preparer);
         options.is_journaled = true;
-        // The scan keeps the valid prefix of the files, which reaches the checkpoint at least.
+        // Recovery keeps the valid prefix of the files, which reaches at least to the journal's
+        // checkpoint.
         let (mut log, _) = options.open()?;
         if let Some(damaged) = log.lone_epoch().filter(|lone| lone.is_contradicted) {
-            // The journal may still hold that batch and those behind it.
+            // Drop the batch with the damaged epoch. The journal may still hold it and those after
+            // it.
             log.truncate_to(damaged.offset)?;
         }
         if let Some(at) = self.restart {
             log.restart_at(at)?;
         }
-        // A truncation below the stored log start reached the files before that start did.
+        // Skip truncations below the stored log start, since they reached the files before that
+        // start did.
         let start_offset = log.log_start_offset();
         let truncations = self.truncations.iter().map(|(_, to)| *to);
         if let Some(to) = truncations.filter(|to| *to >= start_offset).min() {
@@ -186,8 +192,8 @@ impl Effect {
     }
 }
 
-/// Why the log neither has this batch nor can take it next. After a corrupt group, the files may
-/// have followed a truncation that replay does not see.
+/// Describes the mismatch if the log neither has `batch` nor can append it next. After a corrupt
+/// journal group, the files may reflect a truncation that replay does not see.
 fn discontinuity(log: &PartitionLog, batch: &BatchHeader) -> Option<String> {
     let (base_offset, end) = (batch.base_offset, log.log_end_offset());
     if base_offset > end {

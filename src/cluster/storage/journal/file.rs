@@ -20,12 +20,12 @@ use crate::cluster::storage::segment::remove_if_there;
 pub(super) struct JournalFile {
     path: PathBuf,
     file: File,
-    /// As stored.
+    /// The header as it is stored on disk.
     pub(super) header: Header,
 }
 
 impl JournalFile {
-    /// Opens an existing journal, buffered. `None` if neither header slot is valid.
+    /// Opens an existing journal for buffered I/O. Returns `None` if neither header slot is valid.
     pub(super) fn open(path: &Path) -> Result<Option<JournalFile>, StorageError> {
         let file = device::open_segment(path, false, false)?;
         let mut headers = Vec::new();
@@ -42,8 +42,9 @@ impl JournalFile {
         Ok(header.map(|header| JournalFile { path: path.to_path_buf(), file, header }))
     }
 
-    /// Begins a new incarnation in the file at `path`, which has been replayed. A file of another
-    /// size, or none, is written full of zeros once, so that no append allocates.
+    /// Begins a new incarnation in the journal at `path`, which must have been replayed. If the
+    /// file is missing or has another size, it is created and zero-filled once, so that no append
+    /// allocates blocks.
     pub(super) fn begin(
         path: &Path,
         ring_bytes: u64,
@@ -64,7 +65,8 @@ impl JournalFile {
         };
         if old.is_some() {
             let file = device::open_segment(path, false, direct)?;
-            // Replay has cached it in large folios, or cached what direct writes must evict.
+            // Drop the pages that replay cached. Large folios would slow down syncs, and direct
+            // writes would have to evict them.
             device::drop_clean_pages(&file);
             let mut journal = JournalFile { path: path.to_path_buf(), file, header };
             journal.store(header)?;
@@ -72,10 +74,11 @@ impl JournalFile {
         }
         let temporary = path.with_extension("tmp");
         remove_if_there(&temporary)?;
-        // The disk need not have space for both.
+        // Remove the old journal first, so that the disk need not have space for both.
         remove_if_there(path)?;
         let journal = JournalFile::create(&temporary, path, header, direct).inspect_err(|_| {
-            // The first error is the one to report, and the next start tries again.
+            // Ignore a failure to clean up: the first error is the one to report, and the next
+            // start removes the file.
             let _ = fs::remove_file(&temporary);
         })?;
         device::sync_parent(path).map(|()| journal)
@@ -102,12 +105,12 @@ impl JournalFile {
         &self.file
     }
 
-    /// Declares that the logs' own files hold everything.
+    /// Marks the journal as closed, which says that the logs' own files hold all its entries.
     pub(super) fn close(&mut self) -> Result<(), StorageError> {
         self.store(Header { is_closed: true, ..self.header })
     }
 
-    /// Overwrites the older slot.
+    /// Durably writes `header`, with the next generation, over the older header slot.
     fn store(&mut self, header: Header) -> Result<(), StorageError> {
         self.header = Header { generation: self.header.generation + 1, ..header };
         let mut block =
@@ -121,7 +124,7 @@ impl JournalFile {
     }
 }
 
-/// Stores checkpoints.
+/// Each task stores a checkpoint in the journal's header.
 impl Executor for JournalFile {
     type Task = Mark;
     type Done = Mark;
@@ -131,8 +134,8 @@ impl Executor for JournalFile {
     }
 }
 
-/// A buffered file is filled block by block: larger writes make large folios, and the sync of one
-/// block then has to walk a whole folio.
+/// Fills `file` with `length` zero bytes. A buffered file is filled block by block, because larger
+/// writes create large folios, and the sync of one block then has to walk a whole folio.
 fn fill(file: &File, length: u64, block_bytes: usize, direct: bool) -> io::Result<()> {
     let zeros = zeros(if direct { PIECE_BYTES } else { block_bytes }, block_bytes);
     for at in (0..length).step_by(zeros.len()) {

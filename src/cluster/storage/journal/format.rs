@@ -1,8 +1,8 @@
-//! The bytes of a journal file. Numbers are big-endian.
+//! The on-disk format of a journal file. Numbers are big-endian.
 //!
-//! The file begins with two header slots, written in turns; the valid one with the higher
-//! generation counts. The rest is a ring of groups. A group is padded to the block and never
-//! wraps: one that does not fit before the ring's end goes to its start.
+//! The file begins with two header slots that are written alternately; the valid one with the
+//! higher generation counts. The remainder is a ring of groups. A group is padded to the block size
+//! and never wraps: one that does not fit before the ring's end goes to its start.
 //!
 //! | part | fields (bytes) |
 //! |---|---|
@@ -10,8 +10,8 @@
 //! | group | CRC-32C of the rest (4), length (4), incarnation (8), sequence (8), durable sequence at submission (8), entries |
 //! | entry | kind (1), topic id (16), offset (8), name length (1), batch length (4), directory name, batch |
 //!
-//! The incarnation is drawn at random for each start, so neither an earlier lap's groups nor those
-//! behind a torn one can continue the sequence.
+//! The incarnation is drawn at random for each start, so that stale groups, from an earlier lap or
+//! from after a torn group, cannot continue the sequence.
 
 use bytes::{Buf, BufMut};
 
@@ -21,22 +21,23 @@ use crate::kafka::types::{Offset, TopicId, crc};
 pub(super) const VERSION: u32 = 1;
 const MAGIC: [u8; 4] = *b"AKJL";
 
-/// Distance between the header slots: a multiple of every block size.
+/// The distance between the two header slots, in bytes. It is a multiple of every block size.
 pub(super) const SLOT_BYTES: u64 = 64 << 10;
-/// Where the ring begins in the file.
+/// The byte position in the file at which the ring begins.
 pub(super) const RING_START: u64 = 2 * SLOT_BYTES;
 pub(super) const HEADER_BYTES: usize = 57;
 pub(super) const GROUP_HEADER_BYTES: usize = 32;
 const ENTRY_HEADER_BYTES: usize = 30;
-/// From this size on, combining a batch's own CRC into the group's costs less than reading it again.
+/// The batch size in bytes from which combining the batch's own CRC into the group's is cheaper
+/// than reading the batch again.
 const COMBINED_BYTES_MIN: usize = 4 << 10;
 
-/// A point between two groups.
+/// A position in the journal, between two groups.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::cluster::storage) struct Mark {
-    /// Of the group that follows.
+    /// The sequence number of the group that follows.
     pub(in crate::cluster::storage) sequence: u64,
-    /// Bytes of the ring passed so far, over all laps.
+    /// The total bytes of the ring before this point, counted over all laps.
     pub(in crate::cluster::storage) position: u64,
 }
 
@@ -44,11 +45,11 @@ pub(in crate::cluster::storage) struct Mark {
 pub(super) struct Header {
     pub(super) generation: u64,
     pub(super) incarnation: u64,
-    /// Where replay begins.
+    /// The last checkpoint, at which replay begins.
     pub(super) checkpoint: Mark,
     pub(super) ring_bytes: u64,
     pub(super) block_bytes: usize,
-    /// There is nothing to replay.
+    /// Whether the journal was closed, so that there is nothing to replay.
     pub(super) is_closed: bool,
 }
 
@@ -87,7 +88,7 @@ impl Header {
         (header.ring_bytes > 0 && header.block_bytes.is_power_of_two()).then_some(header)
     }
 
-    /// The byte of the file at which a [`Mark::position`] lies.
+    /// Converts a [`Mark::position`] to a byte position in the file.
     pub(super) fn file_position(&self, position: u64) -> u64 {
         RING_START + position % self.ring_bytes
     }
@@ -95,17 +96,17 @@ impl Header {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct GroupHeader {
-    /// With this header, without padding.
+    /// The group's length in bytes, including this header but not the padding.
     pub(super) length: usize,
     pub(super) incarnation: u64,
     pub(super) sequence: u64,
-    /// All groups below were durable when this one was submitted.
+    /// The sequence number below which all groups were durable when this one was submitted.
     pub(super) durable_sequence: u64,
 }
 
 impl GroupHeader {
-    /// Writes itself to the front of `group`, whose entries are in place. Their batches must have
-    /// valid CRCs.
+    /// Writes this header and the CRC to the front of `group`, whose entries are already in place.
+    /// Their batches must have valid CRCs.
     pub(super) fn encode(&self, group: &mut [u8]) {
         let mut fields = &mut group[4..];
         fields.put_u32(self.length as u32);
@@ -117,7 +118,8 @@ impl GroupHeader {
         group[..4].copy_from_slice(&crc.to_be_bytes());
     }
 
-    /// What the front of `bytes` claims; see [`GroupHeader::entries`].
+    /// Parses the header at the front of `bytes` without validating it; [`GroupHeader::entries`]
+    /// checks the CRC.
     pub(super) fn decode(bytes: &[u8]) -> Option<GroupHeader> {
         let mut fields = bytes.get(4..GROUP_HEADER_BYTES)?;
         Some(GroupHeader {
@@ -128,7 +130,7 @@ impl GroupHeader {
         })
     }
 
-    /// The entries of `group`, if it is whole.
+    /// Returns the encoded entries of `group`, if it is complete and its CRC matches.
     pub(super) fn entries<'a>(&self, group: &'a [u8]) -> Option<&'a [u8]> {
         let (crc, rest) = group.get(..self.length)?.split_first_chunk()?;
         let is_whole = crc::crc32c(rest) == u32::from_be_bytes(*crc);
@@ -158,7 +160,7 @@ fn group_crc(group: &[u8]) -> u32 {
 /// What an entry does to its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::cluster::storage) enum Change {
-    /// Offsets and leader epoch are in the batch.
+    /// Appends the entry's batch, which carries its own offsets and leader epoch.
     Append,
     Truncate(Offset),
     Restart(Offset),
@@ -169,10 +171,10 @@ pub(in crate::cluster::storage) enum Change {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::cluster::storage) struct Entry<'a> {
     pub(in crate::cluster::storage) topic_id: TopicId,
-    /// Of the log's directory: at most 255 bytes, as any file name.
+    /// The name of the log's directory. Like any file name, it has at most 255 bytes.
     pub(in crate::cluster::storage) name: &'a str,
     pub(in crate::cluster::storage) change: Change,
-    /// Empty unless the change is an append.
+    /// The record batch, which is empty unless the change is an append.
     pub(in crate::cluster::storage) batch: &'a [u8],
 }
 
@@ -181,7 +183,7 @@ impl<'a> Entry<'a> {
         ENTRY_HEADER_BYTES + self.name.len() + self.batch.len()
     }
 
-    /// What precedes name and batch.
+    /// Encodes the fixed-size header that precedes the entry's name and batch.
     pub(super) fn header(&self) -> [u8; ENTRY_HEADER_BYTES] {
         let (kind, offset) = match self.change {
             Change::Append => (1, Offset::ZERO),

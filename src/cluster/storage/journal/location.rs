@@ -1,9 +1,9 @@
-//! Where a broker's journals are, and whether they are its own.
+//! Finds a broker's journals, and decides whether they are its own.
 //!
-//! By default they are in `journal` within the data directory. Elsewhere they get a directory with
-//! a random name. The data directory's `journal-location` points to it, so they are found after the
-//! setting has changed. Its `owner` points back, so a copy of the data directory does not take them
-//! over. Both files hold a version and a path.
+//! By default they are in `journal` within the data directory. Under `journal_directory` they get a
+//! subdirectory with a random name. The data directory's file `journal-location` points to it, so
+//! the journals are found after the setting has changed. Its file `owner` points back, so a copy of
+//! the data directory does not take them over. Both files hold a version and a path.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -25,30 +25,32 @@ const OWNER_FILE: &str = "owner";
 pub(crate) const DEFAULT_DIRECTORY: &str = "journal";
 const SUFFIX: &str = ".journal";
 
-/// Journals are changed only by their owner.
+/// The owner of a directory of journals. Only the owner may change them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Owner {
     ThisBroker,
-    /// The data directory of which this one is a copy.
+    /// Another data directory, of which this broker's is a copy.
     Another,
-    /// Release ce0d03a recorded none, and the directory is not where the settings say.
+    /// The directory has no `owner` file, as early releases wrote none, and is not where the
+    /// settings say.
     Unknown,
 }
 
-/// The journals that the last start left.
+/// The location of the journals that the previous process left.
 #[derive(Debug)]
 pub(in crate::cluster::storage) struct Location {
     data_directory: PathBuf,
-    /// The setting `journal_directory`, absolute.
+    /// The setting `journal_directory`, as an absolute path.
     parent: Option<PathBuf>,
-    /// What `journal-location` says.
+    /// The path in the file `journal-location`, if that exists.
     stored: Option<PathBuf>,
     pub(super) directory: PathBuf,
     pub(super) owner: Owner,
 }
 
 impl Location {
-    /// Changes nothing. Journals that were copied or moved to `parent` are found there.
+    /// Finds the journals without changing anything. Journals that were copied or moved to `parent`
+    /// are found there.
     pub(in crate::cluster::storage) fn find(
         data_directory: &Path,
         parent: Option<&Path>,
@@ -78,7 +80,8 @@ impl Location {
         Err(StorageError::Checkpoint { path: file, line: 2, problem })
     }
 
-    /// A data directory that was moved, or no longer points to `directory`, has no claim to it.
+    /// Returns the owner of the journals in `directory`. The data directory named in `owner` loses
+    /// its claim if it was moved, or no longer points to `directory`.
     fn owner_of(&self, directory: &Path) -> Owner {
         let Ok(Some(owner)) = load_path(&directory.join(OWNER_FILE)) else {
             return if self.is_in_parent(directory) { Owner::ThisBroker } else { Owner::Unknown };
@@ -118,15 +121,15 @@ impl Location {
         self.files(TEMPORARY_SUFFIX)?.iter().try_for_each(|path| remove_if_there(path))
     }
 
-    /// Durably declares that no journal holds anything.
+    /// Durably removes the in-use markers, which says that no journal holds records any more.
     pub(in crate::cluster::storage) fn remove_markers(&self) -> Result<(), StorageError> {
         let markers = Marker::list(&self.data_directory)?;
         markers.iter().try_for_each(Marker::remove)?;
         if markers.is_empty() { Ok(()) } else { device::sync_directory(&self.data_directory) }
     }
 
-    /// Paths for `count` journals where the settings want them. Removes this broker's others, which
-    /// must have been replayed.
+    /// Returns the paths for `count` journals in the configured directory. Removes this broker's
+    /// other journals, which must have been replayed.
     pub(in crate::cluster::storage) fn assign(
         &self,
         count: usize,
@@ -161,7 +164,8 @@ impl Location {
         Ok(paths)
     }
 
-    /// Writes only what has changed, which an ordinary start on a full disk relies on.
+    /// Points `journal-location` to the `external` directory, or removes it for the default one.
+    /// Only changes are written, so that an ordinary start succeeds on a full disk.
     fn point_to(&self, external: Option<&Path>) -> Result<(), StorageError> {
         let file = self.data_directory.join(LOCATION_FILE);
         let Some(directory) = external else {
@@ -177,7 +181,7 @@ impl Location {
     }
 }
 
-/// Removes a directory of journals unless it holds one, or anything else.
+/// Removes a directory of journals if it holds nothing but its `owner` file.
 fn remove_empty(directory: &Path) {
     if list_names(directory).is_ok_and(|names| names.iter().all(|name| name == OWNER_FILE)) {
         let _ = fs::remove_file(directory.join(OWNER_FILE));
@@ -204,7 +208,7 @@ fn absolute(path: &Path) -> Result<PathBuf, StorageError> {
     std::path::absolute(path).map_err(StorageError::io("resolve the path", path))
 }
 
-/// Whether both exist and are one file.
+/// Returns whether `a` and `b` both exist and are the same file.
 fn is_same(a: &Path, b: &Path) -> bool {
     let identity = |path: &Path| fs::metadata(path).ok().map(|it| (it.dev(), it.ino()));
     identity(a).is_some_and(|it| Some(it) == identity(b))

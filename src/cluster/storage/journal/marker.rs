@@ -1,6 +1,8 @@
-//! An empty file in the data directory for each journal that may hold records, named after the
-//! journal and its incarnation. It shows that a journal is missing, or is not the one that belongs
-//! to these logs. Having no content, it can be created on a full disk.
+//! Marks each journal that may hold records with an empty file in the data directory, named after
+//! the journal and its incarnation.
+//!
+//! The marker reveals a journal that is missing, or is not the one that belongs to these logs.
+//! Because it has no contents, it can be created on a full disk.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -25,18 +27,19 @@ impl Marker {
         Ok(names.map(|name| Marker(data_directory.join(name))).collect())
     }
 
-    /// The path of its journal, if that is in `directory`.
+    /// Returns the path that this marker's journal has in `directory`.
     pub(super) fn journal(&self, directory: &Path) -> PathBuf {
         directory.join(self.0.with_extension("").file_stem().unwrap_or_default())
     }
 
-    /// Durably.
+    /// Creates the marker durably.
     pub(super) fn create(&self) -> Result<(), StorageError> {
         File::create(&self.0).map_err(StorageError::io("create the file", &self.0))?;
         device::sync_parent(&self.0)
     }
 
-    /// Durable once the directory is. One that is left beside its closed journal does no harm.
+    /// Removes the marker, which is durable once the directory is synced. A marker that is left
+    /// beside its closed journal does no harm.
     pub(super) fn remove(&self) -> Result<(), StorageError> {
         remove_if_there(&self.0)
     }

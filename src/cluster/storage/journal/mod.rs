@@ -1,11 +1,11 @@
-//! A shard's journal: one write and one sync for the appends of all its logs.
+//! A shard's journal, which makes the appends of all its logs durable with one write and one sync.
 //!
-//! A group is written at once when the journal is idle; what arrives meanwhile forms the next.
-//! Space is reused behind the last checkpoint, and a full journal holds groups back.
+//! An idle journal writes a group at once, and entries that arrive meanwhile form the next group.
+//! The space before the last checkpoint is reused, and a full journal holds groups back.
 //!
-//! `format` has the bytes, `file` the blocking operations, `location` the directory, `marker` which
-//! journals a start must find, and `replay` with `effect` the recovery. Checkpoints are driven by
-//! `shard`.
+//! `format` defines the bytes, `file` has the blocking operations, `location` finds the directory,
+//! `marker` records which journals a start must find, and `replay` with `effect` does the recovery.
+//! `shard` drives the checkpoints.
 
 mod effect;
 mod file;
@@ -37,11 +37,12 @@ use crate::runtime::engine::{FileId, Io, OperationId, Write};
 use crate::runtime::measure::clock;
 use crate::runtime::measure::storage::{Awaited, Counter, StorageCounters};
 
-/// Set in the operation ids of groups, beside their sequence numbers.
+/// The bit that marks an operation id as a journal group's. The other bits hold the group's
+/// sequence number.
 const OPERATION_FLAG: u64 = 1 << 63;
-/// A group is larger only if one batch is.
+/// The largest journal group in bytes, unless a single batch is larger.
 const GROUP_BYTES_MAX: u64 = 512 << 10;
-/// Group buffers that are touched at the start and reused.
+/// The number of group buffers that are prefaulted at start-up and then reused.
 const BUFFERS: usize = 8;
 
 /// A journal file that is ready for an event loop.
@@ -49,14 +50,16 @@ const BUFFERS: usize = 8;
 pub(super) struct NewJournal {
     path: PathBuf,
     header_file: JournalFile,
-    /// Opened separately, so that a failed sync is reported to both.
+    /// A second descriptor of the file, for the ring. It is opened separately so that a failed sync
+    /// is reported on both.
     ring_file: File,
     marker: Marker,
     config: LogConfig,
 }
 
 impl NewJournal {
-    /// Blocks. Whatever the file at `path` holds must have been replayed.
+    /// Creates or reuses the journal file at `path`, whose old contents must have been replayed.
+    /// The call blocks.
     pub(super) fn create(
         path: &Path,
         data_directory: &Path,
@@ -64,7 +67,8 @@ impl NewJournal {
         config: &LogConfig,
     ) -> Result<NewJournal, StorageError> {
         let directory = path.parent().unwrap_or(path);
-        // Whole blocks in `fsync` too: a partial overwrite of an uncached page reads it first.
+        // Write whole blocks in `fsync` mode too, because a partial overwrite of an uncached page
+        // reads it first.
         let block_bytes = device::block_bytes(directory, config.durability)?
             .max(device::file_system_block_bytes(directory));
         let (ring_bytes, direct) =
@@ -77,7 +81,7 @@ impl NewJournal {
         Ok(NewJournal { path: path.to_path_buf(), header_file, ring_file, marker, config: *config })
     }
 
-    /// Blocks.
+    /// Marks the unused journal as closed, and removes its marker. The call blocks.
     pub(super) fn close(mut self) -> Result<(), StorageError> {
         self.header_file.close()?;
         self.marker.remove()
@@ -115,7 +119,8 @@ impl NewJournal {
     }
 }
 
-/// A group of up to half the ring fits an empty one wherever its head stands.
+/// Fails unless a group of `bytes` takes at most half the ring. Such a group fits into an empty
+/// ring at any write position.
 fn check_group_fits(bytes: usize, ring_bytes: u64, block_bytes: usize) -> Result<(), StorageError> {
     let needed = 2 * device::align_up(bytes as u64, block_bytes);
     if needed <= ring_bytes {
@@ -130,12 +135,14 @@ fn check_group_fits(bytes: usize, ring_bytes: u64, block_bytes: usize) -> Result
 struct Submitted {
     buffer: Chunk,
     end: Mark,
-    /// Once it is done: it counts when the groups before this sequence number are done too. Those
-    /// in flight at that time may have received its write-back error.
+    /// `None` until the group's write completes. After that, the group is durable once all groups
+    /// below this sequence number have completed, because those in flight may have received its
+    /// write-back error.
     awaits: Option<u64>,
 }
 
-/// Invariant: `header.checkpoint <= durable <= submitted`, at most one ring apart.
+/// A running journal. Invariant: `header.checkpoint <= durable <= submitted`, and they are at most
+/// one ring apart.
 #[derive(Debug)]
 pub(super) struct Journal {
     path: PathBuf,
@@ -147,16 +154,17 @@ pub(super) struct Journal {
     in_flight_max: usize,
     header: Header,
     group_bytes: usize,
-    /// Groups not submitted yet; the last one takes entries.
+    /// The groups that are not submitted yet. New entries go into the last one.
     waiting: VecDeque<Chunk>,
     in_flight: VecDeque<Submitted>,
     spare: Vec<Chunk>,
     submitted: Mark,
     durable: Mark,
     full_since: Option<MonotonicTime>,
-    /// Waits for the oldest group in flight.
+    /// Tells the hung-disk check that the journal waits for its oldest group in flight.
     write_waiter: Waiter,
-    /// Waits while the ring is full, for the checkpoint that syncs the logs.
+    /// Tells the hung-disk check that the ring is full, and waits for the checkpoint that syncs the
+    /// logs.
     space_waiter: Waiter,
 }
 
@@ -165,7 +173,7 @@ impl Journal {
         operation.0 & OPERATION_FLAG != 0
     }
 
-    /// Everything before is durable.
+    /// Returns the mark before which all groups are durable.
     pub(super) fn durable(&self) -> Mark {
         self.durable
     }
@@ -175,15 +183,16 @@ impl Journal {
         self.header.checkpoint
     }
 
-    /// Share of the ring that cannot be overwritten; 1 while a group waits for space.
+    /// Returns the fraction of the ring that cannot be overwritten yet, or 1 while a group waits
+    /// for space.
     pub(super) fn usage(&self) -> f64 {
         let used = self.submitted.position - self.header.checkpoint.position;
         if self.full_since.is_some() { 1.0 } else { used as f64 / self.header.ring_bytes as f64 }
     }
 
-    /// Copies `entry` into a group; gives the group's sequence number.
+    /// Copies `entry` into a group, and returns the group's sequence number.
     ///
-    /// A vectored write cannot replace the copy: O_DIRECT wants each piece aligned to 512 bytes or
+    /// A vectored write cannot replace the copy: O_DIRECT needs each piece aligned to 512 bytes or
     /// more, and a batch follows its entry's header at any byte.
     pub(super) fn append(&mut self, entry: &Entry<'_>) -> Result<u64, StorageError> {
         let bytes = entry.encoded_bytes();
@@ -210,12 +219,13 @@ impl Journal {
         Ok(Chunk::new(capacity, device::memory_alignment(block_bytes)))
     }
 
-    /// Follows the pipeline depth of a log, which rises before it closes.
+    /// Raises the limit on groups in flight to `groups_max`, to match a log whose pipeline depth
+    /// rises before it closes.
     pub(super) fn raise_depth(&mut self, groups_max: usize) {
         self.in_flight_max = self.in_flight_max.max(groups_max);
     }
 
-    /// Submits the groups that may be in flight now.
+    /// Submits waiting groups, as far as the pipeline depth and the ring's free space allow.
     pub(super) fn submit(&mut self, io: &mut dyn Io) -> Result<(), StorageError> {
         let counters = StorageCounters::global();
         while let Some(stored) = self.headers.take_result() {
@@ -255,12 +265,13 @@ impl Journal {
         Ok(())
     }
 
-    /// The number of submitted groups that are done, up to the first that is not.
+    /// Returns the number of leading groups in flight whose writes have completed.
     fn done_count(&self) -> usize {
         self.in_flight.iter().take_while(|group| group.awaits.is_some()).count()
     }
 
-    /// Where the first waiting group goes; `None` if there is none, or no space for it.
+    /// Returns the ring position for the first waiting group, or `None` if no group waits or the
+    /// ring has no space for it.
     fn next_position(&mut self) -> Option<u64> {
         let Header { ring_bytes, block_bytes, checkpoint, .. } = self.header;
         let bytes = device::align_up(self.waiting.front()?.filled() as u64, block_bytes);
@@ -279,7 +290,8 @@ impl Journal {
         (!is_full).then_some(position)
     }
 
-    /// Takes the completion of a group. Durability never passes one that failed.
+    /// Handles the completion of a group's write. The durable mark never passes a group that
+    /// failed.
     pub(super) fn written(
         &mut self,
         operation: OperationId,
@@ -307,12 +319,14 @@ impl Journal {
         Ok(())
     }
 
-    /// The logs' files durably hold everything before `mark`.
+    /// Queues the storing of a checkpoint at `mark`. The logs' files must durably hold everything
+    /// before it.
     pub(super) fn store_checkpoint(&self, mark: Mark) {
         self.headers.push(mark);
     }
 
-    /// Blocks. The logs' files durably hold everything.
+    /// Marks the journal as closed, so that it is not replayed. The logs' files must durably hold
+    /// all its entries. The call blocks.
     pub(super) fn close(self, io: &mut dyn Io) -> Result<(), StorageError> {
         io.close_file(self.file);
         self.headers.drain().close()?;

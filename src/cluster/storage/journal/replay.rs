@@ -1,9 +1,9 @@
-//! Recovery from the journals: brings every log's own files up to what was durable.
+//! Replays the journals at start-up, so that every log's own files hold what was durable.
 //!
-//! Runs before any log is opened, so layout and shard count may differ from the last start. A first
-//! pass reduces the entries of each log to their net effect, which can be applied any number of
-//! times: a crash during replay is followed by the same replay. A second pass copies the batches, a
-//! bounded amount at a time.
+//! Replay runs before any log is opened, so the layout and shard count may differ from the last
+//! start. A first pass reduces the entries of each log to their net effect. That can be applied any
+//! number of times, so a crash during replay is followed by the same replay. A second pass copies
+//! the batches, a bounded amount at a time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -19,15 +19,17 @@ use crate::cluster::storage::{Preparer, StorageError};
 use crate::config::node::LogConfig;
 use crate::kafka::types::TopicPartition;
 
-/// Batches are held until there are this many bytes. The tests' journals are far smaller.
+/// The bytes of batches that replay buffers before writing them. Tests use a smaller value, because
+/// their journals are far smaller.
 const HELD_BYTES_MAX: usize = if cfg!(test) { 8 << 10 } else { 16 << 20 };
 
 pub(in crate::cluster::storage) struct Replay<'a> {
     pub(in crate::cluster::storage) data_directory: &'a Path,
     pub(in crate::cluster::storage) config: &'a LogConfig,
     pub(in crate::cluster::storage) preparer: &'a Preparer,
-    /// Gets a line for each damage found. Damage does not stop the broker: a journal has entries
-    /// only after an unclean shutdown, and such a broker does not count as holding its records.
+    /// Receives a line for each damage found. Damage does not stop the broker: a journal has
+    /// entries only after an unclean shutdown, and the controller then no longer assumes that the
+    /// broker has all its records.
     pub(in crate::cluster::storage) warnings: &'a mut Vec<String>,
 }
 
@@ -48,12 +50,14 @@ impl Replay<'_> {
             };
             let Header { incarnation, is_closed, .. } = journal.header;
             let marker = Marker::new(self.data_directory, &path, incarnation);
-            // Its owner may have gone on since the data directory was copied.
+            // Skip another broker's journal if that broker has closed or reused it since the data
+            // directory was copied.
             if location.owner == Owner::Another && (is_closed || !expected.contains(&marker)) {
                 continue;
             }
             expected.retain(|it| *it != marker);
-            // After a killed process it may hold what a power loss would still take away.
+            // Sync first: after a kill, the journal may have groups that are only in the page
+            // cache.
             let synced = device::sync_data(journal.file());
             synced.map_err(StorageError::io("sync the journal", &path))?;
             if !is_closed {
@@ -92,7 +96,7 @@ impl Replay<'_> {
                 path.display()
             ));
         }
-        // First what frees space.
+        // Apply the deletions first, because they free space.
         logs.values().try_for_each(Effect::delete)?;
         logs.retain(|_, log| log.id().is_none_or(|id| !deleted.contains(&id)));
         let mut held_bytes = 0;
@@ -114,7 +118,8 @@ struct Ring<'a> {
 }
 
 impl Ring<'_> {
-    /// Visits the entries from the checkpoint on, numbered. Gives the first group that is missing.
+    /// Calls `visit` with each entry from the checkpoint on, and its number. Returns the sequence
+    /// number of the first missing group.
     fn visit_entries(
         &mut self,
         mut visit: impl FnMut(u64, &Entry<'_>) -> Result<(), StorageError>,
@@ -138,7 +143,8 @@ impl Ring<'_> {
         }
     }
 
-    /// Whether any group says that group `sequence` was durable: then it is not a torn tail.
+    /// Returns whether any group records that group `sequence` was durable. If so, its loss is
+    /// corruption and not a torn tail.
     fn was_durable(&mut self, sequence: u64) -> Result<bool, StorageError> {
         for position in (0..self.header.ring_bytes).step_by(self.header.block_bytes) {
             if self.group_at(position, |group| group.durable_sequence > sequence)?.is_some() {
@@ -148,7 +154,8 @@ impl Ring<'_> {
         Ok(false)
     }
 
-    /// The entries of the group at `position`, if it is whole, of this incarnation, and wanted.
+    /// Returns the encoded entries of the group at `position`, if it is intact, belongs to this
+    /// incarnation, and `is_wanted` accepts it.
     fn group_at(
         &mut self,
         position: u64,

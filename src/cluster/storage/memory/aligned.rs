@@ -1,22 +1,27 @@
-//! Append-only memory whose filled part can be shared without a copy.
+//! Append-only memory whose filled part can be shared without a copy. This file holds the only
+//! `unsafe` code of `storage`.
 //!
-//! Holds the only `unsafe` of `storage`.
+//! # Why it is sound
 //!
-//! Why this is sound, in one place. A [`Chunk`] is the only writer of its allocation and is not
-//! `Clone`. It writes at and above `filled` only, then raises `filled`. A view covers a range
-//! that was below `filled` when the view was made and only reads. Bytes below `filled` are never
-//! written again: `filled` goes back to 0 only in [`Chunk::recycle`], which first proves (by
-//! `Arc::get_mut`, an acquiring load) that no view is alive. Slices are made for exactly the range
-//! that is read or written, so a writer's `&mut [u8]` and a reader's `&[u8]` never overlap, on
-//! whatever threads they live. The allocation is zeroed at birth, so every byte is initialised.
-//! [`Chunk::edit`] needs the same proof as `recycle`. Memory from a [`Pool`] is a range that is
-//! taken off its slab's free list and put back by its last owner, both under the list's lock, so no
-//! two owners share a byte. A [`Lease`] is the only owner of its range and lends it like a `Box`.
+//! A [`Chunk`] is the only writer of its allocation and is not `Clone`. It writes only at and above
+//! `filled`, and then raises `filled`. A view only reads, and covers a range that was below
+//! `filled` when the view was made. Slices cover exactly the range that is read or written, so a
+//! writer's `&mut [u8]` and a reader's `&[u8]` never overlap, on whatever threads they live.
+//!
+//! Bytes below `filled` are never written again while a view is alive: `filled` goes back to 0 only
+//! in [`Chunk::recycle`], which first proves (by `Arc::get_mut`, an acquiring load) that no view
+//! exists. [`Chunk::edit`] needs the same proof. The allocation is zeroed when it is made, so every
+//! byte is initialised.
+//!
+//! Memory from a [`Pool`] is a range that is taken off its slab's free list and put back by its
+//! last owner, both under the list's lock, so no two owners share a byte. A [`Lease`] is the only
+//! owner of its range, and lends it like a `Box`.
 //!
 //! A `Bytes` reads through the pointer of the slice that its owner gave it, and a write anywhere in
-//! that slice would invalidate the pointer there. So an owner exposes only the bytes that were
-//! filled when it was made. The first view after an append allocates a new owner, which the views
-//! share until the next append. `make miri` checks this file under both of Miri's aliasing models.
+//! that slice would invalidate the pointer there. An owner therefore exposes only the bytes that
+//! were filled when it was made. The first view after an append allocates a new owner, which the
+//! views share until the next append. `make miri` checks this file under both of Miri's aliasing
+//! models.
 
 use std::alloc::{Layout, alloc_zeroed, dealloc, handle_alloc_error};
 use std::fmt;
@@ -26,15 +31,18 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bytes::Bytes;
 
-/// Alignment of every chunk's memory: a page, and at least any block size met in practice.
+/// The alignment of every chunk's memory, in bytes. It is one page, which covers the block sizes
+/// met in practice.
 pub(in crate::cluster::storage) const MEMORY_ALIGNMENT_BYTES: usize = 4096;
 
-/// Pooled chunks are multiples of this, and slabs are aligned to it.
+/// The allocation unit of the pool, in bytes. Pooled chunks are multiples of it, and slabs are
+/// aligned to it.
 const UNIT_BYTES: usize = 64 << 10;
-/// Derived: three times the largest fetch response under the default limits.
+/// The size of each of the pool's slabs, in bytes. It is three times the largest fetch response
+/// under the default limits.
 const SLAB_BYTES: usize = if cfg!(miri) { 4 * UNIT_BYTES } else { 32 << 20 };
 
-/// Initialised bytes; given back with their last owner.
+/// A range of initialised bytes, which is freed or returned to its slab when it is dropped.
 #[derive(Debug)]
 struct Memory {
     start: NonNull<u8>,
@@ -51,8 +59,8 @@ enum Source {
 struct Slab {
     memory: Memory,
     length: usize,
-    /// Sorted ranges, none of them empty or next to another. It is locked once for a chunk or a
-    /// large frame, and by another thread only when that drops the last view.
+    /// The free ranges, sorted, with none empty or adjacent to another. The lock is taken once per
+    /// chunk or large frame, and by another thread only when that drops the last view.
     free: Mutex<Vec<Range<usize>>>,
 }
 
@@ -90,8 +98,8 @@ impl Slab {
     }
 }
 
-/// Memory for the recent batches of a shard's logs, touched in advance. A first touch is a page
-/// fault, and in a virtual machine one can take tens of milliseconds.
+/// Prefaulted memory for the recent batches of a shard's logs. The first touch of a page is a page
+/// fault, which can take tens of milliseconds in a virtual machine.
 #[derive(Debug)]
 pub(in crate::cluster::storage) struct Pool {
     slabs: Vec<Arc<Slab>>,
@@ -113,7 +121,8 @@ impl Pool {
         Pool { slabs: (0..bytes).step_by(SLAB_BYTES).map(slab).collect() }
     }
 
-    /// The first free pages that hold `bytes`. `alignment` divides [`UNIT_BYTES`].
+    /// Takes the first free run of pages that holds `bytes`. `alignment` must divide
+    /// [`UNIT_BYTES`].
     fn take(&self, bytes: usize, alignment: usize) -> Option<Memory> {
         let bytes = bytes.max(1).checked_next_multiple_of(MEMORY_ALIGNMENT_BYTES)?;
         self.slabs.iter().find_map(|slab| {
@@ -124,8 +133,8 @@ impl Pool {
         })
     }
 
-    /// Leases `length` bytes, of which the one at `aligned_at` begins a page. They hold whatever
-    /// their last user left there.
+    /// Leases `length` bytes, placed so that the byte at index `aligned_at` begins a page. The
+    /// bytes hold whatever their last user left there.
     pub(in crate::cluster::storage) fn lease(
         &self,
         length: usize,
@@ -217,7 +226,8 @@ impl AsRef<[u8]> for Filled {
     }
 }
 
-/// All that a chunk holds, once a view has been made since it last changed.
+/// A cached view of all of a chunk's filled bytes. It is made on demand, and dropped when the chunk
+/// changes.
 #[derive(Default)]
 struct Views(OnceLock<Bytes>);
 
@@ -227,12 +237,13 @@ impl fmt::Debug for Views {
     }
 }
 
-/// The only writer of one allocation.
+/// An append-only buffer, which is the only writer of its allocation.
 ///
 /// Invariant: `filled <= capacity`; bytes below `filled` do not change while a view is alive.
 #[derive(Debug)]
 pub(in crate::cluster::storage) struct Chunk {
-    /// There from the first byte on: most logs of a broker with many are idle.
+    /// The memory, which is allocated only at the first write, because most logs of a broker with
+    /// many are idle.
     memory: Option<Arc<Memory>>,
     views: Views,
     capacity: usize,
@@ -242,12 +253,13 @@ pub(in crate::cluster::storage) struct Chunk {
 }
 
 impl Chunk {
-    /// An empty chunk. `alignment` is a power of two; it holds for the memory's start.
+    /// Creates an empty chunk whose memory starts at a multiple of `alignment`, a power of two.
     pub(in crate::cluster::storage) fn new(capacity: usize, alignment: usize) -> Chunk {
         Chunk { memory: None, views: Views::default(), capacity, alignment, filled: 0, pool: None }
     }
 
-    /// As [`Chunk::new`], with memory from `pool` while that has some.
+    /// Creates a chunk like [`Chunk::new`], which takes its memory from `pool` if that has enough
+    /// left.
     pub(in crate::cluster::storage) fn pooled(
         capacity: usize,
         alignment: usize,
@@ -258,7 +270,7 @@ impl Chunk {
         Chunk { pool, ..Chunk::new(capacity.next_multiple_of(unit), alignment) }
     }
 
-    /// The filled `range`.
+    /// Returns the bytes in `range`.
     ///
     /// # Panics
     /// If the range is not filled.
@@ -270,7 +282,7 @@ impl Chunk {
         &filled[range]
     }
 
-    /// All that is filled, to be changed.
+    /// Returns all filled bytes for modification.
     ///
     /// # Panics
     /// If a view is alive.
@@ -282,20 +294,20 @@ impl Chunk {
         unsafe { std::slice::from_raw_parts_mut(memory.start.as_ptr(), self.filled) }
     }
 
-    /// Bytes it can hold.
+    /// Returns the number of bytes that the chunk can hold.
     pub(in crate::cluster::storage) fn capacity(&self) -> usize {
         self.capacity
     }
 
-    /// Bytes it holds: all that views may cover.
+    /// Returns the number of bytes written so far, which is all that views may cover.
     pub(in crate::cluster::storage) fn filled(&self) -> usize {
         self.filled
     }
 
-    /// Copies `bytes` behind what is there, lets `edit` change the copy, and gives its range.
+    /// Appends a copy of `bytes`, lets `edit` change the copy, and returns its range.
     ///
     /// # Panics
-    /// If they do not fit.
+    /// If the bytes do not fit.
     pub(in crate::cluster::storage) fn append(
         &mut self,
         bytes: &[u8],
@@ -309,7 +321,7 @@ impl Chunk {
         range
     }
 
-    /// Fills with zeros up to `end`; nothing if that is filled already.
+    /// Appends zeros up to byte `end`, unless the chunk is already filled that far.
     ///
     /// # Panics
     /// If `end` is above the capacity.
@@ -321,7 +333,7 @@ impl Chunk {
         }
     }
 
-    /// The filled `range`, shared without a copy.
+    /// Returns a shared view of the bytes in `range`, without a copy.
     ///
     /// # Panics
     /// If the range is not filled.
@@ -332,7 +344,7 @@ impl Chunk {
         self.views.0.get_or_init(|| Bytes::from_owner(owner())).slice(range)
     }
 
-    /// Empties the chunk if no view of it is alive; says whether it did.
+    /// Empties the chunk if no view of it is alive. Returns whether it did.
     pub(in crate::cluster::storage) fn recycle(&mut self) -> bool {
         self.views = Views::default();
         let unshared = self.memory.as_mut().is_none_or(|memory| Arc::get_mut(memory).is_some());
@@ -342,7 +354,8 @@ impl Chunk {
         unshared
     }
 
-    /// The next `length` bytes above `filled`.
+    /// Returns the next `length` bytes above `filled` for writing, and allocates the memory if
+    /// necessary.
     fn unfilled(&mut self, length: usize) -> &mut [u8] {
         assert!(length <= self.capacity() - self.filled, "{length} bytes do not fit the chunk");
         self.views = Views::default();

@@ -1,4 +1,5 @@
-//! The recent end of a log in memory, from which it is written and mostly read.
+//! Keeps a log's most recent batches in memory. Segment writes and most reads are served from
+//! there.
 
 pub(super) mod aligned;
 pub(super) mod spliced;

@@ -1,8 +1,9 @@
-//! A chunk's bytes, with the middles of long runs of batches left where they were received.
+//! Splices long runs of batches into a chunk, so that their middles stay in the buffer that
+//! received them.
 //!
-//! Only the two ends of such a run are copied: the leader stamps the first, and the last shares
-//! its block with what follows. The middle is borrowed in whole blocks, so every piece suits
-//! O_DIRECT. Positions here count borrowed bytes as if they had been copied.
+//! Only the two ends of such a run are copied: the leader stamps the first, and the last shares its
+//! block with what follows. The middle is *borrowed* in whole blocks, so every piece suits
+//! O_DIRECT. Positions in this module count borrowed bytes as if they had been copied.
 
 use std::ops::Range;
 
@@ -13,11 +14,11 @@ use crate::kafka::record::HEADER_BYTES;
 
 #[derive(Debug)]
 struct Borrowed {
-    /// The positions of the middle of `run`.
+    /// The positions in the chunk that the borrowed middle of `run` occupies.
     range: Range<usize>,
     run: Bytes,
     run_start: usize,
-    /// The length of this piece and all earlier ones.
+    /// The total bytes of this borrowed piece and all earlier ones.
     total_bytes: usize,
 }
 
@@ -38,12 +39,12 @@ impl Spliced {
         Spliced { own, borrowed: Vec::new() }
     }
 
-    /// The size of its own memory.
+    /// Returns the size in bytes of the chunk's own memory, without the borrowed pieces.
     pub(in crate::cluster::storage) fn capacity(&self) -> usize {
         self.own.capacity()
     }
 
-    /// Bytes that can still be copied in.
+    /// Returns the number of bytes that can still be copied in.
     pub(in crate::cluster::storage) fn room(&self) -> usize {
         self.own.capacity() - self.own.filled()
     }
@@ -56,7 +57,7 @@ impl Spliced {
         self.own.filled() + self.borrowed_bytes()
     }
 
-    /// See [`Chunk::append`].
+    /// Appends a copy of `bytes`, as [`Chunk::append`] does.
     pub(in crate::cluster::storage) fn append(
         &mut self,
         bytes: &[u8],
@@ -65,8 +66,8 @@ impl Spliced {
         self.own.append(bytes, edit);
     }
 
-    /// Appends `run`, and copies a header's length and less than a block more at each of its
-    /// ends. `edit` may change the first header.
+    /// Appends `run`, borrowing its middle. At each end it copies a header's length, and then up to
+    /// the nearest block boundary. `edit` may change the first header.
     pub(in crate::cluster::storage) fn splice(
         &mut self,
         run: &Bytes,
@@ -90,17 +91,17 @@ impl Spliced {
         self.own.append(&run[end - run_start..], |_| ());
     }
 
-    /// See [`Chunk::pad_to`].
+    /// Appends zeros up to position `end`, as [`Chunk::pad_to`] does.
     pub(in crate::cluster::storage) fn pad_to(&mut self, end: usize) {
         self.own.pad_to(end - self.borrowed_bytes());
     }
 
-    /// See [`Chunk::recycle`].
+    /// Empties the chunk as [`Chunk::recycle`] does, unless it has borrowed pieces.
     pub(in crate::cluster::storage) fn recycle(&mut self) -> bool {
         self.borrowed.is_empty() && self.own.recycle()
     }
 
-    /// The borrowed pieces that overlap `range`, and the length of those before it.
+    /// Returns the borrowed pieces that overlap `range`, and the total bytes of those before it.
     fn borrowed_in(&self, range: &Range<usize>) -> (&[Borrowed], usize) {
         let first = self.borrowed.partition_point(|piece| piece.range.end <= range.start);
         let (earlier, later) = self.borrowed.split_at(first);
@@ -110,7 +111,8 @@ impl Spliced {
         )
     }
 
-    /// A header's length at either end of a batch, or any range that was copied.
+    /// Returns the bytes in `range`, which must be a header's length at either end of a batch, or
+    /// lie wholly in copied bytes.
     pub(in crate::cluster::storage) fn bytes(&self, range: Range<usize>) -> &[u8] {
         match self.borrowed_in(&range) {
             ([], before) => self.own.bytes(range.start - before..range.end - before),
@@ -139,7 +141,7 @@ impl Spliced {
         }
     }
 
-    /// A range of whole batches in one piece, which is a copy if some of it is borrowed.
+    /// Returns a range of whole batches as one buffer, which is a copy if some of it is borrowed.
     pub(in crate::cluster::storage) fn joined(&self, range: Range<usize>) -> Bytes {
         if let ([], before) = self.borrowed_in(&range) {
             return self.own.view(range.start - before..range.end - before);

@@ -1,16 +1,17 @@
-//! The recent end of a log in memory: the source of every write and of most reads.
+//! The tail of a log: its most recent batches in memory, which are the source of every write and of
+//! most reads.
 //!
-//! A ring of chunks. Each chunk mirrors one contiguous range of one segment file byte for byte, so
-//! a commit group is a range of a chunk and a read is a few views; nothing is copied after the
-//! append. In the direct modes a group is padded with zeros to the block when it is cut: the next
-//! batch starts in the next block, and no block that went to disk is written again.
+//! The tail is a ring of chunks. Each chunk mirrors one contiguous range of one segment file byte
+//! for byte, so a commit group is a range of a chunk, a read is a few views, and nothing is copied
+//! after the append. In the direct modes a group is padded with zeros to the block size when it is
+//! issued. The next batch starts in the next block, so no block that went to disk is written again.
 //!
 //! The middle of a large batch, or of a run of fetched ones, is not copied at all: see `spliced`.
-//! For a direct write it must lie in memory as it will in its blocks, so the batches before it are
-//! padded as a group of their own, even if one write takes them all.
+//! For a direct write its alignment in memory must match its alignment in the file, so the batches
+//! before it are padded as a group of their own, even if one write takes them all.
 //!
-//! Hot path: no allocation per record. Chunks and their lists are used again once no view of them
-//! is alive.
+//! This is the hot path, which does not allocate per record. Chunks and their lists are reused once
+//! no view of them is alive.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -29,41 +30,43 @@ use crate::cluster::storage::disk::allocation::SegmentSpec;
 use crate::cluster::storage::disk::device::{align_up, memory_alignment};
 use crate::cluster::storage::format::trailer::{Key, TRAILER_BYTES};
 
-/// Large enough that cutting a commit group at a chunk's end costs nothing (a 1 MiB write takes
-/// over twice as long as a 64 KiB one, spec/io.md section 2).
+/// The usual largest chunk, in bytes. It is large enough that ending a commit group at a chunk's
+/// end costs nothing: a 1 MiB write takes over twice as long as a 64 KiB one (spec/io.md section
+/// 2).
 const CHUNK_BYTES_MAX: usize = 1 << 20;
 const CHUNK_BYTES_MIN: usize = 64 << 10;
 
-/// What a chunk may borrow after [`Tail::gather_writes`]. Fitted: flat out, direct writes of this
-/// size took 4 % less of all CPU time than those of 1 MiB.
+/// The most bytes that a chunk may borrow after [`Tail::gather_writes`]. Measured at maximum
+/// throughput, direct writes of this size used 4 % less total CPU time than writes of 1 MiB.
 const GATHERED_BYTES_MAX: usize = 4 << 20;
 
-/// Smaller batches and runs are copied.
+/// The smallest batch or run that is spliced, in bytes. Smaller ones are copied.
 pub(in crate::cluster::storage) const SPLICED_BYTES_MIN: usize = PLACED_BYTES_MIN;
 
-/// Dropped chunks kept for reuse: views outlive the drop by one socket write or so.
+/// The most evicted chunks that are kept for reuse. Two suffice, because views outlive an eviction
+/// by only about one socket write.
 const RETIRED_CHUNKS_MAX: usize = 2;
 
-/// Where the next commit group begins.
+/// The position in the ring at which the next commit group begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Cursor {
-    /// Counted from the log's opening.
+    /// The chunk's number, counted from the log's opening.
     chunk: u64,
     byte: usize,
 }
 
-/// The ring. Invariant: the last chunk is the one appended to, so there is always one.
+/// The ring of chunks. Appends go to the last chunk, so there is always at least one.
 #[derive(Debug)]
 pub(in crate::cluster::storage) struct Tail {
     chunks: VecDeque<TailChunk>,
-    /// Number of the first chunk.
+    /// The number of the first chunk in `chunks`.
     first_chunk: u64,
     unissued: Cursor,
-    /// Of the chunks that hold something.
+    /// The bytes of memory that the non-empty chunks occupy.
     held_bytes: usize,
     retired: Vec<TailChunk>,
     chunk_bytes: usize,
-    /// How much of large batches a chunk borrows before the next begins.
+    /// The most bytes of large batches that a chunk borrows before the next chunk begins.
     borrowed_bytes_max: usize,
     memory_bytes_max: usize,
     block_bytes: usize,
@@ -73,7 +76,7 @@ pub(in crate::cluster::storage) struct Tail {
 }
 
 impl Tail {
-    /// An empty tail; the first append goes to `position`, a multiple of the block size.
+    /// Creates an empty tail whose first append goes to `start`, at a multiple of the block size.
     pub(in crate::cluster::storage) fn new(
         config: &LogConfig,
         spec: SegmentSpec,
@@ -110,23 +113,25 @@ impl Tail {
         }
     }
 
-    /// First offset that may be served from memory.
+    /// Returns the first offset that can be served from memory.
     pub(in crate::cluster::storage) fn start_offset(&self) -> Offset {
         self.chunks.front().map_or(Offset::ZERO, |chunk| chunk.base_offset)
     }
 
-    /// The segment and position up to which disk holds what memory does not.
+    /// Returns the segment's base offset and the byte position at which the tail begins. Earlier
+    /// batches are only on disk.
     pub(in crate::cluster::storage) fn start_place(&self) -> Option<(Offset, u64)> {
         self.chunks.front().map(|chunk| (chunk.segment, chunk.file_position))
     }
 
-    /// Where the next batch goes if it goes into the present chunk.
+    /// Returns the byte position in the segment of the next batch, if it goes into the current
+    /// chunk.
     pub(in crate::cluster::storage) fn append_position(&self) -> u64 {
         let chunk = self.active();
         chunk.file_position + chunk.memory.filled() as u64
     }
 
-    /// Where the next batch goes if it starts a chunk.
+    /// Returns the byte position in the segment of the next batch, if it starts a new chunk.
     pub(in crate::cluster::storage) fn next_chunk_position(&self) -> u64 {
         let trailer_bytes = if self.active().ends_with_batch() { self.trailer_bytes() } else { 0 };
         align_up(self.append_position() + trailer_bytes as u64, self.block_bytes)
@@ -136,30 +141,32 @@ impl Tail {
         self.trailer_key.map_or(0, |_| TRAILER_BYTES)
     }
 
-    /// Whether the present chunk takes `length` more bytes.
+    /// Returns whether the current chunk has room for `length` more bytes.
     pub(in crate::cluster::storage) fn has_room(&self, length: usize) -> bool {
         length + self.trailer_bytes() <= self.active().memory.room()
     }
 
-    /// Whether `batch` is worth splicing. Any memory but the pool's could keep a read buffer of
-    /// any size alive.
+    /// Returns whether `batch` is large enough to splice and lies in the pool's memory. Borrowing
+    /// any other memory could keep a read buffer of any size alive.
     pub(in crate::cluster::storage) fn may_splice(&self, batch: &[u8]) -> bool {
         batch.len() >= SPLICED_BYTES_MIN && self.pool.as_ref().is_some_and(|pool| pool.holds(batch))
     }
 
     /// Moves the append position to where `batch` can be spliced in, if there is such a position
-    /// and it `fits` the segment. Gives whether it did.
+    /// and it `fits` the segment. Returns whether it did.
     pub(in crate::cluster::storage) fn make_room_to_splice(
         &mut self,
         batch: &[u8],
         fits: impl Fn(u64) -> bool,
     ) -> bool {
         let (block_bytes, active) = (self.block_bytes, self.active());
-        // This covers both ends of the batch, and the end of a group on either side of it.
+        // The chunk needs room for both copied ends of the batch, and for a group's trailer and
+        // padding on either side.
         let own_bytes = 2 * (HEADER_BYTES + TRAILER_BYTES + 2 * block_bytes);
         let alignment = if self.is_direct { block_bytes } else { 1 };
         let skew = batch.as_ptr().addr() % alignment;
-        // The later batches of a frame cannot begin a chunk, so they may make one larger.
+        // A batch that is not block-aligned in its frame cannot begin a chunk, so it may exceed the
+        // usual limit.
         let borrowed_max = match skew {
             0 => self.borrowed_bytes_max,
             _ => self.borrowed_bytes_max.max(CHUNK_BYTES_MAX) + CHUNK_BYTES_MAX,
@@ -190,13 +197,12 @@ impl Tail {
         self.active_mut().end_group(key, block_bytes);
     }
 
-    /// Bytes of memory it takes.
+    /// Returns the bytes of memory that the tail occupies.
     pub(in crate::cluster::storage) fn held_bytes(&self) -> usize {
         self.held_bytes
     }
 
-    /// Ends the present chunk; batches go to `place` from now on. The chunk holds at least
-    /// `length` bytes.
+    /// Begins a new chunk of at least `length` bytes, whose batches go to `place`.
     #[cold]
     pub(in crate::cluster::storage) fn start_chunk(&mut self, place: LogPosition, length: usize) {
         let mut chunk = self.take_chunk(length + self.trailer_bytes());
@@ -215,8 +221,8 @@ impl Tail {
         self.chunks.push_back(chunk);
     }
 
-    /// Copies a batch in; `edit` may change its header. With `spliced`, which is the same batch,
-    /// only its ends are copied.
+    /// Copies `batch` into the current chunk; `edit` may change its header. If `spliced` holds the
+    /// same batch, only its ends are copied.
     ///
     /// # Panics
     /// If there is no room: see [`Tail::has_room`] and [`Tail::make_room_to_splice`].
@@ -262,7 +268,8 @@ impl Tail {
         self.held_bytes += held_bytes - held_before;
     }
 
-    /// Cuts everything not yet issued, up to the end of a chunk, as the next commit group.
+    /// Returns the next commit group: all batches that are not issued yet, up to the end of their
+    /// chunk. They count as issued from now on.
     pub(in crate::cluster::storage) fn next_group(&mut self) -> Option<GroupBytes> {
         let number = self.skips_to_unissued()?;
         if number != self.unissued.chunk {
@@ -291,7 +298,7 @@ impl Tail {
         Some(group)
     }
 
-    /// The segment that the next commit group belongs to.
+    /// Returns the base offset of the segment that the next commit group belongs to.
     pub(in crate::cluster::storage) fn unissued_segment(&self) -> Option<Offset> {
         let number = self.skips_to_unissued()?;
         Some(self.chunks[(number - self.first_chunk) as usize].segment)
@@ -321,7 +328,8 @@ impl Tail {
         })
     }
 
-    /// The chunks from the one with offset `from` on. Most readers want only the last.
+    /// Returns the chunks from the one that contains offset `from` on. Most readers need only the
+    /// last, so that is checked first.
     fn chunks_from(&self, from: Offset) -> impl Iterator<Item = &TailChunk> {
         let first = match self.active().base_offset <= from {
             true => self.chunks.len() - 1,
@@ -330,7 +338,7 @@ impl Tail {
         self.chunks.range(first..)
     }
 
-    /// Everything below was cut into commit groups.
+    /// Returns the offset below which all batches have been issued in commit groups.
     pub(in crate::cluster::storage) fn issued_offset(&self) -> Offset {
         let chunk = &self.chunks[(self.unissued.chunk - self.first_chunk) as usize];
         let issued = chunk.batches.partition_point(|batch| batch.end() <= self.unissued.byte);
@@ -340,7 +348,8 @@ impl Tail {
         }
     }
 
-    /// Drops the oldest chunks above the memory limit whose batches are durable.
+    /// Evicts the oldest chunks while the tail is above its memory limit, as long as their batches
+    /// are durable.
     pub(in crate::cluster::storage) fn trim(&mut self, durable_offset: Offset) {
         while self.held_bytes > self.memory_bytes_max
             && self.chunks.len() > 1
@@ -351,8 +360,8 @@ impl Tail {
         }
     }
 
-    /// Gives the memory of the oldest chunk back, if its batches are durable. Gives whether it did. The last
-    /// chunk of a log stays if it is small: the next batch would have to have another.
+    /// Frees the oldest chunk if its batches are durable, and returns whether it did. A tail of at
+    /// most `CHUNK_BYTES_MIN` is kept, since the next batch would need a new chunk anyway.
     pub(in crate::cluster::storage) fn forget_oldest(&mut self, durable_offset: Offset) -> bool {
         self.retired.clear();
         if self.held_bytes <= CHUNK_BYTES_MIN || !self.is_oldest_done(durable_offset) {
@@ -372,7 +381,7 @@ impl Tail {
         self.chunks[0].end_offset() <= durable_offset && self.is_issued(self.first_chunk)
     }
 
-    /// The first of several chunks, which is done.
+    /// Removes the oldest chunk, which must be issued and durable, and must not be the only one.
     fn take_oldest(&mut self) -> Option<TailChunk> {
         if self.unissued.chunk == self.first_chunk {
             self.unissued = Cursor { chunk: self.first_chunk + 1, byte: 0 };
@@ -383,9 +392,12 @@ impl Tail {
         Some(chunk)
     }
 
-    /// Pushes the batches from the one with offset `from`, whole ones, none past `until`; one at
-    /// least, then no more than `bytes_max`. `from` is not below [`Tail::start_offset`]. Gives the
-    /// offset after the last and the bytes.
+    /// Pushes whole batches to `out`, from the one that contains `from` to the last that ends at or
+    /// before `until`. The first is pushed whatever its size, and further ones only within
+    /// `bytes_max`.
+    ///
+    /// `from` must not be below [`Tail::start_offset`]. Returns the offset after the last batch,
+    /// and the bytes pushed.
     pub(in crate::cluster::storage) fn read(
         &self,
         from: Offset,
@@ -421,8 +433,8 @@ impl Tail {
         (end_offset, total)
     }
 
-    /// The batch boundary at or before `to` and where it is on disk. `None` if memory does not
-    /// reach back to it.
+    /// Returns the start of the batch that contains `to`, with its position on disk. Returns `None`
+    /// if that batch is not in memory.
     pub(in crate::cluster::storage) fn boundary(&self, to: Offset) -> Option<LogPosition> {
         let at = self.chunks.partition_point(|chunk| chunk.end_offset() <= to);
         let chunk = self.chunks.get(at)?;
@@ -445,8 +457,9 @@ impl Tail {
         self.restart_after_kept(boundary);
     }
 
-    /// Begins a new chunk behind the batches kept in the last one. What of them is not issued yet
-    /// is copied there: in the old place it would be padded with the batches cut off.
+    /// Begins a new chunk after the batches that a truncation kept in the last one. Kept batches
+    /// that are not issued yet are copied into it, because in the old chunk their padding would
+    /// consist of the truncated batches.
     fn restart_after_kept(&mut self, boundary: LogPosition) {
         let number = self.first_chunk + self.chunks.len() as u64 - 1;
         let kept_end = self.active().batches_end();
@@ -489,7 +502,7 @@ impl Tail {
         }
     }
 
-    /// Forgets everything; the next append goes to `start`.
+    /// Drops all batches, so that the next append goes to `start`.
     pub(in crate::cluster::storage) fn reset(&mut self, start: LogPosition) {
         self.first_chunk += self.chunks.len() as u64;
         while let Some(chunk) = self.take_newest() {
@@ -499,7 +512,7 @@ impl Tail {
         self.start_chunk(start, 0);
     }
 
-    /// Bytes of batches that wait to be written.
+    /// Returns the bytes of the batches that are not in a commit group yet.
     pub(in crate::cluster::storage) fn unissued_bytes(&self) -> usize {
         let numbered = (self.first_chunk..).zip(&self.chunks);
         let unissued = numbered.map(|(number, chunk)| match number.cmp(&self.unissued.chunk) {
@@ -515,7 +528,7 @@ impl Tail {
         assert_eq!(self.held_bytes, held, "bytes held");
     }
 
-    /// The first chunk from the cursor on with something to issue.
+    /// Returns the number of the first chunk that has bytes still to be issued.
     fn skips_to_unissued(&self) -> Option<u64> {
         let end = self.first_chunk + self.chunks.len() as u64;
         (self.unissued.chunk..end).find(|number| !self.is_issued(*number))
@@ -545,8 +558,9 @@ impl Tail {
         &mut self.chunks[last]
     }
 
-    /// A dropped chunk nobody looks at any more, or a new one: half as large as all that are there. It is
-    /// small at first, as most partitions of many are written to seldom, and while others want memory.
+    /// Returns a chunk of at least `length` bytes, reusing an evicted one that has no views left. A
+    /// new chunk is half as large as the whole tail, so chunks stay small for partitions that are
+    /// seldom written, and while memory is short.
     fn take_chunk(&mut self, length: usize) -> TailChunk {
         if length <= self.chunk_bytes
             && let Some(at) = self.retired.iter_mut().position(|chunk| chunk.memory.recycle())

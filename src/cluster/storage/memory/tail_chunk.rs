@@ -1,4 +1,5 @@
-//! One piece of a log's recent end: memory that mirrors a range of a segment, and the batches in it.
+//! One chunk of a log's tail: memory that mirrors a range of a segment, and the list of its
+//! batches.
 
 use std::ops::Range;
 
@@ -9,14 +10,14 @@ use crate::cluster::storage::format::trailer::{self, Digest, Key, TRAILER_BYTES}
 use crate::kafka::record::HEADER_BYTES;
 use crate::kafka::types::Offset;
 
-/// Borrowed bytes count one part in this many more. Derived: the frame of a batch of 64 KiB takes
-/// up to four pages besides the fourteen or more that are borrowed.
+/// Borrowed bytes are divided by this to estimate the extra memory of their frames. The frame of a
+/// 64 KiB batch occupies up to four pages besides the fourteen or more that are borrowed.
 const FRAME_OVERHEAD_PARTS: usize = 4;
 
-/// How a read from memory gives its batches.
+/// Whether a read from memory may return a batch in several pieces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Runs {
-    /// Each piece holds whole batches, which may take a copy.
+    /// Each piece holds whole batches, even if that needs a copy.
     Whole,
     /// A piece may end within a batch.
     Split,
@@ -27,7 +28,7 @@ pub(crate) enum Runs {
 pub(in crate::cluster::storage) struct Batch {
     pub(in crate::cluster::storage) base_offset: Offset,
     pub(in crate::cluster::storage) end_offset: Offset,
-    /// First byte in the chunk.
+    /// The batch's byte position in the chunk.
     pub(in crate::cluster::storage) start: u32,
     pub(in crate::cluster::storage) length: u32,
 }
@@ -38,17 +39,17 @@ impl Batch {
     }
 }
 
-/// See the module.
+/// A chunk of a log's tail, with its place in a segment and its batches.
 #[derive(Debug)]
 pub(in crate::cluster::storage) struct TailChunk {
     pub(in crate::cluster::storage) memory: Spliced,
-    /// Where the batches begin that have no trailer or padding yet.
+    /// The byte position of the first batch that has no trailer or padding after it yet.
     pub(in crate::cluster::storage) group_start: usize,
-    /// Base offset of the segment the bytes belong to.
+    /// The base offset of the segment that the chunk mirrors.
     pub(in crate::cluster::storage) segment: Offset,
-    /// Where the chunk's first byte goes in that segment.
+    /// The byte position in that segment of the chunk's first byte.
     pub(in crate::cluster::storage) file_position: u64,
-    /// Offset of the first batch, there or to come.
+    /// The base offset of the chunk's first batch, even if that is not appended yet.
     pub(in crate::cluster::storage) base_offset: Offset,
     pub(in crate::cluster::storage) batches: Vec<Batch>,
 }
@@ -77,7 +78,8 @@ impl TailChunk {
         self.batches.last().is_some_and(|batch| batch.end() == self.memory.filled())
     }
 
-    /// Ends the batches since the last call, if any, with trailer and padding; gives the end.
+    /// Ends the current commit group with its padding and, if `key` is set, its trailer. Returns
+    /// the byte position after the group.
     pub(in crate::cluster::storage) fn end_group(
         &mut self,
         key: Option<Key>,
@@ -101,8 +103,8 @@ impl TailChunk {
         end
     }
 
-    /// The batches from the one with offset `from` on. Searches from the end, which most readers
-    /// want and which is in the CPU cache.
+    /// Returns the batches from the one that contains offset `from` on. The search starts at the
+    /// end, which most readers want and which is in the CPU cache.
     pub(in crate::cluster::storage) fn batches_from(&self, from: Offset) -> &[Batch] {
         let (batches, mut newest) = (&self.batches[..], 1);
         while newest < batches.len() && batches[batches.len() - newest].base_offset > from {
@@ -124,14 +126,15 @@ impl TailChunk {
         self.batches_after(byte).map(|batch| batch.length as usize).sum()
     }
 
-    /// Memory is there from the first byte on.
+    /// Returns the bytes of memory that the chunk occupies, including borrowed frames. An empty
+    /// chunk counts as none, because memory is allocated at the first write.
     pub(in crate::cluster::storage) fn held_bytes(&self) -> usize {
         let borrowed = self.memory.borrowed_bytes();
         let frames = borrowed + borrowed / FRAME_OVERHEAD_PARTS;
         if self.memory.filled() > 0 { self.memory.capacity() + frames } else { 0 }
     }
 
-    /// Pushes the bytes of a run of batches, if there are any, and ends the run.
+    /// Pushes the bytes of a run of batches to `out`, if there are any, and resets `run`.
     pub(in crate::cluster::storage) fn push_run(
         &self,
         run: &mut Range<usize>,
@@ -151,30 +154,30 @@ impl TailChunk {
 /// One commit group: a contiguous range of one chunk, ready to be written.
 #[derive(Debug)]
 pub(in crate::cluster::storage) struct GroupBytes {
-    /// Base offset of the segment it belongs to.
+    /// The base offset of the segment that the group belongs to.
     pub(in crate::cluster::storage) segment: Offset,
-    /// Where it goes in the segment.
+    /// The group's byte position in the segment.
     pub(in crate::cluster::storage) position: u64,
-    /// The batches and any trailer and padding.
+    /// The batches with any trailer and padding, or the first piece of them.
     pub(in crate::cluster::storage) data: Bytes,
-    /// What follows `data` if the group is in pieces.
+    /// The further pieces after `data`, if the group has spliced batches.
     pub(in crate::cluster::storage) more: Vec<Bytes>,
-    /// Bytes of all pieces.
+    /// The total bytes of all pieces.
     pub(in crate::cluster::storage) length: usize,
-    /// Bytes of batches in them.
+    /// The bytes of the batches alone, without trailer and padding.
     pub(in crate::cluster::storage) payload_bytes: usize,
     pub(in crate::cluster::storage) records: u64,
-    /// Offset after the group's last batch.
+    /// The offset after the group's last batch.
     pub(in crate::cluster::storage) end_offset: Offset,
 }
 
-/// A point of a log: an offset and where its batch starts on disk.
+/// A position in a log, as both an offset and a place on disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::cluster::storage) struct LogPosition {
-    /// Base offset of the segment.
+    /// The base offset of the segment.
     pub(in crate::cluster::storage) segment: Offset,
-    /// Byte in the segment.
+    /// The byte position in the segment.
     pub(in crate::cluster::storage) position: u64,
-    /// Base offset of the batch there, or the log end offset.
+    /// The base offset of the batch at that position, or the log end offset.
     pub(in crate::cluster::storage) offset: Offset,
 }

@@ -1,4 +1,4 @@
-//! What recovery needs to know of the prepared files that a crash has left.
+//! Inspects the prepared segment files that a crash has left.
 
 use std::fs::File;
 use std::io::ErrorKind;
@@ -11,8 +11,8 @@ use crate::cluster::storage::format::scan::{Step, Window, step};
 use crate::kafka::record::check_crc;
 use crate::kafka::types::Offset;
 
-/// Whether nothing was ever written to a prepared file (the usual case, seen without reading it
-/// all), or it is only a second name of a segment.
+/// Returns whether a prepared file can be removed without losing data: its first MiB is all zeros
+/// (the usual case), or it is only a second link to a segment.
 pub(in crate::cluster::storage) fn is_unused(path: &Path) -> Result<bool, StorageError> {
     let Some(file) = open_if_there(path)? else { return Ok(true) };
     let links = file.metadata().map_err(StorageError::io("read the file's links", path))?.nlink();
@@ -20,7 +20,8 @@ pub(in crate::cluster::storage) fn is_unused(path: &Path) -> Result<bool, Storag
     Ok(links > 1 || window.piece(0, PIECE_BYTES)?.iter().all(|byte| *byte == 0))
 }
 
-/// A prepared file goes when the thread that fills it learns that nobody wants it any more.
+/// Opens a prepared file, or returns `None` if it is gone. The preparer thread removes a file whose
+/// order was cancelled.
 fn open_if_there(path: &Path) -> Result<Option<File>, StorageError> {
     match File::open(path) {
         Ok(file) => Ok(Some(file)),

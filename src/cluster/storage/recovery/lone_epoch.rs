@@ -1,5 +1,8 @@
-//! No checksum covers a batch's leader epoch, nor the checkpoint of a log's epochs. A bit that raises
-//! a batch's epoch makes recovery end the log behind it, in an epoch that has only that batch.
+//! Helps to detect a corrupt leader epoch, which no checksum covers in a batch or in the epoch
+//! checkpoint.
+//!
+//! If a flipped bit raises a batch's epoch, recovery ends the log after that batch, because the
+//! next one has a lower epoch. The log then ends in a *lone epoch*, which has only that batch.
 
 use std::path::Path;
 
@@ -13,23 +16,25 @@ use crate::kafka::types::{LeaderEpoch, Offset};
 pub(crate) struct LoneEpoch {
     pub(crate) epoch: LeaderEpoch,
     pub(crate) offset: Offset,
-    /// An intact batch followed, whose epoch is lower and fits those before.
+    /// Whether an intact batch followed whose epoch is lower, but consistent with the earlier
+    /// batches.
     pub(crate) is_contradicted: bool,
 }
 
 impl PartitionLog {
-    /// As of the time at which the log was opened.
+    /// Returns the lone epoch that recovery found when the log was opened.
     pub(crate) fn lone_epoch(&self) -> Option<LoneEpoch> {
         self.lone_epoch
     }
 }
 
-/// Has recovery take a log's epochs from its batches, if its checkpoint names one above `highest`.
+/// Makes recovery read a log's leader epochs from its batches, if its checkpoint names an epoch
+/// above `highest`.
 pub(crate) fn doubt_epochs_above(
     directory: &Path,
     highest: LeaderEpoch,
 ) -> Result<(), StorageError> {
-    // Recovery reports a checkpoint that cannot be read.
+    // An unreadable checkpoint is ignored here, because recovery reports it.
     let epochs = checkpoint::load_epochs(directory).unwrap_or_default();
     if epochs.last().is_some_and(|(epoch, _)| *epoch > highest) {
         distrust(directory, &[])?;

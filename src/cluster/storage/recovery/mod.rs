@@ -1,9 +1,10 @@
-//! What a directory holds: trusts what a checkpoint vouches for, scans the rest, cuts a torn tail.
+//! Recovers a log from its directory: trusts the segments below the recovery point, scans the
+//! others, and truncates a torn tail.
 //!
-//! A batch is taken iff its length is sane, its offset is the next one, its leader epoch is not
-//! below the one before, its CRC-32C is right, and it has a trailer where it needs one. The scan
-//! stops at the first that is not; what follows is made unreadable before anything is appended, so
-//! that it cannot come back.
+//! A batch is accepted only if its length is valid, its offset is the next one, its leader epoch is
+//! not below the previous one, its CRC-32C matches, and it has a trailer where it needs one. The
+//! scan stops at the first batch that fails. Everything after it is erased before the next append,
+//! so that it cannot reappear.
 
 pub(super) mod leftovers;
 pub(super) mod lone_epoch;
@@ -39,24 +40,25 @@ use super::segment::{
     remove_segment, segment_path,
 };
 
-/// What opening a log found.
+/// A report of what recovery found when a log was opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Recovery {
-    /// Bytes of segments that were read and checked; 0 after a clean close.
+    /// The bytes of segments that were scanned; 0 after a clean close.
     pub scanned_bytes: u64,
-    /// Bytes cut off, to the last that was not zero. Stale bytes of recycled files count too.
+    /// The bytes truncated, up to the last that was not zero. Stale bytes of recycled files count
+    /// too.
     pub truncated_bytes: u64,
-    /// Batches checked.
+    /// The number of batches that the scan accepted.
     pub batches: u64,
-    /// A whole, valid batch lay behind the first bad bytes: not a torn tail but writes lost in the
-    /// middle. Expected only of what was not durable.
+    /// Whether a valid batch followed the first invalid bytes, which means that writes were lost in
+    /// the middle and not just at the tail. This is expected only of data that was not durable.
     pub hole: bool,
-    /// Where the log ends.
+    /// The log end offset after recovery.
     pub log_end_offset: Offset,
 }
 
 impl Recovery {
-    /// There was nothing to read.
+    /// Returns the report for a log that has no files.
     pub(super) fn of_nothing() -> Recovery {
         Recovery {
             scanned_bytes: 0,
@@ -68,15 +70,16 @@ impl Recovery {
     }
 }
 
-/// A directory, read.
+/// The state of a log as recovered from its directory.
 #[derive(Debug)]
 pub(super) struct Recovered {
-    /// In order, without a gap; may be empty.
+    /// The segments in order, without a gap. The list may be empty.
     pub(super) segments: Vec<Segment>,
     pub(super) epochs: Vec<(LeaderEpoch, Offset)>,
     pub(super) lone_epoch: Option<LoneEpoch>,
     pub(super) producers: Producers,
-    /// Everything below is on the device and has its index; not above the log's end.
+    /// The offset below which all batches are on the device and indexed. It is at most the log end
+    /// offset.
     pub(super) recovery_point: Offset,
     /// Whether the log was closed cleanly and everything is as the checkpoints say.
     pub(super) is_clean: bool,
@@ -85,7 +88,7 @@ pub(super) struct Recovered {
 }
 
 impl Recovered {
-    /// Of a log that has no files yet.
+    /// Returns the state of a log that has no files yet.
     pub(super) fn empty(directory: &Path) -> Recovered {
         Recovered {
             segments: vec![Segment::new(directory, Offset::ZERO, Handle::Closed)],
@@ -100,7 +103,8 @@ impl Recovered {
     }
 }
 
-/// Reads the log in `directory`. For `is_of_broker` see [`has_counts`].
+/// Recovers the log in `directory`. With `is_of_broker`, a batch that follows padding must also
+/// pass [`has_counts`].
 pub(super) fn recover(
     directory: &Path,
     spec: SegmentSpec,
@@ -111,7 +115,8 @@ pub(super) fn recover(
     let first_segment = match start {
         None => Offset::ZERO,
         Some(LogStart { first_segment: Some(first), .. }) => {
-            // After a killed process the file may not be durable, and segments go on its word.
+            // Sync first: after a kill, `log-start-offset` may not be durable, and segments are
+            // about to be removed because of it.
             device::sync_directory(directory)?;
             first
         }
@@ -136,8 +141,9 @@ pub(super) fn recover(
     Ok(Recovered { start_offset: recovered.start_offset.max(offset), ..recovered })
 }
 
-/// Segments below `first_segment` have expired. With `needs_first`, a log that lacks that one is
-/// empty; otherwise it starts at the first that it has.
+/// Recovers the log from `first_segment` on; earlier segments have expired. If that segment is
+/// missing, the log is empty with `needs_first`, and otherwise starts at the first segment that
+/// exists.
 fn recover_from(
     directory: &Path,
     spec: SegmentSpec,
@@ -176,7 +182,7 @@ fn recover_from(
     recoverer.finish()
 }
 
-/// The directory's files that matter.
+/// The files of a log's directory that recovery needs.
 #[derive(Default)]
 struct Files {
     base_offsets: Vec<Offset>,
@@ -185,7 +191,8 @@ struct Files {
 }
 
 impl Files {
-    /// Lists them and removes what a crash left half done.
+    /// Lists the files in `directory`, and removes the temporary files and expired segments that a
+    /// crash left.
     fn list(directory: &Path, first_segment: Offset) -> Result<Files, StorageError> {
         let mut files = Files::default();
         for name in list_names(directory)? {
@@ -209,15 +216,15 @@ struct Recoverer<'d> {
     trailers: Option<Trailers>,
     recovery_point: Offset,
     was_closed: bool,
-    /// Files made ready for a roll, in no order.
+    /// The files that were prepared for a roll, in no particular order.
     prepared: Vec<PathBuf>,
     segments: Vec<Segment>,
     epochs: Vec<(LeaderEpoch, Offset)>,
-    /// Taken in up to where they were written down, and from there on from the batches.
+    /// The producer state, from the stored snapshot and then from the batches after it.
     producers: Producers,
     lone_epoch: Option<LoneEpoch>,
     has_scanned: bool,
-    /// Nothing that follows belongs to the log.
+    /// Whether the log's end has been found, so that later segments are discarded.
     is_torn: bool,
     end_offset: Offset,
     report: Recovery,
@@ -234,7 +241,8 @@ impl Recoverer<'_> {
             self.is_torn = true;
             return self.discard(&path);
         }
-        // Nothing is missing so far, whatever lay behind the last batch.
+        // This segment continues the log, so whatever followed the previous segment's last batch
+        // was no hole.
         self.report.hole = false;
         let metadata = fs::metadata(&path).map_err(StorageError::io("open the segment", &path))?;
         let modified_ms = metadata.mtime() * 1000 + metadata.mtime_nsec() / 1_000_000;
@@ -257,8 +265,9 @@ impl Recoverer<'_> {
         Ok(())
     }
 
-    /// A segment that is followed by another got its index when it was sealed; the last one when
-    /// the log was closed.
+    /// Returns whether the `stored` index can replace a scan. It must be below the recovery point
+    /// and cover the whole segment, which holds after a seal or, for the last segment, after a
+    /// clean close.
     fn is_trusted(&self, stored: &StoredIndex, next: Option<Offset>) -> bool {
         let is_whole = next.map_or(self.was_closed, |next| stored.end_offset == next);
         is_whole && stored.end_offset <= self.recovery_point
@@ -275,7 +284,8 @@ impl Recoverer<'_> {
         Ok(())
     }
 
-    /// Takes the producers of a segment's batches in, whose bytes need no check.
+    /// Updates the producer state from the batches of a trusted segment, up to byte `end`, without
+    /// checking their CRCs.
     fn read_producers(&mut self, segment: &mut Segment, end: u64) -> Result<(), StorageError> {
         let (path, mut offset) = (segment.path.clone(), segment.base_offset);
         let file = device::open_segment(&path, false, false)?;
@@ -300,14 +310,15 @@ impl Recoverer<'_> {
         if !self.has_scanned {
             let start = self.end_offset;
             self.epochs.retain(|(_, epoch_start)| *epoch_start < start);
-            // Later segments are scanned too: their epochs were just dropped.
+            // Lower the recovery point so that later segments are scanned too, since their epochs
+            // were just dropped.
             self.recovery_point = self.recovery_point.min(start);
             self.has_scanned = true;
         }
         let path = segment.path.clone();
         let file = device::open_segment(&path, false, false)?;
-        // Pages whose write or sync failed are clean to the kernel and still there: what is judged
-        // must come from the device. A hint: dirty pages stay, and are synced before they count.
+        // Read from the device and not the page cache, where pages whose write-back failed remain
+        // as clean. Dirty pages are not dropped, but are synced before they count as durable.
         device::drop_clean_pages(&file);
         let mut window = Window::new(&file, &path)?;
         let mut scan = GroupScan::new(self.trailers, segment.base_offset, next);
@@ -326,13 +337,13 @@ impl Recoverer<'_> {
             segment.allocated_bytes =
                 segment.allocated_bytes.min(self.spec.allocation(end_position));
         } else if self.trailers.is_some() {
-            // Its batches need no trailer from now on.
+            // Sync the segment, because its batches will no longer need a trailer.
             device::sync_data(&file).map_err(StorageError::io("sync the segment", &path))?;
         }
         remove_if_there(&index_path(&path))
     }
 
-    /// Takes batches as long as they are good.
+    /// Adds the segment's batches to the log, up to the first invalid one.
     fn scan_batches(
         &mut self,
         window: &mut Window<'_>,
@@ -375,7 +386,8 @@ impl Recoverer<'_> {
         Ok(())
     }
 
-    /// Segments whose new name was lost with the power are found by their first batch.
+    /// Adopts the prepared files that continue the log. They are segments whose rename was lost in
+    /// a power failure, and are identified by their first batch.
     fn adopt_prepared(&mut self) -> Result<(), StorageError> {
         while !self.is_torn {
             let Some(at) = self.position_of_next()? else { break };
@@ -390,7 +402,7 @@ impl Recoverer<'_> {
         Ok(())
     }
 
-    /// Which of the prepared files begins with the batch that would come next.
+    /// Returns the index of the prepared file that begins with the expected next batch.
     fn position_of_next(&self) -> Result<Option<usize>, StorageError> {
         for (at, path) in self.prepared.iter().enumerate() {
             if first_batch(path, self.end_offset)? {
@@ -400,7 +412,7 @@ impl Recoverer<'_> {
         Ok(None)
     }
 
-    /// Prepared files that were not rolled to are not part of the log.
+    /// Removes the remaining prepared files, which are not part of the log.
     fn drop_prepared(&mut self) -> Result<(), StorageError> {
         for path in std::mem::take(&mut self.prepared) {
             if is_unused(&path)? {
@@ -412,7 +424,7 @@ impl Recoverer<'_> {
         Ok(())
     }
 
-    /// Removes a file that is not part of the log, and notes what was in it.
+    /// Removes a file that is not part of the log, and counts its contents as truncated.
     fn discard(&mut self, path: &Path) -> Result<(), StorageError> {
         let file = device::open_segment(path, false, false)?;
         let mut window = Window::new(&file, path)?;

@@ -1,7 +1,8 @@
-//! Looks at what lies behind the last good batch of a segment: nothing, a torn tail, or a hole.
+//! Examines the bytes after the last valid batch of a segment, which are zeros, a torn tail, or a
+//! hole followed by more batches.
 //!
-//! A batch found here may be a record's value, so it is reported and decides nothing. Values can
-//! also look like the headers of any number of long batches, so the search has a budget.
+//! A batch found here may be a record's value, so it is only reported and does not affect recovery.
+//! Values can also look like the headers of any number of long batches, so the search has a budget.
 
 use crate::kafka::record::{BatchHeader, HEADER_BYTES, check_crc, parse_batch};
 use crate::kafka::types::Offset;
@@ -11,23 +12,26 @@ use crate::cluster::storage::disk::allocation::PIECE_BYTES;
 use crate::cluster::storage::format::lookalike::{MAGIC, MAGIC_AT, has_counts};
 use crate::cluster::storage::format::scan::Window;
 
-/// A batch behind a hole continues the same log, so it is not further on than this.
+/// The most offsets by which a batch after a hole may be ahead of the log's end. One that is
+/// further ahead cannot belong to the same log.
 const OFFSETS_AHEAD_MAX: i64 = 1 << 31;
 
-/// Candidates are checked until their sizes add up to this many times the bytes examined. Derived:
-/// torn batches do not overlap, so they take one share at most, and the first whole one the other.
+/// The search's budget: candidates are checked until their sizes add up to this multiple of the
+/// bytes examined. Torn batches do not overlap, so they use at most one multiple, which leaves one
+/// for the first intact batch.
 const CHECKED_SHARES: u64 = 2;
 
-/// What was found.
+/// What follows the last valid batch of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::cluster::storage) struct Rest {
-    /// Byte after the last that is not zero; where the look began if all are.
+    /// The byte position after the last non-zero byte, or the start of the search if all are zero.
     pub(in crate::cluster::storage) nonzero_end: u64,
-    /// A whole batch with a good CRC and an offset at or past the expected one is among it.
+    /// Whether the bytes include a complete batch with a valid CRC and an offset at or past the
+    /// expected one.
     pub(in crate::cluster::storage) has_batch: bool,
 }
 
-/// Looks from byte `from` to the end of the file; `expected` is the offset that would come next.
+/// Examines the file from byte `from` to its end. `expected` is the offset that would come next.
 pub(in crate::cluster::storage) fn examine_rest(
     window: &mut Window<'_>,
     from: u64,
@@ -55,7 +59,7 @@ pub(in crate::cluster::storage) fn examine_rest(
     Ok(rest)
 }
 
-/// Positions in `piece` that hold the magic's value.
+/// Returns the positions in `piece` whose byte equals a batch's magic.
 fn magics(piece: &[u8]) -> Vec<usize> {
     let found = piece.iter().enumerate().filter(|(_, byte)| **byte == MAGIC);
     found.map(|(at, _)| at).collect()
@@ -78,7 +82,8 @@ fn is_batch(
     Ok(header.is_ok_and(|header| is_plausible(&header) && check_crc(bytes, &header).is_ok()))
 }
 
-/// The size a candidate claims, if its offset could be that of a batch of this log.
+/// Returns the size in bytes that a candidate header declares, if its offset could belong to this
+/// log.
 fn declared_size(head: &[u8], expected: Offset) -> Option<usize> {
     let (offset, rest) = head.split_first_chunk::<8>()?;
     let (length, _) = rest.split_first_chunk::<4>()?;

@@ -1,8 +1,9 @@
-//! The files of a closed log: taken down when it is closed, looked at again before it is opened.
+//! Records the lengths and checksums of a log's files when it is closed, and reads them again
+//! before it is opened, to detect damage in between.
 //!
-//! Of a segment the check sum covers the end of what was appended and a little behind it, of any
-//! other file all (or its last [`TAIL_BYTES`]): what is damaged further up is not seen here, nor what
-//! lies in files made ready for a roll.
+//! A segment's checksum covers the end of its batches and a few bytes after them. Any other file's
+//! covers its last [`TAIL_BYTES`]. Earlier damage is not detected here, and files prepared for a
+//! roll are not covered.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -20,14 +21,16 @@ use crate::cluster::storage::format::checkpoint::{self, TEMPORARY_SUFFIX};
 use crate::cluster::storage::format::producer_state;
 use crate::cluster::storage::segment::{base_offset_of, list_segments, remove_if_there};
 
-/// Of what was appended to a segment, so much is in its check sum.
+/// The number of bytes at the end of a file, or of a segment's batches, that its checksum covers.
 const TAIL_BYTES: u64 = 64 << 10;
-/// And so much of what lies behind: zeros, unless somebody appended to it.
+/// The number of bytes after a segment's batches that its checksum also covers. They are zeros
+/// unless something was appended.
 const BEHIND_BYTES: u64 = 4 << 10;
-/// Suffix of a segment that does not continue the log any more.
+/// The suffix of a segment that was set aside because an earlier segment is missing.
 const SET_ASIDE_SUFFIX: &str = ".set-aside";
 
-/// The files of the log in `directory`; `ends` are the segments' appended bytes.
+/// Describes the files of the log in `directory`. `ends` has the byte position after the last batch
+/// of each segment.
 pub(in crate::cluster::storage) fn take_down(
     directory: &Path,
     ends: &BTreeMap<Offset, u64>,
@@ -39,7 +42,8 @@ pub(in crate::cluster::storage) fn take_down(
     })
 }
 
-/// The files of the log in `directory`, check sums over what those in `before` cover.
+/// Describes the files of the log in `directory`, with checksums over the same ranges as in
+/// `before`.
 ///
 /// # Errors
 /// [`StorageError::Io`]
@@ -52,7 +56,8 @@ pub fn look_again(
     })
 }
 
-/// Whether `directory` holds a log: has its metadata, or a segment.
+/// Returns whether `directory` holds a log, which means that it has `partition.metadata` or a
+/// segment.
 pub fn is_log(directory: &Path) -> bool {
     let of_log = |name: &str| name == checkpoint::METADATA_FILE || base_offset_of(name).is_some();
     fs::read_dir(directory).is_ok_and(|mut entries| {
@@ -60,12 +65,13 @@ pub fn is_log(directory: &Path) -> bool {
     })
 }
 
-/// Whose log `directory` holds; `None` if it does not say.
+/// Returns the topic id of the log in `directory`, or `None` if it has no readable one.
 pub fn topic_of(directory: &Path) -> Option<TopicId> {
     checkpoint::load_topic(directory).ok().flatten()
 }
 
-/// Takes away that the log in `directory` was closed: its last segment is scanned when it is opened.
+/// Removes the clean shutdown marker of the log in `directory`, so that its last segment is scanned
+/// when it is opened.
 ///
 /// # Errors
 /// [`StorageError::Io`]
@@ -74,8 +80,10 @@ pub fn forget_close(directory: &Path) -> Result<(), StorageError> {
     device::sync_directory(directory)
 }
 
-/// Takes away all that spares the log in `directory` a scan. Segments behind the first of `before`
-/// that is missing do not continue the log: they are set aside, under another name.
+/// Removes the checkpoints of the log in `directory`, so that recovery scans all of it.
+///
+/// If a segment listed in `before` is missing, the segments after it cannot continue the log, and
+/// are renamed to `*.set-aside`.
 ///
 /// # Errors
 /// [`StorageError::Io`]

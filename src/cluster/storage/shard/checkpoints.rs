@@ -1,33 +1,38 @@
-//! When the journal is checkpointed, and which log syncs next. Does no I/O.
+//! Decides when the journal is checkpointed, and which log syncs next. This module does no I/O.
 //!
-//! A checkpoint notes the journal's durable end, has every log written before it sync its files,
-//! and then stores the mark. The syncs are spread over a part of the ring, so that they do not
-//! reach the device in a burst. An idle shard finishes them at once.
+//! A checkpoint notes the journal's durable end, makes every log that was written before it sync
+//! its files, and then stores the mark. The syncs are spread out as the ring fills, so that they do
+//! not reach the device in a burst. An idle shard finishes them at once.
 //!
-//! Each sync flushes the device and so delays the journal's. Many logs therefore only write their
-//! files, and share syncs of the whole file system.
+//! Each sync flushes the device and so delays the journal's syncs. If there are many logs, they
+//! therefore only write their files, and share syncs of the whole file system.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::storage::journal::Mark;
 use crate::kafka::types::TopicPartition;
 
-/// Journal usage at which a checkpoint begins, and by which all its syncs are to be started.
+/// The fraction of the journal in use at which a checkpoint begins. All its syncs should have
+/// started by `END_USAGE`.
 const BEGIN_USAGE: f64 = 0.4;
 const END_USAGE: f64 = 0.75;
-/// Logs that sync at the same time once the checkpoint is behind its pace.
+/// The most logs that sync at the same time once the journal's usage reaches `END_USAGE`. Before
+/// that, they sync one at a time.
 const SYNCS_MAX: usize = 4;
-/// Logs that share a sync of the file system. With more, their metadata would be a burst.
+/// The number of logs that share one sync of the file system. With more, their metadata would reach
+/// the device in a burst.
 pub(super) const LOGS_PER_SHARED_SYNC: usize = 32;
 
 #[derive(Debug, Default)]
 pub(super) struct Checkpoints {
-    /// Logs with entries that no begun checkpoint covers, with their last group.
+    /// The logs with entries that no begun checkpoint covers, each with the sequence number of its
+    /// last group.
     dirty: BTreeMap<TopicPartition, u64>,
     running: Option<Running>,
     /// The mark of the last checkpoint begun.
     begun: Mark,
-    /// A checkpoint of at least this many logs shares syncs; `None` if the file system cannot.
+    /// The number of logs from which a checkpoint shares syncs; `None` if the file system does not
+    /// support that.
     pub(super) logs_per_shared_sync: Option<usize>,
 }
 
@@ -35,9 +40,9 @@ pub(super) struct Checkpoints {
 struct Running {
     log_count: usize,
     waiting: BTreeSet<TopicPartition>,
-    /// `true` once the log has queued its sync.
+    /// The logs that are due to sync, each with whether it has queued its sync yet.
     syncing: BTreeMap<TopicPartition, bool>,
-    /// Logs that have written their files since the last shared sync began.
+    /// The number of logs that have written their files since the last shared sync began.
     unsynced: usize,
 }
 
@@ -48,14 +53,16 @@ pub(super) enum Step {
     Store(Mark),
 }
 
-/// The state of the journal that a decision rests on.
+/// The journal's current state, from which the next step of a checkpoint is decided.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Progress {
     pub(super) stored: Mark,
     pub(super) durable: Mark,
-    /// From 0 to 1; 1 also for an idle shard.
+    /// The fraction of the journal in use, from 0 to 1. An idle shard reports 1, so that it
+    /// checkpoints at once.
     pub(super) usage: f64,
-    /// The directory of a deleted log is still there, and lacks entries or has a successor.
+    /// Whether a deleted log's directory still exists although its files lack journal entries, or a
+    /// new log waits for it.
     pub(super) is_deleting: bool,
     pub(super) is_syncing_file_system: bool,
 }
@@ -83,7 +90,7 @@ impl Checkpoints {
         !was_queued
     }
 
-    /// Gives whether the journal has entries that the log's files have not taken over.
+    /// Forgets a deleted log. Returns whether the journal has entries that its files may lack.
     pub(super) fn deleted(&mut self, log: TopicPartition) -> bool {
         let mut is_behind = self.dirty.remove(&log).is_some();
         if let Some(running) = &mut self.running {
@@ -93,7 +100,8 @@ impl Checkpoints {
         is_behind
     }
 
-    /// Pushes the logs whose turn has come to `ready`.
+    /// Advances the checkpoint, and returns the step that the shard must take, if any. Pushes the
+    /// logs that are due to sync to `ready`.
     pub(super) fn advance(
         &mut self,
         now: Progress,

@@ -1,8 +1,8 @@
-//! Logs whose directories are being removed in the background.
+//! Removes the directories of deleted logs in the background.
 //!
-//! A directory is renamed, which frees its name, and then removed. That is done for one log at a
-//! time, so that deleting a large topic leaves the device to the others. Urgent renames overtake,
-//! and share one sync: those that a new log or a journal checkpoint waits for.
+//! A directory is renamed, which frees its name, and then removed. This is done for one log at a
+//! time, so that deleting a large topic leaves the device to the other logs. A rename is urgent if
+//! a new log or a journal checkpoint waits for it. Urgent renames go first, and share one sync.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -32,7 +32,7 @@ impl Executor for Renamer {
 
     fn execute(&mut self, logs: Vec<Deletion>) -> Result<Vec<PathBuf>, StorageError> {
         let rename = |log: &Deletion| {
-            // Waits for a task that was running. Its result no longer matters.
+            // Wait for any task of the log that is still running. Its result no longer matters.
             log.queue.drain().close_segment();
             delete::rename_deleted(&log.directory)
         };
@@ -61,16 +61,18 @@ impl Executor for Remover {
 pub(super) struct Deletions {
     renamer: Arc<Queue<Renamer>>,
     remover: Arc<Queue<Remover>>,
-    /// Nothing waits for these.
+    /// The deletions that are not urgent and have not started.
     waiting: BTreeMap<PathBuf, Deletion>,
     urgent: Vec<Deletion>,
     renaming: Vec<Deletion>,
     is_renaming_urgent: bool,
-    /// Directories that are gone, until the journal group with their deletion is durable too.
+    /// The directories that are already renamed. Each stays here until the journal group with its
+    /// deletion is durable too.
     renamed: Vec<(PathBuf, Option<u64>)>,
-    /// Queued with `remover`.
+    /// The number of removals queued with `remover`.
     removals: usize,
-    /// For each directory: its unfinished deletions, and the new log that waits for them.
+    /// For each directory, the number of its unfinished deletions and the new log that waits for
+    /// them.
     directories: BTreeMap<PathBuf, (usize, Option<TopicPartition>)>,
 }
 
@@ -105,8 +107,8 @@ impl Deletions {
         self.directories.contains_key(directory)
     }
 
-    /// Has `successor` reported as ready once `directory` is gone. Gives whether that makes its
-    /// deletion urgent.
+    /// Arranges for `successor` to be reported as ready once `directory` is gone. Returns whether
+    /// that has made its deletion urgent.
     pub(super) fn await_directory(&mut self, directory: &Path, successor: TopicPartition) -> bool {
         if let Some((_, waiting)) = self.directories.get_mut(directory) {
             *waiting = Some(successor);
@@ -126,7 +128,8 @@ impl Deletions {
         !self.urgent.is_empty() || self.is_renaming_urgent
     }
 
-    /// Starts what may start; pushes the logs whose directory is free to `ready`.
+    /// Applies finished renames and removals, and starts the next. Pushes the logs whose directory
+    /// has become free to `ready`.
     pub(super) fn advance(
         &mut self,
         durable_sequence: u64,

@@ -11,20 +11,20 @@ use crate::cluster::storage::disk::device;
 use crate::cluster::storage::{Preparer, StorageError};
 use crate::runtime::engine::Waker;
 
-/// `statfs` types of ext4, XFS, btrfs and tmpfs, where syncfs(2) promises as much as an fsync(2) of
-/// every file. On others, such as FUSE, it may not reach the device.
+/// The `statfs` types of ext4, XFS, btrfs and tmpfs, where syncfs(2) guarantees as much as an
+/// fsync(2) of every file. On others, such as FUSE, it may not reach the device.
 const SUPPORTED: [u64; 4] = [0xef53, 0x5846_5342, 0x9123_683e, 0x0102_1994];
 
 #[derive(Debug)]
 pub(super) struct FileSystem {
     path: PathBuf,
-    /// syncfs(2) reports the write-back errors since this was opened.
+    /// The open data directory. syncfs(2) on it reports the write-back errors since it was opened.
     directory: File,
     device: u64,
 }
 
 impl FileSystem {
-    /// `None` if its type is not supported.
+    /// Opens the file system that holds `path`. Returns `None` if its type is not supported.
     pub(super) fn open(path: &Path) -> Result<Option<FileSystem>, StorageError> {
         let open = || -> io::Result<_> {
             let directory = File::open(path)?;
@@ -52,7 +52,7 @@ impl Executor for FileSystem {
     }
 }
 
-/// The event loop's side: one background sync at a time.
+/// The event loop's handle for syncing the file system in the background, one sync at a time.
 #[derive(Debug)]
 pub(super) struct FileSystemSyncs {
     pub(super) device: u64,
@@ -66,7 +66,7 @@ impl FileSystemSyncs {
         self.queue.push(());
     }
 
-    /// Whether the last sync has yet to succeed.
+    /// Returns whether a sync is still running, or the error if it has failed.
     pub(super) fn poll(&mut self) -> Result<bool, StorageError> {
         if self.queue.take_result().transpose()?.is_some() {
             self.is_running = false;

@@ -37,27 +37,32 @@ use crate::kafka::types::{
 };
 use crate::runtime::engine::{FrameBuffer, Io, OperationId};
 
-/// What fallocate reserves for a log's first records.
+/// The bytes that fallocate reserves for a log's first records.
 const FIRST_ALLOCATION_BYTES: u64 = 1 << 20;
 
-/// A journal without a new entry for this long is checkpointed, so that the segments are complete.
+/// The time without a new entry after which a journal is checkpointed, so that the segment files
+/// hold all records.
 const IDLE: Duration = Duration::from_millis(500);
 
-/// What a broker's storage is opened with.
+/// The parameters for opening a broker's storage.
 pub(crate) struct StorageOptions<'a> {
     pub(crate) data_directory: &'a Path,
-    /// Logs of another durability mode do not use the journal.
+    /// The broker's default log configuration. Logs with another durability mode do not use the
+    /// journal.
     pub(crate) log: &'a LogConfig,
     pub(crate) storage: &'a StorageConfig,
     pub(crate) shards: usize,
-    /// Memory for recent batches that each shard touches before it serves.
+    /// The bytes of memory for recent batches that each shard prefaults before it serves.
     pub(crate) pool_bytes: usize,
     pub(crate) preparer: &'a Preparer,
 }
 
 impl StorageOptions<'_> {
-    /// Replays the journals and gives each shard's storage, with a line for each damage found.
-    /// Blocks. On a full disk, [`ShardStorage::open_log`] tries again, and fails while it stays full.
+    /// Replays the journals, and returns each shard's storage with a warning for each damage found.
+    /// The call blocks.
+    ///
+    /// On a full disk the start is left incomplete. [`ShardStorage::open_log`] then tries again,
+    /// and fails while the disk stays full.
     pub(crate) fn open(&self) -> Result<(Vec<ShardStorage>, Vec<String>), StorageError> {
         let startup = Arc::new(Mutex::new(Startup::begin(self)?));
         let shard = |index: usize| {
@@ -92,13 +97,14 @@ impl StorageOptions<'_> {
 pub(crate) struct ShardStorage {
     config: StorageConfig,
     mode: DurabilityMode,
-    /// With this shard's index, until the start is complete.
+    /// The shared start-up state and this shard's index, until the start is complete.
     startup: Option<(Arc<Mutex<Startup>>, usize)>,
-    /// Its files become `journal` and `shared_syncs` with the first log, when the event loop is known.
+    /// This shard's result of the start-up. Its files become `journal` and `shared_syncs` when the
+    /// first log is opened, since they need the event loop.
     started: Started,
     preparer: Preparer,
     pool: Arc<Pool>,
-    /// Logs with finished background tasks.
+    /// The channel on which background threads name the logs that have finished tasks.
     notify: Sender<TopicPartition>,
     notified: Receiver<TopicPartition>,
     journal: Option<Journal>,
@@ -106,11 +112,11 @@ pub(crate) struct ShardStorage {
     /// Logs that wait for a journal group, in the order of the groups.
     awaiting: VecDeque<(u64, TopicPartition)>,
     checkpoints: Checkpoints,
-    /// From the first one on.
+    /// The background deletions; `None` until the first log is deleted.
     deletions: Option<Deletions>,
-    /// When the journal counts as idle; `None` if it does.
+    /// The time at which the journal will count as idle; `None` if it is idle already.
     idle_at: Option<MonotonicTime>,
-    /// Of a completion; reported by the next commit.
+    /// The first error of a journal completion, which the next `commit` returns.
     failure: Option<StorageError>,
 }
 
@@ -126,8 +132,9 @@ impl ShardStorage {
         &self.preparer
     }
 
-    /// Finds memory for a frame whose batches the logs can then keep without a copy. The function
-    /// takes the place of the frame's first records, and the length wanted.
+    /// Returns a function that leases pool memory for a frame, so that logs can keep its batches
+    /// without a copy. That function takes the byte range of the frame's first records, and the
+    /// length to lease.
     pub(crate) fn frame_memory(
         &self,
     ) -> impl Fn(Range<usize>, usize) -> Option<Box<dyn FrameBuffer>> + use<> {
@@ -140,12 +147,14 @@ impl ShardStorage {
         }
     }
 
-    /// Whether a full disk has kept the start from completing: logs may lack what a journal holds.
+    /// Returns whether a full disk has kept the start-up from completing. Logs may then lack
+    /// records that a journal holds.
     pub(crate) fn awaits_space(&self) -> bool {
         self.startup.is_some()
     }
 
-    /// Completes such a start, and pushes a line for each damage found. Blocks.
+    /// Completes a start-up that a full disk delayed, and pushes a warning for each damage found.
+    /// The call blocks.
     pub(crate) fn finish_start(
         &mut self,
         now: MonotonicTime,
@@ -161,7 +170,8 @@ impl ShardStorage {
         Ok(())
     }
 
-    /// A log that is not open is about to be removed: replay must not bring it back.
+    /// Records that an unopened log is about to be removed, so that a delayed replay does not
+    /// recreate it.
     pub(crate) fn forget_log(&mut self, id: TopicPartition) {
         if let Some((startup, _)) = &self.startup {
             lock(startup).forget_log(id);
@@ -212,7 +222,8 @@ impl ShardStorage {
         let (mut log, recovery) = options.open()?;
         log.writes.set_group_commit(self.config.group_commit);
         if log.has_files() && log.journaled.is_none() {
-            // Here the limit on open files costs one partition; at a write it would end the broker.
+            // Open the file now, when reaching the open-file limit costs only this partition. At a
+            // write it would end the broker.
             log.segments.active_mut().open(io, spec.direct)?;
         }
         Ok((log, recovery))
@@ -250,8 +261,8 @@ impl ShardStorage {
         })
     }
 
-    /// Queues what `log` has appended, and takes in what has finished for it. Gives its new durable
-    /// offset if that moved.
+    /// Queues the new appends of `log` for writing, and applies its finished operations. Returns
+    /// its durable offset if that has advanced.
     pub(crate) fn start_writes(
         &mut self,
         id: TopicPartition,
@@ -286,7 +297,8 @@ impl ShardStorage {
         Ok(Some(log.durable_offset()).filter(|durable| *durable > before))
     }
 
-    /// Writes the journal, and pushes the logs that have news to `ready`.
+    /// Submits the journal's writes, and advances checkpoints and deletions. Pushes the logs that
+    /// need another `start_writes` to `ready`.
     pub(crate) fn commit(
         &mut self,
         io: &mut dyn Io,
@@ -334,7 +346,7 @@ impl ShardStorage {
         self.checkpoints.logs_per_shared_sync = self.shared_syncs.as_ref().map(|_| logs);
     }
 
-    /// When [`ShardStorage::commit`] is wanted without any event.
+    /// Returns the time at which [`ShardStorage::commit`] must be called even if no event arrives.
     pub(crate) fn deadline(&self) -> Option<MonotonicTime> {
         self.idle_at
     }
@@ -352,8 +364,8 @@ impl ShardStorage {
         }
     }
 
-    /// Deletes `log` in the background. It only takes the completions of its writes from now on, and
-    /// a new log may be opened in its directory at once.
+    /// Deletes `log` in the background. From now on it only accepts the completions of its writes,
+    /// and a new log may be opened in its directory at once.
     pub(crate) fn delete_log(
         &mut self,
         id: TopicPartition,
@@ -368,7 +380,8 @@ impl ShardStorage {
             return Ok(());
         }
         let sequence = self.journal_deletion(log)?;
-        // Files that lack entries must be gone before a checkpoint drops those.
+        // If the log's files lack journal entries, they must be gone before a checkpoint drops
+        // those entries.
         let is_urgent = self.checkpoints.deleted(id);
         let (directory, background) = (log.directory().to_path_buf(), &log.segments.background);
         let deletion = Deletion { directory, queue: Arc::clone(&background.queue), sequence };
@@ -378,7 +391,8 @@ impl ShardStorage {
         Ok(())
     }
 
-    /// Has replay remove what is in the directory of `log`. Gives the group that says so.
+    /// Journals the deletion of `log`, so that a replay removes its directory. Returns the sequence
+    /// number of the entry's group.
     fn journal_deletion(&mut self, log: &PartitionLog) -> Result<Option<u64>, StorageError> {
         let (Some(journal), Some(journaled)) = (&mut self.journal, &log.journaled) else {
             return Ok(None);
@@ -387,8 +401,8 @@ impl ShardStorage {
         journal.append(&Entry { topic_id, name, change: Change::Delete, batch: &[] }).map(Some)
     }
 
-    /// Finishes deletions and empties the journal. Blocks. Every log must have been closed without
-    /// an error.
+    /// Finishes the deletions and closes the journal. The call blocks. Every log must have been
+    /// closed without an error.
     pub(crate) fn close(&mut self, io: &mut dyn Io) -> Result<(), StorageError> {
         self.idle_at = None;
         self.deletions.as_mut().map_or(Ok(()), Deletions::finish)?;

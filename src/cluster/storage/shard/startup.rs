@@ -1,8 +1,9 @@
-//! What must be done before a broker's first log is opened: check O_DIRECT, replay the journals of
-//! the last start, and begin new ones.
+//! The steps before a broker's first log is opened: checking O_DIRECT, replaying the previous
+//! process's journals, and creating new ones.
 //!
-//! Each step writes. On a full disk the broker starts without them and serves no log, because only
-//! the controllers know which topics were deleted. The first shard that opens a log tries again.
+//! Each step writes to disk. On a full disk the broker starts without them and serves no log,
+//! because only the controllers know which topics were deleted and can free space. The first shard
+//! that opens a log tries again.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -19,10 +20,11 @@ use crate::config::node::LogConfig;
 use crate::config::storage::StorageConfig;
 use crate::kafka::types::{LogLayout, MonotonicTime, TopicPartition};
 
-/// Between attempts, unless a log was deleted: a shard opens thousands of logs in a row.
+/// The shortest pause between two attempts, unless a log was deleted meanwhile. Without it, a shard
+/// would try again for each of thousands of logs.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// What a shard gets from it.
+/// One shard's result of the start-up.
 #[derive(Debug, Default)]
 pub(super) struct Started {
     pub(super) direct_block_bytes: Option<usize>,
@@ -30,7 +32,7 @@ pub(super) struct Started {
     pub(super) file_system: Option<FileSystem>,
 }
 
-/// Shared by all shards.
+/// The state of the start-up, which all shards share.
 #[derive(Debug)]
 pub(super) struct Startup {
     data_directory: PathBuf,
@@ -38,12 +40,12 @@ pub(super) struct Startup {
     storage: StorageConfig,
     shards: usize,
     preparer: Preparer,
-    /// By shard; `None` until an attempt has succeeded.
+    /// The result for each shard; `None` until an attempt has succeeded.
     started: Option<Vec<Started>>,
     retry_at: Option<MonotonicTime>,
-    /// Since the first attempt. They are not replayed.
+    /// The logs deleted since the first attempt, which are not replayed.
     deleted: BTreeSet<TopicPartition>,
-    /// Those that were taken, so that a later attempt does not repeat them.
+    /// The warnings that were already returned, so that a later attempt does not repeat them.
     reported: BTreeSet<String>,
     warnings: Vec<String>,
 }
@@ -76,7 +78,7 @@ impl Startup {
         Ok(startup)
     }
 
-    /// The part of `shard`, once an attempt has succeeded.
+    /// Takes the result for `shard`, once an attempt has succeeded.
     pub(super) fn take(&mut self, shard: usize) -> Option<Started> {
         self.started.as_mut()?.get_mut(shard).map(std::mem::take)
     }
@@ -112,7 +114,8 @@ impl Startup {
         let data_directory = self.data_directory.as_path();
         let check_direct =
             || mode.is_direct().then(|| device::block_bytes(data_directory, mode)).transpose();
-        // An unavailable mode changes nothing. On a full disk the next steps may free space.
+        // Fail on an unavailable mode before anything is changed. On a full disk, continue, since
+        // the next steps may free space.
         let checked = match check_direct() {
             Err(error) if !error.is_disk_full() => return Err(error),
             checked => checked,
@@ -133,7 +136,8 @@ impl Startup {
         (0..self.shards).map(shard).collect()
     }
 
-    /// Journals that no deletion could make space for are an error of the configuration.
+    /// Creates the journal at `path`. If the journals would not fit even with every log deleted,
+    /// that is reported as a configuration error and not as a full disk.
     fn create_journal(&self, path: &Path) -> Result<NewJournal, StorageError> {
         let (bytes, shards) = (self.storage.journal_bytes, self.shards);
         let created = NewJournal::create(path, &self.data_directory, bytes, &self.log);

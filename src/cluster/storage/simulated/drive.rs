@@ -1,4 +1,4 @@
-//! One broker's simulated drive: a directory in memory that can lose power and fill up.
+//! One broker's simulated disk: a directory in memory that can lose power and fill up.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -16,20 +16,22 @@ use crate::cluster::storage::disk::substitute::{self, Substitute};
 use crate::kafka::types::Sync;
 use crate::runtime::engine::Write;
 
-/// A tmpfs: it is fast, and numbers its inodes in the order of their creation.
+/// The parent of all simulated disks. It is a tmpfs, which is fast and numbers its inodes in the
+/// order of their creation.
 const PARENT: &str = "/dev/shm";
 
-/// The result of a call on the directory behind a simulated drive.
+/// Unwraps the result of a call on the real directory behind a simulated disk.
 ///
 /// # Panics
-/// If it failed. The run then says nothing about the code under test.
+/// If the call failed. The run then says nothing about the code under test.
 pub(crate) fn must<T>(result: io::Result<T>) -> T {
     result.unwrap_or_else(|error| {
         panic!("the simulated disk needs a writable tmpfs at {PARENT} with free space: {error}")
     })
 }
 
-/// Clones are handles of the same drive. The last one removes the directory.
+/// A handle to a simulated disk. Clones share the disk, and dropping the last one removes its
+/// directory.
 #[derive(Clone, Debug)]
 pub(crate) struct Drive(Rc<State>);
 
@@ -39,17 +41,17 @@ struct State {
     block_bytes: usize,
     inodes: RefCell<Inodes>,
     random: RefCell<ChaCha8Rng>,
-    /// While the drive is full: the inodes that existed before.
+    /// While the disk is full, the inodes that existed before it filled.
     full: RefCell<Option<BTreeSet<u64>>>,
     refusals: Cell<u64>,
     trusts_stale_batches: Cell<bool>,
-    /// Syncs that succeed before the power fails.
+    /// The number of syncs that succeed before a scheduled power failure.
     syncs_left: Cell<Option<usize>>,
-    /// What that failure left.
+    /// The files that the scheduled power failure left, once it has happened.
     interrupted: RefCell<Option<Image>>,
 }
 
-/// While it exists, the syncs of this thread go to a drive.
+/// An RAII guard that directs this thread's syncs to a simulated disk.
 pub(crate) struct Mounted(Option<Rc<dyn Substitute>>);
 
 impl Drop for Mounted {
@@ -59,7 +61,7 @@ impl Drop for Mounted {
 }
 
 impl Drive {
-    /// An empty drive whose direct writes are multiples of `block_bytes`.
+    /// Creates an empty disk whose direct writes must be multiples of `block_bytes`.
     pub(crate) fn new(seed: u64, block_bytes: usize) -> Drive {
         Drive::holding(&Image::default(), seed, block_bytes)
     }
@@ -80,7 +82,7 @@ impl Drive {
         }))
     }
 
-    /// Another drive with the same files, and with free space.
+    /// Returns a new disk with the same files, which is not full.
     pub(crate) fn copy(&self) -> Drive {
         let copy =
             Drive::holding(&must(self.0.inodes.borrow_mut().current()), 0, self.0.block_bytes);
@@ -101,14 +103,15 @@ impl Drive {
         self.0.block_bytes
     }
 
-    /// Every call into the storage code for this drive needs the result in scope.
+    /// Directs this thread's storage calls to this disk until the result is dropped. Every call
+    /// into the storage code needs it in scope.
     #[must_use]
     pub(crate) fn mount(&self) -> Mounted {
         Mounted(substitute::replace(Some(Rc::clone(&self.0) as Rc<dyn Substitute>)))
     }
 
-    /// A full drive refuses new segments, appends beyond allocated space, and the sync of any other
-    /// new file, as with delayed allocation.
+    /// Sets whether the disk is full. A full disk fails new segments, appends beyond allocated
+    /// space and, as with delayed allocation, the sync of any other new file.
     pub(crate) fn set_full(&self, is_full: bool) {
         let mut inodes = self.0.inodes.borrow_mut();
         must(inodes.observe_all());
@@ -119,18 +122,19 @@ impl Drive {
         self.0.full.borrow().is_some()
     }
 
-    /// Calls that have failed with ENOSPC.
+    /// Returns the number of calls that have failed with ENOSPC.
     pub(crate) fn refusals(&self) -> u64 {
         self.0.refusals.get()
     }
 
-    /// The next [`Drive::lose_power`] takes effect before the sync that follows `syncs` others, if
-    /// there is one by then.
+    /// Schedules a power failure just before the sync that follows `syncs` more syncs. If that sync
+    /// happens, the next [`Drive::lose_power`] restores the files to that moment.
     pub(crate) fn interrupt_after(&self, syncs: usize) {
         self.0.syncs_left.set(Some(syncs));
     }
 
-    /// Returns whether that happened at a sync. No file may be open.
+    /// Simulates a power failure, and returns whether it struck at a sync scheduled by
+    /// `interrupt_after`. No file may be open.
     pub(crate) fn lose_power(&self) -> bool {
         self.0.syncs_left.set(None);
         let interrupted = self.0.interrupted.take();
@@ -139,7 +143,7 @@ impl Drive {
         was_interrupted
     }
 
-    /// No file may be open.
+    /// Removes all files from the disk. No file may be open.
     pub(crate) fn erase(&self) {
         self.replace_files(&Image::default());
     }
@@ -256,7 +260,8 @@ mod tests {
     use crate::cluster::storage::disk::device;
     use crate::cluster::storage::format::checkpoint;
 
-    /// What `act` leaves of the file `name`, over many power losses.
+    /// Returns the contents that the file `name` can have after `act` and a power loss, over many
+    /// seeds.
     fn outcomes(act: impl Fn(&Drive, &Path)) -> BTreeSet<Option<Vec<u8>>> {
         let outcome = |seed| {
             let drive = Drive::new(seed, SECTOR_BYTES);

@@ -13,7 +13,7 @@ use bytes::BytesMut;
 use super::{Drive, must};
 use crate::runtime::engine::{FileId, OperationId, Route, Write};
 
-/// Names an operation in flight. Unlike an [`OperationId`] it is never reused.
+/// The id of an operation in flight. Unlike an [`OperationId`], it is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Transfer(u64);
 
@@ -39,11 +39,12 @@ pub(crate) enum Completion {
 #[derive(Debug)]
 pub(crate) struct OpenFiles {
     drive: Drive,
-    /// With whether each is direct.
+    /// The open files, each with whether it uses direct I/O.
     files: BTreeMap<FileId, (Rc<File>, bool)>,
     pending: BTreeMap<Transfer, Pending>,
     next_number: u64,
-    /// Writes over the first batch of an earlier segment.
+    /// The number of writes that overwrote the first batch of an earlier segment, which shows that
+    /// files were recycled.
     pub(crate) recycled_count: u64,
 }
 
@@ -67,7 +68,8 @@ impl OpenFiles {
         assert!(self.files.remove(&file).is_some(), "{file:?} is closed twice");
     }
 
-    /// Breaks with the result of an inline write; any other continues as a transfer.
+    /// Submits `write`. An inline write is executed at once and returns `Break` with its result;
+    /// any other returns `Continue` with its transfer.
     pub(crate) fn submit_write(&mut self, write: Write) -> ControlFlow<io::Result<()>, Transfer> {
         let (file, direct) = self.files[&write.file].clone();
         if direct && !write.data.is_empty() {
@@ -112,7 +114,8 @@ impl OpenFiles {
         })
     }
 
-    /// A helper makes the writes to one file in order, and a sync covers those before it.
+    /// Executes the pending writes that must precede `later`. A helper thread writes each file in
+    /// order, so its sync covers the earlier writes.
     fn execute_earlier(&mut self, transfer: Transfer, later: &Write) {
         for (_, pending) in self.pending.range_mut(..transfer) {
             if let Pending::Write(file, write) = &*pending
@@ -124,7 +127,8 @@ impl OpenFiles {
         }
     }
 
-    /// The process has ended: writes in flight were made in whole, in part or not at all.
+    /// Simulates the end of the process, in which each write in flight takes effect wholly, partly
+    /// or not at all.
     pub(crate) fn abort(&mut self) {
         for pending in std::mem::take(&mut self.pending).into_values() {
             if let Pending::Write(file, write) = pending {
@@ -152,7 +156,7 @@ impl OpenFiles {
     }
 }
 
-/// Short at the end of the file.
+/// Reads `length` bytes at `position`, or fewer at the end of the file.
 fn read(file: &File, position: u64, length: usize) -> BytesMut {
     let available = must(file.metadata()).len().saturating_sub(position);
     let mut bytes = BytesMut::zeroed(available.min(length as u64) as usize);

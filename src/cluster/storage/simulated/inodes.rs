@@ -1,9 +1,9 @@
-//! What a power loss can leave of a real directory tree.
+//! Models what a power loss can leave of a real directory tree.
 //!
-//! Of a file that was not synced, each sector holds any content that was observed since, and the
-//! length is any that was observed. Of a directory, any subset of the unsynced links, renames,
-//! exchanges and unlinks survives. Files are observed and not calls, so no operation of the code
-//! under test is missed.
+//! In a file that was not synced, each sector may hold any contents observed since its last sync,
+//! and the length may be any observed length. In a directory, any subset of the unsynced links,
+//! renames, exchanges and unlinks survives. The model observes files and not calls, so it misses no
+//! operation of the code under test.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -20,19 +20,22 @@ use crate::cluster::storage::background::small_files::SPARE_SUFFIX;
 
 pub(in crate::cluster::storage) const SECTOR_BYTES: usize = 512;
 
-/// A process id, a counter or a UUID is part of such a name.
+/// The suffixes of names that contain a process id, a counter or a UUID, and so differ between
+/// runs.
 const ARBITRARY_NAMES: [&str; 3] = [".prepared", ".deleted-log", ".in-use"];
 
 type Listing = BTreeMap<OsString, u64>;
 
-/// The states of an inode since its last sync, the durable one first. Never empty.
+/// The states of an inode since its last sync, starting with the durable one. The list is never
+/// empty.
 #[derive(Debug)]
 enum History {
     File(Vec<Vec<u8>>),
     Directory(Vec<Listing>),
 }
 
-/// Relative paths, parents first; directories have no content.
+/// A snapshot of a directory tree, as relative paths with parents first. Each file has its
+/// contents, and each directory has `None`.
 #[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::cluster::storage) struct Image(Vec<(PathBuf, Option<Vec<u8>>)>);
 
@@ -49,12 +52,13 @@ impl Image {
 pub(in crate::cluster::storage) struct Inodes {
     root: PathBuf,
     histories: BTreeMap<u64, History>,
-    /// Held open on a file system that reuses inode numbers.
+    /// Files that are held open so that the file system does not reuse their inode numbers.
     pinned: Option<Vec<File>>,
 }
 
 impl Inodes {
-    /// Everything below `root` counts as durable. Only tmpfs does without `pins`.
+    /// Starts to track the tree at `root`, whose current state counts as durable. `pins` must be
+    /// true on any file system but tmpfs, to keep inode numbers unique.
     pub(in crate::cluster::storage) fn new(root: &Path, pins: bool) -> io::Result<Inodes> {
         let (histories, pinned) = (BTreeMap::new(), pins.then(Vec::new));
         let mut inodes = Inodes { root: root.to_path_buf(), histories, pinned };
@@ -75,16 +79,16 @@ impl Inodes {
         Ok(())
     }
 
-    /// fsync(2) of a file or directory.
+    /// Simulates fsync(2) of a file or directory.
     pub(in crate::cluster::storage) fn sync(&mut self, file: &File) -> io::Result<()> {
-        // The descriptor may be write-only or direct.
+        // Reopen the file through `/proc`, since its descriptor may be write-only or direct.
         let (path, metadata) = (format!("/proc/self/fd/{}", file.as_raw_fd()), file.metadata()?);
         self.observe(Path::new(&path), &metadata)?;
         self.histories.get_mut(&metadata.ino()).into_iter().for_each(History::sync);
         Ok(())
     }
 
-    /// A write with RWF_DSYNC, which makes only its own bytes durable.
+    /// Simulates a write with RWF_DSYNC, which makes only its own bytes durable.
     pub(super) fn sync_range(&mut self, file: &File, at: usize, data: &[u8]) -> io::Result<()> {
         let history = self.histories.entry(file.metadata()?.ino());
         if let History::File(states) = history.or_insert_with(|| History::empty(false)) {
@@ -96,14 +100,14 @@ impl Inodes {
         Ok(())
     }
 
-    /// syncfs(2).
+    /// Simulates syncfs(2).
     pub(in crate::cluster::storage) fn sync_all(&mut self) -> io::Result<()> {
         self.observe_all()?;
         self.histories.values_mut().for_each(History::sync);
         Ok(())
     }
 
-    /// One outcome of a power loss at this moment.
+    /// Draws one possible outcome of a power loss at this moment.
     pub(in crate::cluster::storage) fn power_loss(
         &mut self,
         random: &mut ChaCha8Rng,
@@ -197,7 +201,8 @@ fn push_if_new<T: PartialEq>(states: &mut Vec<T>, state: T) {
     }
 }
 
-/// By name; those with arbitrary names by age. So a seed always gives the same image.
+/// Returns the entries sorted by name, but those with arbitrary names by age, so that a seed always
+/// gives the same image.
 fn in_stable_order(listing: &Listing) -> Vec<(&OsString, u64)> {
     let mut entries: Vec<_> = listing.iter().map(|(name, inode)| (name, *inode)).collect();
     entries.sort_by_key(|(name, inode)| {
@@ -230,7 +235,8 @@ fn exchanged(before: &Listing, after: &Listing, name: &OsString) -> Option<(OsSt
     (before.get(name) == Some(&inode)).then_some((spare, inode))
 }
 
-/// A rename is atomic: the inode never loses both names. So is an exchange.
+/// Draws a directory's listing after a power loss, in which each unsynced change may or may not
+/// have happened. Renames and exchanges are atomic, so an inode never loses both names.
 fn reorder(states: &[Listing], random: &mut ChaCha8Rng) -> Listing {
     let mut listing = states[0].clone();
     for (before, after) in states.iter().zip(&states[1..]) {

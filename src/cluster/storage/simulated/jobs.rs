@@ -16,13 +16,13 @@ pub(crate) struct Jobs {
 }
 
 impl Jobs {
-    /// With the preparer whose jobs these are.
+    /// Creates an empty list of jobs, and the preparer that schedules into it.
     pub(crate) fn new() -> (Jobs, Preparer) {
         let (preparer, scheduled) = Preparer::manual();
         (Jobs { scheduled, waiting: BTreeMap::new(), next_number: 0 }, preparer)
     }
 
-    /// Numbers the jobs that were scheduled since the last call.
+    /// Numbers the jobs that were scheduled since the last call, and returns their numbers.
     pub(crate) fn take_new(&mut self) -> Range<u64> {
         let first = self.next_number;
         for job in self.scheduled.try_iter() {

@@ -19,7 +19,8 @@ pub(crate) use drive::{Drive, must};
 pub(crate) use files::{Completion, OpenFiles, Transfer};
 pub(crate) use jobs::Jobs;
 
-/// The operations in flight without the sync of `flush.ms`, for a negative control.
+/// Returns the log's operations in flight without counting the sync of `flush.ms`. The simulator
+/// uses this as a deliberate defect.
 pub(crate) fn groups_in_flight(log: &PartitionLog) -> usize {
     log.groups_in_flight()
 }
@@ -37,7 +38,8 @@ pub(crate) fn append_as_received(
     log.append_with(&batch, Some(&batch), base_offset, end_offset, leader_epoch, stamp)
 }
 
-/// The same for the batches of a fetch response. Returns how many it appended.
+/// Appends the batches of a fetch response as if they had been received into the shard's memory.
+/// Returns how many it appended.
 pub(crate) fn append_as_fetched(
     log: &mut PartitionLog,
     records: &[u8],
@@ -46,7 +48,8 @@ pub(crate) fn append_as_fetched(
     log.splice_runs(&records)
 }
 
-/// Their length decides whether they began their frame, followed the log's last batch, or lay anywhere.
+/// Copies `records` into a new frame. Their length picks their alignment in it: at the frame's
+/// start, continuing the log's last batch, or arbitrary.
 fn as_received(log: &PartitionLog, records: &[u8]) -> Bytes {
     let alignment = device::memory_alignment(log.segments.spec.block_bytes);
     let skews = [0, 0, log.writes.tail.append_position() as usize, records.len()];

@@ -1,4 +1,5 @@
-//! A log on a test's disk, beside a model of what it must hold.
+//! A test fixture: a standalone log on a test disk, beside a model of the batches that it must
+//! hold.
 
 use std::path::Path;
 use std::time::Duration;
@@ -23,10 +24,10 @@ use crate::cluster::storage::disk::device;
 
 pub(super) const TOPIC: TopicId = TopicId([7; 16]);
 
-/// Small enough that a few hundred batches roll and leave memory.
+/// A segment size small enough that a few hundred batches cause rolls and evictions from memory.
 pub(super) const SEGMENT_BYTES: u64 = 256 << 10;
 
-/// Producers whose batches a log gets.
+/// The number of idempotent producers whose batches a log gets.
 const PRODUCERS: i64 = 3;
 
 pub(super) const FLUSH: Flush = Flush { messages: 10, interval: Duration::from_millis(50) };
@@ -74,10 +75,11 @@ pub(super) fn config(durability: DurabilityMode) -> LogConfig {
     }
 }
 
-/// A directory that takes the mode. `None`, said aloud, if there is none for O_DIRECT.
+/// Creates a temporary directory that supports `mode`. If none supports O_DIRECT, prints that the
+/// test is skipped and returns `None`.
 pub(super) fn directory(mode: DurabilityMode) -> Option<TempDir> {
     if !mode.is_direct() {
-        // In memory where possible: the tests sync a lot and none looks at the time.
+        // Prefer tmpfs, because the tests sync a lot and do not measure time.
         return tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).ok();
     }
     let candidates = [std::env::temp_dir(), Path::new(env!("CARGO_MANIFEST_DIR")).join("target")];
@@ -92,10 +94,10 @@ pub(super) fn directory(mode: DurabilityMode) -> Option<TempDir> {
 }
 
 impl Bench {
-    /// A new log; `None` if no directory takes the mode.
+    /// Opens a new log. Returns `None` if no directory supports its durability mode.
     pub(super) fn new(config: LogConfig, seed: u64) -> Option<Bench> {
         let directory = directory(config.durability)?;
-        // A new log's is not there.
+        // Remove the directory, since a new log does not have one yet.
         std::fs::remove_dir(directory.path()).expect("an empty directory");
         let mut disk = Disk::default();
         let preparer = Preparer::start().expect("a thread");
@@ -135,7 +137,7 @@ impl Bench {
         self.builder.finish_sequenced(id, ProducerEpoch(0), end as i32)
     }
 
-    /// Appends as a leader.
+    /// Appends a batch of `records` records as a leader does, and adds it to the model.
     pub(super) fn append(&mut self, records: usize, record_bytes: usize) {
         let batch = self.build(records, record_bytes);
         let base_offset = self.log.log_end_offset();
@@ -156,7 +158,7 @@ impl Bench {
         }
     }
 
-    /// Starts writes; gives the new durable offset.
+    /// Starts the log's writes, and returns the durable offset if it advanced.
     pub(super) fn start(&mut self) -> Option<Offset> {
         let moved = self.log.start_writes(&mut self.disk, &mut self.operation).expect("started");
         self.log.check_invariants();
@@ -171,7 +173,7 @@ impl Bench {
         moved
     }
 
-    /// Until nothing waits.
+    /// Starts and completes writes until every append is durable.
     pub(super) fn commit(&mut self) {
         self.start();
         while !self.disk.pending.is_empty() {
@@ -182,7 +184,7 @@ impl Bench {
         assert_eq!(self.log.durable_offset(), self.log.log_end_offset());
     }
 
-    /// The process dies and starts again, perhaps with another configuration.
+    /// Reopens the log as after a crash of the process, with `config`.
     pub(super) fn reopen(&mut self, config: LogConfig) -> Recovery {
         self.try_reopen(config).expect("reopened")
     }
@@ -205,7 +207,7 @@ impl Bench {
         Ok(recovery)
     }
 
-    /// Reads once from `from`; gives the bytes and the offset after them.
+    /// Makes one read from `from`, and returns the bytes and the offset after them.
     pub(super) fn read(
         &mut self,
         from: Offset,
@@ -246,7 +248,8 @@ impl Bench {
         (0..PRODUCERS).for_each(|id| self.check_producer(ProducerId(id)));
     }
 
-    /// Asserts that what the log remembers of a producer are its newest batches.
+    /// Asserts that the batches that the log remembers for producer `id` are that producer's
+    /// newest.
     fn check_producer(&self, id: ProducerId) {
         let own = |batch: &&Batch| record::parse_batch(&batch.bytes).unwrap().producer_id == id.0;
         let expected: Vec<Offset> =
@@ -268,13 +271,13 @@ impl Bench {
         self.batches.retain(|batch| batch.end_offset <= end);
     }
 
-    /// Segments with batches. One that was trimmed is not filled with zeros any more, so a start
-    /// begins another behind it.
+    /// Returns the number of segments that hold batches. Reopening a log can add an empty one,
+    /// because a trimmed segment is no longer zero-filled.
     pub(super) fn filled_segments(&self) -> usize {
         self.log.segments.list.iter().filter(|segment| segment.end_position > 0).count()
     }
 
-    /// Paths of the segments, in order.
+    /// Returns the paths of the segments, in order.
     pub(super) fn segment_paths(&self) -> Vec<std::path::PathBuf> {
         let Ok(entries) = std::fs::read_dir(self.directory.path()) else { return Vec::new() };
         let mut paths: Vec<_> = entries.map(|entry| entry.expect("entry").path()).collect();
@@ -284,7 +287,7 @@ impl Bench {
     }
 }
 
-/// As `config`, with everything inline: commits need no completions.
+/// Returns `config` with the inline commit route, so that commits need no completions.
 pub(super) fn inline(durability: DurabilityMode) -> LogConfig {
     LogConfig { commit_route: CommitRoute::Inline, ..config(durability) }
 }

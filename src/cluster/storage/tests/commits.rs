@@ -1,4 +1,4 @@
-//! When appended records become durable, by mode.
+//! Tests when appended records become durable in each durability mode.
 
 use std::time::Duration;
 

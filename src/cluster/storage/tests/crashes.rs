@@ -1,8 +1,8 @@
-//! Whatever happens before a crash, recovery gives a contiguous prefix that holds everything that
-//! was durable, byte for byte.
+//! Tests that, whatever happens before a crash, recovery returns a contiguous prefix with
+//! everything that was durable, byte for byte.
 //!
-//! The syncing modes lose power: every sector not synced holds any of its contents since the last
-//! sync. The others lose the process only; their promise goes no further.
+//! The synced modes lose power, so every unsynced sector holds any of its contents since the last
+//! sync. The other modes lose only the process, since they guarantee no more.
 
 use proptest::prelude::*;
 
@@ -21,7 +21,7 @@ enum Step {
     /// Completes one pending operation, chosen by the number.
     Complete(usize),
     NewEpoch,
-    /// Cuts at a batch, chosen by the number counted from the end.
+    /// Truncates at a batch, which the number counts from the end.
     Truncate(usize),
     Reopen,
 }
@@ -87,7 +87,8 @@ fn run(bench: &mut Bench, steps: &[Step]) {
     bench.check_content();
 }
 
-/// `uncut` becomes what the disk may hold until the cut reaches it.
+/// Truncates the log at the batch `back` from the end. `uncut` gets the batches that the disk may
+/// hold until the truncation reaches it.
 fn truncate(bench: &mut Bench, back: usize, uncut: &mut Vec<Batch>) {
     if !bench.log.segments.background.blocks_writes() {
         uncut.clone_from(&bench.batches);
@@ -126,7 +127,8 @@ fn mode() -> impl Strategy<Value = DurabilityMode> {
         2 => Just(DurabilityMode::PageCache),
         2 => Just(DurabilityMode::PageCacheFlush(FLUSH)),
         4 => Just(DurabilityMode::Fsync),
-        // On a real disk, where every prepared segment costs milliseconds.
+        // The direct modes are drawn less often, because they need a real disk, where every
+        // prepared segment costs milliseconds.
         1 => Just(DurabilityMode::Direct),
         1 => Just(DurabilityMode::DirectFsync),
         1 => Just(DurabilityMode::DirectDsync),

@@ -1,11 +1,12 @@
-//! Truncation and restart.
+//! Tests truncations and restarts of a log.
 
 use crate::config::node::LogConfig;
 use crate::kafka::types::{DurabilityMode, LeaderEpoch, Offset};
 
 use super::bench::{Bench, MODES, config};
 
-/// Cuts the log and its model; checks content, goes on, and checks again after a restart.
+/// Truncates the log and its model to `to`, and checks the contents: at once, after more appends,
+/// and after reopening.
 fn cut_and_check(bench: &mut Bench, to: Offset) {
     let end = bench.log.truncate(&mut bench.disk, to).expect("cut");
     bench.log.check_invariants();
@@ -25,7 +26,7 @@ fn cut_and_check(bench: &mut Bench, to: Offset) {
     bench.check_content();
 }
 
-/// Every mode, one and two groups in flight.
+/// Runs `check` in every durability mode, with one and with two groups in flight.
 fn for_each(check: impl Fn(&mut Bench)) {
     for mode in MODES {
         for commit_pipeline_depth in [1, 2] {

@@ -1,4 +1,4 @@
-//! Deleting logs beside others that go on.
+//! Tests deleting logs while other logs of the shard are in use.
 
 use super::bench::directory;
 use super::rig::{Replica, Rig, Settings};
@@ -6,7 +6,8 @@ use super::shard::{EPOCH, fill, fsync};
 use crate::cluster::storage::segment::list_names;
 use crate::kafka::types::{DurabilityMode, LogLayout, Offset, TopicId};
 
-/// Every log has a batch, which with `is_checkpointed` its files hold too.
+/// Commits a batch to every log. With `is_checkpointed`, a checkpoint also writes it to the log's
+/// own files.
 fn write_all(rig: &mut Rig, is_checkpointed: bool) {
     let logs = 0..rig.replicas.len();
     logs.clone().for_each(|index| drop(rig.append(index, EPOCH, b"old")));
@@ -43,7 +44,7 @@ fn the_journal_goes_on_while_a_large_topic_is_removed() {
         let mut rig = Rig::start(root.path(), &Settings { logs: 101, ..settings });
         write_all(&mut rig, is_checkpointed);
         delete_all_but_first(&mut rig);
-        // Twice the ring.
+        // Write twice the size of the journal's ring.
         (0..24).for_each(|_| commit_slowly(&mut rig));
         let directories = || {
             let names = list_names(root.path()).unwrap();
@@ -64,7 +65,7 @@ fn a_new_log_is_not_replayed_into_one_whose_deletion_a_checkpoint_has_passed() {
         write_all(&mut rig, true);
         delete_all_but_first(&mut rig);
         (0..24).for_each(|_| commit_slowly(&mut rig));
-        // The last by name.
+        // Log 99 sorts last by name, so it is not deleted yet.
         assert!(rig.directory(99).exists());
         let successor = rig.open(99, topic);
         rig.replicas.push(successor);

@@ -23,7 +23,7 @@ const DIRECT_ALIGNMENT: u64 = 512;
 /// One registered file.
 struct DiskFile {
     file: File,
-    /// Buffered, to look at and to damage.
+    /// A buffered descriptor of the same file, for inspecting and corrupting it.
     plain: File,
     direct: bool,
     /// What each sector written since its last sync held before, oldest first.
@@ -31,25 +31,25 @@ struct DiskFile {
     synced_length: u64,
 }
 
-/// The engine of a test.
+/// The test's implementation of `Io`.
 #[derive(Default)]
 pub(super) struct Disk {
     files: BTreeMap<FileId, DiskFile>,
     file_count: u64,
-    /// Asynchronous writes and syncs not completed.
+    /// The asynchronous writes and syncs that have not completed.
     pub(super) pending: Vec<Write>,
-    /// The clock.
+    /// The virtual clock, in nanoseconds.
     pub(super) now: u64,
-    /// What every inline call takes.
+    /// The virtual time that each inline call takes.
     pub(super) inline_call: Duration,
-    /// Fails the write or sync that comes next with EIO.
+    /// Whether the next write or sync fails with EIO.
     pub(super) fails_next: bool,
     reads: Vec<(OperationId, Bytes)>,
 }
 
 impl Disk {
-    /// Executes the pending write at `at` and gives its completion. A helper keeps the order of
-    /// a file's writes, so an earlier one that needs this one's sync is executed instead.
+    /// Executes the pending write at index `at`, and returns its completion. A helper thread writes
+    /// each file in order, so an earlier write that this one's sync must cover is executed instead.
     pub(super) fn complete(&mut self, at: usize) -> (OperationId, io::Result<()>) {
         let earlier = (self.pending[at].file, Route::Helper, Sync::None);
         let first =
@@ -68,7 +68,7 @@ impl Disk {
         self.reads.swap_remove(at).1
     }
 
-    /// The process is killed: calls not yet made are never made, or were made in part.
+    /// Simulates a kill of the process: each pending write is lost or takes effect only in part.
     pub(super) fn kill(&mut self, random: &mut impl RngExt) {
         for write in std::mem::take(&mut self.pending) {
             let end = write.position + write.data.len() as u64;
@@ -86,8 +86,8 @@ impl Disk {
         }
     }
 
-    /// As [`Disk::kill`], and each sector not synced holds any of the contents it had since, each
-    /// growing file any of the lengths.
+    /// Simulates a power loss. In addition to [`Disk::kill`], each unsynced sector gets any of its
+    /// contents since the last sync, and each growing file any of its lengths.
     pub(super) fn lose_power(&mut self, random: &mut impl RngExt) {
         self.kill(random);
         for file in self.files.values_mut() {

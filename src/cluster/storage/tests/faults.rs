@@ -1,4 +1,4 @@
-//! A disk that refuses takes the log offline, and nothing that was refused counts.
+//! Tests that a failed write or sync takes the log offline, and never counts as durable.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use super::bench::{Bench, MODES, config, inline};
 use crate::cluster::storage::{DiskFault, DiskFaults, StorageError};
 use crate::kafka::types::{DurabilityMode, LeaderEpoch, Offset};
 
-/// A bench whose disk can be made to refuse, with one record durable.
+/// Returns a log with one durable record, and the handle that injects its disk faults.
 fn bench(config: crate::config::node::LogConfig) -> Option<(Bench, Arc<DiskFaults>)> {
     let mut bench = Bench::new(config, 1)?;
     let faults = Arc::new(DiskFaults::default());
@@ -38,7 +38,7 @@ fn a_refused_write_or_sync_ends_the_log_and_acknowledges_nothing() {
             let error = write(&mut bench).expect_err("refused").to_string();
             assert!(error.contains("the log"), "{mode} {fault:?}: {error}");
             assert_eq!(bench.log.durable_offset(), Offset(1), "{mode} {fault:?}");
-            // The disk is well again, and the log is still not trusted.
+            // The log stays offline although the disk works again.
             faults.set(DiskFault::None);
             assert!(matches!(write(&mut bench), Err(StorageError::Failed { .. })), "{mode}");
             let config = bench.config;

@@ -1,4 +1,5 @@
-//! The name of a journaled log's first segment, while its seals are deferred.
+//! Tests that the name of a journaled log's first segment is durable before later ones, while its
+//! seals are deferred.
 
 use bytes::Bytes;
 

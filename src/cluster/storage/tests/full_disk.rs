@@ -1,4 +1,4 @@
-//! A disk on which no segment or journal can be created.
+//! Tests storage on a full disk, where no segment or journal can be created.
 
 use std::fs;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Journals that are copied, moved, missing or corrupt.
+//! Tests journals that are copied, moved, missing or corrupt.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +14,8 @@ fn copy(from: &Path, to: &Path) {
     assert!(Command::new("cp").arg("-r").args([from, to]).status().unwrap().success());
 }
 
-/// Starts the broker of a cluster `folder`, with `journal_directory` relative to that.
+/// Starts a shard's storage with its data in `folder/data`. `journal_directory` is relative to
+/// `folder`.
 fn start(folder: &Path, journal_directory: Option<&str>) -> Rig {
     let (_, mut settings) = fsync(LogLayout::Journal);
     settings.storage.journal_directory = journal_directory.map(|name| folder.join(name));
@@ -37,7 +38,7 @@ fn a_copy_has_every_record_and_leaves_the_journal_of_the_original_alone() {
         let [original, copied] = ["original", "copy"].map(|name| root.path().join(name));
         let written = fill(&mut start(&original, Some(original_setting)), 2);
         if !has_owner {
-            // As release ce0d03a left it.
+            // Early releases wrote no `owner` file.
             let parent = original.join(original_setting);
             fs::remove_file(parent.join(&list_names(&parent).unwrap()[0]).join("owner")).unwrap();
         }

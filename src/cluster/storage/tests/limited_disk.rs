@@ -37,7 +37,7 @@ impl Substitute for LimitedDisk {
     }
 }
 
-/// Runs `test` with such a disk in place of the real one.
+/// Runs `test` with a `LimitedDisk` in place of the real disk.
 pub(super) fn with_disk(test: impl FnOnce(&LimitedDisk)) {
     let disk = Rc::new(LimitedDisk::default());
     substitute::replace(Some(Rc::clone(&disk) as Rc<dyn Substitute>));

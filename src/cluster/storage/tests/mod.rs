@@ -1,4 +1,4 @@
-//! The log as a whole, on real files.
+//! Tests of the log as a whole, on real files.
 
 mod bench;
 mod commits;

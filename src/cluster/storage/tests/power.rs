@@ -1,4 +1,5 @@
-//! A power loss before every sync: takes an image of what the simulated disk could be left with.
+//! Simulates a power loss before every sync, by taking an image of what the disk could be left
+//! with.
 
 use std::cell::RefCell;
 use std::fs::{self, File};
@@ -21,7 +22,7 @@ impl Image {
 }
 
 struct SimulatedDisk {
-    /// `None` if syncs are only skipped.
+    /// The model of the files; `None` if syncs are skipped without taking images.
     inodes: Option<Inodes>,
     random: ChaCha8Rng,
     images: Vec<Image>,
@@ -44,17 +45,19 @@ fn intercept(sync: impl FnOnce(&mut Inodes) -> std::io::Result<()>) -> bool {
     })
 }
 
-/// Takes the place of a sync if this thread has a simulated disk.
+/// Simulates a sync of `file` if this thread has a simulated disk, and returns whether it did.
 pub(in crate::cluster::storage) fn intercept_sync(file: &File) -> bool {
     intercept(|inodes| inodes.sync(file))
 }
 
-/// The same for a sync of the whole file system.
+/// Simulates a sync of the whole file system if this thread has a simulated disk, and returns
+/// whether it did.
 pub(in crate::cluster::storage) fn intercept_file_system_sync() -> bool {
     intercept(Inodes::sync_all)
 }
 
-/// Runs `test` with everything below `root`, durable as it is now, on a simulated disk.
+/// Runs `test` with the tree at `root` on a simulated disk. The tree's current state counts as
+/// durable.
 pub(super) fn simulate<T>(root: Option<&Path>, seed: u64, test: impl FnOnce() -> T) -> T {
     let disk = SimulatedDisk {
         inodes: root.map(|root| Inodes::new(root, true).unwrap()),
@@ -67,7 +70,7 @@ pub(super) fn simulate<T>(root: Option<&Path>, seed: u64, test: impl FnOnce() ->
     result
 }
 
-/// An image for each sync since the last call, and one of this moment.
+/// Returns an image for each sync since the last call, and one for a power loss now.
 pub(super) fn take_images() -> Vec<Image> {
     DISK.with_borrow_mut(|disk| {
         let disk = disk.as_mut().expect("a simulated disk");

@@ -1,5 +1,5 @@
-//! Random histories of a shard's storage on the simulated disk, with a power loss before every sync
-//! and after every step, and more during recovery. `STORAGE_SEEDS` sets how many.
+//! Runs random histories of a shard's storage on the simulated disk, with a power loss before every
+//! sync, after every step, and during recovery. `STORAGE_SEEDS` sets the number of histories.
 
 use std::ops::Range;
 use std::path::Path;
@@ -25,7 +25,7 @@ struct Version {
     batches: Vec<Vec<u8>>,
     start: i64,
     durable: i64,
-    /// Batches below are shared with the version before.
+    /// The offset below which this version shares its batches with the previous one.
     fork: i64,
 }
 
@@ -60,7 +60,8 @@ enum Variant {
     Plain,
     SharesSyncs,
     Recycles,
-    /// Whole groups on any route, in recycled files or not, with paced write-back.
+    /// The settings of the fast preset: whole commit groups and paced write-back, with or without
+    /// recycled files.
     Fast,
     /// As `Fast`, with batches and runs of several blocks that stay where they were received.
     Splices,
@@ -91,7 +92,8 @@ impl History {
         settings
     }
 
-    /// The version of a log that `rig` holds, as far as it holds it.
+    /// Returns the version of log `index` that `rig` has recovered, cut to the recovered end.
+    /// Panics if none matches.
     fn recognise(&self, rig: &mut Rig, index: usize, keeps_durable: bool) -> Version {
         let content = rig.read(index).unwrap();
         let log = &rig.replicas[index].log;
@@ -116,7 +118,8 @@ impl History {
         Version { base: found.base, batches, start, durable: end, fork: end }
     }
 
-    /// Recovers from `image`; if `interrupts`, also from a power loss at each step of that.
+    /// Recovers from `image` and checks the logs. With `interrupts`, also checks a power loss at
+    /// each sync of that recovery.
     fn check_image(&mut self, image: &Image, interrupts: bool) {
         let root = directory(DurabilityMode::Fsync).unwrap();
         image.write_to(root.path());
@@ -142,7 +145,8 @@ impl History {
         }
     }
 
-    /// One random operation; gives the log that a broker would call afterwards.
+    /// Performs one random operation, and returns the log on which a broker would then start
+    /// writes.
     fn step(&mut self, rig: &mut Rig, background_share: u32) -> Option<usize> {
         let random = &mut self.random;
         let index = random.random_range(0..self.logs.len());
@@ -154,7 +158,7 @@ impl History {
                 let mut parts = 1;
                 if rig.splices {
                     parts = random.random_range(1..5);
-                    // A piece in the wrong place must show.
+                    // Vary the bytes, so that a misplaced piece is noticed.
                     value = (0..3 * value.len()).map(|at| value[0] ^ (at % 251) as u8).collect();
                 }
                 let values = Vec::from_iter(value.chunks(value.len().div_ceil(parts)));
@@ -205,7 +209,7 @@ impl History {
         None
     }
 
-    /// A durable batch rules out the versions that lack it.
+    /// Drops the versions of each log that lack a batch which has become durable.
     fn note_acknowledged(&mut self, rig: &Rig) {
         for (versions, replica) in self.logs.iter_mut().zip(&rig.replicas) {
             let durable = replica.log.durable_offset().0;
@@ -216,7 +220,7 @@ impl History {
         }
     }
 
-    /// One process, which ends killed or with a clean shutdown.
+    /// Runs one process's random steps, and ends it with a kill or a clean shutdown.
     fn run_process(&mut self, root: &Path, layout: Option<LogLayout>) {
         let mut rig = Rig::start(root, &self.settings(self.mode, layout));
         rig.splices = self.variant == Variant::Splices;

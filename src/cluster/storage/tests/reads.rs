@@ -1,4 +1,4 @@
-//! Reads, from memory and from disk.
+//! Tests reads from memory and from disk.
 
 use crate::config::node::LogConfig;
 use crate::kafka::types::{DurabilityMode, Offset};
@@ -21,7 +21,8 @@ fn appended_batches_are_read_before_they_are_durable() {
 #[test]
 fn memory_and_disk_give_the_same_answer_to_every_question() {
     for mode in MODES {
-        // One segment: a disk read ends with its segment, a memory read does not.
+        // Use a single segment, because a disk read stops at the end of its segment and a memory
+        // read does not.
         let config = LogConfig { memory_bytes: 8 << 20, segment_bytes: 1 << 20, ..config(mode) };
         let Some(mut memory) = Bench::new(config, 9) else { continue };
         for _ in 0..30 {

@@ -1,4 +1,4 @@
-//! What recovery makes of damaged logs.
+//! Tests the recovery of damaged logs.
 
 use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt;
@@ -8,7 +8,7 @@ use crate::kafka::types::{DurabilityMode, Offset};
 use super::super::Recovery;
 use super::bench::{Bench, MODES, config};
 
-/// A committed log of ten batches, one group each, and its bytes on disk.
+/// Returns a log of ten durable batches, each in its own commit group.
 fn ten_batches(mode: DurabilityMode) -> Option<Bench> {
     let mut bench = Bench::of(mode)?;
     for _ in 0..10 {
@@ -18,7 +18,7 @@ fn ten_batches(mode: DurabilityMode) -> Option<Bench> {
     Some(bench)
 }
 
-/// Where batch `at` begins in the first segment.
+/// Returns the byte position of batch `at` in the first segment.
 fn position(bench: &Bench, at: usize) -> u64 {
     let block = bench.log.segments.spec.block_bytes as u64;
     let before = bench.batches[..at].iter().map(|batch| batch.bytes.len() as u64);
@@ -31,8 +31,8 @@ fn damage(bench: &Bench, position: u64, bytes: &[u8]) {
     file.write_all_at(bytes, position).expect("damaged");
 }
 
-/// Reopens and asserts that `kept` batches are left, that nothing of the rest comes back, and that
-/// the log goes on.
+/// Reopens the log, and asserts that `kept` batches are left, that no later one reappears, and that
+/// appends work.
 fn recover_to(bench: &mut Bench, kept: usize) -> Recovery {
     let end = bench.batches[kept].base_offset;
     let config = bench.config;
@@ -104,7 +104,7 @@ fn damage_at_the_start_leaves_an_empty_log() {
 #[test]
 fn a_batch_of_an_older_epoch_is_not_taken() {
     let mut bench = ten_batches(DurabilityMode::PageCache).expect("any directory");
-    // Not covered by the CRC: all batches are of epoch 0.
+    // Corrupt the leader epoch, which the CRC does not cover. All other batches have epoch 0.
     damage(&bench, position(&bench, 5) + 12, &[0xff; 4]);
     recover_to(&mut bench, 5);
 }
@@ -119,7 +119,7 @@ fn segments_behind_a_damaged_one_are_dropped() {
         }
         bench.append_some(2);
         bench.commit();
-        // Nothing vouches for the segments: as if power failed before they were sealed.
+        // Remove the checkpoints, as if power had failed before the segments were sealed.
         bench.log.segments.abandon();
         for file in ["recovery-point", "leader-epoch-checkpoint"] {
             let path = bench.directory.path().join(file);

@@ -1,4 +1,4 @@
-//! Expired segments that are overwritten as new ones.
+//! Tests the reuse of expired segments' files for new segments.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -58,7 +58,7 @@ fn prepared_files(directory: &Path) -> Vec<PathBuf> {
 #[test]
 fn a_log_under_retention_keeps_writing_the_same_files() {
     for (_root, _, mut rig) in MODES.into_iter().filter_map(start) {
-        // Held open, so that no inode number is reused.
+        // The files are held open, so that no inode number is reused.
         let mut files = Vec::new();
         for _ in 0..30 {
             commit(&mut rig, &[3500]);
@@ -184,7 +184,7 @@ fn stale_batches_behind_a_rolled_segment_do_not_end_the_log() {
         rig.replicas[0].log.roll();
         written.extend(commit(&mut rig, &[200]));
         drop(rig);
-        // As before its seal.
+        // Restore the segment to its state before the seal.
         fs::write(&recycled, stale).unwrap();
         let _ = fs::remove_file(recycled.with_extension("index"));
 
@@ -245,7 +245,8 @@ fn a_segment_that_a_backup_links_to_is_not_overwritten() {
     assert!(fs::read(&backup).unwrap() == before);
 }
 
-/// As long as the rig's batch with a value of 14 bytes, and with as many records.
+/// Returns a forged batch with the same length and record count as the rig's batch for a value of
+/// 14 bytes.
 fn forged(base_offset: i64) -> Vec<u8> {
     let mut builder = BatchBuilder::default();
     builder.start(0);
@@ -258,11 +259,11 @@ fn forged(base_offset: i64) -> Vec<u8> {
 
 /// The value that puts a batch with `base_offset` at byte `at` of the batch that holds it.
 fn value_with_batch(base_offset: i64, at: usize) -> Vec<u8> {
-    // The batch header, and the first record's fields up to its value.
+    // The batch header and the first record's fields take 69 bytes before the value.
     [vec![7; at - 69], forged(base_offset)].concat()
 }
 
-/// What a reader of the files finds, which must be what recovery finds.
+/// Returns the batches that `StoredBatches` reads, and asserts that recovery finds the same.
 fn recovered(root: &Path, settings: &Settings) -> Vec<u8> {
     let stored = StoredBatches::open(&root.join("topic-0")).unwrap();
     let stored: Vec<u8> = stored.flat_map(|it| it.unwrap().bytes).collect();
@@ -326,7 +327,7 @@ fn groups_survive_truncations_restarts_and_changes_of_mode() {
                 true => rig.close(),
                 false => drop(rig),
             }
-            // As after damage: nothing is trusted.
+            // Force a full scan, as after damage.
             distrust(&root.path().join("topic-0"), &[]).unwrap();
             rig = Rig::start(root.path(), settings);
             assert!(rig.read(0).unwrap() == written.concat(), "{size}");
