@@ -330,7 +330,7 @@ def record_workloads(program: Program, out: Path) -> None:
 
 
 def stages(program: Program) -> list[dict[str, Recording]]:
-    """Returns each stage's recordings by fixture name. They mostly wait, so they run in parallel."""
+    """Returns each stage's recordings by fixture name. They mostly wait, so they run at once."""
     clusters: dict[str, Recording] = {"fast-killed.tar.gz": partial(record_fast, program)}
     for stop in ("killed", "stopped"):
         clusters[f"storage-{stop}.tar.gz"] = partial(record_storage, program, stop)

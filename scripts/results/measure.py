@@ -178,7 +178,7 @@ def run_survey(options: argparse.Namespace, out: Path, command_name: str = "surv
         status = call(command, None, screen)
         screen.seek(0)
         # The last lines name paths on this machine.
-        answer = re.split(r"\n(?:All figures|Details): ", screen.read())[0].rstrip("\n") + "\n"
+        answer = re.split(r"\n(?:All measurements|Details): ", screen.read())[0].rstrip("\n") + "\n"
         store_output(out, f"ackmark {command_name} DIR {budget}", answer)
     pages = list(out.parent.glob(f"run/{command_name}/*/{command_name}.html"))
     if status < 0 or not pages:

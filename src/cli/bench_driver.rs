@@ -55,17 +55,17 @@ pub(super) fn run(arguments: &BenchDriverArguments) -> Result<Exit, Failure> {
         let of = |costs: &[Cost], value: fn(&Cost) -> f64| {
             median(costs.iter().map(value)).unwrap_or(f64::NAN)
         };
-        let each_ns = |costs: &[Cost]| Vec::from_iter(costs.iter().map(|it| it.cpu_ns_per_record));
+        let each_ns = |costs: &[Cost]| Vec::from_iter(costs.iter().map(|cost| cost.cpu_ns_per_record));
         let single_rounds = each_ns(&costs[0]);
         let single_ns = of(&costs[0], |cost| cost.cpu_ns_per_record);
         is_met &= RECORD_BYTES as f64 / single_ns >= GB_PER_CPU_SECOND_MIN;
         for (threads, costs) in THREADS.into_iter().zip(&costs) {
             let (rate, ns) =
-                (of(costs, |it| it.records_per_s), of(costs, |it| it.cpu_ns_per_record));
+                (of(costs, |cost| cost.records_per_s), of(costs, |cost| cost.cpu_ns_per_record));
             let (gb, ratio) = (RECORD_BYTES as f64 / ns, ns / single_ns);
             is_met &= ratio <= CPU_RATIO_MAX;
             let ratios = Ratios::of(&each_ns(costs), &single_rounds);
-            let ratio = ratios.around(ratio, |it| it <= CPU_RATIO_MAX);
+            let ratio = ratios.around(ratio, |value| value <= CPU_RATIO_MAX);
             super::print(&format!("{mode:4}{threads:9}{rate:11.0}{ns:15.0}{gb:10.2}  {ratio}\n"))?;
         }
     }

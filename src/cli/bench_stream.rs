@@ -15,7 +15,7 @@ use crate::survey::workloads::ALL_MODES;
 
 /// The number of bytes after which `--recycle` overwrites a log from its start. A broker's log
 /// holds this much when its segment size and retention limit are both 32 MiB.
-const LAP_BYTES: u64 = 64 << 20;
+const RECYCLE_BYTES: u64 = 64 << 20;
 
 /// Print as JSON the throughput and latency of three replicas that only receive, checksum, forward
 /// and store data
@@ -71,7 +71,7 @@ pub(super) fn run(arguments: &BenchStreamArguments) -> Result<Exit, Failure> {
         mode: durability,
         partitions: partitions.into(),
         bytes_per_s: rate.map(|megabytes| 1e6 * f64::from(megabytes)),
-        lap_bytes: arguments.recycle.then_some(LAP_BYTES),
+        lap_bytes: arguments.recycle.then_some(RECYCLE_BYTES),
         rolls: arguments.segment_mib.map(|mebibytes| Rolls {
             segment_bytes: mebibytes << 20,
             expiry: arguments.expiry.unwrap_or(Expiry::Never),

@@ -14,7 +14,7 @@ use super::exit::{Exit, Failure};
 use super::signals;
 
 /// The interval between checks whether a node has exited.
-const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Keep a cluster running on this machine until Ctrl-C
 ///
@@ -58,13 +58,13 @@ pub fn run(arguments: &ClusterArguments) -> Result<Exit, Failure> {
     }
     cluster.await_served_reporting(&stop, &mut super::say).map_err(failed)?;
     if !stop.load(Ordering::Relaxed) {
-        super::print(&invitation(cluster.nodes()))?;
+        super::print(&ready_message(cluster.nodes()))?;
     }
     while !stop.load(Ordering::Relaxed) {
         for (node, error) in cluster.take_ended() {
             super::say(&format!("{error}\n{}", how_to_start(&node)));
         }
-        thread::sleep(LOOK_INTERVAL);
+        thread::sleep(POLL_INTERVAL);
     }
     let complaints = cluster.stop();
     if complaints.is_empty() {
@@ -83,7 +83,7 @@ fn list(nodes: &[Node]) -> String {
 
 /// Returns the `ready:` line with the bootstrap address, which is printed once the brokers serve
 /// clients.
-fn invitation(nodes: &[Node]) -> String {
+fn ready_message(nodes: &[Node]) -> String {
     let first = nodes.iter().find(|node| node.role == "broker");
     let invite =
         |first: &Node| format!("ready: --bootstrap {}; Ctrl-C stops all nodes\n", first.address);

@@ -75,8 +75,8 @@ pub fn run(arguments: &CompareArguments) -> Result<Exit, Failure> {
         return compare_surveys(arguments);
     }
     if arguments.html.is_some() {
-        let message = "--html: BASE and NEW must be surveys; for a page of two results, use \
-                       `ackmark report BASE NEW --html FILE`";
+        let message = "--html: BASE and NEW must be surveys; for an HTML report of two results, use \
+             `ackmark report BASE NEW --html FILE`";
         return Err(Failure::unusable(message.to_owned()));
     }
     let base = load(&arguments.base)?;

@@ -29,14 +29,14 @@ const TEMPLATE: &str = "\
 /// [`super::AFTER_HELP`], the text keeps only the first examples and the exit statuses, since each
 /// subcommand's help has its own examples.
 pub(super) fn grouped(command: Command) -> Command {
-    let visible = || command.get_subcommands().filter(|it| !it.is_hide_set());
+    let visible = || command.get_subcommands().filter(|member| !member.is_hide_set());
     let mut sections = Vec::new();
     for (title, names) in GROUPS {
         let members = names.split(' ').filter_map(|name| command.find_subcommand(name));
         sections.push(section(title, members));
     }
     let listed = || GROUPS.iter().flat_map(|(_, names)| names.split(' '));
-    let others = visible().filter(|it| listed().all(|name| name != it.get_name()));
+    let others = visible().filter(|member| listed().all(|name| name != member.get_name()));
     sections.push(section(LAST_GROUP, others));
     let mut paragraphs = super::AFTER_HELP.split("\n\n");
     let more = "`ackmark help COMMAND` shows a command's options and examples.";

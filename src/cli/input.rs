@@ -47,7 +47,7 @@ impl Input {
         let capacity = record.and_then(|record| record.capacity_figure()).transpose();
         let capacity =
             capacity.map_err(|why| Failure::invalid(format!("{}: {why}", path.display())))?;
-        let results = paths.into_iter().map(|path| compare::load(&path).map(|it| (path, it)));
+        let results = paths.into_iter().map(|path| compare::load(&path).map(|result| (path, result)));
         let results = results.collect::<Result<_, _>>()?;
         Ok(Input { results, is_survey, history: stored::NAME, capacity })
     }
@@ -79,8 +79,8 @@ impl Input {
             let (path, build) = (path.display(), &result.tool.build);
             if build != "release" && !allow.contains(&Kind::DebugBuild) {
                 return Err(Failure::unusable(format!(
-                    "{path}: measured by a {build} build, whose figures are not valid; use a release \
-                     build, or pass --allow debug-build"
+                    "{path}: measured by a {build} build, whose measurements are not valid; use \
+                     a release build, or pass --allow debug-build"
                 )));
             }
             let run = Run::new(result, &commit);

@@ -39,8 +39,9 @@ impl LiveArguments {
         }
         let highest = usize::from(u16::MAX).saturating_sub(nodes);
         Err(Failure::unusable(format!(
-            "--metrics-listen {address}: the {nodes} nodes need the ports up to {last}, and the \
-             highest there is is {}: use port {highest} or a lower one, or 0 for the run alone",
+            "--metrics-listen {address}: the {nodes} nodes need the ports up to {last}, but the \
+             highest port is {}: use port {highest} or a lower one, or port 0 to serve no node \
+             metrics",
             u16::MAX
         )))
     }

@@ -135,8 +135,8 @@ Set up an editor or a shell:
 
 Exit status: 0 done; 1 a target was missed, or a regression; 2 bad arguments, workload or directory;
 3 invalid run (a node failed, records failed or nothing was measured); 4 different environment;
-5 inconclusive (a gate: only if requested); 6 records were lost, duplicated or reordered;
-130 interrupted, with partial results.";
+5 inconclusive (for `gate`, only with --fail-on-inconclusive); 6 records were lost, duplicated or
+reordered; 130 interrupted, with partial results.";
 
 #[derive(Debug, Subcommand)]
 enum Command {
@@ -224,7 +224,7 @@ fn command() -> clap::Command {
 pub fn main() -> ExitCode {
     raise_open_files();
     let command = help::grouped(expanding_home(command()));
-    let words = spacing::closed_up(&command, std::env::args_os());
+    let words = spacing::join_split_values(&command, std::env::args_os());
     let matches = command.get_matches_from(words);
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let outcome = match arguments.command {

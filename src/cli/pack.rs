@@ -24,7 +24,7 @@ pub fn run(arguments: &PackArguments) -> Result<Exit, Failure> {
     for path in &arguments.results {
         match packed::pack(path).map_err(|error| Failure::usage(&error))? {
             Some(packed) => super::say(&format!(
-                "packed in {}: {} bytes of {}",
+                "packed in {}: {} bytes, down from {}",
                 packed.file.display(),
                 packed.bytes_after,
                 packed.bytes_before,

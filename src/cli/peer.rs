@@ -17,14 +17,14 @@ use super::exit::{Exit, Failure};
 use super::signals;
 
 /// The interval between checks whether a node has exited.
-const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The workload that configures the cluster. It sets only a name, so every setting has its default.
 const SETTINGS: &str = "name = \"peer\"";
 
 /// Run a local Apache Kafka cluster until Ctrl-C: a controller and three brokers, with eligible
 /// leader replicas
 ///
-/// Its data is deleted on exit. Needs Java 17 or newer, and `ackmark fetch-kafka` first.
+/// The cluster's data is deleted on exit. Needs Java 17 or newer, and `ackmark fetch-kafka` first.
 #[derive(Debug, Args)]
 pub struct PeerArguments {
     /// Directory for the nodes' data
@@ -52,7 +52,7 @@ pub fn run(arguments: &PeerArguments) -> Result<Exit, Failure> {
     super::print(&list(&cluster, &jars))?;
     let mut outcome = Ok(());
     while outcome.is_ok() && !stop.load(Ordering::Relaxed) {
-        thread::sleep(LOOK_INTERVAL);
+        thread::sleep(POLL_INTERVAL);
         outcome = cluster.check_running();
     }
     let complaints = cluster.stop();

@@ -86,7 +86,7 @@ pub fn run(arguments: &ReportArguments) -> Result<Exit, Failure> {
     }
     let Some(file) = &arguments.html else {
         let events =
-            Some(terminal::events(&results)).filter(|it| results.len() > 1 && !it.is_empty());
+            Some(terminal::events(&results)).filter(|table| results.len() > 1 && !table.is_empty());
         let tables = Vec::from_iter(events.into_iter().chain(results.iter().map(on_terminal)));
         super::print(&tables.join("\n"))?;
         return Ok(Exit::Done);
@@ -139,7 +139,7 @@ fn report_shares(arguments: &ReportArguments) -> Result<Exit, Failure> {
     } else {
         let mut parts = vec![screen::render(&whole, &summary)];
         if let [StoredShare { survey, .. }] = &shares[..] {
-            parts.push("The figures below are those of this share alone.\n".to_owned());
+            parts.push("The measurements below are those of this share alone.\n".to_owned());
             parts.push(screen::details(survey, &questions::answer(survey)));
             parts.extend(workload_reports(survey, arguments.details));
         } else if !whole.results.is_empty() {

@@ -202,7 +202,7 @@ fn measure(
     directories::check_setting("cluster.journal_directory", journals)?;
     directories::prepare_out(&arguments.out, &workload.name)?;
     if cfg!(debug_assertions) {
-        super::say("ackmark: debug build: figures are not valid; use a release build");
+        super::say("ackmark: debug build: measurements are not valid; use a release build");
     }
     let starts_kafka = workload.matrix.systems.contains(&SystemKind::Kafka);
     let kafka = starts_kafka.then(|| fetch_kafka::jars(&arguments.kafka)).transpose()?;
@@ -274,7 +274,7 @@ fn quoted(path: &Path) -> String {
 
 fn store(out: &Path, folder_name: &str, result: &RunResult) -> Result<PathBuf, Failure> {
     folder::write(out, folder_name, result)
-        .map_err(|error| keep_elsewhere(folder_name, result, with_sources(&error)))
+        .map_err(|error| save_elsewhere(folder_name, result, with_sources(&error)))
 }
 
 /// Prints each violated guarantee about the data, and returns the exit status for `results`.
@@ -292,11 +292,11 @@ fn conclude(results: &[RunResult]) -> Exit {
 /// Saves a result that could not be stored in `--out`, and returns the failure that says where it
 /// is. The places tried are standard output, the temporary directory and standard error, in that
 /// order.
-fn keep_elsewhere(folder_name: &str, result: &RunResult, reason: String) -> Failure {
+fn save_elsewhere(folder_name: &str, result: &RunResult, reason: String) -> Failure {
     let json = match serde_json::to_string(result) {
         Ok(json) => json,
         Err(error) => {
-            return Failure::invalid(format!("{reason}; cannot write the result down: {error}"));
+            return Failure::invalid(format!("{reason}; cannot serialise the result: {error}"));
         }
     };
     if super::is_output_read() && super::print_all(&format!("{json}\n")).is_ok() {

@@ -24,7 +24,7 @@ use super::exit::Failure;
 const INTERRUPTED_STATUS: i32 = 130;
 /// Signals within this time of the first count as one. A closed terminal sends SIGHUP twice, from
 /// the shell and from the kernel, and systemd may follow SIGTERM with SIGHUP.
-const SAME_REQUEST: Duration = Duration::from_secs(1);
+const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_secs(1);
 
 /// Whether SIGHUP has arrived, after which writes to the terminal fail.
 static HUNG_UP: AtomicBool = AtomicBool::new(false);
@@ -47,7 +47,7 @@ pub fn stop_flag_with(before_exit: impl Fn() + Send + 'static) -> Result<Arc<Ato
     on_each(&stopping_signals(), move |signal| {
         let since_first = first.get_or_init(Instant::now).elapsed();
         HUNG_UP.fetch_or(signal == SIGHUP, Ordering::Relaxed);
-        if flag.swap(true, Ordering::Relaxed) && since_first > SAME_REQUEST {
+        if flag.swap(true, Ordering::Relaxed) && since_first > DUPLICATE_SIGNAL_WINDOW {
             terminal::restore();
             before_exit();
             std::process::exit(INTERRUPTED_STATUS);

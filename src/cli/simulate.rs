@@ -47,7 +47,7 @@ fn property_names() -> PossibleValuesParser {
 
 /// Runs `ackmark simulate`.
 pub fn run(arguments: &SimulateArguments) -> Result<Exit, Failure> {
-    let profile = Simulation::all().find(|it| it.name() == arguments.profile);
+    let profile = Simulation::all().find(|simulation| simulation.name() == arguments.profile);
     let profile = profile.unwrap_or(Profile::Kip966.into());
     if arguments.only.is_some() && arguments.seed.is_none() {
         super::say("--only applies to one --seed: checking every property");

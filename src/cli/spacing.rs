@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 /// Returns the arguments with split values joined again, so that `--only light, half` means `--only
 /// light,half`, with or without quotes.
-pub(super) fn closed_up(
+pub(super) fn join_split_values(
     command: &clap::Command,
     words: impl Iterator<Item = OsString>,
 ) -> Vec<OsString> {
@@ -55,7 +55,7 @@ mod tests {
     #[test]
     fn only_lists_and_rates_are_closed_up() {
         let command = crate::cli::command();
-        let closed = |line: &str| closed_up(&command, line.split('|').map(OsString::from));
+        let closed = |line: &str| join_split_values(&command, line.split('|').map(OsString::from));
         for (typed, meant) in [
             ("--only|light, half|dir", "--only|light,half|dir"),
             ("--only=light,|half,|isr|dir", "--only=light,half,isr|dir"),

@@ -152,7 +152,7 @@ pub fn run(arguments: &TortureArguments) -> Result<Exit, Failure> {
         // Progress updates are discarded, because a round is reported only when it is over.
         let mut progress = Progress::new(unbounded().0, false);
         let result = run::run(&settings, &stop, &mut progress).map_err(super::run::failure)?;
-        super::print(&campaign.take_in(number, &result))?;
+        super::print(&campaign.add_round(number, &result))?;
         let is_over = arguments.quick || Instant::now() >= until;
         if is_over || stop.load(Ordering::Relaxed) || campaign.is_broken() {
             break;
@@ -182,7 +182,7 @@ struct Campaign {
 impl Campaign {
     /// Adds the result of round `number` to the totals, and returns the lines to print for the
     /// round.
-    fn take_in(&mut self, number: u64, result: &RunResult) -> String {
+    fn add_round(&mut self, number: u64, result: &RunResult) -> String {
         let mut text = String::new();
         self.rounds += 1;
         if result.status != Status::Complete {
@@ -265,9 +265,10 @@ fn line(check: &Check) -> String {
         records => format!("; {records} expired"),
     };
     format!(
-        "{} records acknowledged: {} lost, {} elsewhere, {} duplicated, {} reordered, {} damaged, \
-         {} never sent, {} seen and gone; {} partitions diverge; high watermark went back {} times; \
-         {} of unknown outcome, {} of them kept{expired}",
+        "{} records acknowledged: {} lost, {} at another offset, {} duplicated, {} reordered, {} \
+         damaged, {} stored but never sent, {} lost after being consumed; {} partitions diverge; \
+         high watermark went back {} times; {} records of unknown outcome, {} of them \
+         kept{expired}",
         check.acknowledged,
         check.lost,
         check.moved,

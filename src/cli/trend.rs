@@ -73,7 +73,7 @@ pub fn run(arguments: &TrendArguments) -> Result<Exit, Failure> {
     let entries = Vec::from_iter(runs.into_iter().map(|run| run.entry));
     // Export the run that this command added. It need not be the history's newest, since a job that
     // began later may have been recorded first.
-    let own = entries.iter().rposition(|entry| added.iter().any(|it| it.run_id == entry.run_id));
+    let own = entries.iter().rposition(|entry| added.iter().any(|new| new.run_id == entry.run_id));
     for (format, target) in &arguments.export {
         let has_all_runs = *format == Export::Released(Format::Csv);
         let last = own.filter(|_| !has_all_runs).unwrap_or(entries.len() - 1);

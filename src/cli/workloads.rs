@@ -13,7 +13,7 @@ use crate::config::workload::shipped::Shipped;
 use super::exit::{Exit, Failure};
 
 /// The workloads that most users need, which are listed first.
-const FIRST: [&str; 5] = ["default", "throughput", "isr-gate", "failover", "ci"];
+const MOST_USED: [&str; 5] = ["default", "throughput", "isr-gate", "failover", "ci"];
 
 /// The groups in which the other workloads are listed: each title with the name prefixes of its
 /// members. A workload belongs to the first group that matches.
@@ -118,8 +118,8 @@ fn print_set(name: &Path, members: &[Shipped], overrides: &Overrides) -> Result<
 fn list(has_titles: bool) -> String {
     let width = Shipped::all().map(|one| one.name.len()).max().unwrap_or(0);
     let mut groups =
-        vec![("Start here", Vec::from_iter(FIRST.into_iter().filter_map(Shipped::find)))];
-    let mut others = Vec::from_iter(Shipped::all().filter(|one| !FIRST.contains(&one.name)));
+        vec![("Start here", Vec::from_iter(MOST_USED.into_iter().filter_map(Shipped::find)))];
+    let mut others = Vec::from_iter(Shipped::all().filter(|one| !MOST_USED.contains(&one.name)));
     for (title, starts) in GROUPS {
         let belongs = |one: &mut Shipped| starts.iter().any(|start| one.name.starts_with(start));
         groups.push((title, others.extract_if(.., belongs).collect()));
@@ -133,7 +133,7 @@ fn list(has_titles: bool) -> String {
         );
     }
     // The list is taller than a terminal, so repeat its first group, which will have scrolled away.
-    lines.extend(has_titles.then(|| format!("\nStart with one of: {}.\n", FIRST.join(", "))));
+    lines.extend(has_titles.then(|| format!("\nStart with one of: {}.\n", MOST_USED.join(", "))));
     lines.concat().trim_start().to_owned()
 }
 
@@ -145,7 +145,7 @@ mod tests {
     fn the_list_begins_with_five_and_has_every_workload_in_one_group() {
         let (plain, titled) = (list(false), list(true));
         let names = Vec::from_iter(plain.lines().filter_map(|line| line.split(' ').next()));
-        assert_eq!((&names[..5], names.len()), (&FIRST[..], Shipped::all().count()));
+        assert_eq!((&names[..5], names.len()), (&MOST_USED[..], Shipped::all().count()));
         assert!(titled.starts_with("Start here:\n  default "), "{titled}");
         assert!(
             GROUPS.iter().all(|(title, _)| titled.contains(&format!("{title}:\n  "))),

@@ -430,7 +430,7 @@ fn a_short_torture_loses_nothing_and_prints_its_seed_and_plan() {
     let errors = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(0), "{text}\n{errors}");
     assert!(text.contains("--seed 3") && text.contains("[[fault]]"), "{text}");
-    assert!(text.contains(": 0 lost, 0 elsewhere, 0 duplicated"), "{text}");
+    assert!(text.contains(": 0 lost, 0 at another offset, 0 duplicated"), "{text}");
     assert!(text.trim_end().ends_with("PASS"), "{text}");
     let left = fs::read_dir(folder.path()).expect("a folder").count();
     assert_eq!(left, 0, "nothing is left behind");

@@ -77,7 +77,7 @@ fn a_survey_repeats_earlier_rates_and_keeps_whole_rounds_when_interrupted() {
     let (_, warnings) = screen.split_once("\nWarning ").expect(&screen);
     assert!(warnings.contains(" interrupted: only finished"), "{screen}");
     let report = ackmark(&["report", stored("survey").to_str().unwrap()]);
-    let (answer, last_lines) = screen.split_once("All figures: ackmark report ").unwrap();
+    let (answer, last_lines) = screen.split_once("All measurements: ackmark report ").unwrap();
     assert!(last_lines.ends_with("/survey.html\n"), "{screen}");
     assert!(report.stdout.starts_with(answer.as_bytes()), "{report:?}");
 }
@@ -260,7 +260,7 @@ fn a_verdict_that_is_known_beforehand_runs_no_load() {
         assert!(String::from_utf8_lossy(&output.stdout).contains(words), "{output:?}");
         assert_eq!(stored(&survey)["results"], json!([]));
         let screen = String::from_utf8(output.stdout).unwrap();
-        let (answer, _) = screen.split_once("All figures: ackmark report ").unwrap();
+        let (answer, _) = screen.split_once("All measurements: ackmark report ").unwrap();
         assert!(ackmark(&["report", &survey]).stdout.starts_with(answer.as_bytes()));
     }
 }

@@ -93,7 +93,7 @@ impl AccessArguments {
         let servers = match (&self.bootstrap, file.take("bootstrap.servers")) {
             (None, Some(setting)) => {
                 if !setting.origin.starts_with(file.name()) {
-                    super::say(&format!("The cluster is that of {}.", setting.origin));
+                    super::say(&format!("The cluster's address comes from {}.", setting.origin));
                 }
                 addresses(&setting)?
             }

@@ -27,7 +27,7 @@ const LOGIN_KEYS: [&str; 4] = ["sasl.oauthbearer.", "sasl.login.", "https.", JAA
 
 /// Space-separated fragments of the keys that do not affect the login: only brokers read them, or
 /// they concern how a client handles its token. Such keys are reported as unused.
-const WITHOUT_EFFECT: &str = "login.refresh. .jwks. .expected. .clock.skew. .claim.name \
+const IGNORED_KEY_PARTS: &str = "login.refresh. .jwks. .expected. .clock.skew. .claim.name \
     .jwt.validator. username.claim username.prefix .token.is.jwt .token.expiry. .metrics \
     .config.id .accept.header oauth.http.retr ssl.protocol ssl.enabled.protocols .secure.random. \
     ClaimName serviceName";
@@ -44,10 +44,10 @@ pub(super) fn resolve(file: &mut Properties, tls: Option<&Tls>) -> Result<Login,
     if let Some(Setting { origin, value, .. }) = file.take("sasl.oauthbearer.config") {
         file.add_options(&origin, pairs(value.split_whitespace()));
     }
-    let listed = file.take("sasl.oauthbearer.extensions").map(|it| it.value).unwrap_or_default();
+    let listed = file.take("sasl.oauthbearer.extensions").map(|setting| setting.value).unwrap_or_default();
     let mut extensions = pairs(listed.split(','));
     for prefix in ["extension_", "unsecuredLoginExtension_", "oauth.sasl.extension."] {
-        extensions.extend(file.take_options(prefix).into_iter().map(|(key, it)| (key, it.value)));
+        extensions.extend(file.take_options(prefix).into_iter().map(|(key, setting)| (key, setting.value)));
     }
     take_built_in(file);
     let Some(url) = file.take_any(&[URL], &["oauth.token.endpoint.uri"]) else {
@@ -88,7 +88,7 @@ pub(super) fn resolve(file: &mut Properties, tls: Option<&Tls>) -> Result<Login,
 
 fn affects_login(key: &str) -> bool {
     LOGIN_KEYS.iter().any(|prefix| key.starts_with(prefix))
-        && !WITHOUT_EFFECT.split(' ').any(|part| key.contains(part))
+        && !IGNORED_KEY_PARTS.split(' ').any(|part| key.contains(part))
 }
 
 fn take_built_in(file: &mut Properties) {
@@ -130,9 +130,9 @@ fn endpoint(file: &mut Properties, address: &str) -> Result<Endpoint, String> {
         ("scope", file.take_any(&["sasl.oauthbearer.scope"], &["scope", "oauth.scope"])),
         ("audience", file.take_any(&[], &["oauth.audience"])),
     ];
-    let parameters = parameters.into_iter().filter_map(|(name, it)| Some((name, it?.value)));
+    let parameters = parameters.into_iter().filter_map(|(name, setting)| Some((name, setting?.value)));
     let is_encoded =
-        file.take("sasl.oauthbearer.header.urlencode").map_or(Ok(false), |it| it.flag())?;
+        file.take("sasl.oauthbearer.header.urlencode").map_or(Ok(false), |setting| setting.flag())?;
     let timing = timing(file)?;
     // Discard the options for an unsecured token: a token endpoint overrides them, as in Kafka's
     // Java client.
@@ -145,7 +145,7 @@ fn endpoint(file: &mut Properties, address: &str) -> Result<Endpoint, String> {
             file.name()
         )
     })?;
-    let encoded = |it: Setting| if is_encoded { oauth::form_encoded(&it.value) } else { it.value };
+    let encoded = |setting: Setting| if is_encoded { oauth::form_encoded(&setting.value) } else { setting.value };
     let (authority, path) = address.split_once('/').unwrap_or((address, ""));
     Ok(Endpoint {
         authority: authority.to_owned(),
@@ -159,8 +159,8 @@ fn endpoint(file: &mut Properties, address: &str) -> Result<Endpoint, String> {
 
 fn timing(file: &mut Properties) -> Result<Timing, String> {
     let mut duration = |name: &str, default_ms: u64| -> Result<Duration, String> {
-        let of_java = file.take(&format!("sasl.login.{name}.ms")).map(|it| (it, 1));
-        let of_strimzi = file.take(&format!("{JAAS}oauth.{name}.seconds")).map(|it| (it, 1_000));
+        let of_java = file.take(&format!("sasl.login.{name}.ms")).map(|setting| (setting, 1));
+        let of_strimzi = file.take(&format!("{JAAS}oauth.{name}.seconds")).map(|setting| (setting, 1_000));
         Ok(Duration::from_millis(match of_java.or(of_strimzi) {
             Some((setting, unit_ms)) => u64::from(setting.number()?) * unit_ms,
             None => default_ms,
@@ -182,7 +182,7 @@ fn take_tls_settings(file: &mut Properties) -> Properties {
     for key in ["ca.location", "ca.pem"] {
         // In librdkafka, the value `probe` selects the system's certificate authorities, which are
         // the default here.
-        let setting = file.take(&format!("https.{key}")).filter(|it| it.value != "probe");
+        let setting = file.take(&format!("https.{key}")).filter(|setting| setting.value != "probe");
         settings.extend(setting.map(|setting| (key.to_owned(), setting)));
     }
     let mut own = Properties::default();
@@ -231,16 +231,16 @@ fn unsecured(file: &mut Properties) -> Result<Option<Source>, String> {
     }
     for (claim, Setting { value, .. }) in file.take_options("unsecuredLoginListClaim_") {
         // The first character of a list claim's value is the separator of its items.
-        let items = value.chars().next().into_iter().flat_map(|it| value.split(it).skip(1));
+        let items = value.chars().next().into_iter().flat_map(|separator| value.split(separator).skip(1));
         claims.insert(claim, items.collect());
     }
     let mut option = |name: &str| file.take_any(&[], &[name]).map(|setting| setting.value);
     if let Some(principal) = option("principal") {
         claims.insert(option("principalClaimName").unwrap_or("sub".to_owned()), principal.into());
         let scope = option("scope").map(|scope| Value::from_iter(scope.split(',')));
-        claims.extend(scope.map(|it| (option("scopeClaimName").unwrap_or("scope".to_owned()), it)));
+        claims.extend(scope.map(|scope| (option("scopeClaimName").unwrap_or("scope".to_owned()), scope)));
     }
     let lifetime = file.take_any(&[], &["unsecuredLoginLifetimeSeconds", "lifeSeconds"]);
-    let lifetime_s = lifetime.map_or(Ok(UNSECURED_LIFETIME_S), |it| it.number())?.into();
+    let lifetime_s = lifetime.map_or(Ok(UNSECURED_LIFETIME_S), |setting| setting.number())?.into();
     Ok((!claims.is_empty()).then_some(Source::Unsecured { claims, lifetime_s }))
 }

@@ -48,7 +48,7 @@ impl Properties {
         let is_log = read.is_log();
         let ClientFile { client, mut settings, application } = read;
         let doubts = BTreeMap::from_iter(settings.iter().filter_map(|(key, setting)| {
-            let doubt = setting.doubt.as_ref().filter(|_| is_of_connection(key))?;
+            let doubt = setting.doubt.as_ref().filter(|_| is_connection_key(key))?;
             Some((key.clone(), format!("{}: not used: {doubt}", setting.origin)))
         }));
         settings.retain(|key, _| !doubts.contains_key(key));
@@ -57,7 +57,7 @@ impl Properties {
         let providers = Providers::take(&mut properties);
         for (key, setting) in &mut properties.settings {
             if let Err(error) = providers.fill(setting)
-                && is_of_connection(key)
+                && is_connection_key(key)
             {
                 return Err(format!("{}: {error}", setting.origin));
             }
@@ -96,7 +96,7 @@ impl Properties {
         let prefix = format!("{JAAS}{prefix}");
         let rests = self.settings.keys().filter_map(|key| key.strip_prefix(&prefix));
         let rests = Vec::from_iter(rests.map(str::to_owned));
-        let take = |rest: String| self.take(&format!("{prefix}{rest}")).map(|it| (rest, it));
+        let take = |rest: String| self.take(&format!("{prefix}{rest}")).map(|setting| (rest, setting));
         rests.into_iter().filter_map(take).collect()
     }
 
@@ -124,7 +124,7 @@ impl Properties {
     }
 }
 
-pub(super) fn is_of_connection(key: &str) -> bool {
+pub(super) fn is_connection_key(key: &str) -> bool {
     CONNECTION_KEYS.iter().any(|prefix| key.starts_with(prefix))
 }
 
@@ -142,17 +142,17 @@ pub(in crate::cli) fn read_properties(
 }
 
 /// Reads a producer's configuration file or log, which the user passed as `flag`. The file must be
-/// empty, or have a key that a Kafka client knows or that `bears_on_load` accepts.
+/// empty, or have a key that a Kafka client knows or that `affects_load` accepts.
 pub(in crate::cli) fn read_client_file(
     flag: &str,
     file: &Path,
     client: Option<Client>,
-    bears_on_load: fn(&str) -> bool,
+    affects_load: fn(&str) -> bool,
 ) -> Result<ClientFile, String> {
     let name = file.display().to_string();
     let text = text_or_log(file).map_err(|error| format!("{flag} {name}: {error}"))?;
     let mut read = ClientFile::parse(&name, &text, client)?;
-    require_known_key(&name, &text, &read, bears_on_load)?;
+    require_known_key(&name, &text, &read, affects_load)?;
     resolve_placeholders(name, &mut read.settings);
     Ok(read)
 }

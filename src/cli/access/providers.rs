@@ -14,7 +14,7 @@ pub(super) struct Providers(BTreeMap<String, Setting>);
 
 impl Providers {
     pub(super) fn take(file: &mut Properties) -> Providers {
-        let names = file.take("config.providers").map(|it| it.value).unwrap_or_default();
+        let names = file.take("config.providers").map(|setting| setting.value).unwrap_or_default();
         let provider = |name: &str| {
             let key = format!("config.providers.{name}.class").to_ascii_lowercase();
             Some((name.to_owned(), file.take(&key)?))

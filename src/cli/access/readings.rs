@@ -30,9 +30,9 @@ pub(super) struct Resolved {
 impl Resolved {
     /// Checks that these settings can connect and log in. The check requests metadata, because a
     /// broker answers ApiVersions even without a login.
-    fn try_out(&self) -> Result<(), String> {
+    fn check_connection(&self) -> Result<(), String> {
         let client = blocking::Client::bootstrap(&self.access, &self.servers, ANSWER_TIME_MAX);
-        client.and_then(|mut it| it.endpoints()).map(drop).map_err(|error| error.to_string())
+        client.and_then(|mut connected| connected.endpoints()).map(drop).map_err(|error| error.to_string())
     }
 }
 
@@ -54,19 +54,19 @@ pub(super) fn resolve(
 
     let plain = ClientFile::parse_plainly(&name, &text, client).filter(|plain| {
         let found = plain.connection();
-        let servers = [&wanted, &found].map(|it| it.get("bootstrap.servers"));
+        let servers = [&wanted, &found].map(|settings| settings.get("bootstrap.servers"));
         let is_other_cluster = matches!(servers, [Some(one), Some(other)] if one != other);
         !found.is_empty() && found != wanted && !is_other_cluster && !is_in_doubt
     });
     let Some(plain) = plain else { return own };
-    let Err(problem) = own.as_ref().map_err(String::clone).and_then(Resolved::try_out) else {
+    let Err(problem) = own.as_ref().map_err(String::clone).and_then(Resolved::check_connection) else {
         return own;
     };
-    let protocol = wanted.get("security.protocol").map(|it| it.to_ascii_uppercase());
-    let wants_tls = protocol.is_some_and(|it| it.ends_with("SSL"));
-    let exposes_login = |it: &Access| wants_tls && it.tls.is_none() && it.login.is_some();
+    let protocol = wanted.get("security.protocol").map(|protocol| protocol.to_ascii_uppercase());
+    let wants_tls = protocol.is_some_and(|protocol| protocol.ends_with("SSL"));
+    let exposes_login = |access: &Access| wants_tls && access.tls.is_none() && access.login.is_some();
     match resolve(plain) {
-        Ok(plain) if !exposes_login(&plain.access) && plain.try_out().is_ok() => {
+        Ok(plain) if !exposes_login(&plain.access) && plain.check_connection().is_ok() => {
             say(&format!(
                 "{name}: read as plain Java properties, since it fails otherwise: {problem}"
             ));

@@ -18,7 +18,7 @@ use crate::load::client::describe::Partition;
 /// The ElectLeaders version that KIP-966 defines.
 const VERSION: i16 = 3;
 /// The interval at which the partitions' metadata is polled for the new leaders.
-const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The time to wait beyond `--timeout`, so that an election decided at the last moment can be
 /// committed and reach the broker.
 const PROPAGATION_TIME: Duration = Duration::from_secs(1);
@@ -26,8 +26,8 @@ const PROPAGATION_TIME: Duration = Duration::from_secs(1);
 /// Elect leaders of partitions
 #[derive(Debug, Args)]
 #[command(
-    after_help = "All types but preferred elect for partitions without a leader only. unclean, \
-                        longest-log-* and designated may lose acknowledged records."
+    after_help = "Every type except preferred elects only for partitions that have no leader. The types \
+         unclean, longest-log-* and designated may lose acknowledged records."
 )]
 pub struct ElectLeadersArguments {
     #[command(flatten)]
@@ -227,7 +227,7 @@ fn await_leaders(
         if !pending || is_last {
             return Ok(());
         }
-        thread::sleep(LOOK_INTERVAL);
+        thread::sleep(POLL_INTERVAL);
     }
 }
 

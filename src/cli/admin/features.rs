@@ -23,8 +23,8 @@ const SAFE_DOWNGRADE: i8 = 2;
 
 /// Show or change the cluster's feature levels
 #[derive(Debug, Args)]
-#[command(after_help = "Levels of eligible.leader.replicas.version: 0 no ELR, 1 ELR as in Kafka \
-                        4, 2 ELR and unclean recovery from the replicas' logs.")]
+#[command(after_help = "Levels of eligible.leader.replicas.version: 0 has no eligible leader replicas (ELR); 1 has \
+     ELR as in Kafka 4; 2 adds unclean recovery from the replicas' logs.")]
 pub struct FeaturesArguments {
     /// Whether to show, raise or lower the feature levels
     #[arg(value_enum, default_value = "describe")]
@@ -111,7 +111,7 @@ fn answer(arguments: &FeaturesArguments) -> Result<String, AdminError> {
         strategy::warn_of_level(&mut client, update.level);
     }
     Ok(cluster.render(&Updated { action, features: updates }, |_| {
-        updates.iter().map(|it| format!("{action}d {} to {}\n", it.name, it.level)).collect()
+        updates.iter().map(|update| format!("{action}d {} to {}\n", update.name, update.level)).collect()
     }))
 }
 
@@ -140,7 +140,7 @@ fn change(
 
 pub(super) fn elr_level(client: &mut Client) -> Result<i16, AdminError> {
     let features = describe(client)?.features;
-    Ok(features.iter().find(|it| it.name == ELR_FEATURE).map_or(0, |it| it.level))
+    Ok(features.iter().find(|feature| feature.name == ELR_FEATURE).map_or(0, |feature| feature.level))
 }
 
 fn describe(client: &mut Client) -> Result<Described, AdminError> {
@@ -150,10 +150,10 @@ fn describe(client: &mut Client) -> Result<Described, AdminError> {
     };
     accepted("describe features", response.error_code, None)?;
     let features = response.supported_features.iter().map(|supported| {
-        let finalized = response.finalized_features.iter().find(|it| it.name == supported.name);
+        let finalized = response.finalized_features.iter().find(|feature| feature.name == supported.name);
         Feature {
             name: supported.name.to_string(),
-            level: finalized.map_or(0, |it| it.max_version_level),
+            level: finalized.map_or(0, |feature| feature.max_version_level),
             supported_min: supported.min_version,
             supported_max: supported.max_version,
         }
@@ -162,9 +162,9 @@ fn describe(client: &mut Client) -> Result<Described, AdminError> {
 }
 
 fn render(described: &Described) -> String {
-    let rows = described.features.iter().map(|it| {
-        let supported = format!("{} to {}", it.supported_min, it.supported_max);
-        vec![it.name.clone(), it.level.to_string(), supported]
+    let rows = described.features.iter().map(|feature| {
+        let supported = format!("{} to {}", feature.supported_min, feature.supported_max);
+        vec![feature.name.clone(), feature.level.to_string(), supported]
     });
     table::render(&["feature", "level", "supported"], rows)
 }

@@ -137,9 +137,9 @@ fn render(listed: &Listed) -> String {
     if listed.reassignments.is_empty() {
         return "no reassignment is in progress\n".to_owned();
     }
-    let rows = listed.reassignments.iter().map(|it| {
-        let ids = [&it.replicas, &it.adding, &it.removing].map(|ids| table::ids(ids));
-        [it.topic.clone(), it.partition.to_string()].into_iter().chain(ids).collect()
+    let rows = listed.reassignments.iter().map(|entry| {
+        let ids = [&entry.replicas, &entry.adding, &entry.removing].map(|ids| table::ids(ids));
+        [entry.topic.clone(), entry.partition.to_string()].into_iter().chain(ids).collect()
     });
     table::render(&["topic", "partition", "replicas", "adding", "removing"], rows)
 }

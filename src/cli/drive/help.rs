@@ -6,7 +6,7 @@ use clap::Arg;
 
 pub(super) fn durability(flag: Arg) -> Arg {
     let modes =
-        Vec::from_iter(flag.get_possible_values().iter().map(|it| it.get_name().to_owned()));
+        Vec::from_iter(flag.get_possible_values().iter().map(|value| value.get_name().to_owned()));
     let own = "page-cache, or fsync for a topic with flush.messages=1 [default: page-cache]";
     let of_survey = format!("[default: fsync] [possible values: {}]", modes.join(", "));
     described(flag.value_name("MODE").hide_possible_values(true), own, &of_survey)

@@ -44,7 +44,7 @@ use super::{signals, survey};
 
 /// The longest wait before a `--share` process's turn that needs no early check. Before a longer
 /// wait, the process checks its flags against the cluster, so that mistakes are reported at once.
-const UNCHECKED_WAIT_MAX: Duration = Duration::from_secs(5);
+const WAIT_WITHOUT_CHECK_MAX: Duration = Duration::from_secs(5);
 
 /// Test whether a running Kafka cluster sustains a load (--need), or run a workload against it
 ///
@@ -140,7 +140,8 @@ pub fn run(mut arguments: DriveArguments) -> Result<Exit, Failure> {
     let share = arguments.sharing.share();
     if share.is_some() && arguments.need.is_search() {
         return Err(Failure::unusable(
-            "--need max: must be a fixed rate with --share, since a search stays on one machine"
+            "--need max: must be a fixed rate with --share, since a capacity search runs on one \
+             machine"
                 .to_owned(),
         ));
     }
@@ -178,7 +179,7 @@ impl DriveCommand<'_> {
             Inherited { threads: self.arguments.driver_threads, ..Inherited::default() };
         let (servers, access) = access
             .resolve_taking(
-                producer_file::bears_on_load,
+                producer_file::affects_load,
                 self.arguments.need.client_of_command_config(),
                 &mut inherited.properties,
             )
@@ -239,7 +240,7 @@ impl DriveCommand<'_> {
         access: &Access,
         question: &Question<'_>,
     ) -> Result<(), Failure> {
-        if times.turn_at > SystemTime::now() + UNCHECKED_WAIT_MAX {
+        if times.turn_at > SystemTime::now() + WAIT_WITHOUT_CHECK_MAX {
             let cluster = self.read_cluster(servers, access.clone())?;
             let target = self.target(&cluster, servers.to_owned(), true);
             match target.prepare(question).map_err(failure)? {

@@ -50,7 +50,7 @@ impl TopicFlags {
         let mut settings = BTreeMap::new();
         for (key, value) in typed {
             if let Some(other) =
-                settings.insert(key.clone(), value.clone()).filter(|it| it != value)
+                settings.insert(key.clone(), value.clone()).filter(|earlier| earlier != value)
             {
                 return Err(format!(
                     "--topic-config {key}={value}: must have one value, and also has {other}"

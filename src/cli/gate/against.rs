@@ -29,10 +29,10 @@ use super::super::workloads::Overrides;
 use super::super::{directories, run, say, share};
 
 /// The interval between checks whether a running child has exited.
-const POLL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The number of lines that an error quotes from the end of a failed run's standard error.
-const LAST_WORDS: usize = 5;
+const QUOTED_ERROR_LINES: usize = 5;
 
 /// The flags that apply only with --against
 #[derive(Debug, Args)]
@@ -220,7 +220,7 @@ fn wait(mut child: Child, stop: &AtomicBool) -> std::io::Result<ExitStatus> {
             is_told = true;
             kill_process(Pid::from_child(&child), Signal::INT)?;
         }
-        thread::sleep(POLL);
+        thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -236,7 +236,7 @@ fn run_failed(program: &Path, status: ExitStatus, words: &Path) -> Failure {
     let text = fs::read(words).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
     let lines: Vec<&str> = text.lines().collect();
-    let last = lines[lines.len().saturating_sub(LAST_WORDS)..].join("\n  ");
+    let last = lines[lines.len().saturating_sub(QUOTED_ERROR_LINES)..].join("\n  ");
     let how = match (status.code(), status.signal()) {
         (Some(code), _) => format!("status {code}"),
         (None, signal) => format!("signal {}", signal.unwrap_or_default()),

@@ -33,9 +33,10 @@ Exit status: 0 no regression was found; 1 a regression; 2 bad arguments, or resu
 compared; 3 a run is not valid, or nothing could be judged; 4 different environment or cluster;
 5 inconclusive, with --fail-on-inconclusive; 130 interrupted.
 
-A metric fails if it is worse than the limit by its estimate, and worse than noise explains.
---history knows the noise between runs, --baseline only that within them, and --against cancels it
-by alternating runs. With --history, a slowdown that lasts fails whatever the noise.";
+A metric fails if its estimated regression exceeds the limit and is too large to be noise.
+--history measures the noise between runs, --baseline sees only the noise within each run, and
+--against cancels drift by interleaving the runs. With --history, a slowdown that persists over
+several runs fails regardless of the noise.";
 
 /// Fail if performance has regressed, compared with a history, a stored result or another build
 #[derive(Debug, Args)]
@@ -208,7 +209,7 @@ fn compare_surveys(
     }
     let Some(mut report) = report::joined(reports, &options(arguments)) else {
         let [base, new] = [base, new].map(|input| {
-            Vec::from_iter(input.results.iter().map(|(_, it)| it.workload.name.as_str()))
+            Vec::from_iter(input.results.iter().map(|(_, result)| result.workload.name.as_str()))
         });
         let reason = match base.iter().any(|name| new.contains(name)) {
             true => {

@@ -55,7 +55,7 @@ const QUANTITIES: [&str; 9] = [
     ".version",
 ];
 /// The maximum number of faulty keys that the summary lists by name. Any others are only counted.
-const NAMED_MAX: usize = 3;
+const FAULTY_KEYS_SHOWN: usize = 3;
 
 #[derive(Default)]
 pub(super) struct BrokerFile {
@@ -189,7 +189,7 @@ impl BrokerFile {
             }
         }
         settings.extend((!pairs.is_empty()).then(|| (PROPERTIES_KEY.to_owned(), pairs.join(","))));
-        let more = self.faulty.split_off(self.faulty.len().min(NAMED_MAX)).len();
+        let more = self.faulty.split_off(self.faulty.len().min(FAULTY_KEYS_SHOWN)).len();
         need.setup
             .unapplied
             .extend(self.faulty.into_iter().chain((more > 0).then(|| format!("{more} more"))));
@@ -338,7 +338,7 @@ mod tests {
             unchecked(text).apply(&mut set, &mut need, has_modes);
             assert_eq!(need.durability, [mode], "{text}");
             assert_eq!(
-                need.setup.flushing.map(|it| (it.messages, it.interval_ms)),
+                need.setup.flushing.map(|flushing| (flushing.messages, flushing.interval_ms)),
                 limits,
                 "{text}"
             );

@@ -126,10 +126,10 @@ pub(super) fn conclude(
         survey.save(&std::env::temp_dir().join("ackmark-results"), time, &summary, &workloads)
     });
     let folder = saved.map_err(|error| Failure::failed(&error))?;
-    printed.and(name_details(&folder))?;
+    printed.and(print_details_location(&folder))?;
     let violations: Vec<String> = survey.results.iter().flat_map(RunResult::violations).collect();
     violations.iter().for_each(|sentence| say(&format!("data is wrong: {sentence}")));
-    let verdict = summary.verdict.map(|it| it.outcome);
+    let verdict = summary.verdict.map(|verdict| verdict.outcome);
     match error {
         _ if !violations.is_empty() => Ok(Exit::DataWrong),
         _ if is_interrupted => Ok(Exit::Interrupted),
@@ -149,7 +149,7 @@ pub(super) fn conclude(
 /// Prints the last lines of the summary, which say where the details are. Scripts read the HTML
 /// report's path from standard error, so the path is printed there too, unless both streams go to
 /// the same file.
-fn name_details(folder: &Path) -> Result<(), Failure> {
+fn print_details_location(folder: &Path) -> Result<(), Failure> {
     let page = format!("Details: {}", folder.join(stored::PAGE_FILE).display());
     let place = |stream| rustix::fs::fstat(stream).ok().map(|file| (file.st_dev, file.st_ino));
     let stdout = io::stdout();
@@ -158,12 +158,12 @@ fn name_details(folder: &Path) -> Result<(), Failure> {
         say(&page);
     }
     let folder = questions::command::quoted(&folder.to_string_lossy());
-    print(&format!("\nAll figures: ackmark report {folder}\n{page}\n"))
+    print(&format!("\nAll measurements: ackmark report {folder}\n{page}\n"))
 }
 
 fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
     let SurveyArguments { directories, budget, rates_from, only, need, tuning, .. } = arguments;
-    let earlier = rates_from.as_ref().map(|path| Record::load(path).map(|it| (path.clone(), it)));
+    let earlier = rates_from.as_ref().map(|path| Record::load(path).map(|record| (path.clone(), record)));
     let options = tuning.options(need, arguments.kafka.system)?;
     let hosts = arguments.hosts.as_deref().map(HostFile::from_file).transpose();
     let hosts = hosts.map_err(|error| Failure::usage(&error))?;

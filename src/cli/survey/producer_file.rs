@@ -23,7 +23,7 @@ pub(super) const BATCH_BYTES: RangeInclusive<u64> = 128..=1 << 20;
 const LINGER_MS_MAX: f64 = i32::MAX as f64;
 /// The maximum length in bytes of a value that the summary shows beside an unapplied key. A longer
 /// value is left out.
-const SHOWN_MAX: usize = 24;
+const SHOWN_VALUE_BYTES_MAX: usize = 24;
 
 /// The producer timeout in milliseconds from which the setting cannot change a verdict. A load that
 /// waits this long is abandoned and fails anyway.
@@ -53,16 +53,16 @@ const GUARANTEES: [(&str, &str); 2] =
 
 /// Returns whether the key `name` can affect the load, so that it must be either applied or
 /// reported as not applied.
-pub(in crate::cli) fn bears_on_load(name: &str) -> bool {
+pub(in crate::cli) fn affects_load(name: &str) -> bool {
     match keys::find(name) {
         Some(key) => !matches!(key.role, Role::Harmless | Role::Connection),
-        None => resembled(name).is_some() || GUARANTEES.iter().any(|(key, _)| name.ends_with(key)),
+        None => intended_key(name).is_some() || GUARANTEES.iter().any(|(key, _)| name.ends_with(key)),
     }
 }
 
 /// Returns the supported producer key that the unknown key `name` probably means, being misspelt or
 /// under a prefix that ackmark does not read.
-fn resembled(name: &str) -> Option<&'static str> {
+fn intended_key(name: &str) -> Option<&'static str> {
     let words = format!(".{}.", dotted(name));
     if [".consumer.", ".admin.", ".listener.", ".topic.", ".jaas."]
         .iter()
@@ -84,7 +84,7 @@ fn resembled(name: &str) -> Option<&'static str> {
 /// The producer settings that the flags or a file have requested. `None` means that neither has set
 /// the value.
 #[derive(Debug, Default)]
-pub(super) struct Wishes {
+pub(super) struct ProducerChoices {
     pub(super) acks: Option<&'static str>,
     pub(super) linger: Option<Duration>,
     pub(super) codec: Option<Codec>,
@@ -137,7 +137,7 @@ impl ProducerFile {
         let Application { refusal, ignored, source_notes, notes, .. } =
             own.application.unwrap_or_default();
         let mut notes = [source_notes, notes].concat();
-        notes.extend(ignored.iter().map(|it| format!("{}: not used: {NOT_PASSED_ON}", it.origin)));
+        notes.extend(ignored.iter().map(|setting| format!("{}: not used: {NOT_PASSED_ON}", setting.origin)));
         let unapplied = ignored.iter().filter_map(Setting::shown_key).map(str::to_owned).collect();
         ProducerFile {
             settings,
@@ -152,12 +152,12 @@ impl ProducerFile {
         }
     }
 
-    /// Fills the values that the flags left unset in `wishes` from the file, and then from the
+    /// Fills the values that the flags left unset in `choices` from the file, and then from the
     /// client library's defaults where those differ from a verdict's.
-    pub(super) fn complete(&mut self, wishes: &mut Wishes) {
-        let Wishes { acks, linger, codec, producers } = wishes;
+    pub(super) fn complete(&mut self, choices: &mut ProducerChoices) {
+        let ProducerChoices { acks, linger, codec, producers } = choices;
         if acks.is_none() && self.is(ACKS, "0") {
-            self.refuse(ACKS, "a verdict times acknowledgements, so 1 is used");
+            self.report_unapplied(ACKS, "a verdict measures acknowledgements, so acks=1 is used");
             *acks = Some("1");
         }
         self.read(ACKS, acks, read_acks);
@@ -197,7 +197,7 @@ impl ProducerFile {
             }
         }
         self.limit_batch(&mut producers.batch_bytes);
-        self.name_the_rest(producers);
+        self.report_unapplied_keys(producers);
         if self.has_foreign_keys {
             self.notes.push(format!("If your code configures the producers too, {SEE_LOG}."));
         }
@@ -242,7 +242,7 @@ impl ProducerFile {
     }
 
     /// Reports every remaining key that was not applied and could change the verdict.
-    fn name_the_rest(&mut self, producers: &Producers) {
+    fn report_unapplied_keys(&mut self, producers: &Producers) {
         let client = producers.client;
         for (name, Setting { value, .. }) in self.settings.clone() {
             let is_long =
@@ -257,9 +257,9 @@ impl ProducerFile {
                     Role::Applied if client.key(&name).is_none() => {
                         format!("{} has no such key; --client names the library", client.label())
                     }
-                    Role::Unmodelled => "a verdict has the client's default".to_owned(),
+                    Role::Unmodelled => "the test uses the client's default instead".to_owned(),
                     Role::Timeout if !value.parse().is_ok_and(is_long) => {
-                        "a verdict waits longer; --p99 limits the wait".to_owned()
+                        "the test's producers wait longer; use --p99 to limit the latency".to_owned()
                     }
                     _ => continue,
                 },
@@ -267,9 +267,9 @@ impl ProducerFile {
                     .iter()
                     .any(|(key, plain)| name.ends_with(key) && value != *plain) =>
                 {
-                    "a verdict has no transactions".to_owned()
+                    "the test's producers do not use transactions".to_owned()
                 }
-                None => match resembled(&name) {
+                None => match intended_key(&name) {
                     Some(known) if self.has_from_application(&name) && self.is(known, &value) => {
                         continue;
                     }
@@ -285,7 +285,7 @@ impl ProducerFile {
                     None => continue,
                 },
             };
-            self.refuse(&name, &reason);
+            self.report_unapplied(&name, &reason);
         }
     }
 
@@ -296,7 +296,7 @@ impl ProducerFile {
             return;
         }
         if *batch_bytes > Some(*BATCH_BYTES.end()) {
-            self.refuse(BATCH_SIZE, "the largest, 1MiB, is used");
+            self.report_unapplied(BATCH_SIZE, "the maximum, 1MiB, is used instead");
         }
         *batch_bytes =
             batch_bytes.map(|bytes| bytes.clamp(*BATCH_BYTES.start(), *BATCH_BYTES.end()));
@@ -312,20 +312,20 @@ impl ProducerFile {
             .is_some_and(|setting| setting.value == value && setting.doubt.is_none())
     }
 
-    /// Sets `wish` from the file's key `name`, unless a flag has already set it. Returns whether
+    /// Sets `chosen` from the file's key `name`, unless a flag has already set it. Returns whether
     /// the file's value was applied.
     fn read<T>(
         &mut self,
         name: &str,
-        wish: &mut Option<T>,
+        chosen: &mut Option<T>,
         parse: impl Fn(&str) -> Result<T, String>,
     ) -> bool {
-        let (None, Some(setting)) = (&wish, self.settings.get(name)) else { return false };
+        let (None, Some(setting)) = (&chosen, self.settings.get(name)) else { return false };
         let Setting { origin, value, doubt, default_of, .. } = setting;
         // These are the placeholder marks of config providers, Spring expressions, Maven and
         // template engines.
         let is_unresolved = self.has_from_application(name)
-            && ["${", "#{", "@", "{{"].iter().any(|it| value.contains(it));
+            && ["${", "#{", "@", "{{"].iter().any(|mark| value.contains(mark));
         if let Some(doubt) = doubt.as_deref().or(is_unresolved.then_some(UNRESOLVED)) {
             let flag = FLAGS.iter().find(|(key, _)| *key == name);
             let advice = match (flag, self.is_log) {
@@ -341,16 +341,16 @@ impl ProducerFile {
             format!("This is a file of {framework}, whose producers default to {name}={value}.")
         }));
         match parse(&setting.value) {
-            Ok(value) => *wish = Some(value),
-            Err(_) if setting.value.contains("${") => self.refuse(name, UNRESOLVED),
-            Err(allowed) => self.refuse(name, &allowed),
+            Ok(value) => *chosen = Some(value),
+            Err(_) if setting.value.contains("${") => self.report_unapplied(name, UNRESOLVED),
+            Err(allowed) => self.report_unapplied(name, &allowed),
         }
-        wish.is_some()
+        chosen.is_some()
     }
 
     /// Records that the setting `name` was not applied, and why. The value is shown only for a
     /// known key outside the connection settings, since any other may hold a secret.
-    fn refuse(&mut self, name: &str, reason: &str) {
+    fn report_unapplied(&mut self, name: &str, reason: &str) {
         let Some(setting) = self.settings.get(name) else { return };
         let is_public = keys::find(name).is_some_and(|key| key.role != Role::Connection)
             || GUARANTEES.iter().any(|(key, _)| *key == name);
@@ -359,7 +359,7 @@ impl ProducerFile {
         let written = setting.shown_key().unwrap_or(NO_KEY).escape_debug();
         let shown = setting.shown_value().filter(|_| is_public && !name.ends_with(".id"));
         self.unapplied.push(match shown {
-            Some(value) if (1..=SHOWN_MAX).contains(&value.len()) => format!("{written}={value}"),
+            Some(value) if (1..=SHOWN_VALUE_BYTES_MAX).contains(&value.len()) => format!("{written}={value}"),
             _ => written.to_string(),
         });
     }
@@ -397,18 +397,18 @@ pub(super) mod tests {
         text.split(' ').zip(1..).map(entry).collect()
     }
 
-    fn read(text: &str, mut wishes: Wishes) -> (Wishes, ProducerFile) {
+    fn read(text: &str, mut choices: ProducerChoices) -> (ProducerChoices, ProducerFile) {
         let mut file = ProducerFile { settings: settings(text), ..ProducerFile::default() };
-        assert!(file.settings.keys().all(|key| bears_on_load(key)));
-        file.complete(&mut wishes);
-        (wishes, file)
+        assert!(file.settings.keys().all(|key| affects_load(key)));
+        file.complete(&mut choices);
+        (choices, file)
     }
 
     #[test]
     fn the_file_gives_what_the_flags_leave_open() {
         let text =
             "acks=-1 batch.size=0 queue.buffering.max.ms=0.5 compression.type=LZ4 max.in.flight=9";
-        let (Wishes { acks, linger, codec, producers }, file) = read(text, Wishes::default());
+        let (ProducerChoices { acks, linger, codec, producers }, file) = read(text, ProducerChoices::default());
         assert_eq!(
             (acks, linger, codec),
             (Some("all"), Some(Duration::from_micros(500)), Some(Codec::Lz4))
@@ -418,10 +418,10 @@ pub(super) mod tests {
             (Some(128), Some(9), Some(false))
         );
         assert_eq!(file.notes, [""; 0]);
-        let flags = Wishes { acks: Some("all"), codec: Some(Codec::None), ..Wishes::default() };
-        let (wishes, file) = read("acks=0 compression.type=lz4", flags);
+        let flags = ProducerChoices { acks: Some("all"), codec: Some(Codec::None), ..ProducerChoices::default() };
+        let (choices, file) = read("acks=0 compression.type=lz4", flags);
         assert_eq!(
-            (wishes.acks, wishes.codec, file.notes.len()),
+            (choices.acks, choices.codec, file.notes.len()),
             (Some("all"), Some(Codec::None), 0)
         );
     }
@@ -429,8 +429,8 @@ pub(super) mod tests {
     #[test]
     fn what_cannot_be_applied_is_named_and_a_client_id_is_never_taken() {
         let named = "acks=0 linger.ms=${L} compression.type=brotli enable.idempotence=true batch.size=9999999 client.id";
-        let (wishes, file) =
-            read(&format!("{named}=orders max.request.size=1048576"), Wishes::default());
+        let (choices, file) =
+            read(&format!("{named}=orders max.request.size=1048576"), ProducerChoices::default());
         assert_eq!(file.unapplied.join(" "), named);
         assert_eq!(file.notes[1], "f:2: linger.ms = ${L}: not used: its placeholder is unresolved");
         let nearest = Producers {
@@ -439,18 +439,18 @@ pub(super) mod tests {
             request_bytes_max: Some(1 << 20),
             ..Producers::default()
         };
-        assert_eq!((wishes.acks, wishes.producers), (Some("1"), nearest));
+        assert_eq!((choices.acks, choices.producers), (Some("1"), nearest));
     }
 
     #[test]
     fn every_key_of_both_clients_does_what_its_table_says() {
         for (_, client) in Client::ALL {
             let completed = |settings| {
-                let mut wishes = Wishes::default();
-                wishes.producers.client = client;
+                let mut choices = ProducerChoices::default();
+                choices.producers.client = client;
                 let mut file = ProducerFile { settings, ..ProducerFile::default() };
-                file.complete(&mut wishes);
-                (format!("{wishes:?}"), file.unapplied.len())
+                file.complete(&mut choices);
+                (format!("{choices:?}"), file.unapplied.len())
             };
             let (plain, _) = completed(BTreeMap::new());
             for key in client.keys() {
@@ -461,10 +461,10 @@ pub(super) mod tests {
                     "compression.type" => "lz4",
                     _ => "2000",
                 };
-                let (wishes, named) = completed(settings(&format!("{}={value}", key.names[0])));
+                let (choices, named) = completed(settings(&format!("{}={value}", key.names[0])));
                 let is_named = matches!(key.role, Role::Unmodelled | Role::Timeout);
                 assert_eq!(
-                    (wishes != plain, named),
+                    (choices != plain, named),
                     (key.role == Role::Applied, is_named.into()),
                     "{key:?}"
                 );
@@ -475,12 +475,12 @@ pub(super) mod tests {
     #[test]
     fn a_key_that_only_resembles_a_producers_is_named_without_its_value() {
         let text = "batch.num.messages=5 kafka_linger_ms=9 linger.sm=9 processing.guarantee=exactly_once_v2";
-        let (wishes, file) = read(text, Wishes::default());
+        let (choices, file) = read(text, ProducerChoices::default());
         assert_eq!(
-            (file.unapplied.join(" ").as_str(), wishes.linger),
+            (file.unapplied.join(" ").as_str(), choices.linger),
             (text.replace("=9", "").as_str(), None)
         );
-        assert!(!bears_on_load("consumer.send.buffer.bytes") && !bears_on_load("group.id"));
+        assert!(!affects_load("consumer.send.buffer.bytes") && !affects_load("group.id"));
     }
 
     #[test]
@@ -488,7 +488,7 @@ pub(super) mod tests {
         let refusal = |acks| {
             let mut file = ProducerFile { settings: settings("acks=0"), ..ProducerFile::default() };
             file.settings.get_mut(ACKS).unwrap().doubt = Some("why".to_owned());
-            file.complete(&mut Wishes { acks, ..Wishes::default() });
+            file.complete(&mut ProducerChoices { acks, ..ProducerChoices::default() });
             file.refusal
         };
         assert_eq!(
@@ -521,15 +521,15 @@ pub(super) mod tests {
             ..ClientFile::default()
         };
         let mut file = ProducerFile::new(login, own);
-        let mut wishes = Wishes::default();
-        file.complete(&mut wishes);
-        assert_eq!((wishes.acks, wishes.linger), (Some("1"), Some(Duration::from_millis(7))));
+        let mut choices = ProducerChoices::default();
+        file.complete(&mut choices);
+        assert_eq!((choices.acks, choices.linger), (Some("1"), Some(Duration::from_millis(7))));
         assert_eq!((file.refusal, file.unapplied.len()), (None, 1));
     }
 
     #[test]
     fn idempotence_allows_up_to_five_requests_in_flight() {
-        let is_off = |text| read(text, Wishes::default()).0.producers.idempotent == Some(false);
+        let is_off = |text| read(text, ProducerChoices::default()).0.producers.idempotent == Some(false);
         assert_eq!(["max.in.flight=5", "max.in.flight=6"].map(is_off), [false, true]);
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::producer_file::{self, BATCH_BYTES, ProducerFile, Wishes, read_acks, read_codec};
+use super::producer_file::{self, BATCH_BYTES, ProducerFile, ProducerChoices, read_acks, read_codec};
 use crate::cli::access::{self, ClientFile};
 use crate::cli::say;
 use crate::config::setup::producers::{JAVA_BATCH_BYTES, Producers};
@@ -113,18 +113,18 @@ impl ProducerFlags {
             settings.remove("buffer_bytes");
         }
         let linger = settings::duration(settings, "linger");
-        let mut wishes = Wishes { acks: self.acks, linger, codec: self.compression, producers };
+        let mut choices = ProducerChoices { acks: self.acks, linger, codec: self.compression, producers };
 
         let (client, mut file) = self.file(inherited.properties)?;
-        wishes.producers.are_of_application = file.is_of_application;
-        wishes.producers.has_file = client.is_some() || !file.settings.is_empty();
-        wishes.producers.client = self.client.or(client).unwrap_or_default();
-        file.complete(&mut wishes);
+        choices.producers.are_of_application = file.is_of_application;
+        choices.producers.has_file = client.is_some() || !file.settings.is_empty();
+        choices.producers.client = self.client.or(client).unwrap_or_default();
+        file.complete(&mut choices);
         if let Some(refusal) = file.refusal {
             return Err(refusal);
         }
         let producers =
-            Producers { compression: wishes.codec.unwrap_or_default(), ..wishes.producers };
+            Producers { compression: choices.codec.unwrap_or_default(), ..choices.producers };
         file.notes.extend(few_samples(&producers));
         file.notes.extend(packed_samples(&producers));
         let untuned_file = self.producer_config.as_ref().filter(|_| !file.has_own_tuning);
@@ -136,7 +136,7 @@ impl ProducerFlags {
             unapplied: file.unapplied,
             uses_defaults: untuned_file.is_some(),
         };
-        Ok(Described { acks: wishes.acks.unwrap_or("all"), linger: wishes.linger, setup })
+        Ok(Described { acks: choices.acks.unwrap_or("all"), linger: choices.linger, setup })
     }
 
     /// Returns the producers' client library and settings, from `--producer-config` or else from
@@ -148,12 +148,12 @@ impl ProducerFlags {
                 "--producer-config",
                 path,
                 self.client,
-                producer_file::bears_on_load,
+                producer_file::affects_load,
             )?,
             None => std::mem::take(&mut login),
         };
         own.choose_producer(self.logged_producer.as_deref())?;
-        let others = own.settings.iter().filter(|(key, _)| !producer_file::bears_on_load(key));
+        let others = own.settings.iter().filter(|(key, _)| !producer_file::affects_load(key));
         let path = self.producer_config.as_ref();
         let unused = path.and_then(|path| access::unused(&path.display().to_string(), others));
         let client = own.client;

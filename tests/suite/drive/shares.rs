@@ -110,7 +110,7 @@ fn a_share_that_is_refused_late_or_terminated_sends_nothing() {
     let drive = |words: &str| drive(folder.path(), foreign.bootstrap, words);
     for (flags, words) in [
         ("--need 40/s", "--share <I/N>"),
-        ("--need max --up-to 1MB/s --share 0/2", "a search stays on one machine"),
+        ("--need max --up-to 1MB/s --share 0/2", "a capacity search runs on one machine"),
         ("--need 40/s --producers 2 --share 0/3", "--producers 2: must be at least 3"),
         ("--need 40/s --set key_count=2 --share 0/3", "key_count=2: must be at least 3"),
         ("--need 10/s --share 0/11", "must be at least 11/s"),

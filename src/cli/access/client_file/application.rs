@@ -88,7 +88,7 @@ pub(super) fn merged(producers: &[&Producer]) -> BTreeMap<String, Setting> {
         if producers.windows(2).any(|pair| pair[0].value(name) != pair[1].value(name)) {
             setting
                 .doubt
-                .get_or_insert_with(|| "the application's producers differ in it".to_owned());
+                .get_or_insert_with(|| "the application's producers have different values for it".to_owned());
         }
     }
     all

@@ -33,7 +33,7 @@ const UNREAD: [(&str, &str); 3] = [
 pub(super) fn rename_brokers(all: &mut Entries) {
     let key = format!("{BINDER}.brokers");
     let Some(mut brokers) = find(all, &key).cloned() else { return };
-    let port = find(all, &format!("{BINDER}.default-broker-port")).map_or("9092", |it| &it.value);
+    let port = find(all, &format!("{BINDER}.default-broker-port")).map_or("9092", |setting| &setting.value);
     let servers = brokers.value.split_terminator(',').map(str::trim).map(|server| {
         match server.contains(':') {
             true => server.to_owned(),
@@ -94,13 +94,13 @@ pub(super) fn producers(
 /// Returns whether `binding` uses a Kafka binder, as opposed to that of another messaging system.
 fn is_on_kafka(layers: &Layers<'_>, binding: &str) -> bool {
     let value =
-        |key: &str| layers.under(&format!("{STREAM}.{key}")).pop().map(|(_, it)| it.value.as_str());
+        |key: &str| layers.under(&format!("{STREAM}.{key}")).pop().map(|(_, setting)| setting.value.as_str());
     match value(&format!("bindings.{binding}.binder")).or(value("default-binder")) {
         Some(name) => value(&format!("binders.{name}.type")).unwrap_or(name).contains("kafka"),
         None => {
             let mut types = layers.under(&format!("{STREAM}.binders"));
             types.retain(|(key, _)| key.ends_with(".type"));
-            types.is_empty() || types.iter().any(|(_, it)| it.value.contains("kafka"))
+            types.is_empty() || types.iter().any(|(_, setting)| setting.value.contains("kafka"))
         }
     }
 }

@@ -8,7 +8,7 @@ use super::application::{Application, Entries, Layers, PRODUCERS_MAX, Producer, 
 
 const FRAMEWORK: &str = "Kafka Connect";
 /// Keys that identify a worker's configuration, because a connector never has them.
-const OF_WORKER: [&str; 5] = [
+const WORKER_ONLY_KEYS: [&str; 5] = [
     "config.storage.topic",
     "offset.storage.file.filename",
     "offset.storage.topic",
@@ -32,7 +32,7 @@ impl Roots {
                 let (root, _) = key.split_once(sign)?;
                 (root.is_empty() || root.ends_with("config.")).then(|| root.to_owned())
             };
-            roots.workers.extend(OF_WORKER.into_iter().find_map(before));
+            roots.workers.extend(WORKER_ONLY_KEYS.into_iter().find_map(before));
             roots.connectors.extend(before("connector.class").or(before("producer.override.")));
             if let Some(resource) = key.strip_suffix("kind") {
                 let root =
@@ -63,7 +63,7 @@ pub(super) fn read(file: &str, all: &Entries) -> Option<ClientFile> {
     let mut of_workers = Vec::from_iter(workers.iter().map(|root| {
         let support = find(all, &format!("{root}exactly.once.source.support"));
         let mut producer =
-            of_task(support.is_some_and(|it| it.value.eq_ignore_ascii_case("enabled")));
+            of_task(support.is_some_and(|setting| setting.value.eq_ignore_ascii_case("enabled")));
         layers.add_map(&mut producer, &format!("{root}producer"));
         producer
     }));

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use super::{ClientFile, documents, dotted, log, plain, spring, with_line_feeds};
 use crate::cli::access::Setting;
-use crate::cli::access::properties::is_of_connection;
+use crate::cli::access::properties::is_connection_key;
 use crate::config::setup::keys;
 
 /// The valid values of librdkafka's `debug` key. A line with any other text after the word `debug`
@@ -16,15 +16,15 @@ const DEBUG_CONTEXTS: &str = "admin all assignor broker cgrp conf consumer eos f
     interceptor metadata mock msg plugin protocol queue security telemetry topic";
 /// Keys that identify a producer's settings, because neither a consumer nor an admin client has
 /// them.
-const ONLY_OF_PRODUCERS: [&str; 4] = ["acks", "batch.size", "compression.type", "linger.ms"];
+const PRODUCER_ONLY_KEYS: [&str; 4] = ["acks", "batch.size", "compression.type", "linger.ms"];
 
 /// Fails if `text` has content but no known key. `read` is the result of parsing `text`. A key that
-/// `bears_on_load` accepts, such as a misspelt producer key, also counts as known.
+/// `affects_load` accepts, such as a misspelt producer key, also counts as known.
 pub(in crate::cli::access) fn require_known_key(
     file: &str,
     text: &str,
     read: &ClientFile,
-    bears_on_load: fn(&str) -> bool,
+    affects_load: fn(&str) -> bool,
 ) -> Result<(), String> {
     let is_refused_later =
         read.application.as_ref().is_some_and(|application| application.refusal.is_some());
@@ -33,12 +33,12 @@ pub(in crate::cli::access) fn require_known_key(
     }
     let text = &with_line_feeds(text);
     if log::has_end_of_block(text)
-        && !ONLY_OF_PRODUCERS.iter().any(|key| read.settings.contains_key(*key))
+        && !PRODUCER_ONLY_KEYS.iter().any(|key| read.settings.contains_key(*key))
     {
         return Err(log::without_block(file));
     }
     let assigned = text.lines().filter_map(|line| Some(line.split_once('=')?.0.trim())).collect();
-    let is_known = |key: &str, setting: &Setting| is_known(key, setting, &assigned, bears_on_load);
+    let is_known = |key: &str, setting: &Setting| is_known(key, setting, &assigned, affects_load);
     // Search both the parsed settings and the text. Only the former have a framework's defaults and
     // the keys of other files, and only the latter has the keys of inactive profiles.
     let has_known_key = read.settings.iter().any(|(key, setting)| is_known(key, setting))
@@ -69,7 +69,7 @@ fn is_known(
     key: &str,
     setting: &Setting,
     assigned: &BTreeSet<&str>,
-    bears_on_load: fn(&str) -> bool,
+    affects_load: fn(&str) -> bool,
 ) -> bool {
     let name = plain(key).1;
     let value = setting.value.split(" #").next().unwrap_or_default().trim();
@@ -90,7 +90,7 @@ fn is_known(
         };
         return key.contains('.') || is_valid || assigned.contains(key);
     }
-    let is_like_kafkas = is_of_connection(&name) || bears_on_load(&name) || ends_in_known_key(key);
+    let is_like_kafkas = is_connection_key(&name) || affects_load(&name) || ends_in_known_key(key);
     let is_setting = is_one_value && !key.starts_with('[') && setting.shown_key().is_some();
     spring::is_kafka_key(key) || (is_like_kafkas && is_setting)
 }

@@ -17,7 +17,7 @@ use super::application::{Application, merged};
 use super::logged_block::{Block, CLIENT_ID, Override};
 use super::{ClientFile, is_known};
 use crate::cli::access::Setting;
-use crate::cli::access::properties::{as_text, is_of_connection};
+use crate::cli::access::properties::{as_text, is_connection_key};
 use crate::config::files::{self, FILE_BYTES_MAX};
 use crate::config::secrets;
 use crate::config::setup::keys::{Key, Role};
@@ -139,7 +139,7 @@ pub(super) fn read(file: &str, text: &str) -> Result<ClientFile, String> {
     }
     let producers: Vec<_> = logged.iter().map(|block| &block.producer).collect();
     let mut settings = merged(&producers);
-    settings.retain(|name, _| is_of_connection(name));
+    settings.retain(|name, _| is_connection_key(name));
     if !settings.get("security.protocol").is_some_and(|protocol| protocol.value.starts_with("SASL"))
     {
         settings.remove("sasl.mechanism");

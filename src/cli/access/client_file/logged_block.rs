@@ -17,9 +17,9 @@ const IDEMPOTENCE: &str = "enable.idempotence";
 const TRANSACTIONAL_ID: &str = "transactional.id";
 /// Keys whose presence shows that a block was copied whole. A user who shortens a block by hand
 /// would remove them.
-const OF_VERBATIM_BLOCK: [&str; 2] = ["connections.max.idle.ms", "metrics.sample.window.ms"];
+const VERBATIM_BLOCK_KEYS: [&str; 2] = ["connections.max.idle.ms", "metrics.sample.window.ms"];
 /// The keys that Kafka 0.11 added together with idempotence.
-const SINCE_IDEMPOTENCE: [&str; 3] = [IDEMPOTENCE, "transaction.timeout.ms", TRANSACTIONAL_ID];
+const KEYS_SINCE_0_11: [&str; 3] = [IDEMPOTENCE, "transaction.timeout.ms", TRANSACTIONAL_ID];
 
 /// A default that an old client replaces to enable idempotence, after it has logged its block.
 pub(super) struct Override {
@@ -58,9 +58,9 @@ pub(super) struct Block {
     /// The logged settings: every key that a verdict applies, and the other relevant keys unless
     /// they have their default value.
     pub(super) producer: Producer,
-    /// Whether the block has a key of [`OF_VERBATIM_BLOCK`].
+    /// Whether the block has a key of [`VERBATIM_BLOCK_KEYS`].
     is_verbatim: bool,
-    /// Whether the block has a key of [`SINCE_IDEMPOTENCE`].
+    /// Whether the block has a key of [`KEYS_SINCE_0_11`].
     pub(super) knows_idempotence: bool,
     pub(super) has_last_key: bool,
     /// Whether the block has two different values for one key, as when the lines of two producers
@@ -75,8 +75,8 @@ impl Block {
 
     pub(super) fn add(&mut self, line: usize, key: &Key, value: &str) {
         let name = key.names[0];
-        self.is_verbatim |= OF_VERBATIM_BLOCK.contains(&name);
-        self.knows_idempotence |= SINCE_IDEMPOTENCE.contains(&name);
+        self.is_verbatim |= VERBATIM_BLOCK_KEYS.contains(&name);
+        self.knows_idempotence |= KEYS_SINCE_0_11.contains(&name);
         self.has_last_key |= name == LAST_KEY;
         let value = value.strip_prefix("class ").unwrap_or(value);
         let value =

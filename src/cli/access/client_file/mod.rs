@@ -26,7 +26,7 @@ use self::application::{Entries, Producer};
 pub(super) use self::known_keys::require_known_key;
 pub(super) use self::log::text_or_log;
 use self::placeholders::Environment;
-use super::properties::{entries, is_of_connection, librdkafka_entries};
+use super::properties::{entries, is_connection_key, librdkafka_entries};
 use super::setting::Setting;
 use crate::config::setup::keys::{self, Role};
 use crate::config::workload::Client;
@@ -87,7 +87,7 @@ impl ClientFile {
         }
         let text = &with_line_feeds(text);
         let documents = documents(file, text)?;
-        if spring::is_its_file(&documents) {
+        if spring::is_spring_file(&documents) {
             return spring::read(environment, file, text);
         }
         let mut all = numbered(documents);
@@ -115,12 +115,12 @@ impl ClientFile {
         }
         let mut all = entries(file, text).ok()?;
         let has_spring_tree = all.iter().any(|(key, _)| key == "spring");
-        all.retain(|(key, _)| !matches!(plain(key), (1.., name) if is_of_connection(&name)));
+        all.retain(|(key, _)| !matches!(plain(key), (1.., name) if is_connection_key(&name)));
         let mut read = ClientFile::of_entries(file, named.or_else(|| client_of(&all)), all);
         match ClientFile::parse(file, text, named) {
             Ok(ClientFile { client, mut settings, application: application @ Some(_) }) => {
-                settings.retain(|key, _| !is_of_connection(key));
-                settings.extend(read.settings.into_iter().filter(|(key, _)| is_of_connection(key)));
+                settings.retain(|key, _| !is_connection_key(key));
+                settings.extend(read.settings.into_iter().filter(|(key, _)| is_connection_key(key)));
                 read = ClientFile { client, settings, application };
             }
             Err(error) if has_spring_tree => {
@@ -133,12 +133,12 @@ impl ClientFile {
 
     /// Returns the values of the connection settings (addresses, TLS and the login) by key.
     pub(super) fn connection(&self) -> BTreeMap<String, String> {
-        let settings = self.settings.iter().filter(|(key, _)| is_of_connection(key));
+        let settings = self.settings.iter().filter(|(key, _)| is_connection_key(key));
         settings.map(|(key, setting)| (key.clone(), setting.value.clone())).collect()
     }
 
     pub(super) fn has_connection_in_doubt(&self) -> bool {
-        self.settings.iter().any(|(key, setting)| is_of_connection(key) && setting.doubt.is_some())
+        self.settings.iter().any(|(key, setting)| is_connection_key(key) && setting.doubt.is_some())
     }
 
     pub(in crate::cli) fn is_log(&self) -> bool {

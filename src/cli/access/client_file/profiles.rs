@@ -49,7 +49,7 @@ pub(super) fn active_entries(
     let variables = variables(environment);
     application
         .source_notes
-        .extend(variables.iter().map(|(_, it)| format!("{}: overrides {file}", it.origin)));
+        .extend(variables.iter().map(|(_, setting)| format!("{}: overrides {file}", setting.origin)));
 
     let mut all = match own_profile {
         Some(_) => read_beside(path, STEM, application)?,
@@ -90,7 +90,7 @@ pub(super) fn active_entries(
     let mut entries = applying(all, &profiles);
     if let (Err(why), true) = (&profiles, has_files) {
         let names_cluster = |key: &str| {
-            ["bootstrap.servers", "binder.brokers"].iter().any(|it| dotted(key).ends_with(it))
+            ["bootstrap.servers", "binder.brokers"].iter().any(|suffix| dotted(key).ends_with(suffix))
         };
         for (_, setting) in entries.iter_mut().filter(|(key, _)| names_cluster(key)) {
             setting.doubt = Some(why.clone());
@@ -123,7 +123,7 @@ fn applying(documents: Vec<Entries>, profiles: &Result<Vec<String>, String>) -> 
 /// Returns the environment variables that override Spring's Kafka or profile keys, as entries.
 fn variables(environment: &Environment) -> Entries {
     const PREFIXES: [&str; 3] = ["SPRING_CLOUD_STREAM_", "SPRING_KAFKA_", "SPRING_PROFILES_"];
-    let own = environment.iter().filter(|(name, _)| PREFIXES.iter().any(|it| name.starts_with(it)));
+    let own = environment.iter().filter(|(name, _)| PREFIXES.iter().any(|prefix| name.starts_with(prefix)));
     normalised(Entries::from_iter(own.map(|(name, value)| {
         let setting = Setting::new(ENVIRONMENT, Some(name), value.clone());
         (name.clone(), Setting { is_assembled: true, ..setting })

@@ -24,16 +24,16 @@ const FIELDS: [(&str, &str); 7] = [
 const CLIENT_ID: (&str, &str) = ("client-id", "client.id");
 /// The prefixes of keys that Spring's serialisers read from a plain client's properties. Such keys
 /// do not make a file a Spring Boot file.
-const OF_SERIALISERS: [&str; 4] =
+const SERIALISER_PREFIXES: [&str; 4] =
     ["spring.deserializer", "spring.json", "spring.kafka.serialization", "spring.message"];
 /// Keys that show that a file configures a Kafka client directly. Names such as `retries` or
 /// `batch.size` are not listed, since other libraries use them too.
-const OF_KAFKA: [&str; 4] = ["acks", "bootstrap.servers", "key.serializer", "linger.ms"];
+const KAFKA_ONLY_KEYS: [&str; 4] = ["acks", "bootstrap.servers", "key.serializer", "linger.ms"];
 
-pub(super) fn is_its_file(documents: &[Entries]) -> bool {
+pub(super) fn is_spring_file(documents: &[Entries]) -> bool {
     documents.iter().flatten().any(|(key, _)| {
         dotted(key).starts_with("spring.")
-            && OF_SERIALISERS.iter().all(|prefix| below(key, prefix).is_none())
+            && SERIALISER_PREFIXES.iter().all(|prefix| below(key, prefix).is_none())
     })
 }
 
@@ -67,12 +67,12 @@ pub(super) fn read(
             all.push((key.clone(), setting.clone()));
         }
     }
-    all.retain(|(key, it)| {
-        is_about_kafka(key) || is_known(key) || !placeholders.taken.contains(&*it.origin)
+    all.retain(|(key, setting)| {
+        is_about_kafka(key) || is_known(key) || !placeholders.taken.contains(&*setting.origin)
     });
-    let mut in_files = all.iter().filter(|(_, it)| !it.origin.starts_with(profiles::ENVIRONMENT));
+    let mut in_files = all.iter().filter(|(_, setting)| !setting.origin.starts_with(profiles::ENVIRONMENT));
     let has_spring_keys = in_files.any(|(key, _)| is_about_kafka(key));
-    if !has_spring_keys && OF_KAFKA.iter().any(|key| find(&all, key).is_some()) {
+    if !has_spring_keys && KAFKA_ONLY_KEYS.iter().any(|key| find(&all, key).is_some()) {
         // The application builds its producer itself, from Kafka's own keys.
         all.retain(|(key, _)| !is_about_kafka(key));
         let read = ClientFile::of_entries(file, Some(Client::Java), all);

@@ -14,8 +14,8 @@ fn shown(read: Result<ClientFile, String>) -> String {
         }) => refusal,
         Ok(ClientFile { settings, .. }) => {
             let known = settings.iter().filter(|(key, _)| keys::find(key).is_some());
-            let pairs = known.map(|(key, it)| {
-                format!("{key}={}", it.doubt.as_ref().map_or(&*it.value, |_| "?"))
+            let pairs = known.map(|(key, setting)| {
+                format!("{key}={}", setting.doubt.as_ref().map_or(&*setting.value, |_| "?"))
             });
             Vec::from_iter(pairs).join(" ").replace(".requests.per.connection", "")
         }
@@ -287,9 +287,9 @@ fn a_log_gives_its_producer_however_it_was_collected() {
     ];
     let log = events.concat();
     let by_line =
-        |wrap: fn(&str) -> String| String::from_iter(log.lines().map(|it| wrap(it) + "\n"));
+        |wrap: fn(&str) -> String| String::from_iter(log.lines().map(|line| wrap(line) + "\n"));
     let by_event =
-        |wrap: fn(&str) -> String| String::from_iter(events.iter().map(|it| wrap(it) + "\n"));
+        |wrap: fn(&str) -> String| String::from_iter(events.iter().map(|event| wrap(event) + "\n"));
     let expected = "acks=all batch.size=16384 buffer.memory=33554432 compression.type=none \
         enable.idempotence=true linger.ms=40 max.in.flight=5 max.request.size=1048576 \
         retries=2147483647 send.buffer.bytes=131072";
