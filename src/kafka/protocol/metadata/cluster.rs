@@ -16,11 +16,11 @@ use crate::kafka::types::{BrokerEpoch, BrokerId, Offset, PartitionId, TopicId, T
 /// A topic.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TopicMetadata {
-    /// Its name.
+    /// The topic's name.
     pub name: String,
-    /// Its id.
+    /// The topic's id.
     pub id: TopicId,
-    /// Its partitions.
+    /// The topic's partitions, by index.
     pub partitions: BTreeMap<PartitionId, PartitionRegistration>,
 }
 
@@ -53,7 +53,7 @@ pub struct ApplyError {
 /// Why a record cannot be applied.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Misfit {
-    /// Applied before, or out of order.
+    /// The record's offset is not past the last applied one, so it is a repeat or out of order.
     #[error("records up to offset {last} are applied already")]
     Applied {
         /// Last offset applied.
@@ -75,8 +75,8 @@ pub enum Misfit {
 pub struct ClusterMetadata {
     pub(super) last_offset: Option<Offset>,
     pub(super) brokers: BTreeMap<BrokerId, BrokerRegistration>,
-    /// Copy-on-write: the controller, its Raft state machine and a snapshot in progress each hold a
-    /// copy.
+    /// The topics, shared copy-on-write because the controller, its Raft state machine and a
+    /// snapshot in progress each hold a copy.
     pub(super) topics: BTreeMap<TopicId, Arc<TopicMetadata>>,
     topic_ids: BTreeMap<String, TopicId>,
     pub(super) configs: BTreeMap<ConfigResource, BTreeMap<String, String>>,
@@ -100,7 +100,7 @@ impl ClusterMetadata {
         self.brokers.values()
     }
 
-    /// One broker.
+    /// Returns the registration of broker `id`, if it is registered.
     pub fn broker(&self, id: BrokerId) -> Option<&BrokerRegistration> {
         self.brokers.get(&id)
     }
@@ -126,7 +126,7 @@ impl ClusterMetadata {
         self.topics.values().map(Arc::as_ref)
     }
 
-    /// One topic.
+    /// Returns the topic with this id, if it exists.
     pub fn topic(&self, id: TopicId) -> Option<&TopicMetadata> {
         self.topics.get(&id).map(Arc::as_ref)
     }
@@ -136,7 +136,7 @@ impl ClusterMetadata {
         self.topic_ids.get(name).copied()
     }
 
-    /// One partition.
+    /// Returns the state of partition `id`, if it exists.
     pub fn partition(&self, id: TopicPartition) -> Option<&PartitionRegistration> {
         self.topic(id.topic)?.partitions.get(&id.partition)
     }
@@ -150,12 +150,13 @@ impl ClusterMetadata {
         })
     }
 
-    /// Whether some partition has this leader.
+    /// Returns whether broker `id` leads any partition.
     pub fn leads_any(&self, id: BrokerId) -> bool {
         self.partitions().any(|(_, partition)| partition.leader == Some(id))
     }
 
-    /// A value as it was set, without defaults.
+    /// Returns the value that is set for `key` on exactly this resource, without falling back to
+    /// defaults.
     pub fn config(&self, resource: &ConfigResource, key: &str) -> Option<&str> {
         self.configs.get(resource)?.get(key).map(String::as_str)
     }

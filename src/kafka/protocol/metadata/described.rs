@@ -5,9 +5,9 @@ use super::{ClusterMetadata, ConfigResource, ELR_FEATURE, TopicConfig, log_polic
 /// The level at which a value was set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfigSource {
-    /// It was set for the topic.
+    /// The value was set for the topic.
     Topic,
-    /// It was set for the cluster.
+    /// The value was set for the cluster.
     Cluster,
     /// The built-in default.
     Default,
@@ -16,7 +16,7 @@ pub enum ConfigSource {
 /// A setting with its values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DescribedConfig {
-    /// Its key.
+    /// The setting's name.
     pub key: &'static str,
     /// The effective value, then those it overrides.
     pub values: Vec<(ConfigSource, String)>,
@@ -46,7 +46,8 @@ impl ClusterMetadata {
         described.collect()
     }
 
-    /// The same for log settings. Those that default to the broker's file have no default here.
+    /// Returns the log settings (retention, segments, flushes) of `topic`, or the cluster-wide ones
+    /// if `None`. A setting whose default comes from the broker's node file has no default entry.
     pub(crate) fn described_log_configs(&self, topic: Option<&str>) -> Vec<DescribedConfig> {
         let fixed = log_policy::fixed(topic.unwrap_or_default());
         let topic = topic.map(|name| ConfigResource::Topic(name.to_owned()));

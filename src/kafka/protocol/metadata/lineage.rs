@@ -1,31 +1,36 @@
-//! The timelines of a metadata log, by which brokers' copies are compared.
+//! The lineage of a metadata log: the sequence of its timelines, by which brokers' copies of the
+//! log are compared.
 //!
-//! Logs fork only when controllers are restored or emptied, and offsets do not compare beyond a fork.
-//! The cluster's history is the branch of the latest rebuild. Otherwise it is the one that stayed longer
-//! on the last common timeline or, if both left it at one offset, the one that did so first.
+//! A log forks only when the controllers are restored from a backup or emptied, and offsets cannot
+//! be compared beyond a fork. The branch with the latest rebuild counts as the cluster's history.
+//! Without a rebuild, it is the branch that stayed longer on the last common timeline or, if both
+//! left it at the same offset, the one that did so earlier.
 
 use std::cmp::Reverse;
 
 use super::timeline::{MetadataMark, Timeline};
 use crate::kafka::types::{LeaderEpoch, Offset};
 
-/// A longer lineage is not sent. Derived: its words stay far below the limit on a request's elements.
+/// The maximum number of takeovers that a broker sends; a longer lineage is omitted. At five
+/// integers per takeover, this stays far below the limit on a request's elements.
 const TAKEOVERS_SENT_MAX: usize = 10_000;
 
-/// Stands for the time of a rebuild's own timeline, which all voters must write alike.
+/// The placeholder start time of the timeline that a rebuild begins. A real time cannot be used,
+/// because all voters must write identical records.
 pub(super) const REBUILD_MS: i64 = -1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Takeover {
     pub(super) start: Offset,
     pub(super) timeline: Timeline,
-    /// 0 if its release did not record the time.
+    /// The wall-clock time at which the timeline began, in milliseconds, or 0 if the release that
+    /// wrote it did not record that.
     pub(super) began_ms: i64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Lineage {
-    /// The earliest first.
+    /// The takeovers, each of which began a timeline, earliest first.
     pub(super) takeovers: Vec<Takeover>,
     pub(crate) end: Offset,
 }
@@ -41,8 +46,11 @@ impl Lineage {
         MetadataMark { timeline, end: self.end }
     }
 
-    /// Orders a log above its own past, and the cluster's history above other branches. Between
-    /// branches without times, the one that more of `all` have taken ranks higher.
+    /// Returns a key by which the better copy of the metadata sorts higher.
+    ///
+    /// A log ranks above its own prefixes, and the cluster's history above other branches. Between
+    /// branches without start times, the one that more of the lineages in `all` have taken ranks
+    /// higher.
     pub(crate) fn rank(&self, all: &[&Lineage]) -> impl Ord + use<> {
         let steps = self.takeovers.iter().enumerate().map(|(index, takeover)| {
             let sharing = all.iter().filter(|other| other.takeovers.get(index) == Some(takeover));
@@ -55,13 +63,15 @@ impl Lineage {
         self.takeovers.last().is_some_and(|last| last.began_ms == REBUILD_MS)
     }
 
-    /// When a controller first became active after the latest rebuild.
+    /// Returns when a controller first became active after the latest rebuild, in wall-clock
+    /// milliseconds.
     pub(super) fn rebuilt_ms(&self) -> Option<i64> {
         let rebuilds = self.takeovers.windows(2).filter(|pair| pair[0].began_ms == REBUILD_MS);
         rebuilds.map(|pair| pair[1].began_ms).max()
     }
 
-    /// Five words for each takeover, which a broker sends beside its mark.
+    /// Encodes the lineage as five 32-bit integers per takeover, which a broker sends together with
+    /// its `MetadataMark`.
     pub(crate) fn to_words(&self) -> Vec<i32> {
         if self.takeovers.len() > TAKEOVERS_SENT_MAX {
             return Vec::new();
@@ -78,8 +88,10 @@ impl Lineage {
         self.takeovers.iter().flat_map(words).collect()
     }
 
-    /// The lineage of a broker that has sent `mark` and `words`. An earlier release sends no words;
-    /// its timeline is then looked up in this lineage, and taken for a later one if it is missing.
+    /// Decodes the lineage of a broker that has sent `mark` and `words`.
+    ///
+    /// An earlier release sends no `words`. Its timeline is then looked up in this lineage and, if
+    /// it is not there, assumed to follow this lineage.
     pub(crate) fn of_other(&self, mark: MetadataMark, words: &[i32]) -> Lineage {
         let join = |high: i32, low: i32| (i64::from(high) << 32) | i64::from(low.cast_unsigned());
         let takeover = |words: &[i32; 5]| Takeover {

@@ -22,11 +22,11 @@ pub(crate) const CLEANUP_POLICY: &str = "cleanup.policy";
 const COMPRESSION: &str = "compression.type";
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 
-/// Kafka's way to write "never".
+/// `i64::MAX` as text, which Kafka's time settings use to mean "never".
 const NEVER: &str = "9223372036854775807";
 const INT_MAX: i64 = i32::MAX as i64;
 
-/// Every key with its default; `None` if the default comes from the broker's file.
+/// Every log setting with its default, or `None` if the default comes from the broker's node file.
 pub(super) const KEYS: [(&str, Option<&str>); 11] = [
     (RETENTION_MS, Some("-1")),
     (RETENTION_BYTES, Some("-1")),
@@ -44,17 +44,20 @@ pub(super) const KEYS: [(&str, Option<&str>); 11] = [
 /// The fixed values of an internal topic, which override topic and cluster settings.
 pub(super) fn fixed(topic: &str) -> &'static [(&'static str, &'static str)] {
     match topic {
-        // Its coordinators compact it; deleting by age or size would lose committed offsets.
+        // The group coordinators compact this topic. Deleting by age or size would lose committed
+        // offsets.
         OFFSETS_TOPIC => {
             &[(CLEANUP_POLICY, "compact"), (RETENTION_MS, "-1"), (RETENTION_BYTES, "-1")]
         }
-        // Brokers read each record once, on arrival, and forget an object after 15 minutes.
+        // Brokers read each record of the remote WAL's metadata topic once, on arrival, and forget
+        // an object after 15 minutes.
         METADATA_TOPIC => &[(RETENTION_MS, "900000"), (RETENTION_BYTES, "67108864")],
         _ => &[],
     }
 }
 
-/// Refuses a value that would have no effect on this topic.
+/// Rejects a value that differs from the one fixed for an internal topic, since it would have no
+/// effect.
 pub(crate) fn check_fixed(topic: &str, key: &str, value: &str) -> Result<(), ConfigError> {
     match fixed(topic).iter().find(|(name, allowed)| *name == key && *allowed != value) {
         Some(&(key, allowed)) => Err(ConfigError::Value { key, value: value.to_owned(), allowed }),
@@ -67,7 +70,8 @@ pub(crate) fn check_fixed(topic: &str, key: &str, value: &str) -> Result<(), Con
 pub(crate) struct LogPolicy {
     pub(crate) retention_ms: Option<u64>,
     pub(crate) retention_bytes: Option<u64>,
-    /// Comprehensive republishing leaves out older segments.
+    /// `local.retention.ms`. The remote WAL's comprehensive republishing skips segments older than
+    /// this.
     pub(crate) local_retention_ms: Option<u64>,
     pub(crate) segment_bytes: Option<u64>,
     pub(crate) segment_ms: Option<u64>,
@@ -77,7 +81,7 @@ pub(crate) struct LogPolicy {
 }
 
 impl LogPolicy {
-    /// This policy with `key` set to `value`.
+    /// Returns this policy with `key` set to `value`, or an error if either is invalid.
     pub(crate) fn with(mut self, key: &str, value: &str) -> Result<LogPolicy, ConfigError> {
         let unknown = || ConfigError::UnknownKey { key: key.to_owned() };
         let (key, default) = KEYS.into_iter().find(|(name, _)| *name == key).ok_or_else(unknown)?;
@@ -116,7 +120,8 @@ impl LogPolicy {
         Ok(self)
     }
 
-    /// The topic's flush policy, if it sets one. The broker's `own` policy fills in the rest.
+    /// Returns the topic's flush policy, or `None` if it sets neither `flush.messages` nor
+    /// `flush.ms`. The broker's policy `own` supplies the value that the topic does not set.
     pub(crate) fn flush(&self, own: Option<Flush>) -> Option<Flush> {
         self.flush_messages.or(self.flush_ms)?;
         let own = own.unwrap_or(Flush { messages: u64::MAX, interval: Duration::MAX });

@@ -1,18 +1,22 @@
-//! Makes metadata usable that is known to lack an unknown number of changes.
+//! Makes outdated metadata, which lacks an unknown number of later changes, safe to use.
 
 use std::sync::Arc;
 
 use super::{ClusterMetadata, PartitionRegistration};
 
-/// Added to offsets and leader epochs, to pass those that were lost. Derived: a change every second
-/// takes 194 days to use it up, and an epoch has room for 63 rebuilds.
+/// The amount by which offsets and leader epochs are raised, so that they exceed those of the lost
+/// changes. At one change per second, using up this many takes 194 days. A leader epoch has room
+/// for 63 rebuilds.
 const STEP: i32 = 1 << 24;
-/// Producer ids are handed out a thousand per record.
+/// The number of producer ids to skip: each lost record may have allocated a block of 1000.
 const PRODUCER_ID_STEP: i64 = 1000 * STEP as i64;
 
 impl ClusterMetadata {
-    /// Keeps topics, assignments and settings. No broker is registered and no replica is eligible,
-    /// so that an unclean recovery compares the logs of all replicas.
+    /// Discards everything that lost changes may have invalidated, and keeps topics, assignments
+    /// and settings.
+    ///
+    /// Afterwards no broker is registered and no replica is eligible, so that an unclean recovery
+    /// compares the logs of all replicas.
     pub(crate) fn distrust(&mut self) {
         self.last_offset = Some(self.end_offset().plus(STEP.into()));
         self.next_producer_id = self.next_producer_id.saturating_add(PRODUCER_ID_STEP);
@@ -24,7 +28,8 @@ impl ClusterMetadata {
 }
 
 impl PartitionRegistration {
-    /// Leaves no replica eligible, so that an unclean recovery compares the logs of all.
+    /// Empties the ISR and the ELR and raises the leader epoch, so that an unclean recovery
+    /// compares the logs of all replicas.
     pub(crate) fn distrust(&mut self) {
         (self.leader, self.recovering) = (None, false);
         (self.isr, self.elr) = (Vec::new(), Vec::new());
@@ -33,8 +38,9 @@ impl PartitionRegistration {
         self.leader_epoch.0 = steps.saturating_mul(STEP);
     }
 
-    /// Whether it has had no leader since [`Self::distrust`]. The leader epoch shows that
-    /// to every later controller: it is a multiple of the step until the first election.
+    /// Returns whether the partition has had no leader since [`Self::distrust`]. Any later
+    /// controller can tell this from the leader epoch, which stays a multiple of `STEP` until the
+    /// first election.
     pub(crate) fn is_distrusted(&self) -> bool {
         let epoch = self.leader_epoch.0;
         epoch > 0 && epoch % STEP == 0 && self.isr.is_empty() && self.elr.is_empty()

@@ -37,7 +37,7 @@ pub struct Page<'a> {
 pub struct PageTopic<'a> {
     /// The topic.
     pub topic: &'a TopicMetadata,
-    /// Its partitions on this page, by index.
+    /// The topic's partitions on this page, ordered by index.
     pub partitions: Vec<(PartitionId, &'a PartitionRegistration)>,
 }
 
@@ -106,7 +106,8 @@ mod tests {
         metadata
     }
 
-    /// `a:0,1 b:- >c:2`: topics with their partitions, `-` for an unknown topic, `>` the next page.
+    /// Formats a page like `a:0,1 b:- >c:2`: each topic with its partitions, `-` for an unknown
+    /// topic, and `>` before the next page's cursor.
     fn shown(page: &Page<'_>) -> String {
         let topic = |(name, found): &(String, Option<PageTopic<'_>>)| match found {
             None => format!("{name}:-"),

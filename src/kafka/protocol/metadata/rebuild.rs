@@ -1,21 +1,24 @@
-//! What a rebuild of the controllers adds to the copy that it begins with.
+//! The records that are appended to a broker's copy of the metadata when the controllers are
+//! rebuilt from it.
 //!
-//! An absent broker may have acted on later changes, which the rebuild supersedes. Its logs may yet
-//! lead, so the rebuild skips the leader epochs and producer ids that those changes can have used.
+//! An absent broker may have acted on later changes, which the rebuild supersedes. Its replicas may
+//! still become leaders, so the rebuild skips the leader epochs and producer ids that those changes
+//! could have used.
 
 use super::lineage::REBUILD_MS;
 use super::{ClusterMetadata, MetadataMark, PartitionRegistration, Record, Timeline};
 use crate::kafka::types::crc::crc32c;
 use crate::kafka::types::{BrokerEpoch, BrokerId};
 
-/// Derived: a replica uses two epochs for each restart, so this covers 5,000 of them.
+/// The number of leader epochs that a rebuild skips. A replica's restart uses two epochs, so this
+/// covers 5,000 restarts.
 const SKIPPED_EPOCHS: i32 = 10_000;
-/// Producer ids are handed out a thousand at a time.
+/// The number of producer ids that a rebuild skips: `SKIPPED_EPOCHS` blocks of 1000.
 const SKIPPED_PRODUCER_IDS: i64 = 1000 * SKIPPED_EPOCHS as i64;
 
 impl ClusterMetadata {
-    /// Records that controllers are rebuilt from this copy, and returns those records. Each voter
-    /// derives the same ones.
+    /// Applies the records that mark a rebuild of the controllers from this copy, and returns them.
+    /// Every voter derives the same records.
     pub(crate) fn mark_rebuilt(&mut self) -> Vec<Record> {
         let MetadataMark { timeline, end } = self.lineage().mark();
         let id = crc32c(format!("{} {end}", timeline.0).as_bytes());
@@ -43,7 +46,8 @@ impl ClusterMetadata {
 }
 
 impl PartitionRegistration {
-    /// The replicas that are expected to have the committed records.
+    /// Returns the replicas that are expected to have the committed records: the ISR, the ELR and
+    /// the last known ELR.
     pub(crate) fn candidates(&self) -> impl Iterator<Item = BrokerId> {
         self.isr.iter().chain(&self.elr).chain(&self.last_known_elr).copied()
     }

@@ -34,12 +34,12 @@ uuid!(
     IncarnationId
 );
 uuid!(
-    /// One log directory: random, kept across restarts, 16 bytes in network order.
+    /// Identifies one log directory: random, kept across restarts, 16 bytes in network order.
     DirectoryId
 );
 
 impl DirectoryId {
-    /// "No directory chosen yet" (Kafka's UNASSIGNED).
+    /// The id that means that no directory has been chosen yet (Kafka's UNASSIGNED).
     pub const UNASSIGNED: DirectoryId = DirectoryId([0; 16]);
 
     /// Whether the id is one of the 100 that Kafka reserves.
@@ -85,7 +85,8 @@ pub struct FeatureRange {
     pub max: i16,
 }
 
-/// A broker registers (api 0). Replaces an older registration of the same id.
+/// Kafka's `RegisterBrokerRecord` (api key 0), which replaces any older registration of the same
+/// broker id.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RegisterBroker {
     /// The broker id.
@@ -94,17 +95,17 @@ pub struct RegisterBroker {
     pub incarnation: IncarnationId,
     /// The broker epoch: the offset of this record, unless it amends the same incarnation.
     pub epoch: BrokerEpoch,
-    /// Its listeners.
+    /// The broker's listeners.
     pub endpoints: Vec<Endpoint>,
-    /// Its supported features.
+    /// The feature levels that the broker supports.
     pub features: Vec<FeatureRange>,
     /// `broker.rack`, if set.
     pub rack: Option<String>,
-    /// Whether it is fenced.
+    /// Whether the broker is fenced.
     pub fenced: bool,
-    /// Whether it is in controlled shutdown.
+    /// Whether the broker is in controlled shutdown.
     pub in_controlled_shutdown: bool,
-    /// Its log directories.
+    /// The ids of the broker's log directories.
     pub log_dirs: Vec<DirectoryId>,
 }
 
@@ -125,28 +126,30 @@ impl RegisterBroker {
     }
 }
 
-/// A registration changes (api 17).
+/// Kafka's `BrokerRegistrationChangeRecord` (api key 17), which changes a broker's registration.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct BrokerRegistrationChange {
     /// The broker id.
     pub broker: BrokerId,
-    /// Its epoch.
+    /// The epoch of the registration that changes.
     pub epoch: BrokerEpoch,
-    /// Fenced or unfenced; wire value 1 and -1, 0 is unchanged.
+    /// The new fencing state, or `None` if unchanged. On the wire, 1 is fenced, -1 unfenced and 0
+    /// unchanged.
     pub fenced: Option<bool>,
-    /// Controlled shutdown began. `false` is unchanged: only a new registration clears it.
+    /// Whether a controlled shutdown has begun. `false` means unchanged, because only a new
+    /// registration ends that state.
     pub in_controlled_shutdown: bool,
-    /// Its log directories.
+    /// The broker's remaining log directories, or `None` if unchanged.
     pub log_dirs: Option<Vec<DirectoryId>>,
 }
 
-/// A partition change (api 5). It bumps the partition epoch, and the leader epoch if and only if
-/// `leader` is set.
+/// Kafka's `PartitionChangeRecord` (api key 5). It bumps the partition epoch, and also the leader
+/// epoch if and only if `leader` is set.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PartitionChange {
     /// The partition.
     pub id: TopicPartition,
-    /// Committed ISR.
+    /// The new ISR.
     pub isr: Option<Vec<BrokerId>>,
     /// The leader: outer `None` is unchanged (wire value -2), inner `None` is no leader (-1).
     pub leader: Option<Option<BrokerId>>,
@@ -156,7 +159,8 @@ pub struct PartitionChange {
     pub removing: Option<Vec<BrokerId>>,
     /// The replicas that a reassignment is adding.
     pub adding: Option<Vec<BrokerId>>,
-    /// Recovery state (wire value 0 recovered, 1 recovering, -1 unchanged).
+    /// Whether the leader is recovering from an unclean election. On the wire, 0 is recovered, 1
+    /// recovering and -1 unchanged.
     pub recovering: Option<bool>,
     /// Eligible leader replicas.
     pub elr: Option<Vec<BrokerId>>,
@@ -203,25 +207,25 @@ pub enum ConfigResource {
 /// A record of the metadata log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Record {
-    /// Api 0.
+    /// Api key 0: a broker registers.
     RegisterBroker(RegisterBroker),
-    /// Api 1: the broker's registration is gone.
+    /// Api key 1: a broker's registration is removed.
     UnregisterBroker {
         /// The broker id.
         broker: BrokerId,
         /// The epoch of the registration that ends.
         epoch: BrokerEpoch,
     },
-    /// Api 2: a topic exists; its partitions follow.
+    /// Api key 2: a topic is created. Its partition records follow.
     Topic {
-        /// Its name.
+        /// The topic's name.
         name: String,
-        /// Its id.
+        /// The topic's id.
         id: TopicId,
     },
-    /// Api 3.
+    /// Api key 3: a partition is created, or its whole state is replaced.
     Partition(TopicPartition, PartitionRegistration),
-    /// Api 4: a configuration value is set, or removed by `None`.
+    /// Api key 4: a configuration value is set, or removed if `value` is `None`.
     Config {
         /// The topic, broker or cluster.
         resource: ConfigResource,
@@ -230,35 +234,35 @@ pub enum Record {
         /// The value.
         value: Option<String>,
     },
-    /// Api 5.
+    /// Api key 5: a partition's leader, ISR, ELR or assignment changes.
     PartitionChange(PartitionChange),
-    /// Api 9: the topic, its partitions and its configuration are gone.
+    /// Api key 9: a topic is deleted with its partitions and its configuration.
     RemoveTopic {
         /// The topic id.
         id: TopicId,
     },
-    /// Api 12: a feature is finalized at a level; level 0 removes it.
+    /// Api key 12: a feature is finalized at a level; level 0 removes it.
     FeatureLevel {
         /// The feature's name.
         name: String,
-        /// Its level.
+        /// The feature's new level.
         level: i16,
     },
-    /// Api 15: producer ids below `next_producer_id` are handed out.
+    /// Api key 15: the producer ids below `next_producer_id` are allocated.
     ProducerIds {
         /// The broker that got the last block.
         broker: BrokerId,
-        /// Its epoch.
+        /// The epoch of the broker that got the block.
         epoch: BrokerEpoch,
         /// The first unallocated producer id.
         next_producer_id: i64,
     },
-    /// Api 17.
+    /// Api key 17: a broker's registration changes.
     BrokerRegistrationChange(BrokerRegistrationChange),
-    /// Api 28: ELR and last known ELR of the topic's partitions are emptied; `None` (an empty name
-    /// on the wire) means all topics. Partition epoch +1 only where something was removed.
+    /// Api key 28: the ELR and the last known ELR of a topic's partitions are emptied. A
+    /// partition's epoch is bumped only if something was removed.
     ClearElr {
-        /// The topic's name.
+        /// The topic's name. `None` (an empty name on the wire) means all topics.
         topic: Option<String>,
     },
 }

@@ -13,41 +13,46 @@ pub struct BrokerRegistration {
     pub incarnation: IncarnationId,
     /// The broker epoch.
     pub epoch: BrokerEpoch,
-    /// The offset of its latest registration record, which it must apply before it is unfenced.
+    /// The offset of the broker's latest registration record, which it must apply before it is
+    /// unfenced.
     pub registration_offset: Offset,
-    /// Its listeners.
+    /// The broker's listeners.
     pub endpoints: Vec<Endpoint>,
-    /// Its supported features.
+    /// The feature levels that the broker supports.
     pub features: Vec<FeatureRange>,
-    /// Its rack.
+    /// The broker's rack.
     pub rack: Option<String>,
-    /// Not allowed to lead or to join an ISR.
+    /// Whether the broker is fenced, and so may neither lead nor join an ISR.
     pub fenced: bool,
-    /// In controlled shutdown; treated as fenced for elections and ISRs.
+    /// Whether the broker is in controlled shutdown, which elections and ISRs treat like being
+    /// fenced.
     pub in_controlled_shutdown: bool,
-    /// Its log directories.
+    /// The ids of the broker's log directories.
     pub log_dirs: Vec<DirectoryId>,
 }
 
-/// A partition.
+/// The controller's state of a partition.
+///
 /// Invariants: `leader` is in `isr`; `isr` and `elr` are disjoint; no list holds an id twice.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PartitionRegistration {
-    /// Assignment order, adding ones included; the first is the preferred leader.
+    /// The replicas in assignment order, including those being added. The first is the preferred
+    /// leader.
     pub replicas: Vec<BrokerId>,
-    /// Committed ISR; a set.
+    /// The committed ISR, in no particular order.
     pub isr: Vec<BrokerId>,
-    /// Eligible leader replicas; a set.
+    /// The eligible leader replicas (ELR), in no particular order.
     pub elr: Vec<BrokerId>,
-    /// Members that an unclean shutdown took out of the ELR, or the last known leader; a set.
+    /// The replicas that an unclean shutdown removed from the ELR (feature level 2), or the last
+    /// known leader (level 1), in no particular order.
     pub last_known_elr: Vec<BrokerId>,
-    /// Being removed by a reassignment.
+    /// The replicas that a reassignment is removing.
     pub removing: Vec<BrokerId>,
-    /// Being added by a reassignment.
+    /// The replicas that a reassignment is adding.
     pub adding: Vec<BrokerId>,
     /// The leader.
     pub leader: Option<BrokerId>,
-    /// Uncleanly elected, recovery not yet reported.
+    /// Whether the leader was elected uncleanly and has not yet reported that it has recovered.
     pub recovering: bool,
     /// Leader epoch.
     pub leader_epoch: LeaderEpoch,
@@ -58,7 +63,8 @@ pub struct PartitionRegistration {
 }
 
 impl BrokerRegistration {
-    /// Unfenced and not in controlled shutdown: may lead, may join an ISR.
+    /// Returns whether the broker is unfenced and not in controlled shutdown, and so may lead or
+    /// join an ISR.
     pub fn is_active(&self) -> bool {
         !self.fenced && !self.in_controlled_shutdown
     }
@@ -113,7 +119,8 @@ impl PartitionRegistration {
         }
     }
 
-    /// Bumps the epochs as in spec/kip966.md 2.4. They saturate only in a damaged log.
+    /// Applies a change record, and bumps the epochs as spec/kip966.md 2.4 prescribes. They can
+    /// saturate only in a damaged log.
     pub(super) fn apply(&mut self, change: &PartitionChange) {
         fn set<T: Clone>(field: &mut T, value: &Option<T>) {
             if let Some(value) = value {

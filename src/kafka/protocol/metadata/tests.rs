@@ -285,7 +285,8 @@ fn a_setting_is_described_with_every_value_there_is_for_it_the_one_that_holds_fi
     for (topic, key, values) in [
         (Some("bench"), topic_config::MIN_ISR, "Topic 3, Cluster 2, Default 1"),
         (None, topic_config::MIN_ISR, "Cluster 2, Default 1"),
-        // What is not set follows from `compat`, the topic's before the cluster's.
+        // The default of an unset key depends on `compat`, and the topic's `compat` overrides the
+        // cluster's.
         (Some("bench"), topic_config::ISR_EXPAND, "Default caught-up"),
         (None, topic_config::ISR_EXPAND, "Default kafka"),
     ] {

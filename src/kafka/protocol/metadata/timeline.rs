@@ -1,28 +1,35 @@
-//! Timelines tell a metadata log from one that was restored from a backup and has grown again.
+//! Timelines, which distinguish a metadata log from one that was restored from a backup and has
+//! grown again.
 //!
-//! Offsets and Raft terms repeat after a restore. So each active controller begins its first batch
-//! with a random id, and the metadata keeps every id with the offset at which it began. Two logs
-//! that have a record at one offset on one timeline are equal up to there.
+//! Offsets and Raft terms repeat after a restore. Each active controller therefore begins its first
+//! batch with a random timeline id, and the metadata keeps every id with the offset at which it
+//! began. If two logs have a record at the same offset on the same timeline, they are equal up to
+//! that offset.
 //!
-//! The ids are settings of broker -1, which no request can change and earlier releases ignore.
+//! The ids are stored as configuration values of broker -1, which no request can change and earlier
+//! releases ignore.
 
 use super::lineage::{Lineage, Takeover};
 use super::{ClusterMetadata, ConfigResource, Record};
 use crate::kafka::types::{BrokerId, LeaderEpoch, Offset};
 
 const RESOURCE: ConfigResource = ConfigResource::Broker(BrokerId(-1));
-/// Followed by the first offset, of a fixed width so that the keys sort by it.
+/// The prefix of the key that stores a timeline's id. The timeline's first offset follows,
+/// zero-padded so that the keys sort by offset.
 const KEY_PREFIX: &str = "ackmark.timeline.";
-/// Likewise, for the wall-clock time at which that timeline began.
+/// The prefix of the key that stores the wall-clock time at which a timeline began. The timeline's
+/// first offset follows.
 const TIME_PREFIX: &str = "ackmark.takeover-ms.";
 
-/// Identifies the records of one active controller. A metadata fetch carries it as its last fetched
-/// epoch; it lies above every Raft term, which other readers put there.
+/// The id of a timeline: the records that one active controller wrote.
+///
+/// A broker's metadata fetch carries the id in its last fetched epoch. Ids are larger than every
+/// Raft term, which other readers put into that field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Timeline(pub(super) i32);
 
 impl Timeline {
-    /// The records before the first id, which an earlier release wrote.
+    /// The timeline of the records before the first timeline id, which an earlier release wrote.
     pub(crate) const FIRST: Timeline = Timeline(1 << 30);
 
     pub(crate) fn new(random: u32) -> Timeline {
@@ -39,13 +46,13 @@ impl Timeline {
         Record::Config { resource: RESOURCE, name, value: Some(self.0.to_string()) }
     }
 
-    /// The record that dates the timeline which begins at `offset`.
+    /// Returns the record that stores the start time of the timeline which begins at `offset`.
     pub(crate) fn time_record(offset: Offset, began_ms: i64) -> Record {
         let (name, value) = (time_key(offset), Some(began_ms.to_string()));
         Record::Config { resource: RESOURCE, name, value }
     }
 
-    /// Whether `record` begins or dates a timeline.
+    /// Returns whether `record` stores a timeline's id or start time.
     pub(crate) fn owns(record: &Record) -> bool {
         matches!(record, Record::Config { resource, .. } if *resource == RESOURCE)
     }
@@ -78,7 +85,8 @@ pub(crate) struct MetadataMark {
 }
 
 impl MetadataMark {
-    /// The mark in a fetch; `None` if its sender does not know timelines.
+    /// Returns the mark that a metadata fetch carries, or `None` if its sender does not know
+    /// timelines.
     pub(crate) fn of_fetch(last_epoch: Option<LeaderEpoch>, end: Offset) -> Option<MetadataMark> {
         let epoch = last_epoch.filter(|epoch| epoch.0 >= Timeline::FIRST.0)?;
         Some(MetadataMark { timeline: Timeline(epoch.0), end })
@@ -92,8 +100,9 @@ impl ClusterMetadata {
         settings.filter_map(|(key, value)| parse(key, value))
     }
 
-    /// As [`ClusterMetadata::divergence`], but [`Lineage::SUPERSEDED`] if this log comes from a later
-    /// rebuild than that of the broker, which has sent `words`.
+    /// Returns the same as [`ClusterMetadata::divergence`], except that it returns
+    /// [`Lineage::SUPERSEDED`] if the broker has missed a rebuild of this log. `words` is the
+    /// broker's encoded lineage.
     pub(crate) fn diverging_epoch(
         &self,
         mark: MetadataMark,
@@ -115,8 +124,9 @@ impl ClusterMetadata {
         Lineage { takeovers, end: self.end_offset() }
     }
 
-    /// `None` if this log continues the one that `mark` identifies. Otherwise the diverging epoch
-    /// for a fetch response: where that timeline ends here, or 0 if it is unknown.
+    /// Returns `None` if this log continues the one that `mark` identifies. Otherwise returns the
+    /// diverging epoch for a fetch response: the mark's timeline and the offset at which it ends in
+    /// this log, or offset 0 if this log lacks it.
     pub(crate) fn divergence(&self, mark: MetadataMark) -> Option<(LeaderEpoch, Offset)> {
         let mut end = self.end_offset();
         let all = self.timelines().chain([(Offset::ZERO, Timeline::FIRST)]);

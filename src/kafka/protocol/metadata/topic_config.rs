@@ -12,16 +12,17 @@ pub const MIN_ISR: &str = "min.insync.replicas";
 pub const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
 /// Key of the recovery strategy for a partition without a live ISR or ELR member.
 pub const UNCLEAN_RECOVERY: &str = "unclean.recovery.strategy";
-/// Key of the high watermark's min ISR condition.
+/// The key that selects the min-ISR gate: the condition under which the high watermark may advance.
 pub const HWM_GATE: &str = "ackmark.hwm.gate";
-/// Key of the wait for the controller's commit of an ISR change.
+/// The key that says whether a leader waits for the controller to commit an ISR change before it
+/// acts on it.
 pub const ISR_WAIT: &str = "ackmark.isr.wait";
 /// Key of the rule by which followers rejoin the ISR.
 pub const ISR_EXPAND: &str = "ackmark.isr.expand";
-/// Key of the switch between the KIP's text and shipped Kafka where the two differ.
+/// The key that chooses between KIP-966 as written and released Kafka, where the two differ.
 pub const COMPAT: &str = "ackmark.compat";
 
-/// Key of the policy by which a new leader uploads records again (remote WAL).
+/// The key that says which records a new leader uploads to the remote WAL again.
 pub const REPUBLISH: &str = "ackmark.remote.wal.republish";
 const REPUBLISHES: &str = "minimal, none, comprehensive or optimized";
 
@@ -41,24 +42,26 @@ const KEYS: [&str; 8] = [
 pub struct TopicConfig {
     /// `min.insync.replicas` as configured, at least 1; cap it by the replica count before use.
     pub min_isr: usize,
-    /// `unclean.leader.election.enable`.
+    /// Whether a replica outside the ISR and the ELR may be elected
+    /// (`unclean.leader.election.enable`).
     pub unclean_election: bool,
     /// `unclean.recovery.strategy`, or the equivalent of `unclean.leader.election.enable`. The
     /// topic's value overrides the cluster's; at the same level the strategy overrides the older
     /// key.
     pub unclean_recovery: UncleanRecovery,
-    /// `ackmark.hwm.gate`.
+    /// The min-ISR gate of the high watermark (`ackmark.hwm.gate`).
     pub hwm_gate: HwmGate,
-    /// `ackmark.isr.wait`.
+    /// Whether the leader waits for the controller to commit an ISR change (`ackmark.isr.wait`).
     pub isr_wait: IsrWait,
-    /// `ackmark.isr.expand`.
+    /// The rule by which followers rejoin the ISR (`ackmark.isr.expand`).
     pub isr_expand: IsrExpand,
-    /// Follows from `compat` alone.
+    /// What happens to waiting produce requests when the ISR falls below min ISR. This has no key
+    /// of its own: it follows from `compat` and the ELR feature level.
     pub produce_under_min_isr: ProduceUnderMinIsr,
-    /// `ackmark.remote.wal.republish`.
+    /// Which records a new leader uploads to the remote WAL again (`ackmark.remote.wal.republish`).
     pub republish: Republish,
-    /// `ackmark.compat`, the topic's or the cluster's; `None` is `kip`, or what the controller was
-    /// started with.
+    /// The topic's or else the cluster's `ackmark.compat`. If neither is set, this is `None`, and
+    /// `kip` or the mode that the controller was started with applies.
     pub compat: Option<Compat>,
 }
 
@@ -96,11 +99,12 @@ pub enum ConfigError {
 }
 
 impl TopicConfig {
-    /// The defaults for `compat`, with `eligible.leader.replicas.version` at `elr_level`.
+    /// Returns the default settings for `compat`, with `eligible.leader.replicas.version` at
+    /// `elr_level`.
     ///
-    /// Kafka applies the gate at every level, and has neither the caught-up join rule nor failing
-    /// produce requests (spec/kip966.md, departures 1, 7 and 8). Under `kip` all three come with the
-    /// feature, and level 0 has none of them.
+    /// Kafka applies the min-ISR gate at every level. It neither requires a follower to be caught
+    /// up to join, nor fails waiting produce requests under min ISR (spec/kip966.md, departures 1,
+    /// 7 and 8). Under `kip`, all three rules come with the feature, and level 0 has none of them.
     pub fn unset(compat: Option<Compat>, elr_level: i16) -> TopicConfig {
         let (gate, expand, produce) = match (compat, elr_level) {
             (Some(Compat::Kafka42), _) => {
@@ -140,8 +144,10 @@ impl TopicConfig {
         ]
     }
 
-    /// This configuration with `key` set to `value`. Keys of one resource are applied in their
-    /// order, so that the recovery strategy overrides what the older key maps to.
+    /// Returns this configuration with `key` set to `value`.
+    ///
+    /// The keys of one resource are applied in sorted order, so that `unclean.recovery.strategy`
+    /// overrides the strategy that `unclean.leader.election.enable` implies.
     ///
     /// # Errors
     /// [`ConfigError::UnknownKey`] and [`ConfigError::Value`].

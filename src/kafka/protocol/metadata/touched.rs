@@ -82,7 +82,7 @@ impl Touched {
         peers.into_iter().chain(rest.into_iter().flatten())
     }
 
-    /// `record` is about to be applied to `metadata`.
+    /// Notes what `record` affects. Call this before the record is applied to `metadata`.
     fn note(&mut self, metadata: &ClusterMetadata, record: &Record) {
         match record {
             Record::RegisterBroker(_)

@@ -1,10 +1,14 @@
-//! The rules of a follower: one fetch in flight, append, truncate on divergence, follow the
-//! leader's high watermark. Only what is durable is acknowledged: classically by the offset of the
-//! next fetch, which waits for it; pipelined by a field of its own (see [`FetchPipeline`]).
+//! The rules of a follower: it keeps one fetch in flight, appends, truncates on divergence, and
+//! follows the leader's high watermark.
 //!
-//! A restart at the leader's log start takes several syncs, during which that start may move on. So
-//! the follower *runs ahead* of its files: it fetches as a pipelined one, and acknowledges offset 0
-//! until they have followed. That admits it nowhere, as this leader's high watermark is above 0.
+//! A follower acknowledges only durable records. A classic follower does so with the offset of its
+//! next fetch, which therefore waits for the sync. A pipelined follower reports its durable offset
+//! in a separate field (see [`FetchPipeline`]).
+//!
+//! Restarting the log at the leader's log start offset takes several syncs, during which that
+//! offset may advance again. The follower therefore *runs ahead* of its log files: it fetches like
+//! a pipelined follower, and acknowledges offset 0 until the files have caught up. That cannot
+//! admit it to the ISR, because this leader's high watermark is above 0.
 //!
 //! Source: spec/kip966.md 1.2 (6), 1.7.
 
@@ -28,15 +32,16 @@ pub(super) struct Follower {
     pub(super) waits: Waits,
     /// Leader epoch of a fetch to this same leader that was in flight when a newer epoch began.
     superseded: Option<LeaderEpoch>,
-    /// True from a log restart in this leader epoch until its files have reached the log start
-    /// offset.
+    /// Whether the follower fetches without waiting for its log files. This is true from a log
+    /// restart in this leader epoch until the files have reached the log start offset.
     runs_ahead: bool,
 }
 
-/// What a follower waits for; every state ends by one kind of input.
+/// What a follower is waiting for. Each state is ended by one kind of input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Waits {
-    /// The response to its fetch at the log end offset, which is durable unless pipelined.
+    /// The follower waits for the response to its fetch at the log end offset. Unless it is
+    /// pipelined, its log is durable up to that offset.
     Answer,
     /// The follower waits until its log, including any truncation or restart, is durable. Then it
     /// fetches.
@@ -44,9 +49,10 @@ pub(super) enum Waits {
         /// The earliest time of that fetch.
         not_before: MonotonicTime,
     },
-    /// The leader's log start and log end offset.
+    /// The follower waits for the leader's log start and log end offsets.
     LeaderOffsets,
-    /// Metadata with a new leader epoch, after this one was fenced. It does not poll meanwhile.
+    /// The follower's leader epoch was fenced, and it waits for metadata with a new one. It does
+    /// not fetch meanwhile.
     NewEpoch,
 }
 
@@ -90,7 +96,7 @@ pub(super) struct LogRange {
 }
 
 impl Follower {
-    /// This replica becomes a follower.
+    /// Makes this replica a follower and starts its first fetch.
     pub(super) fn start(
         local: &mut Local,
         now: MonotonicTime,
@@ -108,8 +114,8 @@ impl Follower {
         follower
     }
 
-    /// Metadata changed and this replica stays a follower. The fetch restarts only in a new leader
-    /// epoch, also if the leader stayed the same.
+    /// Applies new metadata under which this replica stays a follower. The fetch restarts if and
+    /// only if the leader epoch has changed, even if the leader is the same.
     pub(super) fn apply_metadata(
         &mut self,
         local: &Local,
@@ -142,11 +148,13 @@ impl Follower {
         }
     }
 
-    /// The log's files have followed a truncation, a restart or a new log start offset.
+    /// Handles the news that the log files now reflect a truncation, a restart or a new log start
+    /// offset.
     pub(super) fn stored(&mut self, local: &Local, out: &mut Vec<Output>) {
         match self.waits {
             Waits::Durable { not_before } => self.fetch_next(local, not_before, out),
-            // The fetch in flight may stay parked while a DeleteRecords waits for this replica.
+            // Report the new log start offset separately: the fetch in flight may stay parked at
+            // the leader while a DeleteRecords waits for this replica.
             Waits::Answer => out.push(Output::Acknowledge(FollowerFetch {
                 durable_offset: Some(acknowledged(local)),
                 ..self.next_fetch(local, MonotonicTime::ZERO)
@@ -171,7 +179,8 @@ impl Follower {
             return;
         }
         if let Some(diverging) = fetched.diverging {
-            // High watermark and log start in this response wait for the next one (KAFKA-14704).
+            // The high watermark and log start offset of a diverging response are not applied;
+            // those of the next response are (KAFKA-14704).
             let truncation = leader_epochs::truncation(&local.log, diverging);
             // Ignore a leader log start beyond this log, unless the leader can verify none of it.
             let mut start = local.log.log_start_offset;
@@ -179,8 +188,9 @@ impl Follower {
                 start = start.max(fetched.leader_start);
             }
             if start > Offset::ZERO && truncation.to <= start {
-                // Epochs before a log start are forgotten: the logs may differ below this offset too,
-                // and it may lie inside a batch.
+                // Leader epochs before a log start offset are forgotten, so the logs may also
+                // differ below the truncation offset, which may even lie inside a batch. Restart
+                // the log instead of truncating it.
                 self.restart(local, truncation.to.max(fetched.leader_start), out);
                 self.runs_ahead = fetched.leader_start > Offset::ZERO;
             } else {
@@ -204,7 +214,7 @@ impl Follower {
         follow_high_watermark(local, fetched.leader_high_watermark, out);
         local.log.raise_log_start(fetched.leader_start);
         if let Some(first) = spanning {
-            // The files also need the start inside that batch.
+            // The files must also store the log start offset, which lies inside that batch.
             local.outdate_files(first.base_offset);
         }
         let refused_all = count == 0 && !fetched.batches.is_empty();
@@ -237,7 +247,8 @@ impl Follower {
         } else {
             match error {
                 ErrorCode::FencedLeaderEpoch => self.waits = Waits::NewEpoch,
-                // Restarts must not queue up faster than they are stored.
+                // Wait until the files have stored the last restart, so that restarts do not queue
+                // up faster than they are stored.
                 ErrorCode::OffsetOutOfRange if local.has_stale_files() => {
                     self.runs_ahead = false;
                     self.fetch_next(local, now, out);
@@ -246,8 +257,8 @@ impl Follower {
                     self.waits = Waits::LeaderOffsets;
                     out.push(Output::AskLeaderOffsets);
                 }
-                // The leader will learn of the new topic within milliseconds, and a producer is
-                // waiting.
+                // Retry soon: the leader will learn of the new topic within milliseconds, and a
+                // producer is waiting.
                 ErrorCode::UnknownTopicId => {
                     let soon = now.plus(local.settings.fetch_backoff / NEWS_SHARE);
                     self.fetch_next(local, soon, out);
@@ -271,7 +282,7 @@ impl Follower {
         }
         let mut next = now;
         if leader.end < local.log.log_end_offset {
-            // Only after an unclean election; committed records may be lost.
+            // This happens only after an unclean election, and committed records may be lost.
             self.cut(local, leader.end, out);
         } else if leader.start > local.log.log_end_offset {
             self.restart(local, leader.start, out);
@@ -283,9 +294,11 @@ impl Follower {
         self.fetch_next(local, next, out);
     }
 
-    /// Fetches at the log end offset. A classic follower first waits until that is durable. Unless
-    /// it runs ahead, any follower waits for its files: the fetch may admit it to the ISR and end
-    /// the other replicas.
+    /// Sends the next fetch at the log end offset, or starts waiting until it may be sent.
+    ///
+    /// A classic follower first waits until its log is durable. Unless it runs ahead, any follower
+    /// also waits for its files to store a truncation or restart: the fetch may admit it to the
+    /// ISR, after which the other replicas may be removed.
     fn fetch_next(&mut self, local: &Local, not_before: MonotonicTime, out: &mut Vec<Output>) {
         let log = &local.log;
         let is_behind_start = local.files.is_some() && log.durable_offset < log.log_start_offset;
@@ -312,8 +325,8 @@ impl Follower {
         }
     }
 
-    /// Appends the leading batches that may be: contiguous, in epoch order, and not from a newer
-    /// epoch than the fetch claimed (KAFKA-18723). Returns how many.
+    /// Appends the leading batches that are contiguous, in epoch order, and not from a newer epoch
+    /// than the fetch carried (KAFKA-18723). Returns the number of batches appended.
     fn append(&self, local: &mut Local, batches: &[BatchSpan]) -> usize {
         let log = &mut local.log;
         let mut last_epoch = log.epochs.of_last_record(log.log_end_offset);
@@ -379,7 +392,8 @@ fn acknowledged(local: &Local) -> Offset {
     if local.has_stale_files() { Offset::ZERO } else { local.log.durable_offset }
 }
 
-/// A follower's high watermark follows the leader's within its own log, also downwards.
+/// Sets the high watermark to the leader's, clamped to this replica's log. It may also move
+/// backwards.
 fn follow_high_watermark(local: &mut Local, leader_high_watermark: Offset, out: &mut Vec<Output>) {
     let log = &mut local.log;
     let before = log.high_watermark;

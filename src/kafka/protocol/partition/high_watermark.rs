@@ -11,9 +11,10 @@ use crate::kafka::types::{BrokerId, HwmGate, Offset};
 /// The leader's inputs to the decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Question {
-    /// `hwm.gate`.
+    /// The min-ISR gate in force (`hwm.gate`).
     pub gate: HwmGate,
-    /// The ISR size that the gate checks: committed or maximal, depending on the gate.
+    /// The ISR size that the min-ISR gate checks: that of the committed or of the maximal ISR,
+    /// depending on `gate`.
     pub isr_count: usize,
     /// Effective min ISR.
     pub min_isr: usize,
@@ -26,23 +27,24 @@ pub struct Question {
 /// One follower's inputs to the decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FollowerEnd {
-    /// Its broker id.
+    /// The follower's broker id.
     pub id: BrokerId,
-    /// Its log end offset as of its last fetch; `None` before the first, and while that fetch's
-    /// broker epoch is newer than the local metadata.
+    /// The follower's log end offset as of its last fetch. `None` before its first fetch, and while
+    /// that fetch's broker epoch is newer than the local metadata.
     pub log_end_offset: Option<Offset>,
-    /// Member of the maximal ISR.
+    /// Whether the follower is in the maximal ISR.
     pub in_maximal_isr: bool,
-    /// Outside the maximal ISR, but caught up and eligible. It is waited for so that it can join.
+    /// Whether the follower is outside the maximal ISR but caught up and eligible. The high
+    /// watermark waits for such a follower, so that it can join.
     pub about_to_join: bool,
 }
 
-/// The decision.
+/// The decision on whether the high watermark advances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum HighWatermark {
-    /// It advances to this offset.
+    /// The high watermark advances to this offset.
     Advance(Offset),
-    /// It stays.
+    /// The high watermark stays where it is, for this reason.
     Hold(Hold),
 }
 
@@ -51,7 +53,7 @@ pub enum HighWatermark {
 pub enum Hold {
     /// The ISR is under min ISR.
     UnderMinIsr {
-        /// The ISR size that the gate checked.
+        /// The ISR size that the min-ISR gate checked.
         isr_count: usize,
         /// Effective min ISR.
         min_isr: usize,
@@ -63,7 +65,8 @@ pub enum Hold {
     WaitingFor(Option<BrokerId>),
 }
 
-/// May the high watermark advance?
+/// Decides whether the high watermark may advance, and returns the new offset or the reason why it
+/// may not.
 pub fn decide(question: &Question, followers: impl Iterator<Item = FollowerEnd>) -> HighWatermark {
     let &Question { gate, isr_count, min_isr, .. } = question;
     if gate != HwmGate::Legacy && isr_count < min_isr {

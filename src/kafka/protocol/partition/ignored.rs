@@ -27,11 +27,11 @@ pub enum Ignored {
     FailureUnasked,
     /// The leader's offsets were not requested.
     OffsetsUnasked,
-    /// Newer metadata is known.
+    /// The metadata is older than what the replica already has.
     MetadataOutdated,
-    /// The input is for a leader.
+    /// The input is meant for a leader, and this replica is not one.
     NotLeading,
-    /// The input is for a follower.
+    /// The input is meant for a follower, and this replica is not one.
     NotFollowing,
 }
 

@@ -12,7 +12,8 @@
 use super::message::IsrProposal;
 use crate::kafka::types::{BrokerId, IsrWait};
 
-/// In every variant, `isr` is the ISR that the controller has committed.
+/// A leader's ISR and its pending change. In every variant, `isr` is the ISR that the controller
+/// has committed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum IsrState {
     /// Nothing is pending.
@@ -22,13 +23,13 @@ pub(super) enum IsrState {
         isr: Vec<BrokerId>,
         /// The replica being added, which is not yet in `isr`.
         joining: BrokerId,
-        /// Exactly as sent; responses are matched against it.
+        /// The proposal exactly as it was sent, to which responses are matched.
         proposal: IsrProposal,
     },
-    /// `proposal` would remove the members it lacks.
+    /// `proposal` would remove the members of `isr` that it does not list.
     PendingShrink {
         isr: Vec<BrokerId>,
-        /// Exactly as sent; responses are matched against it.
+        /// The proposal exactly as it was sent, to which responses are matched.
         proposal: IsrProposal,
     },
 }
@@ -58,7 +59,8 @@ impl IsrState {
         })
     }
 
-    /// The ISR size that the high-watermark gate and produce admission use.
+    /// Returns the ISR size that is compared with min ISR, both for the high watermark and for
+    /// admitting produce requests.
     pub(super) fn counted(&self, wait: IsrWait) -> usize {
         match (self.pending(), wait) {
             (Some(proposal), IsrWait::None) => proposal.isr.len(),

@@ -43,8 +43,9 @@ impl Leader {
         self.propose(local, now, proposal, out);
     }
 
-    /// Proposes to remove all lagging members at once, even below min ISR. With the `soft` gate,
-    /// the longest-lagging go first and the ISR stays at effective min ISR.
+    /// Proposes to remove all lagging members at once, even if the ISR then falls below min ISR.
+    /// With `hwm.gate = soft`, the members that have lagged longest go first, and the ISR does not
+    /// shrink below effective min ISR.
     pub(super) fn maybe_shrink(
         &mut self,
         local: &mut Local,
@@ -89,7 +90,7 @@ impl Leader {
         self.isr.committed().iter().filter_map(lagging).collect()
     }
 
-    /// The controller committed a proposal.
+    /// Handles the controller's response that it has committed a proposal.
     pub(super) fn isr_committed(
         &mut self,
         local: &mut Local,
@@ -115,8 +116,8 @@ impl Leader {
         self.committed_isr_changed(local, now, out);
     }
 
-    /// Counts the pending proposal as committed, at its response or its metadata, whichever is
-    /// first.
+    /// Counts the pending proposal as a committed expansion or shrink. This is called for the
+    /// response or for the metadata record, whichever arrives first.
     pub(super) fn count_isr_change(&self, local: &mut Local) {
         if matches!(self.isr, IsrState::PendingExpand { .. }) {
             local.counters.expands += 1;
@@ -125,7 +126,7 @@ impl Leader {
         }
     }
 
-    /// The controller refused `proposal`.
+    /// Handles the controller's rejection of `proposal`.
     pub(super) fn isr_refused(
         &mut self,
         local: &mut Local,
@@ -144,8 +145,8 @@ impl Leader {
                 self.isr.revert();
                 self.refresh_followers(&local.settings, &local.peers);
             }
-            // The change may have been applied or superseded. The pending member keeps counting
-            // until metadata shows which.
+            // The change may have been applied or superseded, so the proposal stays pending until
+            // the metadata shows which.
             ErrorCode::UnknownTopicOrPartition
             | ErrorCode::UnknownTopicId
             | ErrorCode::FencedLeaderEpoch
@@ -158,8 +159,11 @@ impl Leader {
         }
     }
 
-    /// The join rule. The lag clock is consulted only under `isr.expand = caught-up`, and only
-    /// under min ISR, where the frozen high watermark is trivially reached (KAFKA-19996).
+    /// Returns whether the follower at `index` may join the ISR.
+    ///
+    /// The follower's lag time is checked only with `isr.expand = caught-up`, and only while the
+    /// ISR is under min ISR. The high watermark is frozen then, so reaching it proves little
+    /// (KAFKA-19996).
     fn may_join(&self, local: &Local, now: MonotonicTime, index: usize) -> bool {
         let (follower, log) = (&self.followers[index], &local.log);
         let reached = follower.log_end_offset >= Some(log.high_watermark)
@@ -199,8 +203,8 @@ impl Leader {
         }
     }
 
-    /// A proposal carries the broker epoch of the member's last fetch, not the registered one:
-    /// epoch and offset must come from the same fetch (KAFKA-15221).
+    /// Returns the broker epoch to propose for member `id`: that of its last fetch, not the
+    /// registered one, because epoch and offset must come from the same fetch (KAFKA-15221).
     fn proposed_epoch(&self, local: &Local, id: BrokerId) -> Option<BrokerEpoch> {
         if id == local.id {
             return Some(local.epoch);

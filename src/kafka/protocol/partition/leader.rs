@@ -60,7 +60,7 @@ pub(super) struct Asked {
 }
 
 impl Leader {
-    /// This replica becomes leader.
+    /// Makes this replica the leader.
     pub(super) fn assume(
         local: &mut Local,
         now: MonotonicTime,
@@ -83,7 +83,7 @@ impl Leader {
         leader
     }
 
-    /// Metadata changed and this replica stays leader.
+    /// Applies new metadata under which this replica stays the leader.
     pub(super) fn apply_metadata(
         &mut self,
         local: &mut Local,
@@ -184,8 +184,9 @@ impl Leader {
         (base_offset, end_offset)
     }
 
-    /// The local log is durable up to `end`. The high watermark is evaluated here, not at the
-    /// append as in Kafka, because the leader contributes its durable offset to the minimum.
+    /// Handles the local log becoming durable up to `end`. The high watermark is evaluated here,
+    /// not at the append as in Kafka, because the leader contributes its durable offset to the
+    /// minimum.
     pub(super) fn durable(
         &mut self,
         local: &mut Local,
@@ -244,7 +245,7 @@ impl Leader {
         waiters.into_iter().flatten().fold(self.shrink_check_at, MonotonicTime::min)
     }
 
-    /// min(`min.insync.replicas`, assigned replicas).
+    /// Returns the smaller of `min.insync.replicas` and the number of assigned replicas.
     pub(super) fn effective_min_isr(&self, settings: &Settings) -> usize {
         settings.min_isr.min(self.followers.len() + 1)
     }
@@ -313,13 +314,15 @@ impl Leader {
         (!enough).then_some(ErrorCode::NotEnoughReplicasAfterAppend)
     }
 
-    /// Adopts the assignment, epochs and ISR, and keeps the progress of remaining followers.
+    /// Adopts the metadata's assignment, epochs and ISR, and keeps the progress of the remaining
+    /// followers.
     ///
-    /// Newer epochs drop a pending proposal: either their ISR includes it or the controller will
-    /// reject it. Metadata with the same epochs is only the state that the proposal was based on,
-    /// arriving after the response that committed it, so the proposal stays pending. Dropping it,
-    /// as spec/kip966.md 1.2 does, would stop the high watermark from waiting for a replica that
-    /// the controller is about to add. With nothing pending there is no such replica.
+    /// Newer epochs drop a pending proposal: either their ISR includes it, or the controller will
+    /// reject it. Metadata with the same epochs only repeats the state that the proposal was based
+    /// on, which the leader already had from an AlterPartition response, so the proposal stays
+    /// pending. Dropping it, as spec/kip966.md 1.2 does, would stop the high watermark from waiting
+    /// for a replica that the controller is about to add. If nothing is pending, the metadata's ISR
+    /// is always adopted.
     fn adopt(&mut self, local: &mut Local, metadata: PartitionMetadata) {
         let before = std::mem::replace(&mut self.term, Term::of(&metadata));
         let is_newer = self.term.partition_epoch > before.partition_epoch
@@ -427,8 +430,11 @@ pub(super) fn epoch_error(claimed: LeaderEpoch, known: LeaderEpoch) -> Option<Er
     }
 }
 
-/// Half the lag limit, so that a replica leaves the ISR 1 to 1.5 limits after it falls behind. At
-/// least a millisecond, so that a limit of zero does not make the shard spin.
+/// Returns the interval between checks for lagging replicas.
+///
+/// It is half of `replica.lag.time.max.ms`, so a replica leaves the ISR 1 to 1.5 times that limit
+/// after it falls behind. It is at least a millisecond, so that a limit of zero does not make the
+/// shard spin.
 fn shrink_interval(settings: &Settings) -> Duration {
     (settings.lag_time_max / 2).max(Duration::from_millis(1))
 }

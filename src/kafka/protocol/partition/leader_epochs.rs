@@ -113,9 +113,10 @@ pub(super) fn divergence(
     Ok(diverges.then_some((epoch, end)))
 }
 
-/// A follower's log that ends exactly at the start of `log`, in an epoch that `log` no longer has,
-/// cannot be verified and may differ from what was committed. It is treated as diverging from
-/// offset 0; Kafka accepts it.
+/// Returns a divergence from offset 0 if the follower's log cannot be verified against `log`.
+///
+/// That is the case if it ends exactly at the start of `log`, in an epoch that `log` no longer has.
+/// Such a log may differ from what was committed. Kafka accepts it.
 pub(super) fn unverifiable(
     log: &LogState,
     last_fetched_epoch: LeaderEpoch,

@@ -16,19 +16,22 @@ pub(super) struct Local {
     /// All registered brokers.
     pub(super) peers: Vec<Peer>,
     pub(super) log: LogState,
-    /// `None` if the caller stores every change of the log at once.
+    /// The state of the log files, or `None` if the caller stores every change of the log at once.
     pub(super) files: Option<Files>,
     pub(super) counters: IsrCounters,
 }
 
-/// The state of log files that follow the replica in the background.
+/// The state of log files that are updated in the background, and so may lag behind the state
+/// machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Files {
-    /// No crash takes the log start offset below this.
+    /// The log start offset that is stored durably, below which no crash can move it.
     pub(super) start_offset: Offset,
-    /// They lack a truncation or restart, or the log start offset that came with it.
+    /// Whether the files do not yet reflect a truncation or restart, or the log start offset that
+    /// came with it.
     pub(super) are_stale: bool,
-    /// That log start offset. Later ones are not awaited, since they may never stop coming.
+    /// The log start offset at that truncation or restart, which the files must reach. Later ones
+    /// are not awaited, since the start may never stop advancing.
     pub(super) awaited_start: Offset,
 }
 
@@ -39,7 +42,7 @@ impl Local {
         self.files.map_or(start, |files| files.start_offset.min(start))
     }
 
-    /// The log was truncated to `offset`, or restarted there.
+    /// Marks the files as stale because the log was truncated to `offset` or restarted there.
     pub(super) fn outdate_files(&mut self, offset: Offset) {
         if let Some(files) = &mut self.files {
             let (start_offset, awaited_start) =
@@ -64,9 +67,9 @@ impl Local {
 /// The epochs of the metadata that gave a replica its role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Term {
-    /// Fences data-plane requests.
+    /// The leader epoch, which fences stale produce and fetch requests.
     pub(super) leader_epoch: LeaderEpoch,
-    /// Orders metadata and AlterPartition responses.
+    /// The partition epoch, which orders metadata records and AlterPartition responses.
     pub(super) partition_epoch: PartitionEpoch,
 }
 
@@ -80,7 +83,7 @@ impl Term {
 /// A pending ISR change, for metrics and events.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PendingIsr {
-    /// An expansion; otherwise a shrink.
+    /// Whether the change is an expansion rather than a shrink.
     pub is_expand: bool,
     /// The replicas that join or leave.
     pub members: Vec<BrokerId>,
@@ -116,6 +119,7 @@ pub struct IsrCounters {
 }
 
 impl Hash for IsrCounters {
-    /// Counters affect no decision, so the model checker must not distinguish states by them.
+    /// Hashes nothing. The counters affect no decision, so the model checker must not distinguish
+    /// states by them.
     fn hash<H: Hasher>(&self, _: &mut H) {}
 }

@@ -15,9 +15,11 @@ impl Partition {
         self.local.log.raise_log_start(to);
     }
 
-    /// Takes the state of log files that follow in the background: where they start, and whether
-    /// they lack a truncation or restart. The first call precedes the first role. Returns whether
-    /// anything changed.
+    /// Reports the state of log files that are updated in the background. Returns whether anything
+    /// changed.
+    ///
+    /// `start_offset` is the stored log start offset, and `has_pending_cut` says whether a
+    /// truncation or restart is not yet stored. The first call must precede the first metadata.
     pub(crate) fn step_stored(
         &mut self,
         start_offset: Offset,
@@ -28,7 +30,8 @@ impl Partition {
         let files = match local.files {
             None => Files { start_offset, are_stale: has_pending_cut, awaited_start: start_offset },
             Some(_) if has_pending_cut => return false,
-            // A log that restarted at the base of a batch starts inside it once it has the batch.
+            // The files stay stale until they reach the awaited start. A log that restarted at a
+            // batch's base offset reaches a start inside that batch only once the batch is stored.
             Some(known) => {
                 let are_stale = known.are_stale && start_offset < known.awaited_start;
                 Files { start_offset, are_stale, ..known }
@@ -41,7 +44,7 @@ impl Partition {
         has_changed
     }
 
-    /// DeleteRecords. Returns the offset that the low watermark must reach.
+    /// Handles DeleteRecords. Returns the offset that the low watermark must reach.
     pub(crate) fn delete_records(&mut self, before: Offset) -> Result<Offset, ErrorCode> {
         self.leading().ok_or(ErrorCode::NotLeaderOrFollower)?;
         let before = if before == HIGH_WATERMARK { self.high_watermark() } else { before };

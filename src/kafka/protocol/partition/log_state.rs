@@ -44,7 +44,8 @@ impl LogState {
         self.log_end_offset = end;
     }
 
-    /// Returns whether the durable offset advanced.
+    /// Raises the durable offset to `end`, at most to the log end offset. Returns whether it
+    /// advanced.
     pub(super) fn mark_durable(&mut self, end: Offset) -> bool {
         let end = end.min(self.log_end_offset);
         let moved = end > self.durable_offset;

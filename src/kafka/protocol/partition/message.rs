@@ -18,19 +18,21 @@ pub struct RequestId(pub u64);
 pub struct Settings {
     /// `min.insync.replicas` as configured; the effective value is capped by the replica count.
     pub min_isr: usize,
-    /// `hwm.gate`.
+    /// The min-ISR gate of the high watermark (`hwm.gate`).
     pub hwm_gate: HwmGate,
-    /// `isr.wait`.
+    /// Whether the leader waits for the controller to commit an ISR change (`isr.wait`).
     pub isr_wait: IsrWait,
-    /// `isr.expand`.
+    /// The rule by which followers rejoin the ISR (`isr.expand`).
     pub isr_expand: IsrExpand,
     /// How waiting produce requests are treated once the committed ISR is under min ISR.
     pub produce_under_min_isr: ProduceUnderMinIsr,
-    /// `replica.fetch.pipeline`; applies to a follower.
+    /// Whether a follower fetches again before its last append is durable
+    /// (`replica.fetch.pipeline`).
     pub fetch_pipeline: FetchPipeline,
-    /// `replica.serve.followers`; applies to a leader.
+    /// Whether a leader serves records to followers before or after its own sync
+    /// (`replica.serve.followers`).
     pub serve_followers: ServeFollowers,
-    /// `replica.lag.time.max.ms`.
+    /// How long a follower may lag before it is removed from the ISR (`replica.lag.time.max.ms`).
     pub lag_time_max: Duration,
     /// `replica.fetch.backoff.ms`: a follower's pause after a failed fetch.
     pub fetch_backoff: Duration,
@@ -65,9 +67,9 @@ pub struct PartitionMetadata {
     pub isr: Vec<BrokerId>,
     /// The leader, if any.
     pub leader: Option<BrokerId>,
-    /// Fences data-plane requests.
+    /// The leader epoch, which fences stale produce and fetch requests.
     pub leader_epoch: LeaderEpoch,
-    /// Compare-and-set token of AlterPartition.
+    /// The partition epoch, which AlterPartition uses as its compare-and-set token.
     pub partition_epoch: PartitionEpoch,
     /// The leader was elected uncleanly and has not yet reported recovery.
     pub recovering: bool,
@@ -80,11 +82,11 @@ pub enum Fetcher {
     Consumer,
     /// A follower reads up to the log end offset, and acknowledges by its fetch offset.
     Follower {
-        /// Its broker id.
+        /// The follower's broker id.
         id: BrokerId,
         /// The broker epoch in the request; `None` for -1.
         epoch: Option<BrokerEpoch>,
-        /// Its log start offset.
+        /// The follower's log start offset.
         log_start_offset: Offset,
     },
 }
@@ -131,9 +133,9 @@ pub struct IsrProposal {
 pub struct IsrCommitted {
     /// The partition's leader after the change.
     pub leader: Option<BrokerId>,
-    /// Its leader epoch.
+    /// The partition's leader epoch after the change.
     pub leader_epoch: LeaderEpoch,
-    /// Its partition epoch.
+    /// The partition epoch after the change.
     pub partition_epoch: PartitionEpoch,
     /// The committed ISR.
     pub isr: Vec<BrokerId>,
@@ -146,7 +148,8 @@ pub enum Input {
     Metadata(PartitionMetadata),
     /// Broker registrations changed; this is the complete new list.
     Peers(Vec<Peer>),
-    /// Topic or cluster settings changed. Does not re-evaluate the high watermark (L50).
+    /// Topic or cluster settings changed. This does not re-evaluate the high watermark (conformance
+    /// vector L50).
     Settings(Settings),
     /// Metadata and settings changed at the same offset of the metadata log.
     MetadataAndSettings(PartitionMetadata, Settings),
@@ -158,7 +161,7 @@ pub enum Input {
         acks: Acks,
         /// Records in the batch; at least 1.
         record_count: u32,
-        /// Set if the producer is idempotent.
+        /// The batch's sequence information, if the producer is idempotent.
         sequence: Option<Sequence>,
         /// When a waiting `acks=all` request times out.
         deadline: MonotonicTime,
@@ -172,7 +175,8 @@ pub enum Input {
         request: RequestId,
         /// The fetch parameters.
         fetch: Fetch,
-        /// A fetch with nothing to read is parked until then; at or before `now` never parks.
+        /// The time until which a fetch with nothing to read is parked. If it is not after `now`,
+        /// the fetch completes at once.
         deadline: MonotonicTime,
     },
     /// Cancels a parked fetch that the caller completes itself: another partition of the request
@@ -189,7 +193,7 @@ pub enum Input {
     IsrRefused {
         /// The proposal that was sent.
         proposal: IsrProposal,
-        /// Its error.
+        /// The controller's error code.
         error: ErrorCode,
     },
     /// Follower: a fetch response arrived from the leader with batches to append or none.
@@ -222,18 +226,18 @@ pub enum Input {
         /// Leader's log end offset.
         log_end_offset: Offset,
     },
-    /// The deadline passed.
+    /// The time returned by `deadline` has come.
     Tick,
 }
 
 /// The offsets and leader epoch of a fetched record batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct BatchSpan {
-    /// Offset of its first record.
+    /// The offset of the batch's first record.
     pub base_offset: Offset,
-    /// Offset after its last record.
+    /// The offset after the batch's last record.
     pub end_offset: Offset,
-    /// Leader epoch stamped into it.
+    /// The leader epoch in the batch's header.
     pub leader_epoch: LeaderEpoch,
 }
 
@@ -245,9 +249,9 @@ pub enum Output {
     Append {
         /// The produce request that holds the batch.
         request: RequestId,
-        /// The offset of its first record.
+        /// The offset of the batch's first record.
         base_offset: Offset,
-        /// The leader epoch to write into its header.
+        /// The leader epoch to write into the batch's header.
         leader_epoch: LeaderEpoch,
     },
     /// Send a produce response.
@@ -268,7 +272,7 @@ pub enum Output {
     HighWatermark(Offset),
     /// Send AlterPartition.
     ProposeIsr(IsrProposal),
-    /// Follower: append these leading batches of the response (the first `count`).
+    /// Follower: append the first `count` batches of the fetch response.
     AppendFetched {
         /// How many of the response's batches to append, from the first.
         count: usize,
@@ -299,7 +303,7 @@ pub enum Output {
 /// One partition of a fetch response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct FetchAnswer {
-    /// `None` unless the fetch failed.
+    /// The error code, which is `ErrorCode::None` unless the fetch failed.
     pub error: ErrorCode,
     /// First offset to send.
     pub offset: Offset,
@@ -309,12 +313,12 @@ pub struct FetchAnswer {
     pub high_watermark: Offset,
     /// The log start offset.
     pub log_start_offset: Offset,
-    /// Set when the logs diverge.
+    /// The diverging epoch and its end offset, if the fetcher's log diverges from this one.
     pub diverging: Option<(LeaderEpoch, Offset)>,
 }
 
 impl FetchAnswer {
-    /// Whether it has an error or a diverging epoch instead of records.
+    /// Returns whether the response has an error or a diverging epoch instead of records.
     pub fn has_failed(&self) -> bool {
         self.error != ErrorCode::None || self.diverging.is_some()
     }
@@ -333,15 +337,15 @@ pub struct FollowerFetch {
     pub durable_offset: Option<Offset>,
     /// Epoch of the last record held, if any.
     pub last_fetched_epoch: Option<LeaderEpoch>,
-    /// Own log start offset.
+    /// This replica's log start offset.
     pub log_start_offset: Offset,
     /// Do not send before this (back-off after an error).
     pub not_before: MonotonicTime,
 }
 
 impl FollowerFetch {
-    /// The fetch that a streaming leader anticipates once it has sent the batches up to `last`. It
-    /// acknowledges no more than this one.
+    /// Returns the fetch that a streaming leader anticipates once it has sent the batches up to
+    /// `last`. The new fetch acknowledges no more records than this one does.
     pub fn continued(self, last: &BatchSpan) -> FollowerFetch {
         FollowerFetch {
             offset: last.end_offset,

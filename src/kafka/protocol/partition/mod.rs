@@ -55,8 +55,8 @@ pub struct Partition {
     role: Role,
 }
 
-/// Only metadata changes the role. Any role may follow any other; leaving `Leader` fails all
-/// waiting requests with NOT_LEADER_OR_FOLLOWER.
+/// A replica's role, which only metadata changes. Any role may follow any other. Leaving `Leader`
+/// fails all waiting requests with NOT_LEADER_OR_FOLLOWER.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Role {
     /// No metadata has arrived yet.
@@ -171,7 +171,7 @@ impl Partition {
         }
     }
 
-    /// [`Input::FetchedFromLeader`], with borrowed batches.
+    /// Handles a fetch response like [`Input::FetchedFromLeader`], but borrows the batches.
     pub(crate) fn step_fetched(
         &mut self,
         now: MonotonicTime,
@@ -184,7 +184,7 @@ impl Partition {
         }
     }
 
-    /// The one place where roles change.
+    /// Applies the partition's new metadata. This is the only place where the role changes.
     fn apply_metadata(
         &mut self,
         now: MonotonicTime,

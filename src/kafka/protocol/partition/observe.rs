@@ -95,8 +95,8 @@ impl Partition {
         self.leading().is_some_and(|leader| leader.produces.await_commit())
     }
 
-    /// Whether a session's fetch may stay parked across requests. That of a follower outside the
-    /// ISR may not, because it joins only by fetching again.
+    /// Returns whether a session's fetch may stay parked across requests. The fetch of a follower
+    /// outside the ISR may not, because that follower can join only by fetching again.
     pub fn lets_stand(&self, fetcher: Fetcher) -> bool {
         self.leading().is_some_and(|leader| match fetcher {
             Fetcher::Consumer => true,

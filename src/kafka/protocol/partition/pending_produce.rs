@@ -15,7 +15,7 @@ pub(super) struct Waiter {
     pub(super) request: RequestId,
     /// First offset of the batch.
     pub(super) base_offset: Offset,
-    /// Offset after its last record.
+    /// The offset after the batch's last record.
     pub(super) end_offset: Offset,
     /// When an `acks=all` waiter times out.
     pub(super) deadline: MonotonicTime,
@@ -24,9 +24,9 @@ pub(super) struct Waiter {
 /// All waiting produces of a leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct PendingProduces {
-    /// `acks=1`, by end offset.
+    /// The `acks=1` requests, ordered by end offset.
     for_durable: VecDeque<Waiter>,
-    /// `acks=all`, by end offset.
+    /// The `acks=all` requests, ordered by end offset.
     for_committed: VecDeque<Waiter>,
     /// No `acks=all` waiter times out before this.
     earliest_deadline: Option<MonotonicTime>,
@@ -113,7 +113,8 @@ impl PendingProduces {
     }
 }
 
-/// Keeps offset order: a new batch goes last, but a duplicate may precede later batches.
+/// Inserts a waiter in offset order. A new batch goes last, but a duplicate may precede later
+/// batches.
 fn insert(waiters: &mut VecDeque<Waiter>, waiter: Waiter) {
     let is_last = waiters.back().is_none_or(|last| last.end_offset <= waiter.end_offset);
     if is_last {

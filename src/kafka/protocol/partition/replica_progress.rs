@@ -11,7 +11,7 @@ use crate::kafka::types::{BrokerEpoch, BrokerId, MonotonicTime, Offset};
 /// Broker epoch of a follower's last fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum FetchEpoch {
-    /// It has not fetched yet.
+    /// The follower has not fetched yet.
     Unseen,
     /// The fetch carried -1: the check against metadata is skipped.
     NotGiven,
@@ -21,20 +21,22 @@ pub(super) enum FetchEpoch {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct ReplicaProgress {
     pub(super) id: BrokerId,
-    /// The durable offset that its last fetch acknowledged; `None` before the first.
+    /// The durable offset that the follower's last fetch acknowledged; `None` before its first
+    /// fetch.
     pub(super) log_end_offset: Option<Offset>,
-    /// The highest that its current process has reported.
+    /// The highest log start offset that the follower's current process has reported.
     pub(super) log_start_offset: Offset,
-    /// Kept in step with the leader's `IsrState` so that the high watermark is one pass.
+    /// Whether the follower is in the maximal ISR. This is cached from the leader's `IsrState`, so
+    /// that computing the high watermark takes one pass.
     pub(super) in_maximal_isr: bool,
-    /// Broker epoch of its last fetch.
+    /// The broker epoch of the follower's last fetch.
     pub(super) fetch_epoch: FetchEpoch,
     /// The end of what followers could fetch, at this follower's last fetch. For a pipelined follower
     /// it is updated only once the follower has reached it.
     pub(super) leader_end_at_last_fetch: Option<Offset>,
     /// When `leader_end_at_last_fetch` was recorded.
     pub(super) last_fetch_time: Option<MonotonicTime>,
-    /// When it last had all of the leader's records; `None` counts as long ago.
+    /// When the follower last had all of the leader's records; `None` counts as long ago.
     pub(super) last_caught_up_time: Option<MonotonicTime>,
     /// The broker's registration.
     pub(super) peer: Option<Peer>,
@@ -59,8 +61,8 @@ impl ReplicaProgress {
         }
     }
 
-    /// The same leader starts a new epoch: the follower's offset stays valid, its fetch time does
-    /// not.
+    /// Handles a new leader epoch of the same leader. The follower's offset stays valid, but the
+    /// time of its last fetch does not.
     pub(super) fn continue_in_new_epoch(&mut self, leader_end: Offset) {
         self.leader_end_at_last_fetch = Some(leader_end);
         self.last_fetch_time = None;
@@ -87,7 +89,8 @@ impl ReplicaProgress {
         }
         let fetch_epoch = epoch.map_or(FetchEpoch::NotGiven, FetchEpoch::Given);
         if let Fetcher::Follower { log_start_offset, .. } = fetch.fetcher {
-            // A session repeats its fetch, which must not take back a later acknowledgement.
+            // A fetch session repeats an old fetch, which must not lower a log start offset that
+            // was acknowledged since.
             let is_same_log = fetch_epoch == self.fetch_epoch && self.log_start_offset <= offset;
             let known = if is_same_log { self.log_start_offset } else { Offset::ZERO };
             self.log_start_offset = log_start_offset.max(known);
@@ -102,7 +105,8 @@ impl ReplicaProgress {
         changed
     }
 
-    /// Whether it has all served records, or had them within the lag limit.
+    /// Returns whether the follower has all records that the leader serves, or had them within the
+    /// lag limit.
     pub(super) fn is_caught_up(
         &self,
         now: MonotonicTime,
@@ -113,8 +117,8 @@ impl ReplicaProgress {
             || self.last_caught_up_time.is_some_and(|at| now.since(at) <= lag_time_max)
     }
 
-    /// Whether it may join the ISR: the broker is active, and last fetched with its registered
-    /// epoch.
+    /// Returns whether the follower may join the ISR: its broker is active, and it last fetched
+    /// with its registered epoch.
     pub(super) fn is_eligible(&self) -> bool {
         let active = self.peer.filter(Peer::is_active);
         let Some(registered) = active.and_then(|peer| peer.epoch) else {
@@ -134,14 +138,15 @@ impl ReplicaProgress {
         asking.zip(registered).is_some_and(|(asking, registered)| asking < registered)
     }
 
-    /// Whether its last fetch had a newer broker epoch than the local metadata. The ISR change
-    /// caused by that registration is then not known here either.
+    /// Returns whether the follower's last fetch had a newer broker epoch than the local metadata.
+    /// If so, the leader has not yet seen the ISR change that this registration caused either.
     fn is_ahead_of_metadata(&self) -> bool {
         let registered = self.peer.and_then(|peer| peer.epoch);
         matches!((self.fetch_epoch, registered), (FetchEpoch::Given(last), Some(known)) if last > known)
     }
 
-    /// Its broker epoch for a proposal; `None` makes the controller skip the check.
+    /// Returns the follower's broker epoch for an ISR proposal. `None` makes the controller skip
+    /// the check.
     pub(super) fn proposed_epoch(&self) -> Option<BrokerEpoch> {
         match self.fetch_epoch {
             FetchEpoch::Unseen | FetchEpoch::NotGiven => None,
@@ -149,7 +154,7 @@ impl ReplicaProgress {
         }
     }
 
-    /// Its inputs to the high-watermark decision.
+    /// Returns the follower's inputs to the high-watermark decision.
     pub(super) fn end(
         &self,
         now: MonotonicTime,

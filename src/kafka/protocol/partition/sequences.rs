@@ -69,7 +69,7 @@ fn judge_after(
     }
 }
 
-/// The first batch of a producer, or of an epoch of it.
+/// Validates the first batch of a producer or of a new producer epoch, which must have sequence 0.
 fn begin(sequence: &Sequence) -> Result<Verdict, ErrorCode> {
     match sequence.base_sequence {
         0 => Ok(Verdict::Next),
@@ -77,20 +77,23 @@ fn begin(sequence: &Sequence) -> Result<Verdict, ErrorCode> {
     }
 }
 
-/// Deleted topic names that are remembered; the oldest go first.
+/// The maximum number of deleted topic names that are remembered. The oldest are forgotten first.
 const DELETED_TOPICS_MAX: usize = 10_000;
 
-/// Producers number their batches by topic name, so one that outlives a topic continues its sequence in
-/// the next topic of that name. This tells such producers from new ones, by their ids.
+/// Distinguishes producers that predate a topic's deletion from new ones, by their producer ids.
+///
+/// Producers number their batches by topic name, so one that outlives a topic continues its
+/// sequence in the next topic of that name.
 #[derive(Debug, Default)]
 pub(crate) struct DeletedTopics {
-    /// The first producer id that was unallocated at each deletion.
+    /// For each deleted topic's name, the first producer id that was unallocated at the deletion.
     first_new_ids: BTreeMap<String, i64>,
     latest: i64,
 }
 
 impl DeletedTopics {
-    /// Call before `record` is applied to `metadata`.
+    /// Notes a topic deletion or an ISR expansion in `record`. Call this before the record is
+    /// applied to `metadata`.
     pub(crate) fn observe(&mut self, metadata: &ClusterMetadata, record: &Record) {
         match record {
             Record::RemoveTopic { id } => {
@@ -105,8 +108,8 @@ impl DeletedTopics {
         }
     }
 
-    /// Call before `snapshot` replaces `metadata`. Any producer in the snapshot may be older than the
-    /// deletions.
+    /// Notes the topics that `snapshot` has deleted. Call this before it replaces `metadata`. Any
+    /// producer id allocated in the snapshot may be older than those deletions.
     pub(crate) fn observe_snapshot(
         &mut self,
         metadata: &ClusterMetadata,
@@ -115,7 +118,7 @@ impl DeletedTopics {
         for topic in metadata.topics().filter(|topic| snapshot.topic(topic.id).is_none()) {
             self.insert(&topic.name, snapshot.next_producer_id());
         }
-        // It may hide an ISR expansion.
+        // The snapshot may also hide an ISR expansion.
         self.latest = snapshot.next_producer_id();
     }
 
@@ -129,8 +132,11 @@ impl DeletedTopics {
         self.first_new_ids.insert(name.to_owned(), first_new_id);
     }
 
-    /// A new producer with a smaller id would be taken for an old one: of a deleted topic, or one that
-    /// a replica forgot when it restarted its log. Such a replica joins the ISR before it can lead.
+    /// Returns the smallest id that should be given to a new producer.
+    ///
+    /// A producer with a smaller id would be taken for one that wrote to a deleted topic, or for
+    /// one that a replica forgot when it restarted its log. Such a replica must join the ISR before
+    /// it can lead, so this id advances at every ISR expansion.
     pub(crate) fn first_new_id(&self) -> i64 {
         self.latest
     }

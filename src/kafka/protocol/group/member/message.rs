@@ -15,12 +15,12 @@ pub struct RequestId(pub u64);
 /// One of a member's connections to its coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Connection {
-    /// JoinGroup and SyncGroup, whose responses wait for other members; also
+    /// The connection for JoinGroup and SyncGroup, whose responses wait for other members, and for
     /// ConsumerGroupHeartbeat.
     Rounds,
-    /// OffsetCommit, whose response waits for an append.
+    /// The connection for OffsetCommit, whose response waits for an append.
     Commits,
-    /// Heartbeat, LeaveGroup and OffsetFetch, whose responses are immediate.
+    /// The connection for Heartbeat, LeaveGroup and OffsetFetch, whose responses are immediate.
     Heartbeats,
 }
 
@@ -37,14 +37,14 @@ pub enum Request {
     Reconcile(Reconcile),
     /// Leaves the group. Static members never send it.
     LeaveGroup(MemberId),
-    /// Next offset to read, per partition.
+    /// Commits the next offset to read for each partition.
     OffsetCommit(Membership, Vec<(GroupPartition, Offset)>),
     /// Gets the committed offsets of these partitions.
     OffsetFetch(Vec<GroupPartition>),
 }
 
 impl Request {
-    /// The connection to send it on.
+    /// Returns the connection on which to send this request.
     pub fn connection(&self) -> Connection {
         match self {
             Request::JoinGroup(_) | Request::SyncGroup(_) | Request::Reconcile(_) => {
@@ -65,7 +65,7 @@ pub struct Membership {
     pub member: MemberId,
     /// `group.instance.id` of a static member.
     pub instance_id: Option<Arc<str>>,
-    /// The newest generation it has received.
+    /// The newest generation that the member has received.
     pub generation: Generation,
 }
 
@@ -76,9 +76,9 @@ pub struct JoinGroup {
     pub member: Option<MemberId>,
     /// `group.instance.id` of a static member.
     pub instance_id: Option<Arc<str>>,
-    /// As in [`Settings`](super::Settings).
+    /// The session timeout from the member's [`Settings`](super::Settings).
     pub session_timeout: Duration,
-    /// As in [`Settings`](super::Settings).
+    /// The rebalance timeout from the member's [`Settings`](super::Settings).
     pub rebalance_timeout: Duration,
     /// The offered protocols in order of preference. The first determines the protocol type.
     pub protocols: Vec<(EmbeddedProtocol, Subscription)>,
@@ -109,23 +109,23 @@ pub struct Reconcile {
 pub enum Answer {
     /// The response to [`Request::JoinGroup`].
     JoinGroup(Result<Joined, JoinRefused>),
-    /// To [`Request::SyncGroup`]. Empty bytes are an empty assignment; malformed bytes are
-    /// [`ErrorCode::InconsistentGroupProtocol`].
+    /// The response to [`Request::SyncGroup`]. The caller decodes empty bytes as an empty
+    /// assignment, and malformed bytes as [`ErrorCode::InconsistentGroupProtocol`].
     SyncGroup(Result<Assignment, ErrorCode>),
     /// The response to [`Request::Heartbeat`].
     Heartbeat {
-        /// Its error code.
+        /// The response's error code.
         error: ErrorCode,
         /// The tagged field `Joined`: the in-flight JoinGroup has reached the coordinator.
         joined: bool,
     },
-    /// To [`Request::Reconcile`].
+    /// The response to [`Request::Reconcile`].
     Reconcile(Result<reconcile::HeartbeatResult, ErrorCode>),
-    /// To [`Request::LeaveGroup`].
+    /// The response to [`Request::LeaveGroup`].
     LeaveGroup(ErrorCode),
-    /// To [`Request::OffsetCommit`], for each partition.
+    /// The response to [`Request::OffsetCommit`], with an error code for each partition.
     OffsetCommit(Vec<(GroupPartition, ErrorCode)>),
-    /// To [`Request::OffsetFetch`]; `None` for a partition without a committed offset.
+    /// The response to [`Request::OffsetFetch`]. A partition without a committed offset has `None`.
     OffsetFetch(Result<Vec<(GroupPartition, Option<Offset>)>, ErrorCode>),
 }
 
@@ -151,6 +151,6 @@ pub struct Joined {
 pub struct JoinRefused {
     /// The error code.
     pub error: ErrorCode,
-    /// With MEMBER_ID_REQUIRED: the id to rejoin with.
+    /// The member id to rejoin with, if the error is MEMBER_ID_REQUIRED.
     pub member: Option<MemberId>,
 }

@@ -1,5 +1,5 @@
-//! OffsetFetch and OffsetCommit. At most one request of each kind is in flight. Source:
-//! spec/rebalancing.md 6.1, 6.2 step 3.
+//! A member's OffsetFetch and OffsetCommit requests. At most one request of each kind is in flight.
+//! Source: spec/rebalancing.md 6.1, 6.2 step 3.
 
 use std::collections::BTreeMap;
 
@@ -40,8 +40,8 @@ impl Offsets {
         self.fetch = None;
     }
 
-    /// Unblocks commits. An in-flight OffsetFetch is discarded, because it may date from an earlier
-    /// ownership of the partition.
+    /// Unblocks commits when a new assignment is applied. An in-flight OffsetFetch is discarded,
+    /// because it may date from an earlier ownership of the partition.
     pub(super) fn on_assignment(&mut self, now: MonotonicTime) {
         if std::mem::take(&mut self.refused) {
             self.commit_at = Some(now);
@@ -60,7 +60,8 @@ impl Offsets {
         if self.commit.is_some() || self.refused || partitions.is_empty() {
             return None;
         }
-        // The final commit of a revoked partition delays the rebalance, so it is sent at once.
+        // The rebalance waits for the final commit of a revoked partition, so that commit is sent
+        // at once.
         let planned = self.commit_at.filter(|_| !partitions.waits_for_commit());
         Some(planned.max(self.retry_at).unwrap_or(MonotonicTime::ZERO))
     }

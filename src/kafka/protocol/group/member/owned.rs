@@ -16,6 +16,8 @@ struct Owned {
     committed: Option<Offset>,
 }
 
+/// The stage of an owned partition, with these transitions:
+///
 /// ```text
 /// Waiting -> Fetching: all revocations are complete
 /// Fetching -> Running: its committed offset is known
@@ -26,11 +28,11 @@ struct Owned {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// Starts once all revoked partitions are released.
+    /// The partition will start once all revoked partitions are released.
     Waiting,
-    /// Waiting for its committed offset.
+    /// The member is waiting for the partition's committed offset.
     Fetching,
-    /// The caller is processing it.
+    /// The caller is processing the partition.
     Running,
     /// The caller finishes the records it has taken, and takes no more.
     Draining,
@@ -38,6 +40,8 @@ enum Stage {
     Drained,
 }
 
+/// The partitions that a member owns.
+///
 /// Invariant: `processed` and `committed` never decrease while a partition is owned.
 #[derive(Clone, Debug, Default)]
 pub(super) struct OwnedPartitions {
@@ -85,7 +89,8 @@ impl OwnedPartitions {
         }
     }
 
-    /// Restarts those of `assigned` that were drained but whose final commit failed.
+    /// Restarts the partitions in `assigned` that were drained but are still owned because their
+    /// final commit failed.
     pub(super) fn resume(&mut self, assigned: &[GroupPartition], out: &mut Vec<Output>) {
         for partition in assigned {
             let Some(owned) = self.partitions.get_mut(partition) else { continue };
@@ -197,8 +202,10 @@ impl OwnedPartitions {
 }
 
 impl Owned {
+    /// Returns whether the partition has processed records that are not committed.
+    ///
     /// A late response to a commit from an earlier ownership can put `committed` ahead of
-    /// `processed`. Committing then would move the offset backwards.
+    /// `processed`. That does not count, because committing would then move the offset backwards.
     fn is_dirty(&self) -> bool {
         self.processed > self.committed
     }

@@ -13,11 +13,11 @@ use crate::kafka::types::MonotonicTime;
 pub(super) struct Planning {
     /// One assignor per offered protocol.
     leaders: Vec<GroupLeader>,
-    /// This member led the last rebalance.
+    /// Whether this member was the group leader in the last rebalance.
     leads: bool,
     /// The partitions of the subscribed topics, sorted; `None` before the first metadata.
     partitions: Option<Vec<GroupPartition>>,
-    /// The partitions have changed since the last assignment was computed.
+    /// Whether the partitions have changed since the last assignment was computed.
     has_changed: bool,
 }
 
@@ -31,7 +31,8 @@ impl Planning {
         }
     }
 
-    /// Whether the partitions are known. Any member that joins may become leader and need them.
+    /// Returns whether the subscribed partitions are known. A member may join only then, because it
+    /// may become the leader and need them.
     pub(super) fn can_begin(&self) -> bool {
         self.partitions.is_some()
     }

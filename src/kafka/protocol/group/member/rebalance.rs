@@ -29,15 +29,15 @@ pub(super) struct Rebalance {
     phase: Phase,
     /// When to rejoin; `None` if there is no reason to.
     join_at: Option<MonotonicTime>,
-    /// The rebalance that the group leader scheduled. Kept until the next assignment is applied, as
-    /// a hint for a new leader.
+    /// The time of the rebalance that the group leader scheduled. It is kept until the next
+    /// assignment is applied, so that the member can report it to a new leader.
     timer: Option<MonotonicTime>,
     planning: Planning,
     /// The partitions that an eager member revoked before joining.
     previously_owned: Vec<GroupPartition>,
     /// The number of applied assignments, to recognise heartbeats sent before the latest.
     applied_count: u64,
-    /// Other members are revoking, so a follow-up rebalance is expected.
+    /// Whether a follow-up rebalance is expected because other members are revoking partitions.
     expects_followup: bool,
 }
 
@@ -99,7 +99,8 @@ impl Rebalance {
         self.join_at = Some(self.join_at.map_or(at, |planned| planned.min(at)));
     }
 
-    /// Schedules a rejoin, unless a rebalance is under way, whose result supersedes the reason.
+    /// Schedules a rejoin at `at`. Does nothing if a rebalance is already under way, because that
+    /// one makes the rejoin unnecessary.
     pub(super) fn join_soon(&mut self, at: MonotonicTime) {
         if self.is_idle() {
             self.join_at(at);
@@ -131,9 +132,11 @@ impl Rebalance {
         }
     }
 
-    /// Aborts the rebalance, since in-flight requests will get no response. The next coordinator
-    /// cannot confirm an assignment either: while loading, it accepts every heartbeat, even of an
-    /// old generation.
+    /// Aborts the rebalance after the coordinator was lost, since in-flight requests will get no
+    /// response.
+    ///
+    /// The next coordinator cannot confirm an assignment either: while it loads, it accepts every
+    /// heartbeat, even of an old generation.
     pub(super) fn coordinator_lost(&mut self, lease: &mut Lease, now: MonotonicTime) {
         if !self.is_idle() {
             self.fail(lease, now);
@@ -174,7 +177,8 @@ impl Member {
         self.rebalance.expects_followup = false;
     }
 
-    /// A member that offers any eager protocol must assume that it will be selected.
+    /// Revokes all partitions before a join. A member that offers any eager protocol does this,
+    /// because that protocol may be selected.
     fn revoke_all(&mut self, out: &mut Vec<Output>) {
         if self.offsets.is_refused() {
             // The remaining offsets cannot be committed, because the member missed a generation.
@@ -369,7 +373,8 @@ impl Member {
     }
 }
 
-/// Kafka's assignments list no revocations: owned partitions that are not assigned are revoked.
+/// Fills in the revocation list, which Kafka's assignments lack: every owned partition that is no
+/// longer assigned is revoked.
 fn add_revocations<'a>(
     owned: impl Iterator<Item = &'a GroupPartition>,
     assignment: &mut Assignment,

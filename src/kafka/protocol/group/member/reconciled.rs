@@ -19,7 +19,7 @@ pub(super) struct Reconciled {
     next: MonotonicTime,
     /// The end of the retry back-off.
     retry_at: MonotonicTime,
-    /// The leave heartbeat has been sent; no other follows.
+    /// Whether the leave heartbeat has been sent. No other heartbeat follows it.
     has_left: bool,
 }
 
@@ -28,9 +28,9 @@ struct Beat {
     request: RequestId,
     sent: MonotonicTime,
     owned: Vec<GroupPartition>,
-    /// A revocation was in progress when it was sent.
+    /// Whether a revocation was in progress when the heartbeat was sent.
     is_revoking: bool,
-    /// A full heartbeat became necessary after this one was sent, and is still needed.
+    /// Whether a full heartbeat became necessary after this one was sent, and so is still needed.
     is_outdated: bool,
 }
 
@@ -47,7 +47,8 @@ impl Reconciled {
         }
     }
 
-    /// A change forces a full heartbeat, which makes the coordinator look up the partitions.
+    /// Updates the partitions of the subscribed topics. A change forces a full heartbeat, which
+    /// makes the coordinator look up the partitions.
     pub(super) fn take_partitions(&mut self, partitions: Vec<GroupPartition>) {
         if self.partitions != partitions {
             self.partitions = partitions;
@@ -75,8 +76,8 @@ impl Reconciled {
         self.in_flight.as_ref().map(|beat| beat.sent)
     }
 
-    /// When the next heartbeat is due. Other members wait for revoked partitions, so an ownership
-    /// change is reported at once, but only after all revocations are complete.
+    /// Returns when the next heartbeat is due. Other members wait for revoked partitions, so a
+    /// change of ownership is reported as soon as all revocations are complete.
     pub(super) fn next_heartbeat(
         &self,
         partitions: &super::owned::OwnedPartitions,
@@ -122,7 +123,8 @@ pub(super) fn heartbeat_if_due(member: &mut Member, now: MonotonicTime, out: &mu
     let epoch = member.known.map_or(reconcile::JOINS, |known| known.0);
     let heartbeat = reconciled.heartbeat(settings, epoch, has_changed.then(|| owned.clone()));
     let topics = is_full.then(|| settings.topics.clone());
-    // Keeps members that join together from heartbeating in lockstep.
+    // The pause after a full heartbeat differs between members, which keeps those that join
+    // together from heartbeating in lockstep.
     let pause = if is_full { settings.heartbeat_phase } else { settings.heartbeat_interval };
     let request = member.send(Request::Reconcile(Reconcile { heartbeat, topics }), out);
     let is_revoking = member.partitions.is_releasing();
@@ -170,7 +172,8 @@ fn apply(
     out: &mut Vec<Output>,
 ) {
     let generation = Generation(response.epoch);
-    // "Unchanged" means nothing without an applied assignment.
+    // A response without an assignment means "unchanged". Ignore it if no assignment is applied
+    // yet, or if the epoch is unchanged too.
     if response.assignment.is_none() && member.applied.is_none_or(|applied| applied == generation) {
         return;
     }

@@ -4,8 +4,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 
-/// The assignment with the fewest moves in which loads differ by at most one. `kept` is each
-/// partition's current owner; the result is its target.
+/// Returns each partition's target member, such that loads differ by at most one and the fewest
+/// partitions move. `kept` holds each partition's current owner.
 pub(in crate::kafka::protocol::group) fn sticky(
     kept: &[Option<usize>],
     member_count: usize,
@@ -25,8 +25,8 @@ pub(in crate::kafka::protocol::group) fn sticky(
     targets.into_iter().map(|target| target.unwrap_or_else(|| places.take())).collect()
 }
 
-/// How many partitions each member may keep: the even share, plus one for the most loaded members
-/// until the remainder is used up.
+/// Returns how many partitions each member may keep: the partition count divided by the member
+/// count, plus one for the most loaded members until the remainder is used up.
 fn caps(kept: &[Option<usize>], member_count: usize) -> Vec<usize> {
     let (share, extra) = (kept.len() / member_count, kept.len() % member_count);
     let mut claims = vec![0usize; member_count];
@@ -47,7 +47,8 @@ fn caps(kept: &[Option<usize>], member_count: usize) -> Vec<usize> {
 struct Recipients {
     share: usize,
     below: BinaryHeap<Reverse<(usize, usize)>>,
-    /// Members at the even share once none is below it, by descending id.
+    /// The members that will have exactly the base count of partitions once none has fewer, by
+    /// descending id. Each may take one partition of the remainder.
     at_share: Vec<usize>,
 }
 
@@ -61,7 +62,8 @@ fn recipients_below(loads: &[usize], share: usize) -> Recipients {
 }
 
 impl Recipients {
-    /// The least loaded member below the even share; after those, each member at the share once.
+    /// Returns the member that receives the next partition: the least loaded one below the base
+    /// count or, when none is left, each member at the base count once.
     fn take(&mut self) -> usize {
         let Some(Reverse((load, member))) = self.below.pop() else {
             return self.at_share.pop().expect("shares add up to all partitions");
@@ -73,7 +75,8 @@ impl Recipients {
     }
 }
 
-/// Contiguous blocks in order of member ids. The first members take the remainder.
+/// Yields each partition's member, in contiguous blocks in order of member ids. The first members
+/// take the remainder.
 pub(super) fn range(partition_count: usize, member_count: usize) -> impl Iterator<Item = usize> {
     let (share, extra) = (partition_count / member_count, partition_count % member_count);
     (0..member_count)
@@ -88,7 +91,7 @@ pub(super) struct Loads {
 }
 
 impl Loads {
-    /// `member_count` must be at least 1.
+    /// Counts the partitions of each member in `holders`. `member_count` must be at least 1.
     pub(super) fn count(holders: &[Option<usize>], member_count: usize) -> Loads {
         let mut loads = vec![0; member_count];
         for &member in holders.iter().flatten() {

@@ -8,11 +8,11 @@ use crate::kafka::types::PartitionId;
 /// The ownership of one partition. Members are numbered in order of their ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Claim {
-    /// No member claims it.
+    /// No member claims the partition.
     Nobody,
-    /// This member owns it. Any other claims are from older generations.
+    /// This member owns the partition. Any other claims are from older generations.
     Valid(usize),
-    /// Several members claim it with the same generation, so none keeps it.
+    /// Several members claim the partition with the same generation, so none keeps it.
     Contested,
 }
 
@@ -21,14 +21,15 @@ pub(super) enum Claim {
 pub(super) struct Claims {
     /// The outcome for each partition.
     pub(super) outcomes: Vec<Claim>,
-    /// By member: the partitions that it claims, each once, ascending.
+    /// For each member, the indexes of the partitions that it claims, ascending and without
+    /// duplicates.
     pub(super) by_member: Vec<Vec<usize>>,
-    /// By member: claimed partitions that no longer exist.
+    /// For each member, the partitions that it claims but that no longer exist.
     pub(super) gone: Vec<Vec<GroupPartition>>,
 }
 
 impl Claims {
-    /// `members` must be sorted by id and `partitions` ascending.
+    /// Decides who owns each partition. `members` must be sorted by id and `partitions` ascending.
     pub(super) fn resolve(partitions: &[GroupPartition], members: &[&Subscription]) -> Claims {
         let mut best = vec![(None, Claim::Nobody); partitions.len()];
         let mut by_member = Vec::with_capacity(members.len());
@@ -60,7 +61,8 @@ impl Claims {
     }
 }
 
-/// Splits `owned` into sorted, distinct indexes into `partitions`, and those not in it.
+/// Returns the sorted, distinct indexes in `partitions` of the `owned` partitions, and the owned
+/// partitions that are not in that list.
 fn known(
     partitions: &[GroupPartition],
     owned: &[GroupPartition],
@@ -97,7 +99,8 @@ fn position(
     near.or_else(|| partitions.binary_search(partition).ok())
 }
 
-/// The newest generation wins. A claim without a generation is the oldest.
+/// Merges a member's claim into the best claim so far. The newest generation wins, and a claim
+/// without a generation counts as the oldest.
 fn claim(best: &mut (Option<Generation>, Claim), member: usize, generation: Option<Generation>) {
     match best.1 {
         Claim::Valid(_) | Claim::Contested if generation < best.0 => {}

@@ -13,7 +13,7 @@ use crate::kafka::types::MonotonicTime;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum PreviousOwner {
     Member(MemberId),
-    /// It was lost before this member became group leader.
+    /// The partition was lost before this member became group leader.
     Unknown,
 }
 
@@ -31,14 +31,14 @@ pub(super) struct Memory {
     deadline: Option<MonotonicTime>,
     /// Members that owned nothing in some rebalance during the delay.
     candidates: Vec<MemberId>,
-    /// The delay is the initial delay of a new group.
+    /// Whether the delay is the initial delay of a new group.
     forming: bool,
 }
 
 /// The inputs of one rebalance.
 pub(super) struct Inputs<'a> {
     pub(super) now: MonotonicTime,
-    /// Sorted by member id.
+    /// The ids of the group's members, sorted.
     pub(super) members: &'a [&'a MemberId],
     pub(super) partitions: &'a [GroupPartition],
     pub(super) claims: &'a Claims,
@@ -48,7 +48,7 @@ pub(super) struct Inputs<'a> {
 
 /// The outcome for unowned partitions.
 pub(super) struct Decision {
-    /// By partition: its valid claimant, or the member it is returned to.
+    /// For each partition, the member that validly claims it or to which it is returned.
     pub(super) kept: Vec<Option<usize>>,
     /// The partitions that remain deferred.
     waiting: Vec<Bundle>,
@@ -58,14 +58,14 @@ pub(super) struct Decision {
     forming: bool,
 }
 
-/// The lost partitions of one origin.
+/// The lost partitions that had the same previous owner.
 struct Bundle {
     origin: PreviousOwner,
     partitions: Vec<usize>,
 }
 
 impl Decision {
-    /// By partition: whether it is deferred.
+    /// Returns, for each partition, whether it is deferred.
     pub(super) fn deferred(&self) -> Vec<bool> {
         let mut deferred = vec![false; self.kept.len()];
         for &partition in self.waiting.iter().flat_map(|bundle| &bundle.partitions) {
@@ -74,7 +74,8 @@ impl Decision {
         deferred
     }
 
-    /// The state to keep, given the final `owners`.
+    /// Returns the state to remember for the next rebalance, given each partition's final owner in
+    /// `owners`.
     pub(super) fn memory(self, round: &Inputs<'_>, owners: &[Option<usize>]) -> Memory {
         let member = |owner: &Option<usize>| {
             owner.map(|member| PreviousOwner::Member(round.members[member].clone()))
@@ -178,7 +179,8 @@ fn lost_since(round: &Inputs<'_>, memory: &Memory) -> Vec<Bundle> {
     before.into_iter().chain(by_origin).map(bundle).collect()
 }
 
-/// A new group leader knows neither which partitions are lost nor who owned them.
+/// Returns the partitions that a new group leader treats as lost. It cannot tell lost partitions
+/// from new ones, so `rule.on_state_loss` decides for all unowned partitions.
 fn lost_before(rule: &Deferral, round: &Inputs<'_>) -> Vec<Bundle> {
     let anybody_owns = (0..round.members.len()).any(|member| !round.claims.is_idle(member));
     let partitions: Vec<usize> = unowned(round).collect();
@@ -214,7 +216,7 @@ fn hand_out(kept: &mut [Option<usize>], lost: &[Bundle], recipients: &[usize]) {
     }
 }
 
-/// Members presumed to be returning: they are new and own nothing.
+/// Returns the members that are presumed to be returning: those that are new and own nothing.
 fn returned(round: &Inputs<'_>, last: Option<&Memory>) -> Vec<usize> {
     let is_new = |member: usize| {
         last.is_none_or(|memory| memory.members.binary_search(round.members[member]).is_err())
@@ -223,7 +225,8 @@ fn returned(round: &Inputs<'_>, last: Option<&Memory>) -> Vec<usize> {
     idle.filter(|&member| is_new(member)).collect()
 }
 
-/// Gives each of `returned` one bundle, oldest first, and returns the remaining bundles.
+/// Gives each member in `returned` the lost partitions of one previous owner, longest departed
+/// first. Returns the remaining bundles.
 fn give_back(kept: &mut [Option<usize>], mut lost: Vec<Bundle>, returned: &[usize]) -> Vec<Bundle> {
     let left = lost.split_off(returned.len().min(lost.len()));
     for (bundle, &member) in lost.iter().zip(returned) {

@@ -45,7 +45,7 @@ struct Memory {
 
 /// The target assignment of a cooperative rebalance.
 struct Plan {
-    /// By partition: its target member; `None` if deferred.
+    /// For each partition, its target member, or `None` if it is deferred.
     targets: Vec<Option<usize>>,
     /// The time of the scheduled rebalance.
     timer: Option<MonotonicTime>,
@@ -57,7 +57,7 @@ impl GroupLeader {
         GroupLeader { offer, memories: Vec::new() }
     }
 
-    /// The protocol and policy that it runs.
+    /// Returns the protocol and policy that this assignor runs.
     pub fn offer(&self) -> &Offer {
         &self.offer
     }
@@ -171,8 +171,9 @@ impl Policy {
     }
 }
 
-/// The end of the delay for a new group leader: the earliest that any member reports with
-/// `delay_hint`, otherwise its own.
+/// Returns the end of the delay as a new group leader learns it from the subscriptions. With
+/// `delay_hint` this is the earliest that any member reports, and otherwise the one that the leader
+/// itself reports.
 fn reported_deadline(
     rule: &Deferral,
     now: MonotonicTime,

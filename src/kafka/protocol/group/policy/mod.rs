@@ -74,7 +74,7 @@ pub enum StateLoss {
     AssignNow,
 }
 
-/// How fast partitions move.
+/// The rate at which the incremental policy moves partitions between members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pace {
     /// The maximum number of partitions moved per rebalance; at least 1.
@@ -88,8 +88,8 @@ pub struct Pace {
 pub struct Offer {
     /// The protocol.
     pub protocol: EmbeddedProtocol,
-    /// Must be eager if and only if the protocol is. Delays need
-    /// [`EmbeddedProtocol::Cooperative2`].
+    /// The assignment policy. It must be eager if and only if the protocol is, and a policy with
+    /// delays needs [`EmbeddedProtocol::Cooperative2`].
     pub policy: Policy,
     /// The cap of the exponential back-off between consecutive revoking rebalances; `None` disables
     /// it. Cooperative policies only.

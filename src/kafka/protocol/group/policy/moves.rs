@@ -15,15 +15,16 @@ const BACKOFF_BASE_MS: u64 = 40;
 /// The progress of incremental moves.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Moves {
-    /// The previous rebalance revoked partitions, and this one assigns them.
+    /// Whether the previous rebalance revoked partitions, which this one assigns.
     moved: bool,
     /// The earliest time of the next move.
     next: Option<MonotonicTime>,
 }
 
 impl Moves {
-    /// Assigns the partitions that `kept` leaves open, then makes the moves that `pace` allows now.
-    /// `outcomes` shows which partitions are owned and would need a revocation.
+    /// Assigns the partitions that have no owner in `kept`, then makes the moves that `pace` allows
+    /// now. Returns each partition's target member. `outcomes` shows which partitions are owned and
+    /// would need a revocation.
     pub(super) fn place(
         &mut self,
         now: MonotonicTime,
@@ -52,8 +53,9 @@ impl Moves {
     }
 }
 
-/// Assigns unowned partitions to the least loaded members. Those reserved for a returning member
-/// are redirected too while it has at least two more than another.
+/// Assigns unowned partitions to the least loaded members. A partition reserved for a returning
+/// member also goes to the least loaded member, if the returning one has at least two partitions
+/// more.
 fn place_unowned(outcomes: &[Claim], kept: &[Option<usize>], loads: &mut Loads) -> Vec<usize> {
     let place = |target: &Option<usize>| target.unwrap_or_else(|| loads.place());
     let mut targets: Vec<usize> = kept.iter().map(place).collect();
@@ -109,9 +111,9 @@ pub(super) struct Backoff {
 /// Whether a rebalance may revoke.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Pause {
-    /// It may revoke now.
+    /// The rebalance may revoke now.
     Over,
-    /// It must not revoke before this time.
+    /// No rebalance may revoke before this time.
     Until(MonotonicTime),
 }
 

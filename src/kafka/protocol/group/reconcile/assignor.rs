@@ -13,9 +13,9 @@ pub(crate) enum Assignor {
 
 /// A topic with at least one subscriber.
 pub(super) struct Topic {
-    /// Ascending.
+    /// The numbers of the members that subscribe to the topic, ascending.
     pub(super) subscribers: Vec<usize>,
-    /// The previous target of each partition, if it still subscribes.
+    /// The previous target member of each partition, if that member still subscribes to the topic.
     pub(super) kept: Vec<Option<usize>>,
 }
 
@@ -52,8 +52,8 @@ fn uniform(topics: &[Topic], member_count: usize) -> Vec<usize> {
     }
     let mut loads = vec![0_usize; member_count];
     targets.iter().flatten().for_each(|&member| loads[member] += 1);
-    // The first pass only places what is free. Each later move lowers the sum of squared loads, so
-    // the loop ends.
+    // The first pass only assigns partitions that have no target. Each later move lowers the sum of
+    // squared loads, so the loop ends.
     let mut may_move = false;
     loop {
         let mut has_moved = false;

@@ -40,18 +40,19 @@ pub struct GroupTimeouts {
 #[doc(hidden)]
 pub use self::GroupTimeouts as Patience;
 
-/// ConsumerGroupHeartbeat.
+/// A ConsumerGroupHeartbeat request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Heartbeat {
     /// The member id, chosen by the member.
     pub member: MemberId,
     /// The member epoch; 0 to join, -1 to leave.
     pub epoch: i32,
-    /// The partitions it owns; `None` if unchanged.
+    /// The partitions that the member owns; `None` if unchanged.
     pub owned: Option<Vec<GroupPartition>>,
-    /// A full heartbeat: all fields are set, and the response must include the assignment.
+    /// Whether this is a full heartbeat, in which all fields are set and whose response must
+    /// include the assignment.
     pub is_full: bool,
-    /// Its timeouts; `None` if unchanged.
+    /// The member's session and rebalance timeouts; `None` if unchanged.
     pub patience: Option<GroupTimeouts>,
 }
 
@@ -70,18 +71,19 @@ pub use self::HeartbeatResult as Told;
 /// A member's reconciliation state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// It has its whole target assignment for its epoch.
+    /// The member has its whole target assignment for its epoch.
     Stable,
-    /// It must revoke partitions by this deadline.
+    /// The member must revoke partitions by this deadline.
     Unrevoked(MonotonicTime),
-    /// Other members still own some of its target partitions.
+    /// Other members still own some of this member's target partitions.
     Unreleased,
 }
 
 #[derive(Clone, Debug)]
 struct Member {
     epoch: i32,
-    /// Still accepted, because the response with the new epoch may have been lost.
+    /// The member's previous epoch. It is still accepted, because the response with the new epoch
+    /// may have been lost.
     previous_epoch: i32,
     state: State,
     patience: GroupTimeouts,
@@ -91,13 +93,14 @@ struct Member {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct PartitionState {
-    /// False once deleted or unsubscribed. The entry stays until its holder releases it.
+    /// False once the partition is deleted or no longer subscribed. The entry stays until its
+    /// holder releases it.
     exists: bool,
-    /// Its member in the target assignment.
+    /// The member that gets the partition in the target assignment.
     target: Option<MemberId>,
-    /// The member it is assigned to, until that acknowledges a revocation.
+    /// The member that the partition is assigned to, until that member acknowledges a revocation.
     holder: Option<MemberId>,
-    /// Its revocation is pending.
+    /// Whether the holder has been told to revoke the partition and has not yet acknowledged that.
     is_revoked: bool,
 }
 
@@ -133,7 +136,7 @@ impl Group {
         }
     }
 
-    /// Returns whether they have changed.
+    /// Replaces the set of existing partitions, and returns whether it has changed.
     fn replace_partitions(&mut self, partitions: &[GroupPartition]) -> bool {
         let existing = self.places.iter().filter(|(_, place)| place.exists);
         if existing.map(|(partition, _)| partition).eq(partitions) {

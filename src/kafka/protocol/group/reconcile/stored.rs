@@ -9,11 +9,11 @@ use crate::kafka::types::MonotonicTime;
 /// A KIP-848 group in the offsets topic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoredGroup {
-    /// See [`Group::epoch`].
+    /// The group epoch; see [`Group::epoch`].
     pub epoch: i32,
-    /// Sorted by member id.
+    /// The members, sorted by member id.
     pub members: Vec<StoredMember>,
-    /// Sorted by partition.
+    /// The partitions, sorted.
     pub partitions: Vec<StoredPartition>,
 }
 
@@ -26,7 +26,7 @@ pub struct StoredMember {
     pub epoch: i32,
     /// The previous member epoch.
     pub previous_epoch: i32,
-    /// Its timeouts.
+    /// The member's session and rebalance timeouts.
     pub patience: GroupTimeouts,
 }
 
@@ -35,11 +35,11 @@ pub struct StoredMember {
 pub struct StoredPartition {
     /// The partition.
     pub partition: GroupPartition,
-    /// Its member in the target assignment.
+    /// The member that gets the partition in the target assignment.
     pub target: Option<usize>,
-    /// The member it is currently assigned to.
+    /// The member that the partition is currently assigned to.
     pub holder: Option<usize>,
-    /// Its revocation is pending.
+    /// Whether the holder has been told to revoke the partition and has not yet acknowledged that.
     pub is_revoked: bool,
 }
 

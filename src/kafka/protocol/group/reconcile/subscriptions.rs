@@ -11,7 +11,8 @@ use crate::kafka::protocol::group::topics::Topics;
 use crate::kafka::protocol::group::{GroupPartition, MemberId};
 use crate::kafka::types::{ErrorCode, MonotonicTime};
 
-/// Limits the compiled size of a pattern, and with it the time that matching takes.
+/// The maximum compiled size of a subscription's regular expression, in bytes. This also bounds the
+/// time that matching takes.
 const PATTERN_BYTES_MAX: usize = 256 << 10;
 
 /// A member's settings. In a heartbeat, `None` leaves a field as it is.
@@ -21,7 +22,7 @@ pub(crate) struct Subscription {
     /// A regular expression that must match a whole topic name.
     pub(crate) pattern: Option<Arc<str>>,
     pub(crate) assignor: Option<Assignor>,
-    /// `group.instance.id`.
+    /// The `group.instance.id` of a static member.
     pub(crate) instance: Option<Arc<str>>,
 }
 
@@ -29,7 +30,8 @@ impl Subscription {
     pub(crate) fn regex(&self) -> Result<Option<Regex>, regex_lite::Error> {
         let Some(pattern) = &self.pattern else { return Ok(None) };
         let compile = |text: &str| RegexBuilder::new(text).size_limit(PATTERN_BYTES_MAX).build();
-        // Alone first: the anchoring group would make `)(` valid.
+        // Compile the pattern by itself first, because the anchoring group would make an invalid
+        // one such as `)(` valid.
         compile(pattern)?;
         compile(&format!("^(?:{pattern})$")).map(Some)
     }
@@ -57,9 +59,11 @@ impl Subscription {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Subscriber {
     subscription: Subscription,
-    /// `None`: the partitions passed to [`Group::set_partitions`].
+    /// The subscribed topics that exist. `None` means that the member subscribes to all partitions
+    /// passed to [`Group::set_partitions`].
     topics: Option<BTreeSet<Arc<str>>>,
-    /// Its assignment may name a topic id that is gone: the next response repeats it.
+    /// Whether the next response must repeat the member's assignment, because the one it has may
+    /// name a deleted topic's id.
     pub(super) is_outdated: bool,
 }
 
@@ -102,7 +106,8 @@ impl Group {
         Ok(self.respond(now, beat))
     }
 
-    /// A static member that joins takes over from the one that left under its instance id.
+    /// Checks a heartbeat's instance id. A static member that joins takes over the partitions of
+    /// the one that left temporarily under the same instance id.
     fn claim_instance(&mut self, instance: &str, beat: &Heartbeat) -> Result<(), ErrorCode> {
         let holder = self.instance(instance).map(|id| (id.clone(), self.members[id].epoch));
         match (holder, beat.epoch) {
@@ -132,7 +137,8 @@ impl Group {
         self.members.iter().find(|(_, member)| has_it(member)).map(|(id, _)| id)
     }
 
-    /// A static member leaves. It keeps its partitions until its session expires.
+    /// Handles a static member's temporary leave. The member keeps its partitions until its session
+    /// expires.
     fn suspend(&mut self, id: &MemberId) -> HeartbeatResult {
         self.release(&self.revoked(id));
         HeartbeatResult {
@@ -141,7 +147,8 @@ impl Group {
         }
     }
 
-    /// Topics were created or deleted. Partitions of a deleted topic need no revocation.
+    /// Updates the subscriptions and the target assignment after topics were created or deleted.
+    /// Partitions of a deleted topic are dropped without a revocation.
     pub(crate) fn follow_topics(&mut self, topics: &Topics, is_deleted: impl Fn(&str) -> bool) {
         let before = self.places.len();
         self.places.retain(|partition, _| !is_deleted(&partition.topic));
@@ -161,7 +168,8 @@ impl Group {
         self.members.values().map(|member| member.subscriber.subscription.clone()).collect()
     }
 
-    /// Completes [`Group::loaded`]. In records without subscriptions all members share all topics.
+    /// Restores the members' subscriptions after [`Group::loaded`]. If the record has none, every
+    /// member subscribes to all of the group's topics.
     pub(crate) fn restore_subscriptions(&mut self, stored: &[Subscription], topics: &Topics) {
         let names = self.places.keys().map(|partition| partition.topic.clone()).collect();
         let shared = Subscription { names: Some(names), ..Subscription::default() };
@@ -189,7 +197,8 @@ impl Group {
         if 2 * for_range > votes.count() { Assignor::Range } else { Assignor::Uniform }
     }
 
-    /// Members, subscriptions or partitions have changed: computes the targets of a new epoch.
+    /// Starts a new group epoch and computes its target assignment, after members, subscriptions or
+    /// partitions have changed.
     pub(super) fn retarget(&mut self) {
         self.epoch += 1;
         self.changes += 1;

@@ -99,7 +99,7 @@ fn names(partitions: &[GroupPartition]) -> Vec<String> {
     partitions.iter().map(|one| format!("{}{}", one.topic, one.partition)).collect()
 }
 
-/// `T4` is partition 4 of topic T; `None` for null.
+/// Parses a list of names such as `T4` (partition 4 of topic T). Returns `None` for a JSON null.
 fn partitions(names: &Value) -> Option<Vec<GroupPartition>> {
     let partition = |name: &Value| {
         let number = name.as_str().and_then(|name| name.strip_prefix('T')).expect("T and a number");

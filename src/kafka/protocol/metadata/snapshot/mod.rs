@@ -12,10 +12,10 @@ use super::registration::BrokerRegistration;
 use crate::kafka::types::{BrokerEpoch, BrokerId, Offset, TopicPartition};
 
 impl ClusterMetadata {
-    /// Records that rebuild this state from empty, including [`ClusterMetadata::last_offset`] and
-    /// the registration offsets.
+    /// Returns records that rebuild this state from empty, including
+    /// [`ClusterMetadata::last_offset`] and the registration offsets.
     ///
-    /// Registrations keep their offsets and all other records take the lowest free ones. There are
+    /// Registrations keep their offsets, and all other records take the lowest free ones. There are
     /// always enough, since each item originally took a record of its own. If the last offset stays
     /// free, a redundant feature level record fills it.
     pub fn to_records(&self) -> Vec<(Offset, Record)> {

@@ -18,7 +18,8 @@ fn proposes_2(registered: Option<i64>, fetching: Option<i64>, fenced: bool, leav
     machine.fetch_as(fetcher, 10, None, None);
     let proposed = machine.last_proposal().map(|proposal| proposal.isr.clone());
     if let Some(isr) = &proposed {
-        // Both from one snapshot of the follower, so that the controller can check (KAFKA-15221).
+        // The follower's offset and broker epoch must come from the same fetch, so that the
+        // controller can check the epoch (KAFKA-15221).
         assert_eq!(isr, &[(LOCAL, Some(broker_epoch(1))), (BrokerId(2), epoch)]);
     }
     proposed.is_some()

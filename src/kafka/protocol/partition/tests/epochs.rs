@@ -144,7 +144,7 @@ fn a_fetch_at_the_very_log_start_is_served() {
     assert_eq!((answer.error, answer.until), (ErrorCode::None, Offset(10)));
 }
 
-/// With the legacy gate, the producer gets its error only when the high watermark passes the
+/// With `hwm.gate = legacy`, the producer gets its error only when the high watermark passes the
 /// record.
 #[test]
 fn the_legacy_gate_fails_nobody_before_the_high_watermark_has_passed() {

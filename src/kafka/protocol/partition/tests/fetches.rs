@@ -36,7 +36,8 @@ fn an_append_wakes_followers_and_the_high_watermark_wakes_consumers() {
     assert_eq!(fetch_answer(&out, parked), None);
 }
 
-/// KAFKA-9952: it would raise the fetch rate by half.
+/// Completing a follower's fetch for a new high watermark would raise the fetch rate by half
+/// (KAFKA-9952).
 #[test]
 fn the_high_watermark_alone_never_wakes_a_follower() {
     let mut machine = Machine::leader_in_sync(settings(1), &[1, 2, 3], &[1, 2, 3]);
@@ -130,7 +131,8 @@ fn who_is_refused_and_why() {
     use ErrorCode::{FencedLeaderEpoch, NotLeaderOrFollower, OffsetOutOfRange, UnknownLeaderEpoch};
     let (older, newer) = (Some(LeaderEpoch(4)), Some(LeaderEpoch(6)));
     let known = Some(broker_epoch(2));
-    // fetcher, offset, claimed leader epoch, last fetched epoch -> error
+    // The columns are the fetcher, offset, claimed leader epoch, last fetched epoch and expected
+    // error.
     let rows = [
         (follower(2, known), 10, older, None, FencedLeaderEpoch),
         (follower(2, known), 10, newer, None, UnknownLeaderEpoch),
@@ -199,7 +201,8 @@ fn a_removed_replica_is_told_so() {
     assert_eq!(error, Some(ErrorCode::NotLeaderOrFollower));
 }
 
-/// Its fetch may have been parked for long, and it can rejoin only by fetching again.
+/// The follower's fetch may stay parked for a long time, and the follower can rejoin only by
+/// fetching again.
 #[test]
 fn a_follower_that_leaves_the_isr_is_answered() {
     let mut machine = Machine::leader_in_sync(settings(1), &[1, 2, 3], &[1, 2, 3]);

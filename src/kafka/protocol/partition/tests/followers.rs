@@ -91,7 +91,8 @@ fn an_ex_leader_with_an_unsynced_tail_fetches_once_it_is_durable() {
 
 #[test]
 fn only_the_leading_batches_that_may_be_are_appended() {
-    // batches, how many of them; the log ends at 10 with epoch 4, the fetch claimed epoch 5.
+    // Each row has the batches and how many of them are appended. The log ends at offset 10 in
+    // epoch 4, and the fetch carried epoch 5.
     let rows: [(&[BatchSpan], usize); 7] = [
         (&[batch(10, 12, 5), batch(12, 13, 6)], 1),
         (&[batch(10, 12, 6)], 0),
@@ -110,7 +111,7 @@ fn only_the_leading_batches_that_may_be_are_appended() {
         });
         assert_eq!(appended.unwrap_or(0), count, "{batches:?}");
         if count == 0 {
-            // The same batches would come again at once.
+            // The follower backs off, because an immediate fetch would return the same batches.
             let pause = next_fetch(&out).expect("it asks again").not_before;
             assert_eq!(pause, at_ms(START_MS + BACKOFF_MS));
             let refused = Output::Ignored(Ignored::BatchesRefused);

@@ -1,4 +1,4 @@
-//! The high-watermark decision against a naive model, over every small state.
+//! Compares the high-watermark decision with a naive model, in every small state.
 
 use std::collections::BTreeSet;
 

@@ -4,7 +4,8 @@ use super::*;
 use crate::kafka::protocol::partition::Ignored;
 use crate::kafka::protocol::partition::high_watermark::{HighWatermark, Hold};
 
-/// Under min ISR, only the gate decides whether a record that the leader alone holds is committed.
+/// Under min ISR, only the min-ISR gate decides whether a record that the leader alone holds is
+/// committed.
 #[test]
 fn hwm_gate_legacy_commits_under_min_isr_and_kip966_does_not() {
     for (hwm_gate, expected) in [(HwmGate::Kip966, 10), (HwmGate::Legacy, 15)] {
@@ -19,7 +20,8 @@ fn hwm_gate_legacy_commits_under_min_isr_and_kip966_does_not() {
     }
 }
 
-/// An expansion that crosses min ISR: what KIP-966 makes the high watermark wait for.
+/// Under KIP-966, the high watermark waits until the controller has committed an expansion that
+/// reaches min ISR.
 #[test]
 fn isr_wait_decides_whether_a_pending_expansion_opens_the_gate() {
     for (isr_wait, before_commit) in [(IsrWait::Controller, 10), (IsrWait::None, 15)] {
@@ -194,7 +196,8 @@ fn the_lag_timer_looks_every_half_lag_and_never_counts_an_idle_follower_out() {
     assert_eq!(machine.partition.deadline(), Some(at_ms(START_MS + LAG_MS / 2)));
     machine.tick_at(START_MS + LAG_MS / 2);
     assert_eq!(machine.partition.deadline(), Some(at_ms(START_MS + LAG_MS)));
-    // Both hold everything: silent for hours, and still in sync (spec/kip966.md 1.5).
+    // Both followers have all records, so they stay in sync even after hours without a fetch
+    // (spec/kip966.md 1.5).
     machine.tick_at(START_MS + 1_000 * LAG_MS);
     assert!(!machine.partition.is_isr_pending());
     machine.produce(Acks::Leader, 1);
@@ -232,9 +235,9 @@ fn a_new_epoch_of_the_same_leader_restarts_the_lag_clocks_of_the_isr_only() {
     assert_eq!(machine.high_watermark(), 11);
 }
 
-/// Found by the simulation (seed 152 at the time). A reply commits partition epoch 2, a follower far
-/// behind is proposed on top of it, and only then the metadata record of epoch 2 is read. The
-/// controller may commit the proposal, so the high watermark must go on waiting for that follower.
+/// An AlterPartition response commits partition epoch 2, and the leader proposes a follower that is
+/// far behind on top of it. Only then does it read the metadata record of epoch 2. The controller
+/// may still commit the proposal, so the high watermark must keep waiting for that follower.
 #[test]
 fn late_metadata_of_the_same_partition_epoch_keeps_the_proposal_pending() {
     let mut machine = Machine::leader(settings(2), &[1, 2, 3], &[1]);
@@ -275,8 +278,8 @@ fn a_new_epoch_of_the_same_leader_restarts_the_previous_fetch_rule() {
     assert_eq!(machine.high_watermark(), 20);
 }
 
-/// spec/kip966.md 5.3, gate modes: high watermark with an ISR of one under min ISR 2, with the
-/// expansion that would open the gate pending, and with it committed.
+/// For each min-ISR gate (spec/kip966.md 5.3), checks the high watermark at three points: with an
+/// ISR of one under min ISR 2, with an expansion pending, and with that expansion committed.
 #[test]
 fn when_each_gate_lets_the_high_watermark_pass() {
     let rows = [
@@ -294,7 +297,7 @@ fn when_each_gate_lets_the_high_watermark_pass() {
         machine.fetch(2, 15);
         assert!(machine.last_proposal().is_some(), "{hwm_gate:?}");
         let pending = machine.high_watermark();
-        // With any gate, admission uses the committed ISR.
+        // With every min-ISR gate, produce requests are admitted by the size of the committed ISR.
         let (request, out) = machine.produce(Acks::All, 1);
         let refused = Some(Err(ErrorCode::NotEnoughReplicas));
         assert_eq!(produce_answer(&out, request), refused, "{hwm_gate:?}");
@@ -303,7 +306,8 @@ fn when_each_gate_lets_the_high_watermark_pass() {
     }
 }
 
-/// The maximal ISR of a pending shrink is the committed one: only additions open that gate early.
+/// The maximal ISR of a pending shrink is the committed one, so only an expansion opens the
+/// `maximal-isr` gate early.
 #[test]
 fn a_pending_shrink_opens_no_gate() {
     let settings = Settings { hwm_gate: HwmGate::MaximalIsr, ..settings(2) };
@@ -320,7 +324,8 @@ fn a_pending_shrink_opens_no_gate() {
     assert_eq!(machine.high_watermark(), 15);
 }
 
-/// Follower 2 fell behind before follower 3; the gate decides who is proposed to stay.
+/// Follower 2 fell behind before follower 3. The min-ISR gate decides which members the proposal
+/// keeps.
 #[test]
 fn a_soft_gate_keeps_lagging_members_that_min_isr_needs() {
     let rows: [(HwmGate, usize, Option<&[i32]>); 6] = [

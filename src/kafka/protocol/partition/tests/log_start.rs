@@ -81,7 +81,7 @@ fn stored(machine: &mut Machine, start: i64, has_pending_cut: bool) -> Vec<Outpu
     out
 }
 
-/// A follower whose files follow in the background.
+/// Returns a follower whose log files are updated in the background.
 fn follower_with_files(fetch_pipeline: FetchPipeline, log: LogState) -> Machine {
     let start = log.log_start_offset.0;
     let mut machine = Machine::new(Settings { fetch_pipeline, ..settings(1) }, log);

@@ -15,7 +15,7 @@ fn recovered_ends_are_made_consistent() {
     let recovered = torn.recovered();
     let ends = [recovered.log_end_offset, recovered.durable_offset, recovered.high_watermark];
     assert_eq!(ends, [Offset(5); 3]);
-    // A leader that has written nothing yet begins at the very end.
+    // The epoch of a leader that has written nothing yet begins at the log end offset, and is kept.
     assert_eq!(entries(&recovered.epochs), [(4, 0), (5, 5)]);
     let mut behind = log(&[(4, 5)], 5, 10, 2);
     behind.durable_offset = Offset::ZERO;

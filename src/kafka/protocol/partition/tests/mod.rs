@@ -54,7 +54,7 @@ fn settings(min_isr: usize) -> Settings {
     }
 }
 
-/// Durable in full, so that only what a test appends is not.
+/// Returns a log that is durable up to its end, so that only what a test appends is not.
 fn log(epochs: &[(i32, i64)], log_start: i64, log_end: i64, high_watermark: i64) -> LogState {
     LogState {
         log_start_offset: Offset(log_start),
@@ -104,7 +104,7 @@ impl Machine {
         machine
     }
 
-    /// Leads `replicas` with ten committed and durable records.
+    /// Returns a leader of `replicas` that has ten committed and durable records.
     fn leader(settings: Settings, replicas: &[i32], isr: &[i32]) -> Machine {
         let mut machine = Machine::new(settings, log(&[(4, 0)], 0, 10, 10));
         machine.step(Input::Metadata(metadata(1, replicas, isr)));
@@ -126,7 +126,7 @@ impl Machine {
         at_ms(self.now_ms)
     }
 
-    /// Outputs of this step only.
+    /// Handles `input` and returns the outputs of this step only.
     fn step(&mut self, input: Input) -> Vec<Output> {
         let before = self.out.len();
         self.partition.step(at_ms(self.now_ms), input, &mut self.out);

@@ -11,7 +11,8 @@ fn what_a_replica_says_of_itself_in_each_role() {
         machine
     };
     let nobody = PartitionMetadata { leader: None, ..metadata(1, &[1, 2], &[2]) };
-    // Leader, leader epoch, min ISR, under it, may commit.
+    // The expected values are the leader, the leader epoch, min ISR, whether the ISR is under it,
+    // and whether the replica may commit.
     let rows = [
         (fresh(), None, None, None, false, false),
         (with(nobody), None, Some(5), None, false, false),

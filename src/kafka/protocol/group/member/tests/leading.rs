@@ -46,7 +46,7 @@ fn wait(planning: &mut Planning, generation: i32, leader: &str, owned: i32) -> O
 }
 
 /// A leader that remembers the last rebalance knows that an unowned partition is new. A new leader
-/// must assume that it is lost, and delays it.
+/// must assume that the partition's owner has left, and delays assigning it.
 #[test]
 fn group_leader_drops_its_state_when_another_member_leads() {
     for (another_led, waits) in [(false, Duration::ZERO), (true, DELAY)] {

@@ -197,7 +197,7 @@ fn kip848_member_sends_a_full_heartbeat_after_lease_expiry() {
     scene.step(Input::Partitions(partitions()));
     scene.step(Input::CoordinatorFound);
     scene.answer_reconcile(Some(partitions()));
-    // Now it reports its owned partitions.
+    // This heartbeat reports the member's owned partitions.
     scene.answer_reconcile(None);
     scene.now = at_ms(1_009);
     scene.step(Input::Tick);

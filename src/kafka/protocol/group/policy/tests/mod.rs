@@ -20,7 +20,7 @@ fn member(id: &str) -> MemberId {
     MemberId(id.into())
 }
 
-/// `T7` is partition 7 of topic `T`.
+/// Parses a name such as `T7`, which means partition 7 of topic `T`.
 fn partition(name: &str) -> GroupPartition {
     let digits = name.find(|c: char| c.is_ascii_digit()).expect("a topic and a number");
     let number = name[digits..].parse().expect("a number");

@@ -55,7 +55,7 @@ fn members() -> impl Strategy<Value = BTreeMap<MemberId, Subscription>> {
 }
 
 proptest! {
-    /// spec/rebalancing.md 5.2, checked from the assignments alone.
+    /// Checks the ownership rules of spec/rebalancing.md 5.2 from the assignments alone.
     #[test]
     fn claims_are_respected(members in members(), policy in prop::sample::select(policies().to_vec())) {
         let partitions = topic(12);
