@@ -2,7 +2,6 @@
 //!
 //! Errors go to standard error as one message without a backtrace; standard output is for results.
 
-mod access;
 mod admin;
 mod bench_controller;
 mod bench_driver;
@@ -14,6 +13,7 @@ mod bench_stream;
 mod cluster;
 mod compare;
 mod completions;
+mod connection;
 mod directories;
 mod drive;
 mod examples;

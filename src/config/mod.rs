@@ -5,6 +5,7 @@
 //! bounds are declared in `keys` and [`node`]. Begin with [`workload`].
 
 pub mod cells;
+pub(crate) mod client_files;
 pub mod defaults;
 mod election;
 pub(crate) mod files;

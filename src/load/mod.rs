@@ -5,4 +5,5 @@
 
 pub mod checker;
 pub mod client;
+pub(crate) mod connection_settings;
 pub mod driver;

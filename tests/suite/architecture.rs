@@ -20,7 +20,7 @@ const FOLDERS: [(&str, &str); 10] = [
 const COMMON: [&str; 2] = ["types", "statistics"];
 
 /// Each module's path, and the names of the other modules that it may import.
-const MODULES: [(&str, &str); 32] = [
+const MODULES: [(&str, &str); 33] = [
     ("kafka/types", ""),
     ("kafka/record", ""),
     ("kafka/protocol", ""),
@@ -43,6 +43,7 @@ const MODULES: [(&str, &str); 32] = [
         "record protocol wire measure engine storage object_storage config shard log_manager",
     ),
     ("load/client", "protocol record wire engine measure"),
+    ("load/connection_settings", "engine measure config client"),
     ("load/checker", ""),
     ("load/driver", "protocol record wire engine measure config checker client"),
     ("analysis/statistics", ""),
@@ -74,7 +75,7 @@ const MODULES: [(&str, &str); 32] = [
         "cli",
         "record protocol wire measure engine storage config machine node client driver checker \
          faults deployment results report compare cpu_model history runner live sim survey \
-         components",
+         components connection_settings",
     ),
 ];
 

@@ -27,7 +27,7 @@ pub use self::groups::{GroupsArguments, run as run_groups};
 pub use self::quorum::{QuorumArguments, run as run_quorum};
 pub use self::reassign_partitions::{ReassignPartitionsArguments, run as run_reassign_partitions};
 pub use self::topics::{TopicsArguments, run as run_topics};
-use super::access::AccessArguments;
+use super::connection::AccessArguments;
 use super::exit::Failure;
 use crate::load::client::blocking::{Client, ClientError};
 

@@ -33,7 +33,7 @@ use crate::survey::{settings, stored};
 
 use self::sharing::ShareFlags;
 use self::topic::TopicFlags;
-use super::access::AccessArguments;
+use super::connection::AccessArguments;
 use super::exit::{Exit, Failure};
 use super::live::LiveArguments;
 use super::survey::flags::{self, NeedFlags};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::broker_keys::BrokerKeys;
 use super::producer_file::read_codec;
-use crate::cli::access::{self, Setting};
+use crate::config::client_files::{self, Setting};
 use crate::config::secrets;
 use crate::config::setup::brokers::{DAY_MS, Flushing, PROPERTIES_KEY, SHARED, fit_control};
 use crate::harness::deployment::kafka::UnstoredProperties;
@@ -118,7 +118,7 @@ impl BrokerFile {
                 unused.insert(key, setting);
             }
         }
-        file.notes.extend(access::unused(name, unused.iter()));
+        file.notes.extend(client_files::unused(name, unused.iter()));
         Ok(file)
     }
 

@@ -9,7 +9,8 @@ use clap::Args;
 use super::broker_file::BrokerFile;
 use super::broker_keys::BrokerKeys;
 use crate::cli::exit::Failure;
-use crate::cli::{access, fetch_kafka, say};
+use crate::cli::{fetch_kafka, say};
+use crate::config::client_files;
 use crate::survey::run::Options;
 use crate::survey::settings::OF_KAFKA;
 use crate::survey::system::System;
@@ -50,7 +51,7 @@ impl KafkaFlags {
                 "--system kafka: not supported with --hosts; start Kafka there, and use `ackmark drive --need`".to_owned(),
             ));
         }
-        let read = |path: &PathBuf| access::read_properties("--kafka-properties", path);
+        let read = |path: &PathBuf| client_files::read_properties("--kafka-properties", path);
         let of_file =
             self.kafka_properties.as_ref().map(read).transpose().map_err(Failure::unusable)?;
         let jars = options.kafka.insert(fetch_kafka::jars(&self.kafka)?);

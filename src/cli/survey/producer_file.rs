@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::cli::access::{Application, ClientFile, SEE_LOG, Setting, dotted};
+use crate::config::client_files::{Application, ClientFile, SEE_LOG, Setting, dotted};
 use crate::config::secrets::NO_KEY;
 use crate::config::setup::keys::{self, Role};
 use crate::config::setup::producers::{

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::producer_file::{self, BATCH_BYTES, ProducerFile, ProducerChoices, read_acks, read_codec};
-use crate::cli::access::{self, ClientFile};
+use crate::config::client_files::{self, ClientFile};
 use crate::cli::say;
 use crate::config::setup::producers::{JAVA_BATCH_BYTES, Producers};
 use crate::config::setup::{Setup, USES_DEFAULTS};
@@ -144,7 +144,7 @@ impl ProducerFlags {
     /// producers.
     fn file(&self, mut login: ClientFile) -> Result<(Option<Client>, ProducerFile), String> {
         let mut own = match &self.producer_config {
-            Some(path) => access::read_client_file(
+            Some(path) => client_files::read_client_file(
                 "--producer-config",
                 path,
                 self.client,
@@ -155,7 +155,7 @@ impl ProducerFlags {
         own.choose_producer(self.logged_producer.as_deref())?;
         let others = own.settings.iter().filter(|(key, _)| !producer_file::affects_load(key));
         let path = self.producer_config.as_ref();
-        let unused = path.and_then(|path| access::unused(&path.display().to_string(), others));
+        let unused = path.and_then(|path| client_files::unused(&path.display().to_string(), others));
         let client = own.client;
         let mut file = ProducerFile::new(login, own);
         file.notes.extend(unused);

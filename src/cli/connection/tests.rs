@@ -6,8 +6,8 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::Parser;
 use kafka_protocol::messages::SaslAuthenticateResponse;
 
-use super::keystore::{Keystore, Passwords};
 use super::*;
+use crate::config::client_files::Properties;
 use crate::config::workload::Client;
 use crate::kafka::wire::{Request, Response};
 use crate::load::client::sasl::{Login, Mechanism, Talk};
@@ -82,39 +82,6 @@ fn a_password_file_may_have_a_byte_order_mark() {
     for content in [&b"pw"[..], b"\xef\xbb\xbfpw\r\n", b"\xff\xfep\0w\0\r\0\n\0"] {
         let (_, access) = resolve("--bootstrap a:1 --user me --password-file", content).unwrap();
         assert_eq!(access.login, login(Mechanism::ScramSha512, "me", "pw"));
-    }
-}
-
-fn open(bytes: &[u8], password: &str) -> Result<Keystore, String> {
-    let password = Some(password.to_owned());
-    Keystore::parse(bytes, &Passwords { store: password.clone(), key: password })
-}
-
-#[test]
-fn keystores_written_by_keytool_hold_a_usable_identity() {
-    let [jks, p12] =
-        ["jks", "p12"].map(|kind| fs::read(format!("fixtures/keystores/client.{kind}")).unwrap());
-    for bytes in [&jks, &p12] {
-        let store = open(bytes, "changeit").unwrap();
-        assert_eq!(store.certificates, open(&jks, "changeit").unwrap().certificates);
-        let identity = Some((store.certificates, store.key.unwrap()));
-        crate::runtime::engine::tls::Tls::new(rustls::RootCertStore::empty(), identity, true)
-            .unwrap();
-        assert!(open(bytes, "wrong").err().unwrap().contains("wrong password"));
-    }
-    let unchecked = Passwords { store: None, key: None };
-    assert_eq!(Keystore::parse(&jks, &unchecked).unwrap().certificates.len(), 1);
-    assert!((8..jks.len()).all(|length| Keystore::parse(&jks[..length], &unchecked).is_err()));
-}
-
-#[test]
-fn pem_may_be_on_one_line() {
-    let made = rcgen::generate_simple_self_signed(["a".to_owned()]).unwrap();
-    let pem = made.cert.pem() + &made.signing_key.serialize_pem();
-    for separator in ["\r\n", " ", ""] {
-        let store = open(pem.replace('\n', separator).as_bytes(), "").unwrap();
-        assert_eq!(store.certificates, [made.cert.der().clone()]);
-        assert_eq!(store.key.unwrap().secret_der(), made.signing_key.serialize_der());
     }
 }
 

@@ -3,14 +3,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{ClientFile, plain, ranked};
-use crate::cli::access::Setting;
+use super::{ClientFile, Setting, plain, ranked};
 use crate::config::setup::keys::{self, Role};
 use crate::config::workload::Client;
 
 /// The advice that ends each message about a file from which the producers' settings cannot be
 /// determined.
-pub(in crate::cli) const SEE_LOG: &str =
+pub(crate) const SEE_LOG: &str =
     "give the application's log, with its `ProducerConfig values:`, as --producer-config";
 /// The maximum number of output bindings or connectors in one file. The limit bounds the parsing
 /// time, since each one takes a pass over all keys.
@@ -21,22 +20,22 @@ pub(super) type Entries = Vec<(String, Setting)>;
 
 /// The information that a log or a framework's file provides in addition to its settings.
 #[derive(Default)]
-pub(in crate::cli) struct Application {
+pub(crate) struct Application {
     /// The error to report if the producers' settings cannot be determined from the file. The file
     /// may still supply a login.
-    pub(in crate::cli) refusal: Option<String>,
+    pub(crate) refusal: Option<String>,
     /// Settings that are named like a producer's key, but that the framework does not pass to its
     /// producers.
-    pub(in crate::cli) ignored: Vec<Setting>,
+    pub(crate) ignored: Vec<Setting>,
     /// Notes on which profiles and files were read. Unlike `notes`, these also matter when the file
     /// is used only for the connection.
-    pub(in crate::cli) source_notes: Vec<String>,
-    pub(in crate::cli) notes: Vec<String>,
+    pub(crate) source_notes: Vec<String>,
+    pub(crate) notes: Vec<String>,
     pub(super) logged: Vec<super::logged_block::Block>,
 }
 
 impl Application {
-    pub(in crate::cli) fn is_log(&self) -> bool {
+    pub(crate) fn is_log(&self) -> bool {
         !self.logged.is_empty()
     }
 

@@ -8,9 +8,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use super::client_file::{ClientFile, text_or_log};
-use super::properties::Properties;
-use crate::cli::say;
+use crate::config::client_files::{ClientFile, Properties, text_or_log};
 use crate::config::workload::Client;
 use crate::load::client::access::Access;
 use crate::load::client::blocking;
@@ -42,6 +40,7 @@ impl Resolved {
 pub(super) fn resolve(
     path: &Path,
     client: Option<Client>,
+    say: fn(&str),
     combine: impl Fn(Properties) -> Result<Resolved, String>,
 ) -> Result<Resolved, String> {
     let name = path.display().to_string();

@@ -5,7 +5,7 @@
 //! with idempotence.
 
 use super::application::Producer;
-use crate::cli::access::Setting;
+use super::Setting;
 use crate::config::setup::keys::{Key, Role};
 use crate::config::workload::Client;
 

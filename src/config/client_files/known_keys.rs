@@ -5,9 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use super::{ClientFile, documents, dotted, log, plain, spring, with_line_feeds};
-use crate::cli::access::Setting;
-use crate::cli::access::properties::is_connection_key;
+use super::{ClientFile, Setting, documents, dotted, log, plain, spring, with_line_feeds};
+use super::properties::is_connection_key;
 use crate::config::setup::keys;
 
 /// The valid values of librdkafka's `debug` key. A line with any other text after the word `debug`
@@ -20,7 +19,7 @@ const PRODUCER_ONLY_KEYS: [&str; 4] = ["acks", "batch.size", "compression.type",
 
 /// Fails if `text` has content but no known key. `read` is the result of parsing `text`. A key that
 /// `affects_load` accepts, such as a misspelt producer key, also counts as known.
-pub(in crate::cli::access) fn require_known_key(
+pub(super) fn require_known_key(
     file: &str,
     text: &str,
     read: &ClientFile,

@@ -3,7 +3,8 @@
 //!
 //! `log`, `spring` and `connect` each find the producers of an [`Application`]. This module handles
 //! the remaining keys and plain client files: it strips the frameworks' prefixes, and decides which
-//! of several values for one key applies.
+//! of several values for one key applies. `properties` parses Java properties, including a broker's
+//! `server.properties`.
 
 mod application;
 mod binder;
@@ -13,6 +14,9 @@ mod log;
 mod logged_block;
 mod placeholders;
 mod profiles;
+mod properties;
+mod providers;
+mod setting;
 mod spring;
 mod yaml;
 
@@ -21,13 +25,14 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-pub(in crate::cli) use self::application::{Application, SEE_LOG};
+pub(crate) use self::application::{Application, SEE_LOG};
 use self::application::{Entries, Producer};
-pub(super) use self::known_keys::require_known_key;
-pub(super) use self::log::text_or_log;
+use self::known_keys::require_known_key;
+pub(crate) use self::log::text_or_log;
 use self::placeholders::Environment;
-use super::properties::{entries, is_connection_key, librdkafka_entries};
-use super::setting::Setting;
+pub(crate) use self::properties::{JAAS, Properties, read_client_file, read_properties, unused};
+use self::properties::{entries, is_connection_key, librdkafka_entries};
+pub(crate) use self::setting::Setting;
 use crate::config::setup::keys::{self, Role};
 use crate::config::workload::Client;
 
@@ -53,17 +58,17 @@ const PREFIXES: [&str; 15] = [
 /// A client's settings by their lower-case Kafka names, without framework prefixes. Unknown keys
 /// keep their prefixes.
 #[derive(Default)]
-pub(in crate::cli) struct ClientFile {
+pub(crate) struct ClientFile {
     /// The client library that the user named, or that the file's keys indicate.
-    pub(in crate::cli) client: Option<Client>,
-    pub(in crate::cli) settings: BTreeMap<String, Setting>,
+    pub(crate) client: Option<Client>,
+    pub(crate) settings: BTreeMap<String, Setting>,
     /// Further information about the application. Present only for a log and for a Spring Boot or
     /// Kafka Connect file.
-    pub(in crate::cli) application: Option<Application>,
+    pub(crate) application: Option<Application>,
 }
 
 impl ClientFile {
-    pub(super) fn parse(
+    pub(crate) fn parse(
         file: &str,
         text: &str,
         named: Option<Client>,
@@ -105,7 +110,7 @@ impl ClientFile {
     /// Reads a file's connection settings as Kafka's tools would: by Java's rules, ignoring keys
     /// with framework prefixes. Returns `None` for a log or a file with several documents, where
     /// this could pick the cluster of another client or profile.
-    pub(super) fn parse_plainly(
+    pub(crate) fn parse_plainly(
         file: &str,
         text: &str,
         named: Option<Client>,
@@ -132,23 +137,23 @@ impl ClientFile {
     }
 
     /// Returns the values of the connection settings (addresses, TLS and the login) by key.
-    pub(super) fn connection(&self) -> BTreeMap<String, String> {
+    pub(crate) fn connection(&self) -> BTreeMap<String, String> {
         let settings = self.settings.iter().filter(|(key, _)| is_connection_key(key));
         settings.map(|(key, setting)| (key.clone(), setting.value.clone())).collect()
     }
 
-    pub(super) fn has_connection_in_doubt(&self) -> bool {
+    pub(crate) fn has_connection_in_doubt(&self) -> bool {
         self.settings.iter().any(|(key, setting)| is_connection_key(key) && setting.doubt.is_some())
     }
 
-    pub(in crate::cli) fn is_log(&self) -> bool {
+    pub(crate) fn is_log(&self) -> bool {
         self.application.as_ref().is_some_and(Application::is_log)
     }
 
     /// For a log, adopts the settings of the producer whose client id is `wanted`. Without
     /// `wanted`, all producers in the log must have the same settings. For another file, `wanted`
     /// is an error.
-    pub(in crate::cli) fn choose_producer(&mut self, wanted: Option<&str>) -> Result<(), String> {
+    pub(crate) fn choose_producer(&mut self, wanted: Option<&str>) -> Result<(), String> {
         match self.application.as_mut().filter(|application| application.is_log()) {
             Some(application) => self.settings = log::choose(application, wanted)?,
             None if wanted.is_some() => {
@@ -228,7 +233,7 @@ fn client_of(all: &[(String, Setting)]) -> Option<Client> {
 }
 
 /// Returns whether a Kafka client knows `key`, with or without a framework's prefix.
-pub(super) fn is_known(key: &str) -> bool {
+fn is_known(key: &str) -> bool {
     keys::find(&plain(key).1).is_some()
 }
 
@@ -247,7 +252,7 @@ fn plain(key: &str) -> (isize, String) {
 
 /// Returns `key` as lower-case words joined by dots. Spring Boot treats `batch-size`, `batchSize`,
 /// `BATCH_SIZE` and `[batch.size]` as the same key.
-pub(in crate::cli) fn dotted(key: &str) -> String {
+pub(crate) fn dotted(key: &str) -> String {
     let mut spaced = String::new();
     for letter in key.chars() {
         if letter.is_ascii_uppercase() && spaced.ends_with(|last: char| last.is_ascii_lowercase()) {

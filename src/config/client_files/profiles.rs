@@ -7,9 +7,8 @@ use std::str::SplitWhitespace;
 
 use super::application::{Application, Entries, SEE_LOG, find};
 use super::placeholders::{Environment, Placeholders};
-use super::{dotted, with_line_feeds, yaml};
-use crate::cli::access::Setting;
-use crate::cli::access::properties::{entries_from, text_of};
+use super::{Setting, dotted, with_line_feeds, yaml};
+use super::properties::{entries_from, text_of};
 
 /// The text that replaces the file and line in the origin of a setting from an environment
 /// variable.

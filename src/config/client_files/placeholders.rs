@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::application::Entries;
-use crate::cli::access::Setting;
+use super::Setting;
 use crate::config::secrets;
 
 /// The maximum depth of placeholders that refer to other placeholders. The limit also ends circular

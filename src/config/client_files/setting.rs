@@ -7,25 +7,25 @@ use crate::config::units::{self, Scalar};
 /// A value from a configuration file, with the place that it came from. The type does not implement
 /// `Debug`, because the value may be a password.
 #[derive(Clone)]
-pub(in crate::cli) struct Setting {
+pub(crate) struct Setting {
     /// The file, line and key, for use in messages. [`NO_KEY`] replaces the key of a malformed
     /// line.
-    pub(in crate::cli) origin: String,
-    pub(in crate::cli) value: String,
+    pub(crate) origin: String,
+    pub(crate) value: String,
     /// Whether a part of the value came from continuation lines, a placeholder or the environment.
     /// Such a value may contain a secret, so it is never shown.
     pub(super) is_assembled: bool,
     /// The reason why the application's real value may differ from this one. A setting with a doubt
     /// is never applied.
-    pub(in crate::cli) doubt: Option<String>,
+    pub(crate) doubt: Option<String>,
     /// The name of the framework, if this value is the framework's default and not from the file.
-    pub(in crate::cli) default_of: Option<&'static str>,
+    pub(crate) default_of: Option<&'static str>,
 }
 
 impl Setting {
     /// Creates a setting that was found at `place`. Pass `None` as `key` if the text in the key's
     /// position may be a secret.
-    pub(in crate::cli) fn new(place: &str, key: Option<&str>, value: String) -> Setting {
+    pub(crate) fn new(place: &str, key: Option<&str>, value: String) -> Setting {
         Setting {
             origin: format!("{place}: {}", key.unwrap_or(NO_KEY)),
             value,
@@ -35,18 +35,18 @@ impl Setting {
         }
     }
 
-    pub(in crate::cli) fn is_default(&self) -> bool {
+    pub(crate) fn is_default(&self) -> bool {
         self.default_of.is_some()
     }
 
     /// Returns the key as it was written, or `None` if it is not safe to show.
-    pub(in crate::cli) fn shown_key(&self) -> Option<&str> {
+    pub(crate) fn shown_key(&self) -> Option<&str> {
         self.origin.rsplit(": ").next().filter(|key| *key != NO_KEY)
     }
 
     /// Allows messages to show `key`. The caller has established that it is a real key and not a
     /// secret.
-    pub(in crate::cli) fn confirm_key(&mut self, key: &str) {
+    pub(crate) fn confirm_key(&mut self, key: &str) {
         if let Some(place) = self.origin.strip_suffix(NO_KEY) {
             self.origin = format!("{place}{key}");
         }
@@ -54,26 +54,26 @@ impl Setting {
 
     /// Returns the value if it is safe to show. Call this only for a known key that does not hold a
     /// secret.
-    pub(in crate::cli) fn shown_value(&self) -> Option<&str> {
+    pub(crate) fn shown_value(&self) -> Option<&str> {
         (!self.is_assembled && secrets::is_word(&self.value)).then_some(&self.value)
     }
 
     /// Returns `file:line: key = value` as the start of a message, with the value hidden if it is
     /// not safe to show. Call this only for a known key that does not hold a secret.
-    pub(in crate::cli) fn quoted(&self) -> String {
+    pub(crate) fn quoted(&self) -> String {
         format!("{} = {}", self.origin, self.shown_value().unwrap_or(HIDDEN))
     }
 
-    pub(super) fn choice<T: Copy>(&self, table: &[(&str, T)]) -> Result<T, String> {
+    pub(crate) fn choice<T: Copy>(&self, table: &[(&str, T)]) -> Result<T, String> {
         units::choice(table)(&Scalar::Text(self.value.clone()))
             .map_err(|allowed| format!("{}: {allowed}", self.quoted()))
     }
 
-    pub(super) fn flag(&self) -> Result<bool, String> {
+    pub(crate) fn flag(&self) -> Result<bool, String> {
         self.choice(&[("true", true), ("false", false)])
     }
 
-    pub(super) fn number(&self) -> Result<u32, String> {
+    pub(crate) fn number(&self) -> Result<u32, String> {
         self.value.parse().map_err(|_| format!("{}: must be a whole number", self.quoted()))
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use super::client_file::{Application, ClientFile, is_known, require_known_key, text_or_log};
+use super::{Application, ClientFile, is_known, require_known_key, text_or_log};
 use super::providers::Providers;
 use super::setting::Setting;
 use crate::config::files;
@@ -24,18 +24,18 @@ const KEY_BYTES_MAX: usize = 16 << 10;
 const UNUSED_SHOWN: usize = 60;
 
 /// The prefix under which each option of `sasl.jaas.config` is stored as a key of its own.
-pub(super) const JAAS: &str = "sasl.jaas.config ";
+pub(crate) const JAAS: &str = "sasl.jaas.config ";
 
 /// The settings of a client's file that have not been used yet. Using a setting removes it, so the
 /// unused ones can be listed at the end.
 #[derive(Default)]
-pub(super) struct Properties {
+pub(crate) struct Properties {
     file: String,
     client: Option<Client>,
     settings: BTreeMap<String, Setting>,
     /// A message, by key, for each connection setting that was left out because its value cannot be
     /// determined.
-    pub(super) doubts: BTreeMap<String, String>,
+    pub(crate) doubts: BTreeMap<String, String>,
     application: Option<Application>,
     is_log: bool,
 }
@@ -44,7 +44,7 @@ impl Properties {
     /// Creates the properties from the parsed file `read`, and resolves `config.providers`
     /// placeholders. An unresolvable placeholder is an error in a connection setting, and is left
     /// unchanged in any other.
-    pub(super) fn of(file: &str, read: ClientFile) -> Result<Properties, String> {
+    pub(crate) fn of(file: &str, read: ClientFile) -> Result<Properties, String> {
         let is_log = read.is_log();
         let ClientFile { client, mut settings, application } = read;
         let doubts = BTreeMap::from_iter(settings.iter().filter_map(|(key, setting)| {
@@ -67,24 +67,24 @@ impl Properties {
 
     /// Removes the settings whose keys satisfy `is_wanted`, and returns them as the configuration
     /// of a verdict's producers.
-    pub(super) fn take_for_producers(&mut self, is_wanted: fn(&str) -> bool) -> ClientFile {
+    pub(crate) fn take_for_producers(&mut self, is_wanted: fn(&str) -> bool) -> ClientFile {
         let (settings, rest) =
             std::mem::take(&mut self.settings).into_iter().partition(|(key, _)| is_wanted(key));
         self.settings = rest;
         ClientFile { client: self.client, settings, application: self.application.take() }
     }
 
-    pub(super) fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         &self.file
     }
 
-    pub(super) fn take(&mut self, key: &str) -> Option<Setting> {
+    pub(crate) fn take(&mut self, key: &str) -> Option<Setting> {
         self.settings.remove(key)
     }
 
     /// Removes all of `keys` and the JAAS `options`, and returns the first that was set. `keys`
     /// take precedence over `options`.
-    pub(super) fn take_any(&mut self, keys: &[&str], options: &[&str]) -> Option<Setting> {
+    pub(crate) fn take_any(&mut self, keys: &[&str], options: &[&str]) -> Option<Setting> {
         let keys = keys.iter().map(|key| (*key).to_owned());
         let keys = keys.chain(options.iter().map(|option| format!("{JAAS}{option}")));
         keys.fold(None, |first, key| first.or(self.take(&key)))
@@ -92,7 +92,7 @@ impl Properties {
 
     /// Removes the JAAS options whose names begin with `prefix`, and returns each with the
     /// remainder of its name.
-    pub(super) fn take_options(&mut self, prefix: &str) -> Vec<(String, Setting)> {
+    pub(crate) fn take_options(&mut self, prefix: &str) -> Vec<(String, Setting)> {
         let prefix = format!("{JAAS}{prefix}");
         let rests = self.settings.keys().filter_map(|key| key.strip_prefix(&prefix));
         let rests = Vec::from_iter(rests.map(str::to_owned));
@@ -100,12 +100,12 @@ impl Properties {
         rests.into_iter().filter_map(take).collect()
     }
 
-    pub(super) fn insert(&mut self, key: String, setting: Setting) {
+    pub(crate) fn insert(&mut self, key: String, setting: Setting) {
         self.settings.insert(key, setting);
     }
 
     /// Adds JAAS options that were found in the setting at `origin`.
-    pub(super) fn add_options(&mut self, origin: &str, options: Vec<(String, String)>) {
+    pub(crate) fn add_options(&mut self, origin: &str, options: Vec<(String, String)>) {
         for (name, value) in options {
             let key = Some(&*name).filter(|name| secrets::is_setting(name, &format!("={value}")));
             self.insert(format!("{JAAS}{name}"), Setting::new(origin, key, value));
@@ -113,13 +113,13 @@ impl Properties {
     }
 
     /// Returns the settings that have not been taken, with their keys.
-    pub(super) fn remaining(&self) -> impl Iterator<Item = (&str, &Setting)> {
+    pub(crate) fn remaining(&self) -> impl Iterator<Item = (&str, &Setting)> {
         self.settings.iter().map(|(key, setting)| (key.as_str(), setting))
     }
 
     /// Returns a note that lists the keys that were not taken. A log gets no note, because it lists
     /// every key of the client and not only those that the user set.
-    pub(super) fn unused(&self) -> Option<String> {
+    pub(crate) fn unused(&self) -> Option<String> {
         unused(&self.file, self.settings.iter()).filter(|_| !self.is_log)
     }
 }
@@ -130,7 +130,7 @@ pub(super) fn is_connection_key(key: &str) -> bool {
 
 /// Reads the properties `file`, which the user passed as `flag`, and returns its settings by their
 /// keys as written. A placeholder that cannot be resolved is left unchanged.
-pub(in crate::cli) fn read_properties(
+pub(crate) fn read_properties(
     flag: &str,
     file: &Path,
 ) -> Result<BTreeMap<String, Setting>, String> {
@@ -143,7 +143,7 @@ pub(in crate::cli) fn read_properties(
 
 /// Reads a producer's configuration file or log, which the user passed as `flag`. The file must be
 /// empty, or have a key that a Kafka client knows or that `affects_load` accepts.
-pub(in crate::cli) fn read_client_file(
+pub(crate) fn read_client_file(
     flag: &str,
     file: &Path,
     client: Option<Client>,
@@ -173,7 +173,7 @@ fn resolve_placeholders(name: String, settings: &mut BTreeMap<String, Setting>) 
 
 /// Returns a note that lists the keys of `settings` as unused in `file`, or `None` if there are
 /// none. A framework's defaults are not listed.
-pub(in crate::cli) fn unused<'a>(
+pub(crate) fn unused<'a>(
     file: &str,
     settings: impl Iterator<Item = (&'a String, &'a Setting)>,
 ) -> Option<String> {

@@ -9,8 +9,8 @@ use saphyr::{LoadableYamlNode as _, MarkedYaml, Scalar, YamlData};
 use saphyr_parser::{Event, Parser};
 
 use super::application::{Entries, SEE_LOG};
-use crate::cli::access::Setting;
-use crate::cli::access::properties::check_key;
+use super::Setting;
+use super::properties::check_key;
 use crate::config::secrets;
 
 /// The maximum nesting depth. This limit and the two below, on nodes and on bytes, count every

@@ -15,9 +15,8 @@ use regex_lite::{Captures, Regex};
 
 use super::application::{Application, merged};
 use super::logged_block::{Block, CLIENT_ID, Override};
-use super::{ClientFile, is_known};
-use crate::cli::access::Setting;
-use crate::cli::access::properties::{as_text, is_connection_key};
+use super::{ClientFile, Setting, is_known};
+use super::properties::{as_text, is_connection_key};
 use crate::config::files::{self, FILE_BYTES_MAX};
 use crate::config::secrets;
 use crate::config::setup::keys::{Key, Role};
@@ -70,7 +69,7 @@ static EVENT: LazyLock<Regex> = LazyLock::new(|| {
 
 /// Reads a client's configuration file or log as text. Only a log may exceed the size limit of
 /// configuration files.
-pub(in crate::cli::access) fn text_or_log(file: &Path) -> io::Result<String> {
+pub(crate) fn text_or_log(file: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     let length = File::open(file)?.take(BYTES_MAX).read_to_end(&mut bytes)? as u64;
     let text = (length < BYTES_MAX).then(|| as_text(files::decoded(bytes)));

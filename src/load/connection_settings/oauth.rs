@@ -9,9 +9,8 @@ use std::time::Duration;
 use rustls::RootCertStore;
 use serde_json::Value;
 
-use super::properties::{JAAS, Properties};
-use super::setting::Setting;
-use super::tls::TlsArguments;
+use super::tls::TlsOptions;
+use crate::config::client_files::{JAAS, Properties, Setting};
 use crate::load::client::oauth::{self, Endpoint, Source, Timing};
 use crate::load::client::sasl::Login;
 use crate::runtime::engine::tls::Tls;
@@ -198,7 +197,7 @@ fn take_tls_settings(file: &mut Properties) -> Properties {
 fn endpoint_tls(file: &mut Properties, of_brokers: Option<&Tls>) -> Result<Vec<Tls>, String> {
     let mut own = take_tls_settings(file);
     let is_configured = own.remaining().any(|(key, _)| affects_login(&format!("{JAAS}{key}")));
-    let configured = TlsArguments::default().resolve(&mut own, is_configured)?;
+    let configured = TlsOptions::default().resolve(&mut own, is_configured)?;
     for (key, setting) in own.remaining() {
         file.insert(format!("{JAAS}{key}"), setting.clone());
     }

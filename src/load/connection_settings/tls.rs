@@ -3,11 +3,10 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::Args;
 use rustls::RootCertStore;
 
 use super::keystore::{Keystore, Passwords};
-use super::properties::Properties;
+use crate::config::client_files::Properties;
 use crate::config::files;
 use crate::runtime::engine::tls::{ALGORITHM_HINT, Identity, Tls, Trust};
 
@@ -26,23 +25,16 @@ const KEY: &[&str] = &["ssl.keystore.key", "ssl.key.location", "ssl.key.pem"];
 const NO_CERTIFICATE: &str =
     "must have a certificate in PEM, which begins with -----BEGIN CERTIFICATE";
 
-#[derive(Debug, Default, Args)]
-pub(super) struct TlsArguments {
-    /// Encrypt connections (TLS), for Kafka's SSL and SASL_SSL listeners
-    #[arg(long)]
-    tls: bool,
-    /// Trust the certificates in this PEM file instead of the system's; implies --tls
-    #[arg(long, value_name = "FILE")]
-    tls_ca: Option<PathBuf>,
-    /// Client certificate chain in PEM, for mutual TLS; implies --tls
-    #[arg(long, value_name = "FILE")]
-    tls_cert: Option<PathBuf>,
-    /// Private key of the client certificate in PEM, unless --tls-cert contains it
-    #[arg(long, value_name = "FILE", requires = "tls_cert")]
-    tls_key: Option<PathBuf>,
+/// The values of `--tls`, `--tls-ca`, `--tls-cert` and `--tls-key`.
+#[derive(Default)]
+pub(crate) struct TlsOptions {
+    pub(crate) tls: bool,
+    pub(crate) tls_ca: Option<PathBuf>,
+    pub(crate) tls_cert: Option<PathBuf>,
+    pub(crate) tls_key: Option<PathBuf>,
 }
 
-impl TlsArguments {
+impl TlsOptions {
     pub(super) fn resolve(
         &self,
         file: &mut Properties,

@@ -2,11 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::Args;
-use clap::builder::{PossibleValuesParser, TypedValueParser};
-
-use super::properties::Properties;
-use super::setting::Setting;
+use crate::config::client_files::{Properties, Setting};
 use crate::config::files;
 use crate::load::client::sasl::{Login, Mechanism};
 use crate::runtime::engine::tls::Tls;
@@ -15,29 +11,14 @@ use crate::runtime::engine::tls::Tls;
 /// properties do.
 const PASSWORD: &str = "ACKMARK_PASSWORD";
 
-#[derive(Debug, Args)]
-pub(super) struct SaslArguments {
-    /// Log in with SASL as this user
-    #[arg(long, value_name = "NAME")]
-    user: Option<String>,
-    #[arg(help = "SASL mechanism; PLAIN without --tls sends the password in clear text \
-                  [default: SCRAM-SHA-512]")]
-    #[arg(long, value_name = "MECHANISM", value_parser = mechanism_parser(), ignore_case = true)]
-    sasl: Option<Mechanism>,
-    /// Read the SASL password from this file's first line instead of the environment variable
-    /// ACKMARK_PASSWORD
-    #[arg(long, value_name = "FILE")]
-    password_file: Option<PathBuf>,
+/// The values of `--user`, `--sasl` and `--password-file`.
+pub(crate) struct SaslOptions {
+    pub(crate) user: Option<String>,
+    pub(crate) sasl: Option<Mechanism>,
+    pub(crate) password_file: Option<PathBuf>,
 }
 
-fn mechanism_parser() -> impl TypedValueParser<Value = Mechanism> {
-    PossibleValuesParser::new(Mechanism::ALL.map(|(name, _)| name)).map(|typed| {
-        let is_typed = |(name, _): &&(&str, Mechanism)| name.eq_ignore_ascii_case(&typed);
-        Mechanism::ALL.iter().find(is_typed).map_or(Mechanism::Plain, |(_, mechanism)| *mechanism)
-    })
-}
-
-impl SaslArguments {
+impl SaslOptions {
     pub(super) fn resolve(
         &self,
         file: &mut Properties,

@@ -1,31 +1,19 @@
-//! Where a cluster is and how to connect to it: flags, and Kafka's `client.properties`. A flag
-//! overrides the file.
+//! Builds the settings for connecting to a cluster (addresses, TLS and the SASL login) from the
+//! user's options and a Kafka `client.properties` file. An option overrides the file.
 
-mod client_file;
 mod jks;
 mod keystore;
 mod oauth;
-mod properties;
-mod providers;
 mod readings;
 mod sasl;
-mod setting;
 mod tls;
-
-#[cfg(test)]
-mod tests;
 
 use std::path::PathBuf;
 
-use clap::Args;
-
-pub(super) use self::client_file::{Application, ClientFile, SEE_LOG, dotted};
-use self::properties::Properties;
-pub(super) use self::properties::{read_client_file, read_properties, unused};
 use self::readings::Resolved;
-use self::sasl::SaslArguments;
-pub(super) use self::setting::Setting;
-use self::tls::TlsArguments;
+pub(crate) use self::sasl::SaslOptions;
+pub(crate) use self::tls::TlsOptions;
+use crate::config::client_files::{ClientFile, Properties, Setting};
 use crate::config::workload::Client;
 use crate::load::client::access::Access;
 
@@ -37,49 +25,36 @@ const PROTOCOLS: [(&str, (bool, bool)); 4] = [
     ("SASL_SSL", (true, true)),
 ];
 
-/// The flags that say where a cluster is, and how to encrypt and log in.
-#[derive(Debug, Args)]
-pub struct AccessArguments {
-    /// Addresses of the cluster's brokers, separated by commas; the first that responds is used
-    #[arg(long, visible_alias = "bootstrap-server", value_name = "HOST:PORT")]
-    #[arg(required_unless_present = "command_config")]
-    bootstrap: Option<String>,
-    /// Read connection settings from a Kafka client.properties file; flags override it
-    #[arg(long, value_name = "FILE")]
-    command_config: Option<PathBuf>,
-    #[command(flatten)]
-    tls: TlsArguments,
-    #[command(flatten)]
-    sasl: SaslArguments,
+/// The options that say where a cluster is, and how to encrypt and log in.
+pub(crate) struct ConnectionOptions {
+    /// The value of `--bootstrap`.
+    pub(crate) bootstrap: Option<String>,
+    /// The properties file that `--command-config` names.
+    pub(crate) command_config: Option<PathBuf>,
+    pub(crate) tls: TlsOptions,
+    pub(crate) sasl: SaslOptions,
+    /// Shows a note to the user, such as the list of the file's unused properties.
+    pub(crate) say: fn(&str),
 }
 
-impl AccessArguments {
+impl ConnectionOptions {
     /// Returns the bootstrap servers as `host:port,host:port`, and the TLS and login settings. The
-    /// file's unused properties are listed on standard error.
-    ///
-    /// # Errors
-    /// A message that names the missing or unusable setting.
-    pub fn resolve(&self) -> Result<(String, Access), String> {
-        self.resolve_taking(|_| false, None, &mut ClientFile::default())
-    }
-
-    /// Works like [`AccessArguments::resolve`], and also moves the file's settings whose keys
-    /// satisfy `is_wanted` into `taken`.
-    pub(super) fn resolve_taking(
+    /// file's settings whose keys satisfy `is_wanted` are moved into `taken`.
+    pub(crate) fn resolve(
         &self,
         is_wanted: fn(&str) -> bool,
         client: Option<Client>,
         taken: &mut ClientFile,
     ) -> Result<(String, Access), String> {
         let Resolved { servers, access, rest: mut file } = match &self.command_config {
-            Some(path) => readings::resolve(path, client, |file| self.combine(file))?,
+            Some(path) => readings::resolve(path, client, self.say, |file| self.combine(file))?,
             None => self.combine(Properties::default())?,
         };
         *taken = file.take_for_producers(is_wanted);
         if let Some(application) = &mut taken.application {
-            application.source_notes.drain(..).for_each(|note| super::say(&note));
+            application.source_notes.drain(..).for_each(|note| (self.say)(&note));
         }
-        file.unused().iter().for_each(|note| super::say(note));
+        file.unused().iter().for_each(|note| (self.say)(note));
         Ok((servers, access))
     }
 
@@ -89,13 +64,13 @@ impl AccessArguments {
                 "{doubt}; pass --bootstrap HOST:PORT, as under `ProducerConfig values:` in the application's log"
             ));
         }
-        file.doubts.values().for_each(|doubt| super::say(doubt));
+        file.doubts.values().for_each(|doubt| (self.say)(doubt));
         let servers = match (&self.bootstrap, file.take("bootstrap.servers")) {
             (None, Some(setting)) => {
                 if !setting.origin.starts_with(file.name()) {
-                    super::say(&format!("The cluster's address comes from {}.", setting.origin));
+                    (self.say)(&format!("The cluster's address comes from {}.", setting.origin));
                 }
-                addresses(&setting)?
+                addresses(&setting, self.say)?
             }
             (flag, _) => servers(flag.as_deref().unwrap_or(""))?.join(","),
         };
@@ -126,7 +101,7 @@ fn servers(list: &str) -> Result<Vec<&str>, String> {
 /// Returns the valid `HOST:PORT` entries of a file's `bootstrap.servers`, joined by commas. The
 /// list is printed and stored, so other entries are dropped: they may contain credentials or a part
 /// of the next line.
-fn addresses(setting: &Setting) -> Result<String, String> {
+fn addresses(setting: &Setting, say: fn(&str)) -> Result<String, String> {
     let is_host = |host: &str| host.chars().all(|c| c.is_alphanumeric() || ".-_:[]%".contains(c));
     let (good, bad): (Vec<&str>, Vec<&str>) =
         servers(&setting.value)?.into_iter().partition(|server| {
@@ -138,7 +113,7 @@ fn addresses(setting: &Setting) -> Result<String, String> {
         return Err(format!("{}: must be HOST:PORT, or several with commas", setting.quoted()));
     }
     if !bad.is_empty() {
-        super::say(&format!("{}: entries that are not HOST:PORT are not used", setting.origin));
+        say(&format!("{}: entries that are not HOST:PORT are not used", setting.origin));
     }
     Ok(good.join(","))
 }
