@@ -2,7 +2,8 @@
 """Checks that a binary offers every name in fixtures/releases/*/interface.txt.
 
 The names are commands, flags, exit statuses, make targets, configuration keys, metrics, JSON fields
-and Kafka API versions. New names pass; a missing one fails.
+and Kafka API versions. New names pass; a missing one fails. Flags keep their values and defaults,
+but the wording of the help may change.
 """
 
 import argparse
@@ -12,7 +13,7 @@ import re
 import socket
 import struct
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -34,6 +35,16 @@ INVALID_COMMANDS = ["absent", "run absent.toml", "report absent", "broker --conf
 UNAVAILABLE = " unavailable"
 # Names that be93aa37 withdrew. It serves API key 93, but no longer lists it in ApiVersions.
 WITHDRAWN = {release: {"api 93 v0"} for release in ("1722c1f", "e2c5aed", "ce0d03a")}
+# `drive -h` used to repeat the survey's default, although drive's has always been page-cache.
+MISSTATED = {"flag drive --durability default fsync": "flag drive --durability default page-cache"}
+# The values that a default in words can name: quantities, flags, client libraries and modes.
+VALUE_IN_WORDS = re.compile(r"\d[\w%]*|--[\w-]+|\b(?:java|librdkafka|page-cache|fsync)\b")
+NUMERALS = {"one": "1", "two": "2", "three": "3"}
+
+
+def possible_values(text: str) -> list[str]:
+    lists = re.findall(r"\[possible values: ([^]]*)", text)
+    return [value for values in lists for value in values.split(", ")]
 
 
 def command_line(program: Program) -> Iterator[str]:
@@ -46,8 +57,11 @@ def command_line(program: Program) -> Iterator[str]:
             yield from (f"flag {command} {flag}" for flag in flags)
             for default in re.findall(r"\[default: ([^]]*)", option):
                 yield f"flag {command} {flags[0]} default {default}"
-            for values in re.findall(r"\[possible values: ([^]]*)", option):
-                yield from (f"flag {command} {flags[0]}={value}" for value in values.split(", "))
+            values = possible_values(option)
+            if not values and re.match(r"--[\w-]+ <", option):
+                # The error lists values that the help hides. With -h, the command never runs.
+                values = possible_values(program.run(command, f"{flags[0]}=absent", "-h").stderr)
+            yield from (f"flag {command} {flags[0]}={value}" for value in values)
     for command in INVALID_COMMANDS:
         yield f"exit {program.run(*command.split()).returncode} {command}"
 
@@ -203,12 +217,35 @@ def collect(program: Program, makefile: Path) -> set[str]:
     return names
 
 
-def check(names: set[str]) -> None:
+def without_wording(names: Iterable[str]) -> set[str]:
+    """Replaces each default in words, such as "250GB for each device", by the values that it names.
+
+    A default of one word is itself a value, and is kept like every other name.
+    """
+    kept = set()
+    for name in names:
+        described = re.fullmatch(r"(flag \S+ \S+ default) (.* .*)", name)
+        if described is None:
+            kept.add(name)
+            continue
+        subject, words = described.groups()
+        text = " ".join(NUMERALS.get(word, word) for word in words.split())
+        kept.add(f"{subject} in words")
+        kept.update(f"{subject} naming {value}" for value in VALUE_IN_WORDS.findall(text))
+    return kept
+
+
+def released_names(snapshot: Path) -> set[str]:
+    return without_wording(MISSTATED.get(name, name) for name in snapshot.read_text().splitlines())
+
+
+def check(offered: set[str]) -> None:
+    names = without_wording(offered)
     hidden = tuple(name.replace(UNAVAILABLE, ".") for name in names if name.endswith(UNAVAILABLE))
     snapshots = sorted(RELEASES.glob("*/interface.txt"))
     errors = [] if snapshots else [f"{RELEASES}: no snapshots"]
     for snapshot in snapshots:
-        release, expected = snapshot.parent.name, set(snapshot.read_text().splitlines())
+        release, expected = snapshot.parent.name, released_names(snapshot)
         withdrawn = WITHDRAWN.get(release, set())
         for name in sorted(withdrawn):
             print(f"{release}: withdrawn by be93aa37: {name}")

@@ -1,22 +1,17 @@
-//! The help of the flags that `ackmark drive` has in common with the survey, where they mean more.
-//!
-//! Releases have shown the survey's defaults and values under `drive -h`, so that still names them.
+//! Replaces the help of two flags that `ackmark drive` has in common with `ackmark survey`, because
+//! their values and defaults differ on a running cluster.
 
 use clap::Arg;
 
 pub(super) fn durability(flag: Arg) -> Arg {
-    let modes =
-        Vec::from_iter(flag.get_possible_values().iter().map(|value| value.get_name().to_owned()));
-    let own = "page-cache, or fsync for a topic with flush.messages=1 [default: page-cache]";
-    let of_survey = format!("[default: fsync] [possible values: {}]", modes.join(", "));
-    described(flag.value_name("MODE").hide_possible_values(true), own, &of_survey)
+    flag.value_name("MODE").hide_possible_values(true).help(
+        "Durability mode to give the verdict on: page-cache, or fsync for a topic with \
+         flush.messages=1 [default: page-cache]",
+    )
 }
 
 pub(super) fn partitions(flag: Arg) -> Arg {
-    let own = "Partitions of the topic [default: one for each broker, or those of --topic]";
-    described(flag, own, "[default: one for each shard]")
-}
-
-fn described(flag: Arg, own: &'static str, of_survey: &str) -> Arg {
-    flag.long_help(own).help(format!("{own}. Only in `ackmark survey`: {of_survey}"))
+    flag.help(
+        "Number of partitions of the topic [default: one for each broker, or those of --topic]",
+    )
 }
