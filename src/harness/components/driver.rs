@@ -1,4 +1,5 @@
-//! The driver's own cost per record, against a sink that only acknowledges.
+//! Measures the load generator's CPU time per record, against a stub broker (the sink) that only
+//! acknowledges.
 
 use std::error::Error;
 use std::path::Path;
@@ -13,11 +14,12 @@ use crate::load::driver::spec::CellSpec;
 
 pub(crate) const RECORD_BYTES: usize = 1_024;
 
-/// One run of the driver.
+/// The parameters of one run of the load generator.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Trial {
     pub(crate) threads: u64,
-    /// Records per second of an open loop; `None` keeps every window full.
+    /// The offered load, in records per second. With `None`, records are sent at maximum
+    /// throughput.
     pub(crate) rate: Option<u64>,
     pub(crate) partitions: u64,
     pub(crate) batch_bytes: u64,
@@ -28,7 +30,8 @@ pub(crate) struct Trial {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cost {
     pub(crate) records_per_s: f64,
-    /// User and system time of all the driver's threads, without the sink's.
+    /// The user and system CPU time of the load generator's threads, in nanoseconds per record. The
+    /// sink's thread is not counted.
     pub(crate) cpu_ns_per_record: f64,
 }
 

@@ -1,5 +1,7 @@
-//! The journal alone: synced appends over many logs, without network or replication. Segment
-//! writes and checkpoints run as in a broker. `benches/raft_engine` compares it with `raft-engine`.
+//! Benchmarks the journal with synced appends to many logs, without network or replication.
+//!
+//! Segment writes and checkpoints run as in a broker. `benches/raft_engine` compares the result
+//! with `raft-engine`.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -20,10 +22,11 @@ use crate::runtime::engine::{self, App, Event, Io, Limits, LoopOptions};
 
 const LOGS: usize = 1000;
 const VALUE_BYTES: usize = 1024;
-/// The logs' directories are created meanwhile.
+/// The unmeasured time at the start, during which the logs' directories are created.
 const WARM_UP: Duration = Duration::from_secs(2);
 
-/// The writer makes the calls itself, as a caller of `raft-engine` does.
+/// The configuration of every log. With the inline route, the writing thread makes the write and
+/// sync system calls itself, as a caller of `raft-engine` does.
 const CONFIG: LogConfig = LogConfig {
     durability: DurabilityMode::Fsync,
     commit_route: CommitRoute::Inline,
@@ -33,8 +36,8 @@ const CONFIG: LogConfig = LogConfig {
     message_bytes_max: 1 << 20,
 };
 
-/// Durable appends per second with `concurrency` of them outstanding. `directory` must not exist,
-/// and is removed afterwards.
+/// Returns the durable appends per second, measured with `concurrency` appends outstanding.
+/// `directory` must not exist, and is removed afterwards.
 pub(crate) fn run(
     directory: &Path,
     concurrency: u64,
@@ -95,7 +98,8 @@ fn id_of(index: usize) -> TopicPartition {
 }
 
 impl Writer {
-    /// Appends until the journal is full or the time is over; then gives the rate.
+    /// Appends and commits in a loop. Returns the durable appends per second once the measurement
+    /// is over, or `None` if a commit made no progress and the writer must wait for the next event.
     fn write(&mut self, io: &mut dyn Io) -> Result<Option<f64>, StorageError> {
         for index in self.logs.len()..LOGS {
             let directory = self.directory.join(format!("log-{index}"));
@@ -140,7 +144,8 @@ impl App for Writer {
         self.started = io.now();
     }
 
-    /// The inline route has no completions; a wake-up needs only the end of the batch.
+    /// Ignores the event: the inline route has no I/O completions, and `on_batch_end` resumes
+    /// writing after a wake-up.
     fn on_event(&mut self, _: &mut dyn Io, _: Event) {}
 
     fn on_batch_end(&mut self, io: &mut dyn Io) {

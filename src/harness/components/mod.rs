@@ -1,4 +1,5 @@
-//! Benchmarks of single components: the controller, the driver, the log writer and the journal.
+//! Benchmarks of single components: the controller, the load generator, the log writer and the
+//! journal.
 
 pub mod controller;
 pub(crate) mod driver;

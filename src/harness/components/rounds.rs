@@ -1,11 +1,13 @@
-//! The order of a benchmark's sides in each round, and the range of a ratio over the rounds.
+//! Helpers for benchmarks that measure several alternatives (sides) in interleaved rounds: the
+//! order within a round, and the range of a ratio over the rounds.
 
-/// The indexes of so many sides, in reverse in every other round.
+/// Yields `0..sides`, reversed in odd rounds so that no side always runs first.
 pub(crate) fn in_turns(round: usize, sides: usize) -> impl Iterator<Item = usize> {
     (0..sides).map(move |side| if round % 2 == 1 { sides - 1 - side } else { side })
 }
 
-/// The ratio of each round. It is empty where only their median is known.
+/// The ratio of our measurement to the reference in each round. The list is empty if only the
+/// median ratio is known.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ratios(pub(crate) Vec<f64>);
 
@@ -14,7 +16,8 @@ impl Ratios {
         Ratios(ours.iter().zip(reference).map(|(ours, reference)| ours / reference).collect())
     }
 
-    /// `1.26 (1.10-2.30, 3 rounds)`, and `undecided` if only some rounds meet the target.
+    /// Formats `median` with the range of the rounds, as in `1.26 (1.10-2.30, 3 rounds)`. Appends
+    /// `undecided` if only some rounds meet the target.
     pub(crate) fn around(&self, median: f64, meets: impl Fn(f64) -> bool) -> String {
         let low = self.0.iter().copied().fold(f64::INFINITY, f64::min);
         let high = self.0.iter().copied().fold(f64::NEG_INFINITY, f64::max);

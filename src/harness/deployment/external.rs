@@ -22,7 +22,8 @@ use crate::load::client::write_limit::WriteLimit;
 
 use super::kafka;
 
-/// A topic setting that no cluster has.
+/// A topic setting that no cluster has. Validating it shows whether the cluster rejects unknown
+/// settings at all.
 const BOGUS_KEY: &str = "ackmark.nobody.has.this";
 const FLUSH_INTERVAL_KEY: &str = "flush.ms";
 const RETENTION_TIME_KEY: &str = "retention.ms";
@@ -38,53 +39,62 @@ type Setting = (String, String);
 pub struct External {
     bootstrap: SocketAddr,
     access: Access,
-    /// Each broker with its resolved address.
+    /// Each broker's advertised endpoint and resolved address.
     brokers: Vec<(Endpoint, SocketAddr)>,
-    /// The broker that responded last, and when.
+    /// The broker that responded most recently, and the time of that check.
     live: Arc<Mutex<(SocketAddr, Instant)>>,
     left_out: Vec<Setting>,
     added_settings: Vec<Setting>,
-    /// The user's settings. They replace the run's own, and are never left out.
+    /// The topic settings that the user gave. These override the run's own settings, and are never
+    /// omitted.
     required_settings: BTreeMap<String, String>,
     topics: RunTopics,
-    /// The existing topic that gets the load. It is never among `topics`, which are deleted.
+    /// The name of the existing topic that receives the load, if any. This topic is never added to
+    /// `topics`, because those are deleted after the run.
     given_topic: Option<Box<str>>,
     assignment: Vec<Vec<BrokerId>>,
-    /// The error and the message with which it refused to validate the run's first topic.
+    /// The error code and message with which the cluster rejected the validation of the run's first
+    /// topic, if it did.
     refusal: Option<(ErrorCode, Option<String>)>,
     pub(crate) load: Box<ExternalLoad>,
 }
 
-/// How one run's driver treats the cluster.
+/// The options of one run's load generator that apply only to an external cluster.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ExternalLoad {
     pub(crate) write_limit: Option<Arc<WriteLimit>>,
-    /// Set if the cluster is watched for harm.
+    /// The load's live counters, if a safety check watches the cluster during the run.
     pub(crate) gauges: Option<Arc<LoadGauges>>,
-    /// The consumers' connections to each broker.
+    /// The number of connections that the consumers open to each broker.
     pub(crate) fetch_connections: usize,
     /// The end offsets of the run's topic, if it exists already.
     pub(crate) end_offsets: Option<Vec<i64>>,
-    /// It is added to each cell's seed, so that other runs on the same topic mark their records otherwise.
+    /// A number that is added to each cell's seed, so that different runs on the same topic give
+    /// their records different marks.
     pub(crate) seed_offset: u64,
-    /// Set if the login may not read the topic, so that no consumer runs.
+    /// Whether no consumer runs, because the principal may not read the topic.
     pub(crate) skips_reads: bool,
-    /// Whether the batches are marked as written among other records.
+    /// Whether the batches carry a mark saying that the topic also has other producers' records.
     pub(crate) is_among_others: bool,
     /// The partitions of an existing topic that the consumers read.
     pub(crate) read_partitions: Stripe,
-    /// Set if other shares write to the same topic, so that all have the same keys.
+    /// The seed of the record keys, if other shares (`--share`) write to the same topic. All shares
+    /// then use the same keys.
     pub(crate) key_seed: Option<u64>,
-    /// If set, the warm-up begins then or never, and no record precedes it.
+    /// The time at which the warm-up must begin, if one was agreed. No record is sent earlier, and
+    /// a load that misses this time does not start.
     pub(crate) start_at: Option<MonotonicTime>,
-    /// Whether the load goes on however far it falls behind.
+    /// Whether the load continues no matter how far it falls behind its schedule.
     pub(crate) outlasts_backlog: bool,
 }
 
 impl External {
-    /// The cluster at `bootstrap`, for topics with `settings`. Each setting that Kafka does not have is
-    /// validated in a topic named after `name`. It is known unless that fails with INVALID_CONFIG, or a
-    /// bogus setting passes too.
+    /// Asks the cluster at `bootstrap` which of the topic `settings` it accepts, and returns the
+    /// cluster with the answer.
+    ///
+    /// Each setting that Apache Kafka does not have is sent in a validate-only request for a topic
+    /// named after `name`. The setting counts as unknown if the request fails with INVALID_CONFIG,
+    /// or if the cluster also accepts a bogus setting.
     ///
     /// # Errors
     /// [`ClientError`].
@@ -100,7 +110,7 @@ impl External {
         Ok(External { left_out: unknown(asked, &codes), ..External::unasked(bootstrap, access) })
     }
 
-    /// A cluster that is taken to accept every setting.
+    /// Returns a cluster that is assumed to accept every topic setting, without contacting it.
     pub(crate) fn unasked(bootstrap: SocketAddr, access: &Access) -> External {
         External {
             bootstrap,
@@ -131,7 +141,8 @@ impl External {
         Ok(External { brokers, ..self })
     }
 
-    /// Has Kafka's topics flush as `durability` requires. ackmark's brokers get it at their start.
+    /// Adds the `flush.messages` and `flush.ms` topic settings that make Kafka flush as
+    /// `durability` requires. ackmark's brokers get their durability mode at startup instead.
     pub(crate) fn with_flushes(self, durability: DurabilityMode) -> External {
         let added_settings = match durability {
             DurabilityMode::PageCacheFlush(flush) => vec![
@@ -144,14 +155,15 @@ impl External {
         External { added_settings, ..self }
     }
 
-    /// Lets the records of a topic that is left behind expire. A limit in bytes would keep the active
-    /// segments.
+    /// Sets `retention.ms` to `time`, so that the records expire if the topic is not deleted.
+    /// `retention.bytes` would not do, as it keeps the active segments.
     pub(crate) fn with_expiry(mut self, time: Duration) -> External {
         self.added_settings.push((RETENTION_TIME_KEY.to_owned(), time.as_millis().to_string()));
         self
     }
 
-    /// Overrides a default of compaction, under which Kafka refuses records without a key.
+    /// Sets `cleanup.policy=delete`. The cluster's default may be compaction, under which Kafka
+    /// rejects records without a key.
     pub(crate) fn without_compaction(mut self) -> External {
         self.added_settings.push((CLEANUP_KEY.to_owned(), "delete".to_owned()));
         self
@@ -161,7 +173,8 @@ impl External {
         External { required_settings, ..self }
     }
 
-    /// Puts every cell on `topic` as it is, from its end on. `settings` are those that a new one would get.
+    /// Makes every cell append to the existing `topic`, which is not reconfigured. `settings` are
+    /// the settings that a new topic would get.
     pub(crate) fn on_given_topic(
         mut self,
         topic: &TopicFacts,
@@ -181,12 +194,13 @@ impl External {
         self.given_topic.as_deref()
     }
 
-    /// Leaves out the fewest of Kafka's settings that make the cluster's topic policy accept a topic
-    /// with `settings` and `shape` (partitions, replication factor). Keeps `assignment` if the
-    /// cluster accepts that too.
+    /// Omits as few of Kafka's topic settings as are needed for the cluster's topic policy to
+    /// accept a topic with `settings` and `shape` (partitions, replication factor). Keeps
+    /// `assignment` if the cluster accepts that too.
     ///
-    /// Kafka charges each partition of a validation that passes to the user's `controller_mutation_rate`.
-    /// So the first has only `sample_partitions`, and no other follows if it passes.
+    /// Kafka charges each partition of a successful validation to the user's
+    /// `controller_mutation_rate` quota. The first validation therefore has only
+    /// `sample_partitions` partitions, and is the only one if it succeeds.
     pub(crate) fn within_policy(
         mut self,
         name: &str,
@@ -211,7 +225,8 @@ impl External {
         };
         let rejected = rejected(&wanted, |settings| Ok(validate(settings, &[])?.0))?;
         wanted.retain(|setting| !rejected.contains(setting));
-        // A service that forbids assignments may also close the connection on one.
+        // A managed service that forbids manual replica assignments may close the connection
+        // instead of returning an error.
         if !assignment.is_empty()
             && matches!(validate(&wanted, &assignment), Ok((ErrorCode::None, _)))
         {
@@ -225,12 +240,14 @@ impl External {
         Ok(self)
     }
 
-    /// The replica lists that a new topic's partitions take in turn. If empty, the cluster chooses.
+    /// Returns the replica lists that are assigned round-robin to a new topic's partitions. If
+    /// there are none, the cluster chooses the replicas.
     pub(crate) fn assignment(&self) -> &[Vec<BrokerId>] {
         &self.assignment
     }
 
-    /// The error that creating the run's first topic would meet.
+    /// Returns the error with which creating the run's first topic would fail, according to its
+    /// validation.
     pub(crate) fn refusal(&self) -> Option<ClientError> {
         let (error, message) = self.refusal.clone()?;
         Some(ClientError::Refused { what: "the topic was refused".to_owned(), error, message })
@@ -245,7 +262,8 @@ impl External {
         Vec::from_iter(self.required_settings.clone())
     }
 
-    /// All settings of a new topic whose cell asks for `own`.
+    /// Returns the settings for a new topic: those of the cell's `own` that the cluster accepts,
+    /// those that the run adds, and the user's, which take precedence.
     pub(crate) fn topic_settings(&self, own: &[Setting]) -> Vec<Setting> {
         let chosen = own.iter().filter(|(key, _)| self.knows(key)).chain(&self.added_settings);
         let kept = chosen.filter(|(key, _)| !self.required_settings.contains_key(key));
@@ -257,7 +275,8 @@ impl External {
         self.brokers.iter().map(|(_, address)| *address).collect()
     }
 
-    /// A broker that responds: the one used last, else another. If none does, the one used last.
+    /// Returns a broker that responds, preferring the one used last. If none responds, returns the
+    /// one used last.
     pub(crate) fn live_broker(&self) -> SocketAddr {
         let mut live = self.live.lock().unwrap_or_else(PoisonError::into_inner);
         let (last, checked) = *live;
@@ -271,12 +290,13 @@ impl External {
         live.0
     }
 
-    /// The same cluster, with new topics recorded in `topics`.
+    /// Returns this cluster, set to record the names of the topics that it creates in `topics`.
     pub(crate) fn with_topics(self, topics: &RunTopics) -> External {
         External { topics: topics.clone(), ..self }
     }
 
-    /// The given topic, or the full name of one that the run is about to create. The run id makes that unique.
+    /// Returns the existing topic's name, if there is one. Otherwise records and returns the name
+    /// for a new topic, which `run_id` makes unique.
     pub(crate) fn topic(&self, name: &str, run_id: &str) -> String {
         self.given_topic()
             .map(str::to_owned)
@@ -288,22 +308,23 @@ impl External {
         self.bootstrap
     }
 
-    /// Encryption and login.
+    /// Returns the clients' encryption and authentication settings.
     pub fn access(&self) -> &Access {
         &self.access
     }
 
-    /// Whether its topics accept the setting `key`.
+    /// Whether the cluster accepts the topic setting `key`.
     pub fn knows(&self, key: &str) -> bool {
         self.left_out.iter().all(|(unknown, _)| unknown != key)
     }
 
-    /// Whether it refused a setting that Kafka has.
+    /// Whether the cluster rejected a topic setting that Apache Kafka has, which indicates a topic
+    /// policy.
     pub(crate) fn has_topic_policy(&self) -> bool {
         self.left_out.iter().any(is_kafka_s)
     }
 
-    /// The settings that it does not accept.
+    /// Returns the topic settings that the cluster does not accept.
     pub fn left_out(&self) -> &[(String, String)] {
         &self.left_out
     }
@@ -320,8 +341,9 @@ fn is_kafka_s((key, _): &Setting) -> bool {
     kafka::TOPIC_KEYS.iter().chain(&more).any(|known| known == key)
 }
 
-/// The smallest set of Kafka's settings without which `validate` accepts `wanted`. Empty if leaving
-/// out settings does not help: creating the topic then reports the cluster's own message.
+/// Returns the smallest set of Kafka's settings that must be removed from `wanted` for `validate`
+/// to accept it. The set is empty if removing settings does not help, and creating the topic then
+/// reports the cluster's own message.
 fn rejected(
     wanted: &[Setting],
     validate: impl Fn(&[Setting]) -> Result<ErrorCode, ClientError>,
@@ -343,7 +365,8 @@ fn rejected(
     Ok(Vec::new())
 }
 
-/// The settings of `asked` that the cluster does not know. The last of `codes` is for the bogus one.
+/// Returns the settings of `asked` that the cluster does not know. `codes` has the validation
+/// result of each setting, followed by that of the bogus setting.
 fn unknown(asked: Vec<(String, String)>, codes: &[ErrorCode]) -> Vec<(String, String)> {
     let tells_apart = codes.last() == Some(&ErrorCode::InvalidConfig);
     let pairs = asked.into_iter().zip(codes);

@@ -1,8 +1,9 @@
-//! Apache Kafka's own nodes: a controller and brokers as Java processes, in the folder of an
-//! experiment's cluster (spec/kafka-wire.md 3).
+//! Configures Apache Kafka's controller and brokers, which run as Java processes in the cluster's
+//! folder (spec/kafka-wire.md 3).
 //!
-//! What a workload says of its cluster they are told by Kafka's names; the rest is Kafka's default,
-//! but for what a small heap or a lone host asks for. Who starts when is [`super::embedded`]'s.
+//! The workload's cluster settings are translated into Kafka's properties. Other properties keep
+//! Kafka's defaults, except where a small heap or a single host needs another value.
+//! [`super::embedded`] starts the nodes in order.
 
 use std::ffi::OsString;
 use std::fs;
@@ -20,11 +21,12 @@ use super::child::{Launch, end_with_parent};
 use super::embedded::ClusterError;
 use super::layout;
 
-/// 16 bytes as Kafka writes UUIDs.
+/// The cluster id: 16 bytes in URL-safe Base64, as Kafka writes UUIDs.
 const CLUSTER_ID: &str = "YWNrbWFyay1rYWZrYS0wMQ";
-/// The controller holds little metadata here.
+/// The controller's JVM heap, in bytes. It can be small because a benchmark's cluster has little
+/// metadata.
 const CONTROLLER_HEAP_BYTES: u64 = 256 << 20;
-/// What Kafka's start script gives a node, besides the heap.
+/// The JVM options that Kafka's start script gives a node, apart from the heap size.
 const NODE_OPTIONS: [&str; 5] = [
     "-XX:+UseG1GC",
     "-XX:MaxGCPauseMillis=20",
@@ -32,19 +34,21 @@ const NODE_OPTIONS: [&str; 5] = [
     "-XX:+ExplicitGCInvokesConcurrent",
     "-Djava.awt.headless=true",
 ];
-/// For a tool that is over in two seconds.
+/// The JVM options for Kafka's command-line tools, which run for only about two seconds and so need
+/// a fast start.
 pub(crate) const TOOL_OPTIONS: [&str; 3] =
     ["-Xmx128m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"];
-/// A Java process that was stopped by SIGTERM in an orderly way ends so.
+/// The exit status of a Java process that shut down cleanly on SIGTERM.
 const STOPPED_STATUS: i32 = 128 + libc::SIGTERM;
-/// Settings of topics that every Kafka has.
+/// The topic settings that every version of Kafka has.
 pub const TOPIC_KEYS: [&str; 2] = ["min.insync.replicas", "unclean.leader.election.enable"];
-/// The size above which a partition's oldest segments are deleted.
+/// The topic setting for the size above which a partition's oldest segments are deleted.
 pub(crate) const RETENTION_KEY: &str = "retention.bytes";
-/// After how many records of a topic its log is flushed, before they are acknowledged.
+/// The topic setting for the number of records after which Kafka flushes the log before it
+/// acknowledges them.
 pub const FLUSH_KEY: &str = "flush.messages";
-/// Has a node say where it listens once it serves, as this program's nodes do; all else it says is
-/// on standard error.
+/// The Log4j configuration. Once a node has started, it prints its listening address on standard
+/// output, as ackmark's nodes do. All other messages go to standard error.
 const LOGGING: &str = r#"status = error
 appender.ready.type = Console
 appender.ready.name = ready
@@ -67,16 +71,18 @@ logger.server.level = INFO
 logger.server.appenderRef.ready.ref = ready
 "#;
 
-/// A folder with Kafka's jars, and those that it needs.
+/// A folder with the jars of Kafka and of its dependencies.
 #[derive(Clone, Debug)]
 pub struct Jars {
     folder: PathBuf,
     version: String,
-    /// What the brokers that are started from these jars get beside their workload's properties.
+    /// Additional properties for the brokers that are started from these jars, which are not stored
+    /// in results.
     pub(crate) unstored: UnstoredProperties,
 }
 
-/// Broker properties that may hold a secret. No workload has them, so no result can.
+/// Broker properties that may hold a secret. They are kept out of the workload, so that they cannot
+/// reach a result file.
 #[derive(Clone, Default)]
 pub(crate) struct UnstoredProperties(pub(crate) Vec<(String, String)>);
 
@@ -87,10 +93,10 @@ impl std::fmt::Debug for UnstoredProperties {
 }
 
 impl Jars {
-    /// Those in `folder`.
+    /// Finds Kafka's jars in `folder`, and reads Kafka's version from their names.
     ///
     /// # Errors
-    /// [`ClusterError::NoKafka`] if Kafka is not among them.
+    /// [`ClusterError::NoKafka`] if the folder lacks the broker's jar or the matching client jar.
     pub fn find(folder: &Path) -> Result<Jars, ClusterError> {
         let entries = fs::read_dir(folder).into_iter().flatten().flatten();
         let names: Vec<OsString> = entries.map(|entry| entry.file_name()).collect();
@@ -108,7 +114,7 @@ impl Jars {
         })
     }
 
-    /// Of Kafka, such as `4.1.2`.
+    /// Returns Kafka's version, such as `4.1.2`.
     pub fn version(&self) -> &str {
         &self.version
     }
@@ -118,31 +124,33 @@ impl Jars {
     }
 }
 
-/// The nodes of one cluster.
+/// What is needed to configure the Kafka nodes of one cluster.
 pub(super) struct Nodes<'a> {
     pub(super) jars: &'a Jars,
-    /// The cluster's own.
+    /// The cluster's folder, which holds the nodes' configuration files.
     pub(super) folder: &'a Path,
     pub(super) settings: &'a Settings,
-    /// Where the controller is to listen.
+    /// The address on which the controller will listen.
     pub(super) controller: SocketAddr,
-    /// Where brokers reach it, if through the relay.
+    /// The relay's address for the controller, if brokers reach the controller through the relay.
     pub(super) controller_door: Option<SocketAddr>,
 }
 
 impl Nodes<'_> {
-    /// Writes what all nodes read.
+    /// Writes the logging configuration, which all nodes share.
     pub(super) fn write_shared(&self) -> Result<(), ClusterError> {
         write(&self.logging(), LOGGING)
     }
 
-    /// Formats the controller's directory, which is waited for.
+    /// Writes the controller's properties, waits for Kafka's storage tool to format its directory,
+    /// and returns the command that starts it.
     pub(super) fn controller(&self) -> Result<Launch, ClusterError> {
         let listen = self.controller;
         let mut own = vec![
             ("process.roles", "controller".to_owned()),
             ("listeners", format!("CONTROLLER://{listen}")),
-            // With the ELR on, the controller's value is the cluster's.
+            // With eligible leader replicas (ELR) enabled, the controller's value becomes the
+            // cluster-wide default.
             ("min.insync.replicas", self.settings.min_isr.to_string()),
         ];
         own.extend(
@@ -155,7 +163,8 @@ impl Nodes<'_> {
         Ok(self.launch(name, &file, listen, CONTROLLER_HEAP_BYTES))
     }
 
-    /// Other brokers reach it at the relay's `door`, if there is one.
+    /// Writes a broker's properties, prepares its directory and returns the command that starts it.
+    /// `door` is the relay's address for this broker, if other brokers reach it through the relay.
     pub(super) fn broker(
         &self,
         id: BrokerId,
@@ -169,7 +178,8 @@ impl Nodes<'_> {
                 ("listeners", clients),
                 ("inter.broker.listener.name", "PLAINTEXT".to_owned()),
             ]),
-            // The door leads to `listen`, so followers share the clients' network threads either way.
+            // The relay forwards to `listen`, so followers share the clients' network threads with
+            // or without the relay.
             Some(door) => own.extend([
                 ("listeners", format!("{clients},RELAYED://{}:0", listen.ip())),
                 ("advertised.listeners", format!("{clients},RELAYED://{door}")),
@@ -181,7 +191,8 @@ impl Nodes<'_> {
         own.extend(properties.map(|(key, value)| (&**key, value.clone())));
         let name = format!("broker-{id}");
         let file = self.write_properties(&name, id, &own)?;
-        // All that formatting gives a broker; a Java process for each takes seconds.
+        // Formatting a broker's directory only writes `meta.properties`. Write the file directly,
+        // since Kafka's storage tool takes seconds for each broker.
         let data_dir = self.data_dir(&name);
         fs::create_dir(&data_dir)
             .map_err(|source| ClusterError::Files { path: data_dir.clone(), source })?;
@@ -207,7 +218,8 @@ impl Nodes<'_> {
         let data_dir = self.data_dir(name);
         let node = [("node.id", id.to_string()), ("log.dirs", data_dir.display().to_string())];
         let mut shared = self.shared();
-        // Kafka takes values for these that the workload's own keys do not.
+        // Let `cluster.kafka_properties` override the properties in `SHARED`, since Kafka accepts
+        // values for them that the workload's own keys do not.
         shared.retain(|(key, _)| {
             !(SHARED.iter().any(|it| it.0 == *key) && own.iter().any(|it| it.0 == *key))
         });
@@ -256,9 +268,10 @@ impl Nodes<'_> {
             ("replica.fetch.backoff.ms", ms(settings.replica_fetch_backoff)),
             ("replica.fetch.max.bytes", settings.replica_fetch_bytes_max.to_string()),
             ("auto.create.topics.enable", text("false")),
-            // 128 MiB by default, which comes out of the heap.
+            // The default of 128 MiB would be allocated from the broker's small heap.
             ("log.cleaner.dedupe.buffer.size", (8 << 20).to_string()),
-            // Internal topics of 50 partitions would be most of what a small cluster does.
+            // With the default of 50 partitions each, the internal topics would cause most of a
+            // small cluster's work.
             ("offsets.topic.num.partitions", text("1")),
             ("offsets.topic.replication.factor", replication_factor.clone()),
             ("transaction.state.log.num.partitions", text("1")),
@@ -266,7 +279,8 @@ impl Nodes<'_> {
             ("share.coordinator.state.topic.num.partitions", text("1")),
             ("share.coordinator.state.topic.replication.factor", replication_factor),
             ("group.initial.rebalance.delay.ms", text("0")),
-            // Brokers start before the controller's directory is formatted.
+            // Brokers start before the controller's directory is formatted, so they need a long
+            // time to register.
             ("initial.broker.registration.timeout.ms", text("300000")),
         ]
     }
@@ -338,7 +352,8 @@ mod tests {
         assert_eq!(Jars::find(folder.path()).expect("it is there").version(), "4.1.2");
     }
 
-    /// Equal session timeouts are what makes two failovers comparable.
+    /// The failover times of Kafka and ackmark are comparable only if both get the same session
+    /// timeout.
     #[test]
     fn a_broker_is_told_the_workload_s_settings_by_kafka_s_names() {
         let folder = tempfile::tempdir().expect("a temporary folder");

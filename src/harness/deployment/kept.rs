@@ -30,9 +30,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval between metadata polls.
 const ASK_AGAIN: Duration = Duration::from_millis(20);
 
-/// A start that takes longer is reported. Derived: it exceeds the default `session_timeout`.
+/// The time after which a cluster that is not yet serving is reported as slow to start. It is
+/// longer than the default `session_timeout`, which a restart may have to wait out.
 const SLOW_START: Duration = Duration::from_secs(15);
-/// How the warnings begin that explain why a node does not serve.
+/// The prefixes of the logged warnings that explain why a node is not serving yet.
 const HOLDUPS: [&str; 2] = ["controllers: ", "metadata log: "];
 
 /// The offset of the controllers' ports from the brokers'.
@@ -44,19 +45,21 @@ const PORT_MAX: u16 = u16::MAX - 2 * CONTROLLER_PORTS_AFTER;
 /// The parameters of a new cluster. An existing cluster keeps its own.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// This program.
+    /// The path of the ackmark executable that the nodes run.
     pub executable: PathBuf,
-    /// Holds node files, logs and data; made if it is not there.
+    /// The folder for the nodes' configuration files, logs and data. It is created if it does not
+    /// exist.
     pub folder: PathBuf,
-    /// How many brokers, ids from 1.
+    /// The number of brokers. Broker ids start at 1.
     pub brokers: usize,
-    /// How many controllers: 1 or 3, ids from 100.
+    /// The number of controllers, which must be 1 or 3. Controller ids start at 100.
     pub controllers: usize,
-    /// Port of broker 1, the others' follow, controllers' 100 later; 0 picks free ones.
+    /// The port of broker 1. The other brokers get the following ports, and the controllers' ports
+    /// start 100 higher. With 0, free ports are chosen.
     pub port: u16,
 }
 
-/// Why there is no cluster.
+/// An error in starting or running a persistent cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum LocalClusterError {
     /// The number of controllers is neither 1 nor 3.
@@ -65,10 +68,10 @@ pub enum LocalClusterError {
     /// There are no brokers, or too many for the port range.
     #[error("brokers = {0}: must be 1 to {CONTROLLER_PORTS_AFTER}")]
     Brokers(usize),
-    /// The last controller's port would be beyond the last port.
+    /// The base port is so high that the controllers' ports might exceed 65535.
     #[error("port = {0}: must be 0 or at most {PORT_MAX}")]
     Port(u16),
-    /// No free port.
+    /// No free port was found, or a requested port is in use.
     #[error("cannot find a free port")]
     Ports(#[source] io::Error),
     /// A folder or file of the cluster could not be made or read.
@@ -80,7 +83,7 @@ pub enum LocalClusterError {
         #[source]
         source: io::Error,
     },
-    /// A node file that is there cannot be used.
+    /// A node's configuration file is unreadable or invalid.
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// A node failed.
@@ -92,13 +95,14 @@ pub enum LocalClusterError {
 #[derive(Debug)]
 pub struct Node {
     child: Child,
-    /// The bytes of its log that earlier processes wrote, or that have been read.
+    /// The offset in the node's log file, in bytes, at which the lines begin that this process of
+    /// the node wrote and that have not been read yet.
     log_position: u64,
-    /// Where it listens.
+    /// The address on which the node listens.
     pub address: SocketAddr,
-    /// Its configuration.
+    /// The path of the node's configuration file.
     pub file: PathBuf,
-    /// The command that starts it by hand: `controller` or `broker`.
+    /// The ackmark subcommand that starts the node: `controller` or `broker`.
     pub role: &'static str,
 }
 
@@ -108,12 +112,13 @@ impl Node {
         self.child.name()
     }
 
-    /// Its process id.
+    /// Returns the node's process id.
     pub fn pid(&self) -> u32 {
         self.child.pid()
     }
 
-    /// Reports the [`HOLDUPS`] that it has logged since the last call.
+    /// Passes to `report` each warning with a prefix in [`HOLDUPS`] that the node has logged since
+    /// the last call.
     fn relay_holdups(&mut self, report: &mut dyn FnMut(&str)) -> io::Result<()> {
         let mut log = io::BufReader::new(fs::File::open(log_of(&self.file))?);
         log.seek(io::SeekFrom::Start(self.log_position))?;
@@ -134,7 +139,7 @@ impl Node {
 /// A running cluster. Dropping it kills all nodes; the folder stays.
 #[derive(Debug)]
 pub struct LocalCluster {
-    /// Controllers, then brokers.
+    /// The running nodes, with the controllers before the brokers.
     nodes: Vec<Node>,
 }
 
@@ -144,7 +149,8 @@ impl LocalCluster {
     /// The kernel kills the nodes when the calling *thread* ends.
     ///
     /// # Errors
-    /// [`LocalClusterError`], with the failed node's own words; then no process is left.
+    /// [`LocalClusterError`], which quotes a failed node's error output. No process is left running
+    /// after an error.
     pub fn start(plan: &Plan) -> Result<LocalCluster, LocalClusterError> {
         let files =
             |path: &Path, source| LocalClusterError::Files { path: path.to_owned(), source };
@@ -174,18 +180,19 @@ impl LocalCluster {
         Ok(cluster)
     }
 
-    /// Waits until every broker is unfenced, as each of them has applied it: leaders are elected in
-    /// the same records, so that from then on clients are served. After a stop that was not orderly
-    /// this takes until the controller has given up the brokers' last processes (`session_timeout`,
-    /// 9 s): until then they might still be running. Returns at once when `stop` is set.
+    /// Waits until every broker's metadata shows all brokers as unfenced, or until `stop` is set.
+    ///
+    /// Clients are served from then on, because the metadata records that unfence the brokers also
+    /// elect the leaders. After an unclean shutdown, the controller must first expire the sessions
+    /// of the previous broker processes (`session_timeout`, 9 s).
     ///
     /// # Errors
-    /// [`ChildError::Ended`]: a node ended instead.
+    /// [`ChildError::Ended`] if a node exits during the wait.
     pub fn await_served(&mut self, stop: &AtomicBool) -> Result<(), LocalClusterError> {
         self.await_served_reporting(stop, &mut |_| {})
     }
 
-    /// As [`LocalCluster::await_served`], and reports what holds the nodes up.
+    /// Waits like [`LocalCluster::await_served`], and passes the reasons for a delay to `report`.
     pub(crate) fn await_served_reporting(
         &mut self,
         stop: &AtomicBool,
@@ -218,7 +225,7 @@ impl LocalCluster {
         Ok(())
     }
 
-    /// Nodes that were started and have not ended: controllers, then brokers.
+    /// Returns the nodes that have not exited, with the controllers before the brokers.
     pub fn nodes(&self) -> &[Node] {
         &self.nodes
     }
@@ -250,7 +257,7 @@ fn log_of(node_file: &Path) -> PathBuf {
     node_file.with_extension("log")
 }
 
-/// The folder's node files of one role, by name.
+/// Returns the configuration files in `folder` of the nodes with `role`, sorted by name.
 fn node_files(folder: &Path, role: &str) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder)? {
@@ -278,7 +285,7 @@ fn start(plan: &Plan, role: &'static str, file: &Path) -> Result<Child, ChildErr
     Child::start(Launch::node(&plan.executable, role, &name, file))
 }
 
-/// Names and texts of the files of a new cluster.
+/// Returns the file name and the contents of each node's configuration for a new cluster.
 fn new_files(plan: &Plan) -> Result<Vec<(String, String)>, LocalClusterError> {
     if !matches!(plan.controllers, 1 | 3) {
         return Err(LocalClusterError::Controllers(plan.controllers));
@@ -319,7 +326,8 @@ fn new_node<'a>(
     NewNode { node_id, cluster_id, listen, data_dir: Path::new(name) }
 }
 
-/// A random id, unless the folder holds data whose node files are being written anew.
+/// Returns the cluster id that the first controller's data directory records, or a random one if
+/// there is none. Existing data thus stays usable when the configuration files are generated again.
 fn cluster_id(folder: &Path) -> String {
     let properties = folder.join(format!("controller-{CONTROLLER_NODE_ID}/meta.properties"));
     let properties = fs::read_to_string(properties).unwrap_or_default();
@@ -327,7 +335,7 @@ fn cluster_id(folder: &Path) -> String {
     stored.map_or_else(|| URL_SAFE_NO_PAD.encode(Uuid::new_v4().as_bytes()), str::to_owned)
 }
 
-/// Brokers' and controllers' addresses.
+/// Returns the addresses of the brokers and those of the controllers.
 fn addresses(plan: &Plan) -> io::Result<(Vec<SocketAddr>, Vec<SocketAddr>)> {
     let local = |port: u16| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let all: Vec<SocketAddr> = if plan.port == 0 {
@@ -335,7 +343,8 @@ fn addresses(plan: &Plan) -> io::Result<(Vec<SocketAddr>, Vec<SocketAddr>)> {
     } else {
         let brokers = (plan.port..).take(plan.brokers);
         let controllers = (plan.port + CONTROLLER_PORTS_AFTER..).take(plan.controllers);
-        // Before any file is written, so that the command can be repeated with another port.
+        // Check the ports before any file is written, so that the command can be repeated with
+        // another port.
         let free = |address| match TcpListener::bind(address) {
             Ok(_) => Ok(address),
             Err(error) => {

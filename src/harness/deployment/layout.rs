@@ -1,7 +1,8 @@
-//! Which host and which of its data directories each node gets.
+//! Assigns each node to a host, and to one of that host's data directories.
 //!
-//! Brokers take the hosts in turn, and so do controllers. On a host, brokers take the directories in
-//! turn. Controllers take those left over, or share the brokers' from the first on.
+//! Brokers are assigned to hosts round-robin, and so are controllers. On a host, brokers are
+//! assigned to directories round-robin. Controllers get the remaining directories or, if none
+//! remain, share the brokers' directories starting with the first.
 
 use std::path::{Path, PathBuf};
 
@@ -11,18 +12,18 @@ use crate::config::workload::Cluster as Settings;
 /// A node's position on its host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Slot {
-    /// `broker-1`, `controller`, `controller-100`.
+    /// The node's name, such as `broker-1`, `controller` or `controller-100`.
     pub(crate) name: String,
     pub(crate) is_broker: bool,
     pub(crate) host: usize,
     /// The zero-based index among the host's nodes of the same role.
     pub(crate) rank: usize,
-    /// Brokers on its host.
+    /// The number of brokers on the node's host.
     pub(crate) brokers: usize,
 }
 
 impl Slot {
-    /// Its index among the host's `count` directories.
+    /// Returns the index of the node's data directory, given that its host has `count` of them.
     pub(crate) fn directory(&self, count: usize) -> usize {
         match count.saturating_sub(self.brokers) {
             spare if spare > 0 && !self.is_broker => self.brokers + self.rank % spare,
@@ -46,7 +47,8 @@ pub(crate) fn slots(settings: &Settings, hosts: usize) -> Vec<Slot> {
     brokers.chain((0..settings.controllers).zip(CONTROLLER_NODE_ID..).map(controller)).collect()
 }
 
-/// The data directory of local node `name`: relative to the cluster's `folder` if it is in there.
+/// Returns the data directory of the local node `name`. The path is relative if it lies in the
+/// cluster's `folder`.
 pub(super) fn data_dir(settings: &Settings, folder: &Path, name: &str) -> PathBuf {
     let more = &settings.more_data_dirs;
     let slot = slots(settings, 1).into_iter().find(|slot| slot.name == name);
@@ -56,7 +58,7 @@ pub(super) fn data_dir(settings: &Settings, folder: &Path, name: &str) -> PathBu
     }
 }
 
-/// The counterpart in `directory` of a cluster's `folder`, `…/RUN/CLUSTER`.
+/// Returns `directory/RUN/CLUSTER` for a cluster whose `folder` is `…/RUN/CLUSTER`.
 pub(crate) fn mirrored(folder: &Path, directory: &Path) -> PathBuf {
     let mut path = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
     path.extend(folder.parent().and_then(Path::file_name));

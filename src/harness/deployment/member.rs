@@ -15,7 +15,7 @@ use super::child::{Child, ChildError, Launch};
 
 /// How long a node may take to execute a command.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a node whose disk was made to fail may take until it notices and ends.
+/// How long a node may take to exit after a disk failure was injected into it.
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a stopping node is polled.
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
@@ -23,15 +23,16 @@ const LOOK_AGAIN: Duration = Duration::from_millis(5);
 /// One node. Dropping it kills its process.
 #[derive(Debug)]
 pub struct Member {
-    /// Its node id.
+    /// The node id.
     pub id: BrokerId,
     launch: Launch,
-    /// The CPUs it is confined to, also after a restart; empty for no limit.
+    /// The CPUs to which the node is pinned, including after a restart. An empty list allows all
+    /// CPUs.
     cpus: Vec<usize>,
     state: State,
-    /// Where it listens, or did when it last ran.
+    /// The address on which the node listens, or listened when it last ran.
     address: Option<SocketAddr>,
-    /// Commands issued while it was paused.
+    /// The commands that were issued while the node was paused, to be sent when it resumes.
     missed: Vec<String>,
 }
 
@@ -45,7 +46,8 @@ enum State {
     Down,
 }
 
-/// A process inherits the affinity of the thread that starts it.
+/// Starts a process on `cpus` by temporarily pinning the calling thread, whose affinity the process
+/// inherits.
 fn spawn(launch: &Launch, cpus: &[usize]) -> Result<Child, ChildError> {
     let _confined = Confinement::to(cpus)
         .map_err(|source| ChildError::Start { name: launch.name.clone(), source })?;
@@ -53,12 +55,13 @@ fn spawn(launch: &Launch, cpus: &[usize]) -> Result<Child, ChildError> {
 }
 
 impl Member {
-    /// Starts the process; it is not waited for: see [`Member::listen`].
+    /// Starts the node's process and returns at once. [`Member::listen`] waits until the node is
+    /// ready.
     pub fn start(id: BrokerId, launch: Launch) -> Result<Member, ChildError> {
         Member::start_on(id, launch, &[])
     }
 
-    /// As [`Member::start`], confined to `cpus` unless that is empty.
+    /// Starts the node like [`Member::start`], pinned to `cpus` unless that list is empty.
     pub(super) fn start_on(
         id: BrokerId,
         launch: Launch,
@@ -100,17 +103,18 @@ impl Member {
         &self.launch.name
     }
 
-    /// Where its process, which may be paused or about to end, still listens.
+    /// Returns the node's address as long as it has a process, even one that is paused or stopping.
     pub fn listens_at(&self) -> Option<SocketAddr> {
         self.address.filter(|_| !matches!(self.state, State::Down))
     }
 
-    /// Where it listens, if it runs and answers.
+    /// Returns the node's address if the node is running, and neither paused nor stopping.
     pub fn address(&self) -> Option<SocketAddr> {
         self.address.filter(|_| self.is_up())
     }
 
-    /// Whether the node should be running, given the harness's own actions.
+    /// Whether the node should be running, meaning that the harness has not killed, paused or
+    /// stopped it.
     pub fn is_up(&self) -> bool {
         matches!(self.state, State::Running(_))
     }
@@ -122,17 +126,18 @@ impl Member {
         }
     }
 
-    /// Its resource usage since it started, if it is running and the usage is known.
+    /// Returns the resource usage of the node's process since it started, if there is a process and
+    /// its usage can be read.
     pub fn usage(&self) -> Option<ProcessUse> {
         self.child()?.usage()
     }
 
-    /// Its process id, if there is one on this host.
+    /// Returns the node's process id, if it has a process on this host.
     pub fn pid(&self) -> Option<u32> {
         self.child().filter(|child| child.is_here()).map(Child::pid)
     }
 
-    /// Whether it still runs, if it is meant to.
+    /// Returns an error if the node has exited although the harness did not stop it.
     pub fn check_running(&mut self) -> Result<(), ChildError> {
         match &mut self.state {
             State::Running(child) | State::Paused(child) => child.check_running(),
@@ -140,7 +145,7 @@ impl Member {
         }
     }
 
-    /// SIGKILL. Returns the time of the action.
+    /// Kills the node with SIGKILL, and returns the time of the kill.
     pub fn kill(&mut self) -> MonotonicTime {
         let at = clock::now();
         // Dropping a child kills it and waits for its end.
@@ -148,12 +153,13 @@ impl Member {
         at
     }
 
-    /// Whether it has a process on another host.
+    /// Whether the node has a process on another host.
     pub(crate) fn is_remote(&self) -> bool {
         self.child().is_some_and(|child| !child.is_here())
     }
 
-    /// As [`Member::kill`] for a remote node, whose keeper then empties its data directory.
+    /// Kills a remote node like [`Member::kill`], and has its supervisor (`ackmark keep`) empty its
+    /// data directory.
     pub(crate) fn kill_and_empty(&mut self) -> (MonotonicTime, io::Result<()>) {
         let at = clock::now();
         let response = match std::mem::replace(&mut self.state, State::Down) {
@@ -169,7 +175,7 @@ impl Member {
         )
     }
 
-    /// SIGSTOP. Returns the time of the action.
+    /// Pauses the node with SIGSTOP, and returns the time of the signal.
     pub fn pause(&mut self) -> MonotonicTime {
         self.change(|state| match state {
             State::Running(mut child) => {
@@ -180,7 +186,7 @@ impl Member {
         })
     }
 
-    /// SIGCONT. Returns the time of the action.
+    /// Resumes a paused node with SIGCONT, and returns the time of the signal.
     pub fn resume(&mut self) -> MonotonicTime {
         // The woken process may take this thread's CPU, so the clock is read before the signal.
         let at = clock::now();
@@ -194,7 +200,8 @@ impl Member {
         at
     }
 
-    /// As [`Member::resume`], then gives it the orders that it missed, such as the end of a fault.
+    /// Resumes the node like [`Member::resume`], then sends it the commands that were issued while
+    /// it was paused, such as the end of a fault.
     pub(crate) fn resume_with_orders(&mut self) -> Result<MonotonicTime, ChildError> {
         let at = self.resume();
         for line in std::mem::take(&mut self.missed) {
@@ -203,7 +210,7 @@ impl Member {
         Ok(at)
     }
 
-    /// SIGTERM; returns at once. Returns the time of the action.
+    /// Sends SIGTERM to the node and returns the time of the signal, without waiting for the exit.
     pub fn ask_to_stop(&mut self) -> MonotonicTime {
         self.resume();
         self.change(|state| match state {
@@ -286,8 +293,8 @@ impl Member {
         }
     }
 
-    /// Starts a node that is down, on its old data; returns at once. Returns the time of the
-    /// action.
+    /// Restarts a node that is down, with its existing data. Returns the time of the restart,
+    /// without waiting for the node to listen.
     pub fn restart(&mut self) -> Result<MonotonicTime, ChildError> {
         let at = clock::now();
         if let State::Down = self.state {

@@ -32,7 +32,7 @@ use self::external::External;
 use crate::kafka::types::SystemKind;
 use crate::load::client::access::Access;
 
-/// A running system.
+/// The running cluster under test, whether this process started it or not.
 #[derive(Debug)]
 pub enum System {
     /// A cluster that this process started, of ackmark's or Kafka's nodes.
@@ -42,7 +42,7 @@ pub enum System {
 }
 
 impl System {
-    /// A running broker to request metadata from.
+    /// Returns the address of a running broker to request metadata from.
     pub fn bootstrap(&self) -> SocketAddr {
         match self {
             System::Embedded(cluster) => cluster.bootstrap(),
@@ -50,7 +50,7 @@ impl System {
         }
     }
 
-    /// The settings with which clients connect.
+    /// Returns the encryption and authentication settings with which clients connect.
     pub fn access(&self) -> Access {
         match self {
             System::Embedded(_) => Access::default(),
@@ -66,7 +66,8 @@ impl System {
         }
     }
 
-    /// The cluster, if its processes, files and metadata log are accessible.
+    /// Returns the cluster if this process started it, so that its processes, files and metadata
+    /// log are accessible.
     pub fn seen(&self) -> Option<&Cluster> {
         match self {
             System::Embedded(cluster) => Some(cluster),
@@ -74,12 +75,12 @@ impl System {
         }
     }
 
-    /// The cluster, if its log files can be audited, which requires ackmark's own nodes.
+    /// Returns the cluster if its log files can be audited, which requires ackmark's own nodes.
     pub fn audited(&self) -> Option<&Cluster> {
         self.seen().filter(|cluster| cluster.system() == SystemKind::Ackmark)
     }
 
-    /// The cluster, if faults can be injected into it.
+    /// Returns the cluster if this process started it, so that faults can be injected into it.
     pub fn seen_mut(&mut self) -> Option<&mut Cluster> {
         match self {
             System::Embedded(cluster) => Some(cluster),
@@ -87,7 +88,8 @@ impl System {
         }
     }
 
-    /// Whether all nodes still run that are meant to, as far as can be seen.
+    /// Checks that no node has exited unexpectedly. An external cluster always passes, since its
+    /// processes are not visible.
     ///
     /// # Errors
     /// As [`Cluster::check_running`].
@@ -95,7 +97,7 @@ impl System {
         self.seen_mut().map_or(Ok(()), Cluster::check_running)
     }
 
-    /// Stops what was started here. Returns a warning for each unclean exit.
+    /// Stops the nodes that this process started. Returns a warning for each unclean exit.
     pub fn stop(self) -> Vec<String> {
         match self {
             System::Embedded(cluster) => cluster.stop(),

@@ -14,8 +14,8 @@ use crate::kafka::types::{BrokerId, StorePlace, crc};
 use super::embedded::Plan;
 use super::layout;
 
-/// Controllers listen on a loopback address that no connection on this host starts from, so that
-/// none can take a controller's port while it is down.
+/// The controllers' loopback address. No outgoing connection uses it as its source address, so none
+/// can take a controller's port while the controller is down.
 pub const CONTROLLER_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 100);
 
 /// The brokers' loopback address, at which clients find them again after a restart.
@@ -26,7 +26,8 @@ pub(super) fn events_file(id: BrokerId) -> String {
     format!("broker-{id}.events.jsonl")
 }
 
-/// Differs between clusters, so that a node never joins another run's on a reused port.
+/// Derives a cluster id from the cluster's folder. Each cluster has its own id, so that a node
+/// cannot join another run's cluster through a reused port.
 fn cluster_id(plan: &Plan<'_>) -> String {
     format!("ackmark-{:08x}", crc::crc32c(plan.folder.as_os_str().as_encoded_bytes()))
 }
@@ -47,7 +48,8 @@ pub(super) fn controller_config(plan: &Plan<'_>) -> ControllerConfig {
     }
 }
 
-/// One broker's addresses, either direct or through the relay.
+/// The addresses in one broker's configuration. Those of the controllers and the advertised one may
+/// belong to the relay.
 pub(super) struct Doors {
     pub(super) listen: SocketAddr,
     pub(super) controllers: Vec<SocketAddr>,
@@ -113,7 +115,8 @@ pub(super) fn broker_config(plan: &Plan<'_>, id: BrokerId, doors: &Doors) -> Bro
     .on_engine(Some(settings.engine_at(0, plan.engine)))
 }
 
-/// `RUN/CLUSTER/broker-ID` below the workload's journal directory, as below the data directory.
+/// Returns `RUN/CLUSTER/broker-ID` below the workload's journal directory, if the workload sets
+/// one.
 fn journal_directory(plan: &Plan<'_>, id: BrokerId) -> Option<PathBuf> {
     let parent = plan.settings.journal_directory.as_ref()?;
     Some(layout::mirrored(&plan.folder, parent).join(format!("broker-{id}")))
@@ -127,7 +130,7 @@ mod tests {
     use super::*;
     use crate::config::workload::Workload;
 
-    /// What a controller reads in the file that it is given.
+    /// Checks the value that a controller parses from its generated configuration file.
     #[test]
     fn controllers_stand_for_election_after_the_workload_s_time() {
         let told = |cluster: &str| {

@@ -11,7 +11,7 @@ use super::member::Member;
 /// How long brokers may take to rejoin after the controller missed their heartbeats.
 const WAKE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// At most one cluster, whose processes take no CPU time.
+/// Holds at most one paused cluster, whose processes use no CPU time.
 #[derive(Debug, Default)]
 pub struct Rest(Option<Cluster>);
 
@@ -24,7 +24,7 @@ impl Rest {
         self.0 = Some(cluster);
     }
 
-    /// The cluster, awake and with every broker unfenced, if there is one.
+    /// Resumes the paused cluster, if there is one, and returns it once every broker is unfenced.
     ///
     /// # Errors
     /// [`ClusterError`], as [`Cluster::await_complete`].

@@ -12,14 +12,14 @@ use rand_chacha::ChaCha8Rng;
 use crate::config::workload::Fault;
 use crate::kafka::types::cold::ColdSort;
 
-/// One thing to do to a cluster. Times are since the measured part began.
+/// One action in a fault schedule: the injection of a fault, or the recovery from it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// The step's time.
+    /// The time of the step, measured from the start of the measured period.
     pub at: Duration,
-    /// Which of the workload's faults.
+    /// The index of the fault in the workload's list.
     pub fault: usize,
-    /// Which of its injections, from 0.
+    /// The zero-based number of the injection, for a fault that repeats.
     pub occurrence: u64,
     /// Whether the fault begins or ends.
     pub act: Act,
@@ -34,9 +34,10 @@ pub enum Act {
     Recover,
 }
 
-/// All steps of `faults` in a measured part of `length`, in order of time. Every injection has its
-/// recovery, at `length` at the latest, so that the load's last answers can arrive and every
-/// replica can be read back.
+/// Returns the steps of `faults` for a measured period of `length`, sorted by time.
+///
+/// Every injection has a recovery, at `length` at the latest, so that the load's last responses can
+/// arrive and every replica can be read back.
 pub fn steps(faults: &[Fault], length: Duration) -> Vec<Step> {
     let mut steps = Vec::new();
     for (fault, planned) in faults.iter().enumerate() {
@@ -61,8 +62,8 @@ pub fn steps(faults: &[Fault], length: Duration) -> Vec<Step> {
 /// Postpones each injection in `steps` and its recovery by a random time below `jitter`, but not
 /// beyond `length`. Faults that were planned for the same instant stay together.
 ///
-/// Consecutive seeds, which the repeats of a cell have, move each draw on by the golden ratio. Even
-/// a few repeats then cover the range evenly.
+/// The repeats of a cell have consecutive seeds, and each increment of `seed` advances the random
+/// fraction by the golden ratio, modulo 1. Even a few repeats therefore cover the range evenly.
 pub(crate) fn add_jitter(
     steps: &mut [Step],
     faults: &[Fault],
@@ -81,7 +82,7 @@ pub(crate) fn add_jitter(
     in_order(steps);
 }
 
-/// When an injection of `fault` is planned.
+/// Returns the planned time of the zero-based `occurrence` of `fault`, without jitter.
 pub fn planned_at(fault: &Fault, occurrence: u64) -> Duration {
     let periods = u32::try_from(occurrence).unwrap_or(u32::MAX);
     fault.every.map_or(fault.at, |every| fault.at + every * periods)
@@ -112,14 +113,15 @@ fn in_order(steps: &mut [Step]) {
     steps.cold_sort_by_key(|step| (step.at, step.act == Act::Inject));
 }
 
-/// Reschedules an `injection` that cannot be made yet for `at`, which is before the load ends.
+/// Reschedules an `injection` that is not possible yet to the time `at`, which must be before the
+/// end of the load.
 pub fn again(steps: &mut VecDeque<Step>, injection: Step, at: Duration) {
     steps.push_back(Step { at, ..injection });
     in_order(steps.make_contiguous());
 }
 
-/// Picks one of `candidates`, determined only by the seed and the injection; `None` if there is
-/// none.
+/// Picks one of `candidates` pseudo-randomly, as a function of only `seed` and the injection
+/// `step`. Returns `None` if there are no candidates.
 pub fn pick<T: Copy>(candidates: &[T], seed: u64, step: &Step) -> Option<T> {
     if candidates.is_empty() {
         return None;

@@ -1,7 +1,8 @@
-//! Random faults, as workloads: a round of torture is a workload file like any other, so that a
-//! round that broke a promise can be run again by itself.
+//! Generates workloads with random faults for the torture test.
 //!
-//! Pure: the seed and the round's number give the text.
+//! Each round is an ordinary workload file, so a round that violated a guarantee can be run again
+//! on its own. The file's text depends only on the fields of the round, such as its seed and
+//! number.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -11,10 +12,11 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::kafka::types::{DurabilityMode, Flush, LogLayout, Preparation};
 
-/// Thresholds that the load reaches several times a second.
+/// The flush thresholds of the periodic-flush mode, which are low enough that the load reaches them
+/// several times a second.
 const FLUSH: Flush = Flush { messages: 100, interval: Duration::from_millis(200) };
 
-/// The first runs on any file system.
+/// The durability modes that the rounds cycle through. The first one works on any file system.
 const MODES: [DurabilityMode; 6] = [
     DurabilityMode::Fsync,
     DurabilityMode::Direct,
@@ -24,7 +26,7 @@ const MODES: [DurabilityMode; 6] = [
     DurabilityMode::DirectFsync,
 ];
 
-/// Faults of processes and their disks, and whom they may hit.
+/// The kinds of fault that affect a node's process or disk, each with its possible targets.
 const OF_NODES: [(&str, &[&str]); 11] = [
     ("kill", &["leader", "follower", "any-broker", "active-controller"]),
     ("pause", &["leader", "follower", "active-controller"]),
@@ -33,15 +35,16 @@ const OF_NODES: [(&str, &[&str]); 11] = [
     ("disk-full", &["leader", "follower"]),
     ("write-error", &["leader", "follower"]),
     ("sync-error", &["leader", "follower"]),
-    // With a default of 2 of 3 replicas, down and up.
+    // The default min ISR is 2 of 3 replicas, and this fault lowers it to 1 or raises it to 3.
     ("min-isr", &["leader", "any-broker"]),
-    // With a default of 2, down and up. At level 0 a synced log keeps what was acknowledged too.
+    // The default ELR level is 2, and this fault lowers it temporarily. A synced log keeps its
+    // acknowledged records even at level 0.
     ("elr-level", &["leader", "any-broker"]),
     ("replace-disk", &["leader", "follower"]),
     ("recreate-topic", &["leader", "any-broker"]),
 ];
 
-/// Faults of the network, and which links they may hit.
+/// The kinds of network fault, each with the links that it may affect.
 const OF_LINKS: [(&str, &[&str]); 2] = [
     (
         "cut",
@@ -59,37 +62,40 @@ const OF_LINKS: [(&str, &[&str]); 2] = [
 
 const PAGE_CACHE_LOSS: (&str, &[&str]) = ("page-cache-loss", &["leader", "follower", "any-broker"]);
 
-/// Together with the loss of a page cache, each of these exceeds what an unsynced mode promises.
+/// The kinds of fault that, combined with the loss of a page cache, may lose acknowledged records
+/// in a mode without syncs.
 const WEAKENING: [&str; 3] = ["replace-disk", "min-isr", "elr-level"];
 
-/// One round.
+/// The parameters of one round of the torture test.
 #[derive(Clone, Copy, Debug)]
 pub struct Round {
-    /// Of the whole campaign.
+    /// The random seed, which all rounds of a test share.
     pub seed: u64,
-    /// From 0.
+    /// The zero-based number of the round.
     pub number: u64,
-    /// How long load and faults last.
+    /// The length of the measured period, during which faults are injected.
     pub length: Duration,
     /// Whether brokers can be put on disks that lose their page cache.
     pub can_lose_page_cache: bool,
-    /// Of the topic.
+    /// The number of partitions of the topic.
     pub partitions: u32,
-    /// Event loops per broker.
+    /// The number of shards (event loops) in each broker.
     pub shards: usize,
 }
 
-/// From so many partitions on segments are small: each replica's may be written full of zeros.
+/// The partition count at or above which a round uses small segments, because every replica's
+/// segment may be preallocated by writing zeros.
 const MANY_PARTITIONS: u32 = 30;
 
 impl Round {
-    /// The workload file of the round.
+    /// Generates the text of the round's workload file.
     pub fn workload(&self) -> String {
         let mut random = ChaCha8Rng::seed_from_u64(self.seed);
         random.set_stream(self.number);
         let (cycle, index) = (self.number / MODES.len() as u64, self.number % MODES.len() as u64);
         let mode = MODES[index as usize];
-        // Each mode has every storage within 30 rounds, and every combination of these within 48.
+        // Each durability mode meets every storage layout within 30 rounds, and every combination
+        // of the three settings below within 48 rounds.
         let turn = cycle + index;
         let controllers = [1, 3][(turn % 2) as usize];
         let fetch_pipeline = ["classic", "pipelined"][(turn / 2 % 2) as usize];
@@ -101,7 +107,8 @@ impl Round {
         let length_ms = self.length.as_millis();
         let Round { partitions, shards, .. } = self;
         let storage = storage_keys(layout, preparation, *partitions);
-        // Brokers do not copy batches as large as these. Seven rounds are out of step with the rest.
+        // Three rounds in seven use records so large that brokers store them without copying. The
+        // period of seven shares no factor with the other settings' periods.
         let is_large = matches!(self.number % 7, 1 | 3 | 5);
         let (rate, record_bytes) = if is_large { (30, 50_000) } else { (600, 512) };
         let mut text = format!(
@@ -119,7 +126,8 @@ impl Round {
             let ms = interval.as_millis();
             let _ = write!(text, "\n[flush]\nmessages = {messages}\ninterval = \"{ms}ms\"\n");
         }
-        // A synced mode withstands any number of lost page caches, and the others min ISR - 1 = 1.
+        // A synced mode survives the loss of any number of page caches. The other modes survive min
+        // ISR - 1 = 1 loss, so they get at most one.
         let mut kinds = [&OF_NODES[..], &OF_LINKS[..]].concat();
         let mut owes_loss = self.can_lose_page_cache && !mode.is_synced() && random.random();
         if owes_loss {
@@ -134,7 +142,8 @@ impl Round {
             let drawn = kinds[random.random_range(0..kinds.len())];
             let kind = if is_loss { PAGE_CACHE_LOSS } else { drawn };
             write_fault(&mut random, &mut text, kind, at_ms, lasts_ms);
-            // Most faults come when the last one's victim is in sync again, some do not wait.
+            // Usually wait until the previous fault's target has rejoined the ISR, but start one
+            // fault in five sooner.
             let waits = random.random_bool(0.8);
             let pause_ms = random.random_range(if waits { 1_200..2_500 } else { 0..600 });
             at_ms += lasts_ms + pause_ms;
@@ -143,7 +152,8 @@ impl Round {
     }
 }
 
-/// The layouts and preparations that differ under `mode`. Behind a journal, segments always grow.
+/// Returns the distinct combinations of log layout and segment preparation that `mode` supports.
+/// With a journal, segments are never preallocated.
 fn storages(mode: DurabilityMode) -> Vec<(LogLayout, Preparation)> {
     let preparations = Preparation::ALL.into_iter();
     let journal = (LogLayout::Journal, Preparation::Growing);
@@ -151,7 +161,8 @@ fn storages(mode: DurabilityMode) -> Vec<(LogLayout, Preparation)> {
     preparations.map(|(_, it)| (LogLayout::Segments, it)).chain(journal).collect()
 }
 
-/// Lines of `[cluster]`. Sizes are such that a round wraps the journal, or recycles segments.
+/// Returns the storage keys for the workload's `[cluster]` table. The sizes are small enough that
+/// the journal wraps around, or segments are recycled, within one round.
 fn storage_keys(layout: LogLayout, preparation: Preparation, partitions: u32) -> String {
     let recycles = preparation == Preparation::Recycle;
     let mut keys = vec![("log_layout", layout.name()), ("segment_preparation", preparation.name())];

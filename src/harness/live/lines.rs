@@ -1,4 +1,5 @@
-//! Plain lines on standard error, for pipes and logs. Standard output is for results.
+//! Prints progress as plain lines on standard error, for pipes and logs. Standard output is
+//! reserved for results.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -6,14 +7,16 @@ use std::time::Duration;
 
 use crate::harness::runner::progress::Update;
 
-/// Events that differ only in their numbers are printed this many times in a run.
+/// The most times in a run that an event is printed. Events whose texts differ only in their
+/// numbers count as the same event.
 const REPEATS_SHOWN: usize = 4;
 
 #[derive(Default)]
 pub(super) struct Lines {
     /// How often each kind of event has occurred.
     events: BTreeMap<String, usize>,
-    /// A verdict has progress lines of its own, and neither cells nor repeats.
+    /// Whether the run is part of a verdict, which prints its own progress lines. The lines about
+    /// finished cells are then omitted.
     is_of_verdict: bool,
 }
 
@@ -22,7 +25,8 @@ impl Lines {
         Lines { is_of_verdict: true, ..Lines::default() }
     }
 
-    /// Prints a progress line if `update` warrants one. During a measurement only faults do.
+    /// Prints a progress line if `update` warrants one. While a cell is being measured, only faults
+    /// are printed.
     pub(super) fn show(&mut self, update: &Update, steps: usize) {
         if let Some(line) = self.unless_repeated(update, steps) {
             // A failed write means that standard error has no reader.
@@ -64,7 +68,7 @@ fn line(update: &Update, steps: usize) -> Option<String> {
     }
 }
 
-/// `66.4 us`, or `n/a`.
+/// Formats `time` in microseconds, as in `66.4 us`, or returns `n/a` for `None`.
 pub(super) fn microseconds(time: Option<Duration>) -> String {
     time.map_or("n/a".to_owned(), |time| format!("{:.1} us", time.as_nanos() as f64 / 1e3))
 }

@@ -1,4 +1,4 @@
-//! The run as Prometheus reads it.
+//! Renders the state of a run as Prometheus metrics.
 
 use std::fmt;
 

@@ -30,23 +30,24 @@ use self::lines::Lines;
 use self::state::State;
 use self::terminal::Terminal;
 
-/// How a run is to be shown.
+/// The settings of a run's live progress display.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// The workload's name.
     pub workload: String,
     /// The number of cell measurements in the run, including repeats.
     pub steps: usize,
-    /// Plain lines even on a terminal.
+    /// Whether progress is printed as plain lines even on a terminal.
     pub plain: bool,
-    /// Where to serve metrics, if anywhere; port 0 picks one.
+    /// The address on which Prometheus metrics are served, if any. With port 0, a free port is
+    /// chosen.
     pub metrics_listen: Option<SocketAddr>,
 }
 
-/// Why a run cannot be shown as asked.
+/// An error in starting the live progress display.
 #[derive(Debug, thiserror::Error)]
 pub enum LiveError {
-    /// The address for metrics cannot be had.
+    /// The metrics address could not be bound.
     #[error("--metrics-listen {address}: cannot listen there")]
     Metrics {
         /// The requested address.
@@ -55,7 +56,7 @@ pub enum LiveError {
         #[source]
         source: io::Error,
     },
-    /// The host has no thread to spare.
+    /// The display's thread could not be spawned.
     #[error("cannot start a thread")]
     Thread(#[source] io::Error),
 }
@@ -74,7 +75,7 @@ impl Live {
     /// Starts the display.
     ///
     /// # Errors
-    /// [`LiveError`]; then the terminal is as it was.
+    /// [`LiveError`]. The terminal is left unchanged after an error.
     pub fn start(settings: &Settings) -> Result<Live, LiveError> {
         Live::start_with(settings, Lines::default())
     }
@@ -103,18 +104,19 @@ impl Live {
         Ok(Live { updates, state, is_watched, metrics, thread })
     }
 
-    /// Shows the `expected` duration beside the elapsed time, since the view hides earlier messages.
+    /// Shows the run's `expected` duration beside the elapsed time. The terminal view hides the
+    /// earlier message that announced it.
     pub(crate) fn show_duration(&self, expected: &ExpectedDuration) {
         let bound = if expected.is_incomplete() { "more than" } else { "about" };
         held(&self.state).expected = format!("{bound} {}", expected.rounded());
     }
 
-    /// The run's side.
+    /// Returns the handle through which the run sends updates to this display.
     pub fn progress(&self) -> Progress {
         Progress::new(self.updates.clone(), self.is_watched)
     }
 
-    /// Where metrics are served.
+    /// Returns the address on which metrics are served, if any.
     pub fn metrics(&self) -> Option<SocketAddr> {
         self.metrics
     }
@@ -158,7 +160,8 @@ fn show(
     }
 }
 
-/// The state is plain data: one that a panic left half-changed is still worth showing.
+/// Locks the state, ignoring poisoning. The state is plain data, and is still worth showing if a
+/// panic left it partly updated.
 fn held(state: &Mutex<State>) -> MutexGuard<'_, State> {
     state.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -24,7 +24,7 @@ impl Terminal {
     }
 }
 
-/// Whether the view has the terminal: never.
+/// Returns false, because this build has no view that could take over the terminal.
 pub fn is_taken() -> bool {
     false
 }

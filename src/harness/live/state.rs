@@ -7,12 +7,13 @@ use std::time::{Duration, Instant};
 use crate::harness::runner::partitions::Partition;
 use crate::harness::runner::progress::{CellId, Snapshot, Update};
 
-/// A rate is taken over about this long.
+/// The approximate length of the sliding window over which the displayed rates are computed.
 const RATE_WINDOW: Duration = Duration::from_secs(1);
-/// Finished cells and events that are kept: more than fit a screen.
+/// The most finished cells, and the most events, that are kept. This is more than a terminal shows
+/// at once.
 const KEPT_MAX: usize = 100;
 
-/// One run so far.
+/// The progress of one run so far.
 #[derive(Debug)]
 pub(super) struct State {
     pub(super) workload: String,
@@ -21,21 +22,21 @@ pub(super) struct State {
     pub(super) started: Instant,
     /// How long the run is expected to take; empty if that is unknown.
     pub(super) expected: String,
-    /// Where metrics are served.
+    /// The address on which metrics are served, if any.
     pub(super) metrics: Option<SocketAddr>,
     /// The latest status message between cells.
     pub(super) note: String,
-    /// The cell that runs.
+    /// The cell that is being measured, if any.
     pub(super) cell: Option<CellId>,
-    /// The current cell's snapshots, oldest first, as far back as the rate needs.
+    /// The current cell's snapshots within the rate window, oldest first.
     snapshots: VecDeque<Snapshot>,
     /// The current cell's partitions.
     pub(super) partitions: Vec<Partition>,
     /// The status of the current cell's consumer group; empty without one.
     pub(super) group: String,
-    /// The finished cells, newest last.
+    /// The finished cells with their median acknowledgement latency, newest last.
     pub(super) finished: VecDeque<(CellId, Option<Duration>)>,
-    /// Newest last, with the time since the run began.
+    /// The events with their time since the run began, newest last.
     pub(super) events: VecDeque<(Duration, String)>,
     pub(super) totals: Totals,
 }
@@ -50,7 +51,7 @@ pub(super) struct Totals {
     pub(super) records_failed: u64,
 }
 
-/// Records per second.
+/// The rates at which records are sent and acknowledged, in records per second.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Rate {
     pub(super) sent_per_s: f64,
@@ -102,7 +103,8 @@ impl State {
         self.snapshots.back()
     }
 
-    /// The cell's rates of late; absent until two instants of its measured part are known.
+    /// Returns the current cell's rates over the last `RATE_WINDOW`. Returns `None` until there are
+    /// two snapshots and the measured period has begun.
     pub(super) fn rate(&self) -> Option<Rate> {
         let (first, last) = (self.snapshots.front()?, self.snapshots.back()?);
         let elapsed_s = last.at.saturating_duration_since(first.at).as_secs_f64();
@@ -166,7 +168,8 @@ fn keep<T>(kept: &mut VecDeque<T>, one: T) {
     kept.push_back(one);
 }
 
-/// `partition 0: leader 1 -> 2, ISR 1,2,3 -> 2,3`; nothing if only the high watermark moved.
+/// Describes how a partition changed, as in `partition 0: leader 1 -> 2, ISR 1,2,3 -> 2,3`. Returns
+/// `None` if the leader, the ISR and the ELR are unchanged.
 fn change(before: &Partition, after: &Partition) -> Option<String> {
     let leader = |partition: &Partition| show_leader(partition.leader);
     let parts = [
@@ -186,7 +189,7 @@ pub(super) fn show_leader(leader: Option<i32>) -> String {
     leader.map_or("none".to_owned(), |leader| leader.to_string())
 }
 
-/// `1,2,3`, or `-` for none.
+/// Formats broker ids as in `1,2,3`, or returns `-` if there are none.
 pub(super) fn show_ids(ids: &[i32]) -> String {
     let ids: Vec<String> = ids.iter().map(i32::to_string).collect();
     if ids.is_empty() { "-".to_owned() } else { ids.join(",") }
@@ -197,7 +200,7 @@ pub(super) mod tests {
     use super::*;
     use crate::load::driver::Phase;
 
-    /// A run of 24 cells in the middle of its second, which lost a broker.
+    /// Returns the state of a run of 24 cells during its second cell, in which a broker was killed.
     pub(in crate::harness::live) fn in_a_cell(started: Instant) -> State {
         let at = |ms: u64| started + Duration::from_millis(ms);
         let mut state = State::new("default", 24, started);

@@ -1,8 +1,8 @@
-//! Taking the terminal for the view, and giving it back however the process ends.
+//! Takes over the terminal for the live view, and restores it however the process ends.
 //!
-//! The terminal stays in line mode, so that Ctrl-C is a signal as ever; only echo, and the key that
-//! would stop the process in the middle of a measurement, are off. Standard error is drawn on:
-//! standard output is for results.
+//! The terminal stays in canonical mode, so that Ctrl-C still sends a signal. Only echo and Ctrl-Z
+//! are disabled, the latter because it would suspend the process during a measurement. The view is
+//! drawn on standard error, since standard output is reserved for results.
 
 use std::env;
 use std::io::{self, BufWriter, IsTerminal, Stderr, Write};
@@ -30,23 +30,23 @@ const DRAWING_TIME_MAX: Duration = Duration::from_millis(200);
 
 /// The terminal's original settings, saved while the view is active.
 static BEFORE: Mutex<Option<Termios>> = Mutex::new(None);
-/// Held while a frame is drawn.
+/// A lock that is held while a frame is being drawn.
 static DRAWING: Mutex<()> = Mutex::new(());
-/// Whether pictures may be drawn.
+/// Whether the view currently controls the terminal, so that frames may be drawn.
 static IS_TAKEN: AtomicBool = AtomicBool::new(false);
 
-/// The terminal, taken. Dropping it gives it back.
+/// The terminal while the view controls it. Dropping this value restores the terminal.
 pub(super) struct Terminal {
     inner: ratatui::Terminal<CrosstermBackend<BufWriter<Stderr>>>,
 }
 
 impl Terminal {
-    /// Takes the terminal: `None` if standard output or error is not one that a picture can be drawn
-    /// on, or if this process is in its background.
+    /// Takes over the terminal. Returns `None` if standard output or standard error is not a
+    /// capable terminal, or if this process runs in the background.
     pub(super) fn take() -> Option<Terminal> {
         let stderr = io::stderr();
         let is_dumb = env::var_os("TERM").is_none_or(|name| name.is_empty() || name == "dumb");
-        // A background process that sets the terminal's modes is stopped for it.
+        // A background process that changes the terminal's modes would be stopped by SIGTTOU.
         let in_front = || tcgetpgrp(io::stderr()).is_ok_and(|group| group == getpgrp());
         if is_dumb || !stderr.is_terminal() || !io::stdout().is_terminal() || !in_front() {
             return None;
@@ -84,7 +84,7 @@ impl Drop for Terminal {
     }
 }
 
-/// Whether the view has the terminal.
+/// Whether the view currently controls the terminal.
 pub fn is_taken() -> bool {
     IS_TAKEN.load(Ordering::SeqCst)
 }
@@ -101,7 +101,8 @@ pub fn restore() {
     let _ = io::stderr().flush();
 }
 
-/// Waits until no frame is being drawn.
+/// Waits until no frame is being drawn, and returns the drawing lock. Returns `None` after
+/// `DRAWING_TIME_MAX`.
 fn drawn() -> Option<MutexGuard<'static, ()>> {
     let deadline = Instant::now() + DRAWING_TIME_MAX;
     loop {
@@ -114,7 +115,8 @@ fn drawn() -> Option<MutexGuard<'static, ()>> {
     }
 }
 
-/// A panic's message is written before anything is unwound: it must not land on the view.
+/// Installs a panic hook that restores the terminal first. A panic's message is printed before
+/// unwinding, and would otherwise be lost with the alternate screen.
 fn restore_on_panic() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -139,7 +141,7 @@ mod tests {
     const OWN: &str = "a_panic_gives_the_terminal_back_before_it_speaks";
     const ON_A_TERMINAL: &str = "ACKMARK_TEST_ON_A_TERMINAL";
 
-    /// Runs itself once more, on a terminal.
+    /// The test runs its own executable again on a pseudo-terminal, where it panics.
     #[test]
     fn a_panic_gives_the_terminal_back_before_it_speaks() {
         if env::var_os(ON_A_TERMINAL).is_some() {

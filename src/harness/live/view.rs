@@ -1,4 +1,4 @@
-//! Draws a run's progress, figures and events, independently of the terminal backend.
+//! Draws a run's progress, measurements and events, independently of the terminal backend.
 
 use std::time::{Duration, Instant};
 
@@ -16,7 +16,7 @@ use super::state::{State, show_ids, show_leader};
 
 /// The lines that the partition panel needs for its title and table header.
 const PARTITIONS_FRAME: u16 = 2;
-/// Partitions shown at most, so that events keep their room.
+/// The most partitions that are shown, so that room remains for the events.
 const PARTITIONS_SHOWN_MAX: usize = 6;
 
 const TITLE: Style = Style::new().add_modifier(Modifier::BOLD);
@@ -157,7 +157,7 @@ fn draw_partitions(frame: &mut Frame<'_>, state: &State, area: Rect) {
     frame.render_widget(table, area);
 }
 
-/// The newest line last, at the lower end.
+/// Draws a titled list with as many of the last `lines` as fit into `area`.
 fn draw_list(frame: &mut Frame<'_>, title: &str, lines: Vec<Line<'static>>, area: Rect) {
     let room = usize::from(area.height.saturating_sub(1));
     let hidden = lines.len().saturating_sub(room);

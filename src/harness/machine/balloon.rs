@@ -1,5 +1,7 @@
-//! Whether the hypervisor takes this machine's free memory back, by virtio-balloon's free page
-//! reporting. Memory that it has taken is slow to touch again, and taking much of it stalls the disk.
+//! Detects virtio-balloon's free page reporting, by which the hypervisor reclaims this machine's
+//! free memory.
+//!
+//! Reclaimed memory is slow to access again, and reclaiming a large amount stalls the disk.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +9,8 @@ use std::path::Path;
 use super::text;
 
 const DEVICES: &str = "/sys/bus/virtio/drivers/virtio_balloon";
-/// Cited: the number of VIRTIO_BALLOON_F_REPORTING. Sysfs has a digit for each feature, from 0 on.
+/// The bit number of `VIRTIO_BALLOON_F_REPORTING` in the virtio specification. The `features` file
+/// in sysfs has one digit for each bit, starting with bit 0.
 const REPORTING_BIT: usize = 5;
 
 pub(crate) fn reports_free_pages() -> bool {

@@ -1,5 +1,5 @@
-//! Whether O_DIRECT on a directory reaches a device, by the check the brokers make too
-//! ([`crate::cluster::storage::direct_io`]), with refusals that a person can act on.
+//! Checks whether `O_DIRECT` writes in a directory reach a device, and explains what to do if they
+//! do not. The check is the one that brokers make ([`crate::cluster::storage::direct_io`]).
 
 use std::path::{Path, PathBuf};
 
@@ -18,7 +18,7 @@ use crate::cluster::storage::{self, StorageError};
     directory.display()
 )]
 pub struct DirectIoUnavailable {
-    /// The directory.
+    /// The directory that was checked.
     pub directory: PathBuf,
     /// The reason. It is part of the message, so it is not also the error's source.
     pub reason: DirectIoReason,
@@ -30,15 +30,16 @@ pub enum DirectIoReason {
     /// The file system is in memory, even if `open` accepts O_DIRECT.
     #[error("it is on {0}: no device behind it")]
     Memory(&'static str),
-    /// The file is reached through a protocol, not on a local device.
+    /// The file system is reached through a protocol such as NFS or FUSE, and is not on a local
+    /// device.
     #[error("it is on {0}: its writes may not reach a device")]
     Remote(&'static str),
-    /// What the check found, with the kind of file system.
+    /// The trial write showed that direct I/O does not work on this file system.
     #[error("{found} ({kind})")]
     Refused {
         /// A description of the finding.
         found: String,
-        /// Its name, or its magic number.
+        /// The name of the file system type, or its magic number if the name is unknown.
         kind: String,
     },
     /// The check could not be made.

@@ -1,4 +1,5 @@
-//! The file system a directory is on: its kind, its mount, its space.
+//! Reads the type, the mount and the free space of a directory's file system, and controls its page
+//! cache.
 
 use std::collections::HashSet;
 use std::fs::OpenOptions;
@@ -23,22 +24,23 @@ pub struct FilesystemFacts {
     pub directory: PathBuf,
     /// The file system's magic number from statfs(2).
     pub magic: Option<u64>,
-    /// The kind's name, by magic number.
+    /// The name of the file system type, derived from the magic number.
     pub kind: Option<&'static str>,
     /// The kind of storage that backs the files.
     pub storage_class: StorageClass,
     /// The mount, from /proc/thread-self/mountinfo.
     pub mount: Option<Mount>,
-    /// Size of the file system.
+    /// The size of the file system, in bytes.
     pub total_bytes: Option<u64>,
-    /// Space free for this user.
+    /// The bytes available to an unprivileged user.
     pub free_bytes: Option<u64>,
-    /// Inodes free.
+    /// The number of free inodes.
     pub free_inodes: Option<u64>,
-    /// Memory alignment O_DIRECT needs here (statx STATX_DIOALIGN); 0 if the file system does not
-    /// support it.
+    /// The buffer alignment that `O_DIRECT` needs, in bytes (statx `STATX_DIOALIGN`). It is 0 if
+    /// the file system does not support direct I/O.
     pub direct_memory_align_bytes: Option<u32>,
-    /// Offset and length alignment O_DIRECT needs here; 0 if the file system does not support it.
+    /// The offset and length alignment that `O_DIRECT` needs, in bytes. It is 0 if the file system
+    /// does not support direct I/O.
     pub direct_offset_align_bytes: Option<u32>,
     /// Whether fallocate(2) reserves space here.
     pub preallocation: Option<bool>,
@@ -49,13 +51,14 @@ pub struct FilesystemFacts {
 pub enum StorageClass {
     /// A local file system on a block device.
     Device,
-    /// Memory: nothing survives power loss.
+    /// A file system in memory, such as tmpfs, whose data does not survive a power loss.
     Memory,
-    /// A union of other file systems, which may be memory.
+    /// An overlay of other file systems, which may themselves be in memory.
     Overlay,
-    /// Another host, or a user-space or host process behind a protocol.
+    /// A file system that another host or process serves through a protocol, such as NFS, FUSE or
+    /// 9p.
     Remote,
-    /// A kind this product does not know.
+    /// A file system type that ackmark does not know.
     Unknown,
 }
 
@@ -67,7 +70,7 @@ pub enum StorageClass {
     directory.display()
 )]
 pub struct NotEnoughSpace {
-    /// The directory.
+    /// The directory that was checked.
     pub directory: PathBuf,
     /// The bytes available to an unprivileged user.
     pub free_bytes: u64,
@@ -76,7 +79,8 @@ pub struct NotEnoughSpace {
 }
 
 impl FilesystemFacts {
-    /// Whether a write over a written block of a new file in this directory allocates another block.
+    /// Whether the file system is copy-on-write for new files in this directory, so that
+    /// overwriting a block allocates another one.
     pub(super) fn copies_on_write(&self) -> bool {
         let mut options = self.mount.iter().flat_map(|mount| mount.options.split(','));
         matches!(self.kind, Some("btrfs" | "zfs" | "bcachefs"))
@@ -91,8 +95,8 @@ impl FilesystemFacts {
         flags.is_some_and(|flags| flags.contains(flag))
     }
 
-    /// Reads the facts of `directory`. To learn alignment and preallocation it makes a small file
-    /// there and removes it; where that fails those facts stay unknown.
+    /// Reads the facts about the file system of `directory`. Alignment and preallocation are tested
+    /// on a small temporary file there, and stay unknown if that file cannot be created.
     pub fn capture(directory: &Path) -> FilesystemFacts {
         let directory = directory.canonicalize().unwrap_or_else(|_| directory.to_owned());
         let status = system_calls::file_system_status(&directory).ok();
@@ -119,7 +123,7 @@ impl FilesystemFacts {
         }
     }
 
-    /// The same facts as a JSON object.
+    /// Returns the facts as a JSON object.
     pub fn to_json(&self) -> Value {
         let mount = self.mount.as_ref();
         json!({
@@ -141,7 +145,8 @@ impl FilesystemFacts {
         })
     }
 
-    /// `None` for a file system that is not known to have one, or to need one.
+    /// Whether the file system has a journal. Returns `None` unless the file system is XFS or is
+    /// mounted by the ext4 driver.
     fn has_journal(&self) -> Option<bool> {
         if self.kind == Some("xfs") {
             return Some(true);
@@ -152,7 +157,8 @@ impl FilesystemFacts {
         Some(text::read(task)? != "<none>")
     }
 
-    /// The kind by the mount table, which tells ext4 from ext2, else by magic number.
+    /// Returns the file system type from the mount table, which distinguishes ext4 from ext2. Falls
+    /// back to the name that the magic number gives.
     pub fn kind_name(&self) -> Option<String> {
         let by_mount = self.mount.as_ref().map(|mount| mount.kind.clone());
         by_mount.or_else(|| self.kind.map(str::to_owned))
@@ -172,9 +178,10 @@ impl StorageClass {
     }
 }
 
-/// Fails if `directory` has less than `planned_bytes` and a tenth more free.
+/// Fails unless `directory` has at least `planned_bytes` plus 10 % free.
 ///
-/// A file system that does not tell its free space passes: the write itself will then say so.
+/// A file system that does not report its free space passes, and a write fails later if space runs
+/// out.
 pub fn require_free_space(directory: &Path, planned_bytes: u64) -> Result<(), NotEnoughSpace> {
     let needed_bytes = planned_bytes.saturating_add(planned_bytes / 10);
     match system_calls::file_system_status(directory) {
@@ -187,11 +194,11 @@ pub fn require_free_space(directory: &Path, planned_bytes: u64) -> Result<(), No
     }
 }
 
-/// Waits until the file system of `directory` has written everything back, so that what was written
-/// before is not written during what is measured next.
+/// Writes back all dirty data of the file system of `directory` and waits for completion, so that
+/// earlier writes do not disturb the next measurement.
 ///
 /// # Errors
-/// The system's reason, if the directory cannot be opened or its file system failed to write.
+/// The directory cannot be opened, or its file system failed to write.
 pub fn write_back(directory: &Path) -> std::io::Result<()> {
     system_calls::sync_file_system(&std::fs::File::open(directory)?)
 }
@@ -240,7 +247,8 @@ pub(super) fn for_each_file(
     }
 }
 
-/// Name and class of a file system by the magic number statfs(2) gives (Linux `magic.h`).
+/// Returns the name and the storage class of the file system type with this statfs(2) magic number
+/// (Linux `magic.h`).
 pub(super) fn kind_of(magic: u64) -> Option<(&'static str, StorageClass)> {
     use StorageClass::{Device, Memory, Overlay, Remote};
     Some(match magic {
@@ -272,7 +280,7 @@ fn trial_file(directory: &Path) -> std::io::Result<(Option<DioAlignment>, Option
     Ok((alignment, Some(system_calls::reserve(&file, TRIAL_BYTES).is_ok())))
 }
 
-/// Device number of the file system a path is on.
+/// Returns the major and minor device number of the file system that holds `path`.
 pub(super) fn device_number(path: &Path) -> Option<(u32, u32)> {
     let number = std::fs::metadata(path).ok()?.dev();
     Some((libc::major(number), libc::minor(number)))

@@ -1,4 +1,5 @@
-//! Writes files back all along, as the kernel would under a lasting load.
+//! Background threads that continuously sync the brokers' files, as the kernel's write-back would
+//! under a sustained load.
 
 use std::fs::{self, File};
 use std::io;
@@ -12,7 +13,8 @@ use crate::runtime::measure::threads::Periodic;
 const PAUSE: Duration = Duration::from_millis(20);
 pub(super) const THREADS_PER_FOLDER_MAX: usize = 16;
 
-/// Divides the logs in each folder among a thread for every two CPUs.
+/// Starts the flusher threads. Each folder gets one thread for every two CPUs, up to
+/// `THREADS_PER_FOLDER_MAX`, and its logs are divided among those threads.
 pub(crate) fn start(folders: impl IntoIterator<Item = PathBuf>) -> io::Result<Periodic> {
     let cpus = std::thread::available_parallelism().map_or(1, usize::from);
     let count = (cpus / 2).clamp(1, THREADS_PER_FOLDER_MAX);
@@ -29,8 +31,11 @@ pub(crate) fn start(folders: impl IntoIterator<Item = PathBuf>) -> io::Result<Pe
     Ok(threads)
 }
 
-/// Syncs each file from this thread, so that the limits of our control group apply. Files are renamed
-/// meanwhile, so errors are left to the host's monitor, which hears of every failed write.
+/// Syncs every file at or below `path` from this thread, so that the I/O limits of this process's
+/// cgroup apply.
+///
+/// Errors are ignored because brokers rename files meanwhile. The host's monitor detects failed
+/// writes separately.
 fn flush(path: &Path) {
     if path.is_dir() {
         entries(path).iter().for_each(|it| flush(it));
@@ -39,7 +44,8 @@ fn flush(path: &Path) {
     }
 }
 
-/// Sorted, so that the logs of a topic follow each other and go to different threads.
+/// Returns the paths in `folder`. They are sorted, so that the logs of one topic are adjacent and
+/// are thus assigned to different threads.
 pub(super) fn entries(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let mut paths = Vec::from_iter(entries.map(|entry| entry.path()));

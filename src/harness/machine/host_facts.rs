@@ -1,4 +1,5 @@
-//! The size and the environment of a host, in a form that can be sent to the driver.
+//! A host's CPUs, memory and environment, in a serialisable form that a remote host can send to the
+//! harness.
 
 use std::path::Path;
 
@@ -12,10 +13,10 @@ use crate::runtime::measure::warning;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct HostFacts {
-    /// As [`kernel_id`].
+    /// The identifier of the host's running kernel: see [`kernel_id`].
     pub(crate) kernel: String,
     pub(crate) topology: Topology,
-    /// Logical CPUs, or fewer under a quota.
+    /// The number of usable logical CPUs, or the cgroup's CPU quota if that is lower.
     pub(crate) cpus: f64,
     /// The installed memory, or the memory limit if that is lower.
     pub(crate) memory_bytes: u64,
@@ -38,7 +39,8 @@ impl HostFacts {
         }
     }
 
-    /// Leaves out the environment and its warnings, which take a trial write.
+    /// Reads only the kernel id, the CPUs and the memory. The environment and its warnings stay
+    /// empty, because they require a trial write.
     pub(crate) fn size() -> HostFacts {
         let limits = LimitFacts::capture();
         HostFacts {
@@ -51,7 +53,8 @@ impl HostFacts {
     }
 }
 
-/// Equal for hosts that are containers or namespaces on one machine, and share its CPUs and drives.
+/// Returns the kernel's boot id. Hosts with the same id are containers or namespaces on one
+/// machine, and share its CPUs and disks.
 pub(crate) fn kernel_id() -> &'static str {
     static ID: std::sync::OnceLock<String> = std::sync::OnceLock::new();
     ID.get_or_init(|| {
@@ -60,10 +63,10 @@ pub(crate) fn kernel_id() -> &'static str {
     })
 }
 
-/// The file system of a directory at one time.
+/// The identity and the current free space of a directory's file system.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Space {
-    /// Its kernel and device number.
+    /// The kernel id and the device number, which together identify the file system across hosts.
     pub(crate) filesystem: (String, Option<(u32, u32)>),
     pub(crate) free_bytes: u64,
 }

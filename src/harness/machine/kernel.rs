@@ -1,4 +1,4 @@
-//! The kernel: version, preemption, tick, clock, memory policy and write-back settings.
+//! Reads the kernel's version and its preemption, tick, clock, memory and write-back settings.
 
 use serde_json::{Value, json};
 
@@ -8,13 +8,14 @@ use super::text::{self, chosen, field};
 /// Facts about the kernel; `None` means the host does not report the fact.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KernelFacts {
-    /// Release, such as `6.18.1`.
+    /// The kernel release, such as `6.18.1`.
     pub release: Option<String>,
-    /// Build line, which names the preemption model compiled in.
+    /// The kernel's build string (`uname -v`), which names the preemption model that was compiled
+    /// in.
     pub version: Option<String>,
-    /// Preemption model in force where readable, else the one compiled in.
+    /// The active preemption model if it can be read, and otherwise the one that was compiled in.
     pub preemption: Option<String>,
-    /// Scheduler ticks a second.
+    /// The scheduler's tick rate, in Hz.
     pub tick_hz: Option<u64>,
     /// Boot options that affect latency (isolation, mitigations, polling).
     pub command_line: Option<String>,
@@ -22,19 +23,24 @@ pub struct KernelFacts {
     pub clocksource: Option<String>,
     /// Transparent huge pages: `always`, `madvise` or `never`.
     pub transparent_huge_pages: Option<String>,
-    /// RAM.
+    /// The machine's total memory, in bytes.
     pub memory_bytes: Option<u64>,
-    /// `vm.dirty_background_ratio`, percent.
+    /// The sysctl `vm.dirty_background_ratio`: the percentage of available memory that may be dirty
+    /// before background write-back starts.
     pub dirty_background_ratio: Option<u64>,
-    /// `vm.dirty_ratio`, percent.
+    /// The sysctl `vm.dirty_ratio`: the percentage of available memory that may be dirty before
+    /// writers are blocked.
     pub dirty_ratio: Option<u64>,
-    /// `vm.dirty_background_bytes`; 0 means the ratio counts.
+    /// The sysctl `vm.dirty_background_bytes`. If it is 0, `dirty_background_ratio` applies
+    /// instead.
     pub dirty_background_bytes: Option<u64>,
-    /// `vm.dirty_bytes`; 0 means the ratio counts.
+    /// The sysctl `vm.dirty_bytes`. If it is 0, `dirty_ratio` applies instead.
     pub dirty_bytes: Option<u64>,
-    /// `vm.dirty_expire_centisecs`.
+    /// The sysctl `vm.dirty_expire_centisecs`: the age at which dirty data becomes due for
+    /// write-back, in hundredths of a second.
     pub dirty_expire_centisecs: Option<u64>,
-    /// `vm.dirty_writeback_centisecs`.
+    /// The sysctl `vm.dirty_writeback_centisecs`: the interval of periodic write-back, in
+    /// hundredths of a second.
     pub dirty_writeback_centisecs: Option<u64>,
 }
 
@@ -69,7 +75,7 @@ impl KernelFacts {
         }
     }
 
-    /// The same facts as a JSON object.
+    /// Returns the facts as a JSON object.
     pub fn to_json(&self) -> Value {
         json!({
             "release": text::json(self.release.clone()),
@@ -90,8 +96,9 @@ impl KernelFacts {
     }
 }
 
-/// The model in force from debugfs, else the one asked for at boot, else the one compiled in (which
-/// for a dynamic kernel leaves the choice open, and the answer says so).
+/// Returns the preemption model from the first source that has it: debugfs, the boot option
+/// `preempt=`, or the kernel's build string. For a `PREEMPT_DYNAMIC` build string, the result says
+/// that the active model is unknown.
 pub(super) fn preemption(
     debugfs: Option<&str>,
     command_line: Option<&str>,
@@ -114,7 +121,8 @@ pub(super) fn preemption(
     .map(|model| if model.is_empty() { "full".to_owned() } else { model })
 }
 
-/// debugfs marks the model in force as in `none voluntary (full) lazy`.
+/// Returns the word in parentheses, by which debugfs marks the active model, as in `none voluntary
+/// (full) lazy`.
 fn in_parentheses(text: &str) -> Option<&str> {
     text.split_once('(')?.1.split_once(')').map(|(word, _)| word)
 }

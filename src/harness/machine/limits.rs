@@ -1,4 +1,5 @@
-//! What this process may use: locked memory, files, control group memory and CPU.
+//! Reads this process's resource limits: locked memory, open files, and its cgroup's memory and CPU
+//! quota.
 
 use serde_json::{Value, json};
 
@@ -6,16 +7,17 @@ use super::text::{self, field};
 pub(super) use crate::config::host_limits::cgroup_directories;
 use crate::config::host_limits::memory_limit;
 
-/// Limits of this process; `None` means unlimited where the field says so, else unknown.
+/// The resource limits of this process. A field is `None` if the limit could not be read.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LimitFacts {
-    /// Lockable memory, soft limit.
+    /// The soft limit on locked memory (`RLIMIT_MEMLOCK`), in bytes.
     pub locked_memory: Option<Limit>,
     /// Whether the process holds CAP_IPC_LOCK and so ignores `locked_memory`.
     pub cap_ipc_lock: Option<bool>,
-    /// Open files, soft limit.
+    /// The soft limit on the number of open files (`RLIMIT_NOFILE`).
     pub open_files: Option<Limit>,
-    /// Lowest memory limit of this process's control group and its ancestors, `memory.high` included.
+    /// The lowest memory limit of this process's cgroup and its ancestors, in bytes. `memory.high`
+    /// counts as a limit.
     pub cgroup_memory: Option<Limit>,
     /// Lowest CPU quota of this process's control group and its ancestors, in CPUs.
     pub cgroup_cpus: Option<CpuQuota>,
@@ -26,16 +28,16 @@ pub struct LimitFacts {
 pub enum Limit {
     /// A finite limit.
     At(u64),
-    /// No limit; orders above every number.
+    /// No limit. This variant compares greater than every finite limit.
     Unlimited,
 }
 
 /// A control group's CPU quota.
 #[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
 pub enum CpuQuota {
-    /// This many CPUs' worth of time.
+    /// A finite quota, as CPU seconds per second.
     Cpus(f64),
-    /// No quota; orders above every number.
+    /// No quota. This variant compares greater than every finite quota.
     Unlimited,
 }
 
@@ -55,7 +57,7 @@ impl LimitFacts {
         }
     }
 
-    /// The same limits as a JSON object.
+    /// Returns the limits as a JSON object.
     pub fn to_json(&self) -> Value {
         json!({
             "locked_memory_bytes": text::json(self.locked_memory.map(Limit::to_json)),
@@ -95,13 +97,14 @@ impl std::fmt::Display for Limit {
     }
 }
 
-/// The soft limit of a row of /proc/self/limits.
+/// Returns the soft limit in the row `name` of `limits`, the text of /proc/self/limits.
 pub(super) fn soft_limit(limits: &str, name: &str) -> Option<Limit> {
     let row = limits.lines().find_map(|line| line.strip_prefix(name))?;
     Limit::parse(row.split_whitespace().next()?)
 }
 
-/// Bit 14 of the effective capabilities.
+/// Whether the effective capabilities in `status`, the text of /proc/self/status, include
+/// `CAP_IPC_LOCK`.
 pub(super) fn cap_ipc_lock(status: &str) -> Option<bool> {
     const CAP_IPC_LOCK: u32 = 14;
     let effective = u64::from_str_radix(field(status, "CapEff")?, 16).ok()?;
@@ -119,7 +122,8 @@ fn cgroup_cpus(groups: &str) -> Option<CpuQuota> {
     v2.chain(v1).reduce(|least, quota| if quota < least { quota } else { least })
 }
 
-/// `max 100000` or `150000 100000`: quota and period in microseconds.
+/// Parses a cgroup's `cpu.max`, which holds the quota and the period in microseconds, as in `150000
+/// 100000` or `max 100000`.
 pub(super) fn parse_cpu_max(text: &str) -> Option<CpuQuota> {
     let (quota, period) = text.split_once(char::is_whitespace)?;
     match Limit::parse(quota)? {

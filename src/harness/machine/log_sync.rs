@@ -1,4 +1,5 @@
-//! Syncs the brokers' logs after a load, and follows how fast each drive stores them.
+//! Syncs the brokers' logs after a load, and records how fast each disk writes back their dirty
+//! pages.
 
 use std::fs::File;
 use std::io::{self, ErrorKind};
@@ -16,13 +17,15 @@ use super::system_calls::write_range_back;
 use crate::runtime::measure::threads;
 use crate::runtime::measure::write_back::{FinalSync, LogWriteBack};
 
-/// Not even SIGKILL ends a sync, so a file is written in pieces. A few are in flight at once, which
-/// keeps the drive's queue deep.
+/// The number of pieces in which a large file is written back. Not even SIGKILL interrupts a sync,
+/// so small pieces keep the run responsive. Several pieces are in flight at once to keep the disk's
+/// queue full.
 const PIECES: u64 = 32;
 const PIECES_AHEAD: u64 = 2;
 const PIECE_BYTES_MIN: u64 = 2 << 20;
 
-/// Dropping it abandons what is not yet in flight.
+/// A running sync of the brokers' logs. Dropping it abandons the pieces that have not been
+/// submitted yet.
 pub(crate) struct LogSync {
     began: Instant,
     drives: Vec<DriveSync>,
@@ -45,7 +48,8 @@ struct DriveSync {
 }
 
 impl LogSync {
-    /// `folders` are the brokers' own. Our threads do the writing, so the limits of our control group apply.
+    /// Starts syncing the brokers' data directories, `folders`. Threads of this process do the
+    /// write-back, so the I/O limits of its cgroup apply.
     pub(crate) fn start(folders: Vec<PathBuf>) -> io::Result<LogSync> {
         let mut drives: Vec<DriveSync> = Vec::new();
         for folder in folders {
@@ -74,7 +78,8 @@ impl LogSync {
         Ok(sync)
     }
 
-    /// Takes a reading of each drive that is still at work, and returns all that is known so far.
+    /// Samples the dirty bytes of each disk that is still syncing, and returns the progress of all
+    /// disks so far.
     pub(crate) fn poll(&mut self) -> LogWriteBack {
         for drive in self.drives.iter_mut().filter(|drive| !drive.workers.is_empty()) {
             drive.workers.retain(|worker| !worker.is_finished());
@@ -101,7 +106,8 @@ impl Drop for LogSync {
     }
 }
 
-/// On a remote host, the folder's name has the cluster's before that of the node.
+/// Returns the name of the broker that owns `folder`. On a remote host, this strips the cluster's
+/// name from the start of the folder's name.
 fn node_name(folder: &Path) -> Option<String> {
     let name = folder.file_name()?.to_str()?;
     Some(name[name.rfind("broker-").unwrap_or(0)..].to_owned())

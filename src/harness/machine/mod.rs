@@ -4,8 +4,9 @@
 //! (capability checks), [`HostSample`] and [`DeviceCounters`] (sampled before and after a run),
 //! [`Floors`] (lower bounds for latencies), [`probe`](mod@probe) and [`fio`] (disk benchmarks).
 //!
-//! The modules at the top read facts. `probes` load the machine, `samplers` watch a run, and `bare`
-//! holds the reference programs that the brokers are compared with.
+//! Most modules in this folder only read facts. `probes` puts a load on the machine, `samplers`
+//! observes the machine during a run, and `bare` holds the minimal reference programs that the
+//! brokers are compared with.
 
 pub(crate) mod aftermath;
 mod balloon;
@@ -57,29 +58,32 @@ pub use samples::Samples;
 pub use uring::{UringFacts, UringUnavailable, require_locked_memory, uring_available};
 pub use warnings::Warning;
 
-/// Everything a result says about where it was measured.
+/// The facts about the machine and the data directory that a result records.
 #[derive(Debug)]
 pub struct Environment {
-    /// The processors.
+    /// The facts about the CPUs.
     pub cpu: CpuFacts,
-    /// The kernel.
+    /// The facts about the kernel.
     pub kernel: KernelFacts,
-    /// Limits of this process.
+    /// The resource limits of this process.
     pub limits: LimitFacts,
     /// The data directory's file system.
     pub filesystem: FilesystemFacts,
-    /// The block device below it; `None` if there is none of its own or it is not known.
+    /// The block device that holds the data directory, or `None` if the file system has none or it
+    /// cannot be identified.
     pub device: Option<DeviceFacts>,
-    /// Whether O_DIRECT there reaches a device.
+    /// The alignment that `O_DIRECT` needs in the data directory, or the reason why direct I/O does
+    /// not reach a device there.
     pub direct_io: Result<DirectIo, DirectIoUnavailable>,
-    /// Libraries preloaded over the system's own calls.
+    /// The preloaded libraries, which may intercept system calls such as `fsync`.
     pub preloaded: Vec<String>,
-    /// Whether io_uring may be used.
+    /// The facts about io_uring, or the reason why it cannot be used.
     pub uring: Result<UringFacts, UringUnavailable>,
 }
 
 impl Environment {
-    /// Reads all facts for runs in `directory`. Never fails: what cannot be learned is unknown.
+    /// Reads all facts for runs in `directory`. This never fails: a fact that cannot be read is
+    /// recorded as unknown.
     pub fn capture(directory: &Path) -> Environment {
         Environment {
             cpu: CpuFacts::capture(),
@@ -93,26 +97,28 @@ impl Environment {
         }
     }
 
-    /// CPUs this process may use: those it may run on, or fewer by the lowest quota of its control
-    /// group and the groups above it.
+    /// Returns the number of CPUs that this process may use: those in its affinity mask, or the
+    /// lowest CPU quota of its cgroup and that cgroup's ancestors if that is lower.
     pub fn effective_cpus(&self) -> Option<f64> {
         effective_cpus(&self.cpu, &self.limits)
     }
 
-    /// What limits the figures of a run of `process_count` processes here.
+    /// Returns warnings about conditions on this machine that would distort a run with
+    /// `process_count` processes.
     pub fn warnings(&self, process_count: usize) -> Vec<Warning> {
         warnings::of(self, process_count)
     }
 
-    /// Sixteen hex digits over ackmark's version and build, and the facts that stay the same after
-    /// a reboot and on another machine of the same kind.
+    /// Returns a hash of 16 hex digits that identifies the environment. It covers ackmark's version
+    /// and build profile, and the facts that are equal after a reboot and on another machine of the
+    /// same kind.
     pub fn fingerprint(&self) -> String {
         let identity = json!(machine::identity(&machine::recorded(&self.facts_json())));
         let text = format!("{identity} {} {}", env!("CARGO_PKG_VERSION"), build_profile());
         format!("{:016x}", fnv1a(&text))
     }
 
-    /// All facts as one JSON object. A fact this host does not tell is the string `unknown`.
+    /// Returns all facts as one JSON object, in which an unavailable fact is the string `unknown`.
     pub fn to_json(&self) -> Value {
         let mut facts = self.facts_json();
         facts["topology"] = cpu::topology::Topology::capture().to_json();
@@ -171,7 +177,8 @@ fn build_profile() -> &'static str {
     if cfg!(debug_assertions) { "debug" } else { "release" }
 }
 
-/// FNV-1a, 64 bits: stable across builds, and nobody attacks a fingerprint.
+/// Computes the 64-bit FNV-1a hash, which is stable across builds. A fingerprint needs no
+/// cryptographic strength.
 fn fnv1a(text: &str) -> u64 {
     let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
     text.as_bytes().iter().fold(0xcbf2_9ce4_8422_2325, step)

@@ -1,8 +1,9 @@
 //! Temporary folders that a later run can remove if their owner was killed.
 //!
-//! The owner holds a lock on a marker file in the folder. The kernel releases it however the process
-//! ends, and unlike a process id it means the same in every container. The marker states the folder's
-//! name and its own inode, so a folder that the user renamed or copied is never taken for ours.
+//! The owner holds a lock on a marker file in the folder. The kernel releases the lock however the
+//! process ends, and unlike a process id, a lock means the same in every container. The marker
+//! records the folder's name and its own inode number, so a folder that the user renamed or copied
+//! is never mistaken for a leftover.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
@@ -19,14 +20,16 @@ use crate::config::log_dirs;
 
 const PREFIX: &str = "ackmark-";
 const MARKER: &str = ".ackmark-owner";
-/// Derived: a marker holds one file name and two ids.
+/// The most bytes that are read from a marker file. This is ample for its contents: one file name,
+/// an inode number and a boot id.
 const MARKER_BYTES_MAX: u64 = 1024;
 
 /// A folder that other runs leave alone while this value lives.
 #[derive(Debug)]
 pub(crate) struct OwnedFolder {
     path: PathBuf,
-    /// Without a marker, as on a file system that has no locks, no other run removes the folder.
+    /// The locked marker file, or `None` if it could not be created, as on a file system without
+    /// locks. Other runs never remove a folder that has no valid marker.
     marker: Option<File>,
 }
 
@@ -47,7 +50,8 @@ impl OwnedFolder {
     }
 }
 
-/// A folder whose owner is dead. No other run takes it while this value lives.
+/// A temporary folder whose owner has exited. This value holds the marker's lock, so that no other
+/// run claims the folder.
 #[derive(Debug)]
 pub(crate) struct Leftover {
     pub(crate) path: PathBuf,
@@ -55,7 +59,7 @@ pub(crate) struct Leftover {
 }
 
 impl Leftover {
-    /// Finds those directly inside `directory`, without changing anything.
+    /// Finds and locks the abandoned folders directly inside `directory`, without modifying them.
     pub(crate) fn all_in(directory: &Path) -> Vec<Leftover> {
         let entries = fs::read_dir(directory).into_iter().flatten().flatten();
         entries
@@ -71,7 +75,8 @@ impl Leftover {
         let open = |writes| {
             File::options().read(true).write(writes).custom_flags(flags).open(path.join(MARKER))
         };
-        // NFS locks only what is open for writing, and another user's marker can only be read.
+        // Try to open for writing first, which an exclusive lock on NFS requires. Another user's
+        // marker can only be opened for reading.
         let marker = open(true).or_else(|_| open(false)).ok()?;
         let text = io::read_to_string((&marker).take(MARKER_BYTES_MAX)).ok()?;
         let kernel = text.strip_prefix(&identity(&path, &marker).ok()?)?;
@@ -83,7 +88,7 @@ impl Leftover {
         (marker.metadata().ok()?.nlink() > 0).then_some(Leftover { path, marker })
     }
 
-    /// The space that it takes.
+    /// Returns the disk space that the folder occupies, in bytes.
     pub(crate) fn bytes(&self) -> u64 {
         bytes_below(&self.path)
     }
@@ -106,7 +111,8 @@ pub(crate) fn clear(folder: &Path) -> io::Result<()> {
     outcome
 }
 
-/// The marker is locked before it has its text, so it never looks abandoned while its owner lives.
+/// Creates, locks and writes the marker file of `folder`. The lock is taken before the text is
+/// written, so that the folder never looks abandoned while its owner is alive.
 fn mark(folder: &Path) -> io::Result<File> {
     let mut marker = File::create_new(folder.join(MARKER))?;
     marker.try_lock()?;
@@ -120,10 +126,11 @@ fn identity(folder: &Path, marker: &File) -> io::Result<String> {
     Ok(format!("temporary folder {name}\ninode {}\nboot ", marker.metadata()?.ino()))
 }
 
-/// The marker goes last, so that a removal that is itself killed can be resumed.
+/// Removes `folder`. The marker is deleted last, so that a later run can finish the removal if this
+/// process is killed during it.
 fn remove(folder: &Path, marker: Option<File>) -> io::Result<()> {
     clear(folder)?;
-    // If this fails, so does the removal of the folder.
+    // Ignore the error, because removing the folder then fails too and reports it.
     let _ = fs::remove_file(folder.join(MARKER));
     // NFS and FUSE keep a deleted file in its folder for as long as it is open.
     drop(marker);
@@ -157,7 +164,7 @@ mod tests {
 
     use super::*;
 
-    /// Makes a folder as a killed process leaves it.
+    /// Creates a marked folder without a lock, as a killed process would leave it.
     fn abandoned(path: PathBuf) -> PathBuf {
         fs::create_dir_all(&path).unwrap();
         mark(&path).unwrap().unlock().unwrap();

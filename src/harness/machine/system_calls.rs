@@ -8,7 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::time::Duration;
 
-/// What statfs(2) says about the file system a path is on.
+/// The type, size and free space of a file system, as reported by statfs(2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct FileSystemStatus {
     pub magic: u64,
@@ -37,7 +37,7 @@ pub(super) fn file_system_status(path: &Path) -> io::Result<FileSystemStatus> {
     })
 }
 
-/// syncfs(2): returns once the file system of `file` has nothing left to write back.
+/// Calls syncfs(2), which returns once the file system of `file` has written back all dirty data.
 pub(super) fn sync_file_system(file: &File) -> io::Result<()> {
     // SAFETY: the descriptor is open during the call, which takes nothing else.
     match unsafe { libc::syncfs(file.as_raw_fd()) } {
@@ -46,7 +46,8 @@ pub(super) fn sync_file_system(file: &File) -> io::Result<()> {
     }
 }
 
-/// sync_file_range(2): starts to write a range back, and waits for that if `waits`.
+/// Starts write-back of a byte range with sync_file_range(2), and waits for its completion if
+/// `waits` is set.
 pub(super) fn write_range_back(
     file: &File,
     offset: u64,
@@ -62,9 +63,11 @@ pub(super) fn write_range_back(
     }
 }
 
-/// cachestat(2), from Linux 6.5 on: the bytes of `file` that are dirty or under write-back.
+/// Returns the bytes of `file` that are dirty or under write-back. This uses cachestat(2), which
+/// needs Linux 6.5.
 pub(super) fn unwritten_bytes(file: &File) -> io::Result<u64> {
-    /// The libc crate lacks it for most targets. Only Alpha and MIPS have another number.
+    /// The system call number of cachestat(2), which the libc crate lacks for most targets. It
+    /// differs only on Alpha and MIPS.
     const SYS_CACHESTAT: libc::c_long = 451;
     let whole_file = [0_u64; 2];
     let mut pages = [0_u64; 5];
@@ -79,15 +82,17 @@ pub(super) fn unwritten_bytes(file: &File) -> io::Result<u64> {
     Ok((dirty + under_write_back) * crate::runtime::engine::direct_write::page_bytes()? as u64)
 }
 
-/// O_DIRECT alignment as the file system states it.
+/// The alignment that a file system requires for `O_DIRECT`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct DioAlignment {
     pub memory_bytes: u32,
-    /// Zero means that this file does not support O_DIRECT.
+    /// The alignment of offsets and lengths, in bytes. Zero means that the file does not support
+    /// `O_DIRECT`.
     pub offset_bytes: u32,
 }
 
-/// `None` if the kernel or the file system does not answer STATX_DIOALIGN (Linux 6.1+).
+/// Returns the `O_DIRECT` alignment of `file`, or `None` if the kernel or the file system does not
+/// support `STATX_DIOALIGN` (Linux 6.1).
 pub(super) fn dio_alignment(file: &File) -> io::Result<Option<DioAlignment>> {
     // SAFETY: an all-zero `statx` is a valid value of that plain struct of integers.
     let mut answer: libc::statx = unsafe { std::mem::zeroed() };
@@ -111,7 +116,8 @@ pub(super) fn dio_alignment(file: &File) -> io::Result<Option<DioAlignment>> {
     }))
 }
 
-/// Reserves `length_bytes` for the file and keeps its size.
+/// Allocates `length_bytes` of disk space for `file` with fallocate(2), without changing the file's
+/// size.
 pub(super) fn reserve(file: &File, length_bytes: u64) -> io::Result<()> {
     let length = libc::off_t::try_from(length_bytes).map_err(io::Error::other)?;
     // SAFETY: takes plain integers; the descriptor is open.
@@ -126,7 +132,8 @@ pub(super) fn drop_page_cache(file: &File) -> io::Result<()> {
     if errno == 0 { Ok(()) } else { Err(io::Error::from_raw_os_error(errno)) }
 }
 
-/// One pwritev2(2) with RWF_DSYNC; a short write is an error.
+/// Writes `data` at `position` with a single pwritev2(2) call and `RWF_DSYNC`. A short write is an
+/// error.
 pub(super) fn write_dsync(file: &File, data: &[u8], position: u64) -> io::Result<()> {
     let vector = libc::iovec { iov_base: data.as_ptr().cast_mut().cast(), iov_len: data.len() };
     let position = libc::off_t::try_from(position).map_err(io::Error::other)?;
@@ -144,7 +151,8 @@ pub(super) fn write_dsync(file: &File, data: &[u8], position: u64) -> io::Result
     }
 }
 
-/// Ticks a second, from the resolution of the coarse clock, which is one tick.
+/// Returns the kernel's tick rate in Hz, derived from the resolution of the coarse clock, which is
+/// one tick.
 pub(super) fn tick_hz() -> Option<u64> {
     let mut resolution = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: `resolution` is writable and outlives the call.
@@ -153,7 +161,7 @@ pub(super) fn tick_hz() -> Option<u64> {
     (result == 0 && resolution.tv_sec == 0).then(|| (1_000_000_000 + tick_ns / 2) / tick_ns)
 }
 
-/// What the CPU clock of process `pid` shows; `None` if the process is gone.
+/// Returns the CPU time that process `pid` has used, or `None` if the process no longer exists.
 pub(super) fn cpu_time(pid: libc::pid_t) -> Option<Duration> {
     let mut clock: libc::clockid_t = 0;
     // SAFETY: `clock` is writable and outlives the call.
@@ -168,7 +176,8 @@ pub(super) fn cpu_time(pid: libc::pid_t) -> Option<Duration> {
     (result == 0).then(|| Duration::new(seconds, nanoseconds))
 }
 
-/// The SMART / Health Information log page of an NVMe controller; `None` if it is refused.
+/// Reads the SMART / Health Information log page of an NVMe controller. Returns `None` if the
+/// command fails.
 pub(super) fn nvme_smart_log(controller: &File) -> Option<[u8; 512]> {
     /// `struct nvme_passthru_cmd` of `linux/nvme_ioctl.h`.
     #[derive(Default)]
@@ -190,7 +199,8 @@ pub(super) fn nvme_smart_log(controller: &File) -> Option<[u8; 512]> {
     const _: () = assert!(size_of::<Command>() == 72);
     const ADMIN_COMMAND: u32 = 0xc048_4e41;
     const GET_LOG_PAGE: u8 = 2;
-    // 128 dwords of page 2.
+    // Command dword 10 requests log page 2 (SMART) with a length of 128 dwords, which is encoded as
+    // 127.
     const SMART_PAGE: u32 = (127 << 16) | 2;
     let mut page = [0_u8; 512];
     let mut command = Command {

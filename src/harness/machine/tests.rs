@@ -22,7 +22,8 @@ const MOUNTS: &str = "\
 42 41 8:17 /sub /data/with\\040blank rw - ext4 /dev/sdb1 rw
 ";
 
-/// A tree from lines of `FILE = CONTENT` and `LINK -> TARGET`, as in fixtures/sysfs.
+/// Builds a fake sysfs tree in a temporary folder, from lines of `FILE = CONTENT` and `LINK ->
+/// TARGET` as in fixtures/sysfs.
 pub(super) fn sysfs_tree(listing: &str) -> tempfile::TempDir {
     let root = tempfile::tempdir().unwrap();
     for line in listing.lines() {

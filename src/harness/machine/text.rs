@@ -1,5 +1,7 @@
-//! Reads the one-line files of /proc and /sys. A file that is absent, unreadable or odd gives
-//! `None`, which reports print as `unknown`: a missing fact is never left out and never fatal.
+//! Reads and parses the small text files of /proc and /sys.
+//!
+//! A file that is absent, unreadable or malformed gives `None`, which reports print as `unknown`. A
+//! missing fact is thus neither omitted nor fatal.
 
 use std::path::Path;
 
@@ -8,17 +10,17 @@ use serde_json::Value;
 /// The placeholder in reports for a fact that the host does not expose.
 pub(super) const UNKNOWN: &str = "unknown";
 
-/// The file's text without surrounding white space.
+/// Reads a file and returns its text without surrounding white space.
 pub(super) fn read(path: impl AsRef<Path>) -> Option<String> {
     std::fs::read_to_string(path).ok().map(|text| text.trim().to_owned())
 }
 
-/// The file's text as a number.
+/// Reads a file that holds one number.
 pub(super) fn read_number(path: impl AsRef<Path>) -> Option<u64> {
     read(path)?.parse().ok()
 }
 
-/// The file's text as a flag: `0` or `1`.
+/// Reads a file that holds `0` or `1` as a boolean.
 pub(super) fn read_flag(path: impl AsRef<Path>) -> Option<bool> {
     match read(path)?.as_str() {
         "0" => Some(false),
@@ -27,7 +29,7 @@ pub(super) fn read_flag(path: impl AsRef<Path>) -> Option<bool> {
     }
 }
 
-/// The JSON of a fact: its value, or the word `unknown`.
+/// Converts a fact to JSON, with the string `unknown` for `None`.
 pub(super) fn json<T: Into<Value>>(fact: Option<T>) -> Value {
     fact.map_or_else(|| Value::from(UNKNOWN), Into::into)
 }
@@ -37,7 +39,8 @@ pub(super) fn shown<T: ToString>(fact: Option<T>) -> String {
     fact.map_or_else(|| UNKNOWN.to_owned(), |value| value.to_string())
 }
 
-/// The chosen word of a list such as `none [mq-deadline] kyber`; the whole text if it is one word.
+/// Returns the bracketed word of a sysfs choice such as `none [mq-deadline] kyber`, or the whole
+/// text if that is a single word.
 pub(super) fn chosen(text: &str) -> Option<&str> {
     let between = text.split_once('[').and_then(|(_, rest)| rest.split_once(']'));
     match between {
@@ -46,7 +49,7 @@ pub(super) fn chosen(text: &str) -> Option<&str> {
     }
 }
 
-/// The value of `key` in lines of `key : value` or `key: value`.
+/// Returns the value of `key` in a text whose lines have the form `key : value` or `key: value`.
 pub(super) fn field<'a>(text: &'a str, key: &str) -> Option<&'a str> {
     text.lines().find_map(|line| {
         let (name, value) = line.split_once(':')?;
@@ -54,7 +57,7 @@ pub(super) fn field<'a>(text: &'a str, key: &str) -> Option<&'a str> {
     })
 }
 
-/// How many numbers a list such as `0-3,8` holds.
+/// Counts the CPUs in a CPU list such as `0-3,8`.
 pub(super) fn list_count(list: &str) -> Option<usize> {
     list.split(',').map(range_count).sum()
 }

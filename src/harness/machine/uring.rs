@@ -1,4 +1,4 @@
-//! Whether io_uring may be used, and which ways of setting up a ring this kernel takes.
+//! Checks whether io_uring can be used, and which ring setup flags this kernel accepts.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -9,38 +9,41 @@ use serde_json::{Value, json};
 use super::limits::{Limit, LimitFacts};
 use super::text;
 
-/// Entries of a trial ring: as many as the engines ask for.
+/// The number of submission queue entries of a trial ring, which equals that of the engines' rings.
 const TRIAL_ENTRIES: u32 = 256;
-/// What the kernel charges for such a ring: 64 bytes a submission, 16 each of twice as many
-/// completions, an index, and page ends.
+/// The locked memory that the kernel charges for one ring of `TRIAL_ENTRIES` entries, in KiB. It
+/// covers 64 bytes for each submission entry, 16 bytes for each of twice as many completion
+/// entries, the index array, and rounding to whole pages.
 const RING_KIBIBYTES: usize = 32;
-/// The kernel releases the locked memory of a closed ring in the background, within this time.
+/// How long to wait for the kernel to release the locked memory of a closed ring, which it does in
+/// the background.
 const RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
 const RELEASE_POLL: Duration = Duration::from_millis(20);
-/// glommio's own lower bound.
+/// The lowest `RLIMIT_MEMLOCK` with which glommio starts, in KiB.
 const GLOMMIO_KIBIBYTES: u64 = 512;
 
-/// Which setup flags this kernel takes.
+/// The io_uring setup flags that this kernel accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UringFacts {
-    /// IORING_SETUP_COOP_TASKRUN (Linux 5.19).
+    /// Whether the kernel accepts `IORING_SETUP_COOP_TASKRUN` (Linux 5.19).
     pub coop_taskrun: bool,
-    /// IORING_SETUP_SINGLE_ISSUER (Linux 6.0).
+    /// Whether the kernel accepts `IORING_SETUP_SINGLE_ISSUER` (Linux 6.0).
     pub single_issuer: bool,
-    /// IORING_SETUP_DEFER_TASKRUN, which needs `single_issuer` (Linux 6.1).
+    /// Whether the kernel accepts `IORING_SETUP_DEFER_TASKRUN`, which needs `single_issuer` (Linux
+    /// 6.1).
     pub defer_taskrun: bool,
 }
 
 /// Why no ring could be set up.
 #[derive(Debug, thiserror::Error)]
 pub enum UringUnavailable {
-    /// EPERM or EACCES: the sysctl, a seccomp filter or a security module forbids it.
+    /// A sysctl, a seccomp filter or a security module forbids io_uring (EPERM or EACCES).
     #[error(
         "io_uring is forbidden here {}, or use engine epoll; see docs/guides/troubleshooting.md",
         cause_and_remedy(sysctl, source)
     )]
     Forbidden {
-        /// The sysctl's value, or `unknown`.
+        /// The value of `kernel.io_uring_disabled`, or `unknown`.
         sysctl: String,
         /// The error from io_uring_setup.
         #[source]
@@ -58,7 +61,7 @@ pub enum UringUnavailable {
         #[source]
         source: io::Error,
     },
-    /// ENOMEM: rings count against the user's locked-memory limit.
+    /// The rings do not fit into the user's limit on locked memory (ENOMEM).
     #[error(
         "io_uring_setup found no memory for {rings} rings: locked memory (RLIMIT_MEMLOCK) is \
          limited to {limit} bytes for all processes of this user, {} KiB are needed: raise it with \
@@ -67,7 +70,7 @@ pub enum UringUnavailable {
         rings * ring_kibibytes()
     )]
     LockedMemory {
-        /// Rings that are needed at once.
+        /// The number of rings that are needed at the same time.
         rings: usize,
         /// The soft limit in bytes, or `unknown`.
         limit: String,
@@ -75,7 +78,8 @@ pub enum UringUnavailable {
         #[source]
         source: io::Error,
     },
-    /// glommio starts no executor below its own bound, whatever the kernel charges.
+    /// The limit on locked memory is below glommio's fixed minimum, which applies however little
+    /// the rings need.
     #[error(
         "engine glommio: locked memory (RLIMIT_MEMLOCK) is limited to {limit} bytes, {} KiB are \
          needed: raise it with `ulimit -l {}` or LimitMEMLOCK; see docs/guides/troubleshooting.md",
@@ -83,15 +87,16 @@ pub enum UringUnavailable {
         GLOMMIO_KIBIBYTES
     )]
     Glommio {
-        /// The soft limit.
+        /// The soft limit on locked memory, in bytes.
         limit: Limit,
     },
-    /// Anything else.
+    /// `io_uring_setup` failed for another reason.
     #[error("io_uring_setup failed")]
     Other(#[source] io::Error),
 }
 
-/// Sets up `rings` rings at once, as the engines do, to see whether, and how, io_uring may be used.
+/// Checks that `rings` rings can exist at the same time, as the engines need, and returns the setup
+/// flags that the kernel accepts.
 pub fn uring_available(rings: usize) -> Result<UringFacts, UringUnavailable> {
     let all: io::Result<Vec<IoUring>> = (0..rings).map(|_| trial_ring_once_released()).collect();
     all.map_err(|source| {
@@ -108,12 +113,14 @@ pub fn uring_available(rings: usize) -> Result<UringFacts, UringUnavailable> {
     })
 }
 
-/// A ring is two mappings, each of whole pages.
+/// Returns the locked memory that one ring needs, in KiB. That is at least two pages, because a
+/// ring consists of two mappings.
 fn ring_kibibytes() -> usize {
     RING_KIBIBYTES.max(2 * (crate::runtime::engine::direct_write::page_bytes().unwrap_or(0) >> 10))
 }
 
-/// Does not count the rings of an earlier trial or cluster against the limit.
+/// Creates a trial ring. Retries after ENOMEM for up to `RELEASE_TIMEOUT`, since the kernel may not
+/// yet have released the rings of an earlier trial or cluster.
 fn trial_ring_once_released() -> io::Result<IoUring> {
     let deadline = Instant::now() + RELEASE_TIMEOUT;
     loop {
@@ -128,8 +135,8 @@ fn trial_ring_once_released() -> io::Result<IoUring> {
     }
 }
 
-/// Waiting with a timeout is the newest feature that is required. It is probed, not inferred from
-/// the version, because distributions backport features.
+/// Creates a ring, and checks that it supports waiting with a timeout, the newest feature that
+/// ackmark requires. The kernel's version would not tell, because distributions backport features.
 fn trial_ring() -> io::Result<IoUring> {
     let ring = IoUring::new(TRIAL_ENTRIES)?;
     if !ring.params().is_feature_ext_arg() {
@@ -138,7 +145,8 @@ fn trial_ring() -> io::Result<IoUring> {
     Ok(ring)
 }
 
-/// Whether a soft limit of locked memory is what glommio asks for.
+/// Checks that `limit`, the soft limit on locked memory, is at least glommio's minimum. An unknown
+/// limit passes.
 ///
 /// # Errors
 /// [`UringUnavailable::Glommio`].
@@ -176,7 +184,7 @@ pub(super) fn classify(
         Some(libc::EPERM | libc::EACCES) => {
             UringUnavailable::Forbidden { sysctl: text::shown(sysctl), source }
         }
-        // ENOSYS, or a missing feature.
+        // The error is ENOSYS, or the one that `trial_ring` returns for a missing feature.
         _ if source.kind() == io::ErrorKind::Unsupported => {
             UringUnavailable::Missing { release: text::shown(release), source }
         }

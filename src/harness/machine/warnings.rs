@@ -1,4 +1,4 @@
-//! Warnings about host conditions that affect the figures.
+//! Warnings about host conditions that affect the measurements.
 
 use std::fmt;
 
@@ -7,14 +7,14 @@ use super::filesystem::StorageClass;
 use crate::runtime::measure::storage_facts;
 use crate::runtime::measure::warning::{self, Severity};
 
-/// A host condition that affects the figures.
+/// A host condition that affects the measurements.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Warning {
-    /// More processes than CPUs.
+    /// The run has more processes than CPUs.
     Oversubscribed {
-        /// CPUs this process may use.
+        /// The number of CPUs that this process may use.
         cpu_count: usize,
-        /// Nodes and the driver.
+        /// The number of processes, counting the nodes and the load generator.
         process_count: usize,
     },
     /// A cgroup quota allows less CPU time than the available CPUs.
@@ -24,7 +24,7 @@ pub enum Warning {
     },
     /// Preloaded libraries may intercept system calls.
     Preloaded {
-        /// Their paths, separated by commas.
+        /// The libraries' paths, separated by commas.
         libraries: String,
     },
     /// The file system is mounted without write barriers.
@@ -36,24 +36,24 @@ pub enum Warning {
     VirtualMachine,
     /// The device has a volatile cache.
     VolatileWriteCache {
-        /// The device.
+        /// The block device's name.
         device: String,
     },
     /// The device claims to have no volatile cache.
     WriteThrough {
-        /// The device.
+        /// The block device's name.
         device: String,
     },
-    /// The disk is virtual or software.
+    /// The disk is virtual, or is a software device.
     VirtualDisk {
-        /// The device.
+        /// The block device's name.
         device: String,
-        /// Its driver, or `unknown`.
+        /// The device's kernel driver, or `unknown`.
         driver: String,
     },
     /// The disk is physical but not NVMe.
     NotNvme {
-        /// The device.
+        /// The block device's name.
         device: String,
     },
     /// No block device is known for the directory.
@@ -66,7 +66,7 @@ pub enum Warning {
         /// The kind of file system, or `unknown`.
         kind: String,
     },
-    /// The directory is on an overlay.
+    /// The directory is on overlayfs.
     Overlay,
     /// The directory is on a network or FUSE file system.
     Remote {
@@ -75,7 +75,7 @@ pub enum Warning {
     },
     /// The CPU changes its frequency with load.
     Governor {
-        /// The governor.
+        /// The name of the CPU frequency governor.
         governor: String,
     },
     /// This build is not optimised.
@@ -83,7 +83,7 @@ pub enum Warning {
 }
 
 impl Warning {
-    /// A stable machine-readable name.
+    /// Returns the warning's stable, machine-readable name.
     pub fn code(&self) -> &'static str {
         match self {
             Warning::Oversubscribed { .. } => "oversubscribed",
@@ -104,7 +104,7 @@ impl Warning {
         }
     }
 
-    /// Gives the warning its severity in a run's result.
+    /// Converts the warning into the form that a result stores, with its severity.
     pub(crate) fn typed(&self) -> warning::Warning {
         let with = |severity| warning::Warning::new(severity, self.to_string());
         match self {
@@ -117,13 +117,15 @@ impl Warning {
                 with(Severity::SlowCpus).with_brief(format!("CPU frequency governor `{governor}`"))
             }
             Warning::DebugBuild => with(Severity::SlowCpus).with_brief("debug build"),
-            // A cell that syncs gets a `power_loss_doubt` for each of these five, which a summary shows.
+            // These five are only caveats, because a cell that syncs also gets a `power_loss_doubt`
+            // for each, and the summary shows that.
             Warning::NoBarrier { .. }
             | Warning::Memory { .. }
             | Warning::Overlay
             | Warning::Remote { .. }
             | Warning::DeviceUnknown { .. }
-            // A summary has these two in its lines "CPUs" and "Untested".
+            // These two are only caveats, because the summary covers them in its lines "CPUs" and
+            // "Untested".
             | Warning::Oversubscribed { .. }
             | Warning::VirtualMachine => with(Severity::Caveat),
             Warning::VolatileWriteCache { .. }
@@ -132,7 +134,7 @@ impl Warning {
         }
     }
 
-    /// Whether a run checks this for each of its data directories, and not for its host.
+    /// Whether a run raises this warning for each data directory, instead of once for the host.
     pub(crate) fn is_raised_per_directory(&self) -> bool {
         matches!(self, Warning::WriteThrough { .. })
     }

@@ -32,17 +32,21 @@ use self::parts::{Loopback, SyncedFile, cold_read, median_ratio, timed};
 pub use render::render;
 pub(crate) use render::render_with_ranges;
 
-/// The target for AlterPartition with one voter, as a multiple of a write, sync and round trip.
+/// The highest acceptable AlterPartition latency with one voter, as a multiple of the time for one
+/// write, one sync and one loopback round trip.
 pub const ONE_VOTER_RATIO_MAX: f64 = 1.6;
-/// The same target with three voters.
+/// The highest acceptable AlterPartition latency with three voters, as a multiple of the time for
+/// one write, one sync and one loopback round trip.
 pub const THREE_VOTERS_RATIO_MAX: f64 = 2.2;
-/// The target for batched partition changes per second.
+/// The lowest acceptable throughput of batched AlterPartition requests with one voter, in partition
+/// changes per second.
 pub const CHANGES_PER_S_MIN: f64 = 5_000.0;
-/// The target for startup time, as a multiple of the time to read the snapshot.
+/// The highest acceptable startup time of a controller, as a multiple of the time to read its
+/// snapshot.
 pub const START_RATIO_MAX: f64 = 5.0;
 
 const CLUSTER_ID: &str = "bench-controller";
-/// Operations per side in each round.
+/// The number of operations that each side performs in one round.
 const TURN: usize = 100;
 /// Unmeasured rounds before the first measured one.
 const WARM_UP_ROUNDS: usize = 1;
@@ -53,8 +57,9 @@ const THROUGHPUT_DURATION: Duration = Duration::from_secs(3);
 pub const SNAPSHOT_PARTITIONS: usize = 100_000;
 /// How many startups and snapshot reads are timed, alternately.
 const STARTS: usize = 15;
-/// What one AlterPartition of one partition appends (one record batch of one change), sends and
-/// gets: the larger of its two kinds, as system calls show them.
+/// The bytes that an AlterPartition request for one partition appends to the metadata log. This
+/// size and the request and response sizes below were read from system call traces, taking the
+/// larger of the two kinds of change.
 const APPENDED_BYTES: usize = 107;
 const REQUEST_BYTES: usize = 114;
 const ANSWER_BYTES: usize = 68;
@@ -62,40 +67,43 @@ const ANSWER_BYTES: usize = 68;
 const TIMEOUT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(20);
 
-/// The benchmark's results. Times are medians over the rounds, of medians within a round.
+/// The results of the controller benchmark. Each latency is the median, over the rounds, of the
+/// median within a round.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BenchController {
     /// The number of measured rounds.
     pub rounds: usize,
-    /// Write and sync of as many bytes as one AlterPartition appends.
+    /// The time to write and sync as many bytes as one AlterPartition request appends, in
+    /// microseconds.
     pub write_sync_us: f64,
-    /// Round trip of frames as large as AlterPartition's.
+    /// The time of a loopback round trip with frames as large as AlterPartition's, in microseconds.
     pub loopback_us: f64,
-    /// The latency of an AlterPartition for one partition, with one voter.
+    /// The latency of an AlterPartition request for one partition with one voter, in microseconds.
     pub one_voter_us: f64,
-    /// The same with three voters.
+    /// The latency of an AlterPartition request for one partition with three voters, in
+    /// microseconds.
     pub three_voters_us: f64,
     /// The latency with one voter, divided by the same round's write, sync and loopback round trip.
     pub one_voter_ratio: f64,
     /// The latency with three voters, divided by the same round's write, sync and loopback round
     /// trip.
     pub three_voters_ratio: f64,
-    /// Partition changes a second with one voter.
+    /// The partition changes per second that batched requests reach with one voter.
     pub changes_per_s: f64,
-    /// Changes per second with three voters.
+    /// The partition changes per second that batched requests reach with three voters.
     pub three_voters_changes_per_s: f64,
-    /// Size of the snapshot.
+    /// The size of the metadata snapshot with which startup is timed, in bytes.
     pub snapshot_bytes: u64,
-    /// The time to read the snapshot when it is not in the page cache.
+    /// The time to read the snapshot when it is not in the page cache, in milliseconds.
     pub read_ms: f64,
-    /// The time from process start to its first line of output, with the snapshot not in the page
-    /// cache.
+    /// The time from the controller's start to its first line of output, in milliseconds, with the
+    /// snapshot not in the page cache.
     pub start_ms: f64,
-    /// The startup time divided by the snapshot's read time, pair by pair.
+    /// The startup time divided by the snapshot's read time, as the median over the rounds.
     pub start_ratio: f64,
 }
 
-/// The rounds behind the ratios of a [`BenchController`].
+/// The per-round ratios whose medians a [`BenchController`] reports.
 #[derive(Debug, Default)]
 pub(crate) struct Ranges {
     one_voter: Ratios,
@@ -103,7 +111,7 @@ pub(crate) struct Ranges {
     start: Ratios,
 }
 
-/// The comparison could not be made.
+/// An error that ended the controller benchmark.
 #[derive(Debug, thiserror::Error)]
 pub enum BenchControllerError {
     /// Zero rounds were requested.
@@ -112,7 +120,7 @@ pub enum BenchControllerError {
     /// The scratch folder could not be created.
     #[error(transparent)]
     Scratch(#[from] ScratchError),
-    /// A file or socket of the floor failed.
+    /// An operation on one of the benchmark's own files or sockets failed.
     #[error("{what}: {source}")]
     Floor {
         /// The operation that failed.
@@ -120,16 +128,16 @@ pub enum BenchControllerError {
         /// The underlying I/O error.
         source: io::Error,
     },
-    /// A node's configuration could not be written down.
+    /// A node's configuration could not be serialised.
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// A node failed.
     #[error(transparent)]
     Child(#[from] ChildError),
-    /// A controller answered wrongly.
+    /// A request to a controller failed or got an unexpected response.
     #[error(transparent)]
     Workbench(#[from] WorkbenchError),
-    /// The data directory of the starts could not be made.
+    /// The data directory with the snapshot for the startup measurement could not be created.
     #[error(transparent)]
     Seed(#[from] SeedError),
     /// Three voters did not agree on a leader.
@@ -160,8 +168,10 @@ impl BenchController {
     }
 }
 
-/// Runs everything in `directory`, in one folder that is removed afterwards, with `executable`
-/// (this program) as controllers. About half a minute.
+/// Runs the controller benchmark, which takes about half a minute, and returns its results.
+///
+/// The controllers are processes of `executable` (this program). All files are in one folder below
+/// `directory`, which is removed afterwards.
 ///
 /// # Errors
 /// [`BenchControllerError`].

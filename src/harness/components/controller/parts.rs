@@ -14,7 +14,7 @@ use crate::runtime::measure::threads;
 
 use super::{BenchControllerError, Result, floor};
 
-/// The median time of `count` acts, in microseconds.
+/// Calls `act` `count` times, and returns the median duration of a call in microseconds.
 pub(super) fn timed(count: usize, mut act: impl FnMut() -> Result<()>) -> Result<f64> {
     let mut times = Vec::with_capacity(count);
     for _ in 0..count {
@@ -25,7 +25,8 @@ pub(super) fn timed(count: usize, mut act: impl FnMut() -> Result<()>) -> Result
     Ok(median_of_rounds(times))
 }
 
-/// The median of the ratios, turn by turn.
+/// Divides each round's value in `ours` by the same round's in `floor`, and returns the median
+/// ratio.
 pub(super) fn median_ratio(ours: &[f64], floor: &[f64]) -> f64 {
     median_of_rounds(ours.iter().zip(floor).map(|(ours, floor)| ours / floor))
 }
@@ -49,7 +50,7 @@ impl SyncedFile {
     }
 }
 
-/// A peer on another thread that answers each request, blocking on both sides.
+/// A blocking loopback TCP connection to a thread that answers each request.
 pub(super) struct Loopback {
     stream: TcpStream,
     request: Vec<u8>,

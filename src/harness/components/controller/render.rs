@@ -1,4 +1,4 @@
-//! The comparison for a person, ending with the verdict.
+//! Formats the results of the controller benchmark for the terminal.
 
 use super::{
     BenchController, CHANGES_PER_S_MIN, ONE_VOTER_RATIO_MAX, Ranges, SNAPSHOT_PARTITIONS,
@@ -9,7 +9,8 @@ use crate::analysis::report::document::{self, Block, Table, UNLIMITED};
 const METHOD: &str = "Controllers are child processes on one disk and these CPUs; ratios are medians over rounds, \
     and the last line judges the medians.";
 
-/// The figures, how they were taken, and `controller: PASS` or `controller: SHORT (...)` as last line.
+/// Formats the measurements and the method as text. The last line is `controller: PASS` or
+/// `controller: SHORT (...)`.
 pub fn render(bench: &BenchController) -> String {
     render_with_ranges(bench, &Ranges::default())
 }

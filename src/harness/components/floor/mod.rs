@@ -40,53 +40,59 @@ pub const IOPS_RATIO_MIN: f64 = 0.95;
 /// The highest acceptable ratio to fio's p99.
 pub const P99_RATIO_MAX: f64 = 1.25;
 
-/// How long each side of a pair is measured: enough for a thousand writes on a fast disk. A growing
-/// file may end earlier.
+/// How long the log writer or fio is measured in one round, which is enough for a thousand writes
+/// on a fast disk. The measurement may end earlier if the file reaches its full size.
 const SIDE_DURATION: Duration = Duration::from_millis(350);
 
 /// Rounds on glommio, which is shown for reference and has no target.
 const GLOMMIO_ROUNDS: usize = if cfg!(feature = "glommio") { 2 } else { 0 };
 
-/// Writes of a round below which it has no 99th percentile: ten must lie beyond it.
+/// The fewest writes for which a round reports a p99, so that ten samples lie above the percentile.
 const P99_COUNT_MIN: u64 = 1_000;
 
-/// A file that grows: long enough to be over neither in a blink nor only after write-back begins.
+/// The size to which a file grows in one pass, in bytes. It is large enough for a pass to be
+/// measurable, and small enough for the pass to end before the kernel begins write-back.
 const GROWN_BYTES: u64 = 256 << 20;
 
-/// One side's figures in one cell: medians over the pairs.
+/// The throughput and latency of one writer (the log writer or fio) in one cell, as medians over
+/// the rounds.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Side {
-    /// Writes a second, each with its sync.
+    /// The writes per second, each including its sync.
     pub iops: f64,
-    /// Median of a write with its sync.
+    /// The median latency of a write and its sync, in nanoseconds.
     pub p50_ns: u64,
-    /// 99th percentile of a write with its sync. For fio, whose histograms of writes and syncs are
-    /// apart, that of their sum as independent draws. `None` if a round had fewer than 1 000 writes.
+    /// The p99 latency of a write and its sync, in nanoseconds, or `None` if a round had fewer than
+    /// 1,000 writes.
+    ///
+    /// fio has separate histograms for writes and syncs, so its value is the p99 of their sum,
+    /// assuming that the two are independent.
     pub p99_ns: Option<u64>,
 }
 
 /// The results for one durability mode, write size and commit route.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct BenchCell {
-    /// The mode.
+    /// The durability mode.
     pub mode: DurabilityMode,
-    /// Length of one write.
+    /// The size of one write, in bytes.
     pub write_bytes: usize,
-    /// How our commit groups reach the disk. The mode's default route comes first.
+    /// How the log writer's commit groups reach the disk. Among a mode's cells, the default route
+    /// comes first.
     pub route: CommitRoute,
     /// The log writer under `uring`.
     pub uring: Side,
-    /// fio's figures.
+    /// The measurements of fio.
     pub fio: Side,
     /// The log writer under `glommio`; with the default route only.
     pub glommio: Option<Side>,
     /// The log writer's IOPS on `uring` divided by fio's, as the median over the pairs.
     pub iops_ratio: f64,
-    /// The same ratio for the p99; `None` if either side has too few samples.
+    /// The log writer's p99 on `uring` divided by fio's, or `None` if either has too few samples.
     pub p99_ratio: Option<f64>,
 }
 
-/// The rounds behind the ratios of a [`BenchCell`].
+/// The per-round ratios whose medians a [`BenchCell`] reports.
 #[derive(Debug, Default)]
 pub(crate) struct Ranges {
     iops: Ratios,
@@ -98,7 +104,7 @@ pub(crate) struct Ranges {
 pub struct BenchFloor {
     /// The cells, ordered by write size, mode and route.
     pub cells: Vec<BenchCell>,
-    /// Rounds of ours, fio and glommio in each cell.
+    /// The number of rounds in each cell. A round measures the log writer and fio once each.
     pub pairs: usize,
     /// fio's version line.
     pub fio_version: String,
@@ -106,13 +112,13 @@ pub struct BenchFloor {
     pub contamination: Contamination,
 }
 
-/// The comparison could not be made.
+/// An error that ended the comparison with fio.
 #[derive(Debug, thiserror::Error)]
 pub enum BenchFloorError {
     /// Zero pairs were requested.
     #[error("pairs = 0: must be at least 1, and at least 5 for the bar to count")]
     NoPairs,
-    /// The direct modes cannot run there.
+    /// The directory does not support direct I/O, which the direct modes need.
     #[error(transparent)]
     Direct(#[from] DirectIoUnavailable),
     /// There is not enough free space for the files.
@@ -129,8 +135,10 @@ pub enum BenchFloorError {
     Writer(#[from] WriterError),
 }
 
-/// Compares all modes at both lengths in `directory`: some twenty seconds for each pair. All files lie
-/// in one folder there, which is removed afterwards, on error too.
+/// Compares the log writer with fio in every durability mode and at both write sizes. Each of the
+/// `pairs` rounds takes about twenty seconds in total.
+///
+/// All files are in one folder below `directory`, which is removed afterwards, even after an error.
 pub fn run(directory: &Path, pairs: usize) -> Result<BenchFloor, BenchFloorError> {
     run_with_ranges(directory, pairs).map(|(found, _)| found)
 }
@@ -202,8 +210,8 @@ impl Cell<'_> {
     fn measure(&self, pairs: usize) -> Result<Vec<(BenchCell, Ranges)>, BenchFloorError> {
         let job = self.fio_job();
         if ends_in_memory(self.mode) {
-            // A run that does not count: the pages of the first file may be new to the machine,
-            // those of all later ones were just freed by the one before.
+            // Discard one run. The first file may get memory pages that the machine has never used,
+            // whereas every later file reuses the pages that the previous one freed.
             run_fio(&job)?;
         }
         let routes = routes(self.mode);
@@ -261,7 +269,8 @@ impl Cell<'_> {
     }
 }
 
-/// The default route, and blocking calls on the shard's own thread.
+/// Returns the commit routes to measure: the mode's default, and the inline route (blocking calls
+/// on the shard's own thread) if that is not the default.
 fn routes(mode: DurabilityMode) -> Vec<CommitRoute> {
     match default_route(mode) {
         CommitRoute::Inline => vec![CommitRoute::Inline],
@@ -273,7 +282,8 @@ fn ends_in_memory(mode: DurabilityMode) -> bool {
     mode == DurabilityMode::PageCache
 }
 
-/// A grown file is removed right after, so that the next one, of either side, gets its pages.
+/// Runs fio once and returns its measurements. The file is removed at once, so that the next file,
+/// whether fio's or the log writer's, reuses its memory pages.
 fn run_fio(job: &FioPattern) -> Result<Side, FioError> {
     let result = fio::run_prepared(job, Preparation::default_for(job.mode), SIDE_DURATION)?;
     let _ = std::fs::remove_file(&job.path);

@@ -1,9 +1,10 @@
-//! The comparison for a person, ending with the verdict.
+//! Formats the comparison of the log writer with fio for the terminal.
 
 use super::{BenchCell, BenchFloor, GLOMMIO_ROUNDS, IOPS_RATIO_MIN, P99_RATIO_MAX, Ranges, Side};
 use crate::analysis::report::document::{self, Block, Table, UNLIMITED};
 
-/// The table, what it was measured with, and `floor: PASS` or `floor: SHORT (...)` as last line.
+/// Formats the table of results and the method as text. The last line is `floor: PASS` or `floor:
+/// SHORT (...)`.
 pub fn render(bench: &BenchFloor) -> String {
     render_with_ranges(bench, &[])
 }
@@ -43,7 +44,7 @@ fn figures(side: &Side) -> [String; 3] {
     [format!("{:.0}", side.iops), microseconds(side.p50_ns), p99]
 }
 
-/// A figure the sample is too small for is `n/a`.
+/// Returns the formatted value, or `n/a` if there were too few samples to compute it.
 fn shown(figure: Option<String>) -> String {
     figure.unwrap_or_else(|| "n/a".to_owned())
 }

@@ -1,4 +1,5 @@
-//! Our side of the comparison: one partition log, one batch at a time, under either engine.
+//! Measures the log writer for the comparison with fio, by appending one batch at a time to one
+//! partition log under either engine.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -26,7 +27,7 @@ pub(super) struct Job<'a> {
     pub engine: EngineKind,
     pub mode: DurabilityMode,
     pub route: CommitRoute,
-    /// Length of one batch.
+    /// The size of one batch, in bytes.
     pub write_bytes: usize,
     /// After this many bytes the log is emptied and a new pass begins, outside the measured time.
     pub pass_bytes: u64,
@@ -46,7 +47,7 @@ pub enum WriterError {
     /// The log's pages could not be dropped from the page cache between two passes.
     #[error("{}: cannot drop the log from the page cache", path.display())]
     Drop {
-        /// The log.
+        /// The log's directory.
         path: PathBuf,
         /// The underlying I/O error.
         #[source]
@@ -63,17 +64,20 @@ pub enum WriterError {
     NoWrite(DurabilityMode),
 }
 
-/// The direct and syncing modes are steady from the first few writes on. A growing file must be
-/// grown once, whatever that takes: only then are its pages just freed ones, as fio's are.
+/// The length of the warm-up in the direct and syncing modes, whose latency is steady after a few
+/// writes. The page-cache mode instead warms up for one whole pass, so that the measured passes
+/// reuse freed memory pages, as fio's do.
 const WARM_UP_DURATION: Duration = Duration::from_millis(100);
 
-/// The log's memory for buffered writes. Without fetches it holds only the write in flight, so it
-/// can stay in the CPU cache, as fio's single buffer does.
+/// The size of the log's memory buffer in the page-cache mode, in bytes. Without fetches the buffer
+/// holds only the write in flight, so it can stay in the CPU cache, as fio's single buffer does.
 const MEMORY_BYTES_BUFFERED: usize = 256 << 10;
-/// The log's memory where the device takes the bytes: its chunks are long enough to cut no write.
+/// The size of the log's memory buffer in the modes that write to the device, in bytes. At this
+/// size the buffer's chunks are large enough that no write is split.
 const MEMORY_BYTES_DEVICE: usize = 4 << 20;
 
-/// The initial capacity of the latency list: more than a second of page-cache writes.
+/// The initial capacity of the list of latencies, which is enough for more than a second of
+/// page-cache writes.
 const LATENCY_COUNT: usize = 1 << 20;
 
 /// Runs the log writer on a thread of its own.
@@ -96,7 +100,7 @@ pub(super) fn measure(job: &Job<'_>) -> Result<Side, WriterError> {
     Ok(Side { iops, p50_ns, p99_ns: samples.p99_ns() })
 }
 
-/// The program on the shard.
+/// The application that the event loop runs, which appends batches and records their latencies.
 struct Writer {
     folder: PathBuf,
     config: LogConfig,
@@ -211,8 +215,8 @@ impl Writer {
         self.append_started = now;
     }
 
-    /// A truncation may fill the file with zeros through the page cache, where each direct write would
-    /// have to throw a page out.
+    /// Drops the log from the page cache in the direct modes. A truncation may fill the file with
+    /// zeros through the page cache, and each direct write would then have to evict a page.
     fn drop_page_cache(&self) -> Result<(), WriterError> {
         if !self.config.durability.is_direct() {
             return Ok(());
@@ -281,18 +285,19 @@ impl App for Writer {
     }
 }
 
-/// An empty list with prefaulted memory: a page fault costs microseconds in a virtual machine.
+/// Returns an empty list whose memory is prefaulted, because a page fault costs microseconds in a
+/// virtual machine.
 fn touched(capacity: usize) -> Vec<Duration> {
     let mut list = vec![Duration::MAX; capacity];
     list.clear();
     list
 }
 
-/// A valid batch of one record whose length is exactly `batch_bytes`.
+/// Builds a valid batch of one record whose size is exactly `batch_bytes`.
 ///
 /// # Panics
-/// Below the length of a batch with an empty record, or at the few lengths just above 8 KiB where
-/// the record's own length takes one more byte.
+/// If no batch has that size: below the size of a batch with an empty record, and at a few sizes
+/// just above 8 KiB, where the record's length field grows by one byte.
 fn batch_of(batch_bytes: usize) -> Bytes {
     let build = |value_bytes: usize| {
         let value: Vec<u8> = (0..value_bytes).map(|index| (index * 2_654_435_761) as u8).collect();

@@ -7,12 +7,13 @@ use std::io::BufRead;
 const BEGIN: &str = ":ackmark-output-begins";
 const END: &str = ":ackmark-output-ends";
 
-/// `script`, with a marker before its output.
+/// Returns `script`, extended to print a marker line before its output.
 pub(in crate::harness::deployment) fn marked(script: &str) -> String {
     format!("echo {BEGIN}; {script}")
 }
 
-/// `script`, with a marker before its output and, if it succeeds, one after.
+/// Returns `script`, extended to print a marker line before its output and, if it succeeds, another
+/// one after.
 pub(in crate::harness::deployment) fn enclosed(script: &str) -> String {
     marked(&format!("{script} && echo {END}"))
 }
@@ -22,18 +23,20 @@ pub(super) fn is_marked(arguments: &[OsString]) -> bool {
     arguments.last().is_some_and(|script| script.to_string_lossy().contains(&marked("")))
 }
 
-/// The host, if `arguments` are those of an `ssh` that runs a [`marked`] script.
+/// Returns the remote host, if `arguments` are those of an `ssh` that runs a [`marked`] script.
 pub(super) fn destination(arguments: &[OsString]) -> Option<String> {
     let [.., host, _] = arguments else { return None };
     is_marked(arguments).then(|| host.to_string_lossy().into_owned())
 }
 
-/// Reads through the first marker, or to the end. A banner need not be UTF-8 or end its last line.
+/// Discards `output` up to and including the begin marker, or all of it if there is none. The login
+/// banner before the marker need not be UTF-8 or end with a newline.
 pub(super) fn skip(output: impl BufRead) {
     output.split(b'\n').map_while(Result::ok).find(|line| line.ends_with(BEGIN.as_bytes()));
 }
 
-/// What an [`enclosed`] script wrote; `None` if it did not run to its end.
+/// Returns the output of an [`enclosed`] script without the login's output, or `None` if the script
+/// did not complete.
 pub(in crate::harness::deployment) fn strip(mut output: &[u8]) -> Option<&[u8]> {
     skip(&mut output);
     let end = output.windows(END.len()).rposition(|window| window == END.as_bytes())?;

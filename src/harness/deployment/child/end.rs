@@ -8,7 +8,7 @@ use crate::harness::machine::OomKills;
 
 const LOST: &str = "lost the connection to its host";
 const ENDED_BY: &str = "was ended by";
-/// The status of ssh's own failures.
+/// The exit status with which ssh reports an error of its own, as opposed to the remote command's.
 const SSH_FAILED: i32 = 255;
 
 impl ChildError {
@@ -17,14 +17,16 @@ impl ChildError {
         matches!(self, ChildError::Ended { how, .. } if how.starts_with(LOST))
     }
 
-    /// Whether the `complaint` about a stopped node says that another process or the kernel killed it.
+    /// Whether `complaint`, a warning about a node's exit, says that another process or the kernel
+    /// killed the node.
     pub(crate) fn tells_of_kill(complaint: &str) -> bool {
         complaint.contains(&format!("{ENDED_BY} SIGKILL")) && !complaint.contains(LOST)
     }
 }
 
-/// For a node on `host`, whose ssh ended as `how` says. A keeper turns its node's signal into an
-/// exit status, so a signal has hit ssh itself.
+/// Explains the exit of a node on `host`, given `how`, the explanation for its `ssh` process. The
+/// remote supervisor turns its node's death by a signal into an exit status, so a signal in
+/// `status` hit ssh itself.
 pub(super) fn explain_remote(host: &str, status: ExitStatus, how: &str, said: &str) -> String {
     match status.code().is_none_or(|code| code == SSH_FAILED) || said.ends_with(keep::LOST) {
         true => format!("{LOST} {host} and was stopped; check the network and sshd (ssh {how})"),
@@ -32,8 +34,8 @@ pub(super) fn explain_remote(host: &str, status: ExitStatus, how: &str, said: &s
     }
 }
 
-/// `was_killed`: this process sent SIGKILL. The OOM counts are from before the child started and
-/// after it ended.
+/// Explains a child's exit `status`. `was_killed` says whether this process sent SIGKILL. `before`
+/// and `after` count the OOM kills before the child started and after it exited.
 pub(super) fn explain(
     status: ExitStatus,
     was_killed: bool,

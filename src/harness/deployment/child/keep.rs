@@ -1,9 +1,10 @@
-//! A node on another host: the line to it, and the keeper at the line's other end.
+//! Controls a node on another host through ssh. The keeper (`ackmark keep`) is the process that
+//! supervises the node there.
 //!
-//! The line is the standard input of an `ssh`. Its first words are the node's file; then come beats,
-//! signals and the node's own orders, each a line. A keeper that hears nothing takes the connection for
-//! lost, whether it was closed or went silent, and ends its node. The run's data goes with
-//! the last connection to the host: see `lease`.
+//! The harness writes to the keeper's standard input: first the node's configuration file, then
+//! heartbeats, signals and commands for the node, one in each line. If that input closes or stays
+//! silent, the keeper considers the connection lost and kills its node. The run's data on the host
+//! is deleted when the last connection is lost: see `lease`.
 
 use std::fs;
 use std::io::{self, BufRead, BufReader, Write};
@@ -36,9 +37,10 @@ pub(in crate::harness::deployment) const BEAT: &str = ":";
 pub(super) const USE: &str = ":use ";
 /// The prefix of a signal command, which the signal's number follows.
 pub(in crate::harness::deployment) const SIGNAL: &str = ":signal ";
-/// Kills the node and empties its data directory. The response is the same line, or the error.
+/// The command that makes the keeper kill its node and empty the node's data directory. The keeper
+/// responds with the same line, or with an error message.
 pub(in crate::harness::deployment) const REPLACE_DISK: &str = ":replace-disk";
-/// The last message of a keeper or monitor that gave the connection up.
+/// The message that a keeper or a monitor prints before it exits because the connection was lost.
 pub(in crate::harness::deployment) const LOST: &str = "the connection is lost";
 
 /// The nodes' subfolder in a host's run folder.
@@ -54,11 +56,11 @@ pub(super) fn signal_line(number: libc::c_int) -> String {
 pub(super) struct Line(Option<Arc<Mutex<ChildStdin>>>);
 
 impl Line {
-    /// Wraps a child's standard input. With `kept`, the child is a keeper, which is sent that file
-    /// and then heartbeats.
+    /// Wraps a child's standard input. If `kept` holds a configuration file, the child is a remote
+    /// keeper, which is sent that file and then regular heartbeats.
     ///
     /// # Errors
-    /// The child is gone, or a thread cannot be spawned.
+    /// The child has exited, or a thread cannot be spawned.
     pub(super) fn to(stdin: Option<ChildStdin>, kept: Option<&str>) -> io::Result<Line> {
         let line = Line(stdin.map(|stdin| Arc::new(Mutex::new(stdin))));
         if let (Some(file), Some(stdin)) = (kept, &line.0) {
@@ -103,18 +105,18 @@ fn beat(stdin: &Weak<Mutex<ChildStdin>>) {
     }
 }
 
-/// A keeper's parameters.
+/// The parameters of `ackmark keep`, which supervises one node on a remote host.
 #[derive(Clone, Debug)]
 pub struct Keeper {
-    /// This program.
+    /// The path of the ackmark executable that the node runs.
     pub executable: PathBuf,
-    /// `controller` or `broker`.
+    /// The subcommand that starts the node: `controller` or `broker`.
     pub role: String,
     /// The node's name, such as `broker-1`.
     pub name: String,
     /// The run's folder on this host.
     pub run: PathBuf,
-    /// The node's folder among [`NODES`].
+    /// The folder for the node's files, relative to the [`NODES`] folder.
     pub folder: PathBuf,
     /// The heartbeat timeout: [`SILENCE_MAX`], except in tests.
     pub silence_max: Duration,
@@ -122,7 +124,7 @@ pub struct Keeper {
 
 pub(in crate::harness::deployment) enum Event {
     Said(String),
-    /// The line was closed.
+    /// Standard input was closed.
     Closed,
     /// The node has ended.
     Ended,
@@ -160,7 +162,7 @@ impl Keeper {
         watch(node.id(), tells)?;
         let is_lost = self.serve(&mut node, &told);
         if is_lost {
-            // Both fail only when it is gone already.
+            // Both calls fail only if the node has already exited.
             let _ = node.kill();
             let _ = node.wait();
             let _ = writeln!(io::stderr(), "{}: {LOST}", self.name);
@@ -193,7 +195,8 @@ impl Keeper {
             } else if let Some(number) = line.strip_prefix(USE) {
                 let used = serde_json::to_string(&ProcessUse::of(node.id()));
                 let mut out = io::stdout().lock();
-                // A failed write means that the driver is gone, which the reader will detect.
+                // A failed write means that the harness has disconnected, which the thread that
+                // reads standard input will detect.
                 let _ = writeln!(out, "{USE}{number} {}", used.unwrap_or_default())
                     .and_then(|()| out.flush());
             } else if line == REPLACE_DISK {
@@ -210,7 +213,8 @@ impl Keeper {
                     // The child has not been reaped, so its pid cannot have been reused.
                     signal(node.id(), number);
                     if number == libc::SIGKILL {
-                        // SIGKILL will end the node eventually. Its data is kept for its restart.
+                        // Do not wait for the exit, which is certain after SIGKILL. The node's data
+                        // is kept for its restart.
                         return false;
                     }
                 }

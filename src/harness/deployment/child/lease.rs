@@ -1,8 +1,9 @@
-//! Decides who removes a run's folder on a host once the driver is gone.
+//! Decides which process removes a run's folder on a remote host after the harness has
+//! disconnected.
 //!
-//! Every keeper and monitor holds a shared lock in the folder while it is connected. One that loses
-//! its connection removes the folder only under the exclusive lock, so never while another still
-//! hears the driver.
+//! Every node supervisor (`ackmark keep`) and monitor holds a shared lock, the lease, on a file in
+//! the folder while it is connected. A process that loses its connection removes the folder only if
+//! it gets the exclusive lock, and so never while another process is still connected.
 
 use std::fs::{self, File};
 use std::io;
@@ -13,14 +14,15 @@ use crate::harness::machine::owned_folder::remove_tree;
 
 const FILE: &str = "lease";
 
-/// Keeps the folder until it is dropped.
+/// A shared lock that prevents the removal of the run's folder until it is dropped.
 #[derive(Debug)]
 pub(in crate::harness::deployment) struct Lease {
     _locked: File,
 }
 
 impl Lease {
-    /// Fails if the folder is gone, or the file system has no locks.
+    /// Takes a lease on `folder`. Fails if the folder has been removed, or if the file system does
+    /// not support locks.
     pub(in crate::harness::deployment) fn take(folder: &Path) -> io::Result<Lease> {
         let locked = || -> io::Result<Lease> {
             let file = open(folder, true)?;
@@ -49,9 +51,11 @@ pub(in crate::harness::deployment) fn remove_once_unused(folder: &Path) {
 fn remove(folder: &Path, lock: fn(&File) -> bool) {
     let Ok(file) = open(folder, false) else { return };
     if lock(&file) && is_current(&file, folder) {
-        // Deleting takes long, and a driver that comes back makes the folder again.
+        // Rename the folder first, because deleting is slow and a harness that reconnects creates
+        // the folder again.
         let aside = folder.with_extension("deleted");
-        // Anything that cannot be removed still carries the run's name.
+        // Ignore errors. Anything that is left behind can be identified by the run's name in its
+        // path.
         let _ = remove_tree(fs::rename(folder, &aside).map_or(folder, |()| &aside));
     }
 }
@@ -60,7 +64,8 @@ fn open(folder: &Path, create: bool) -> io::Result<File> {
     File::options().read(true).write(true).create(create).truncate(false).open(folder.join(FILE))
 }
 
-/// False if the folder was removed, and perhaps made again, since `file` was opened.
+/// Whether `file` is still the lock file of `folder`. It is not if the folder was removed, and
+/// perhaps created again, after `file` was opened.
 fn is_current(file: &File, folder: &Path) -> bool {
     let inodes = [file.metadata(), fs::metadata(folder.join(FILE))].map(|it| Some(it.ok()?.ino()));
     inodes[0].is_some() && inodes[0] == inodes[1]

@@ -4,8 +4,9 @@
 //! set-user-ID program or one with file capabilities clears it. The child therefore also watches
 //! its standard input, which only the parent holds open.
 //!
-//! `stdout` and `words` read its standard output and error, and `end` explains its exit. For a
-//! remote node the child is an `ssh`, and `keep` is its other end: see [`Launch::kept`].
+//! The module `stdout` reads the child's standard output, `words` reads its standard error, and
+//! `end` explains its exit. For a remote node, the child is an `ssh` process that runs a
+//! supervisor, called the keeper, on the other host: see `keep` and [`Launch::kept`].
 //!
 //! `unsafe` is needed for system calls that std does not offer.
 
@@ -31,23 +32,25 @@ pub(crate) use self::ports::reserve_addresses;
 #[doc(hidden)]
 pub use self::{START_TIMEOUT as START_PATIENCE, STOP_TIMEOUT as STOP_PATIENCE};
 
-/// How long a node may take until it listens: a broker that recovers a long log needs it.
+/// How long a node may take to start listening. It allows for a broker that has to recover a long
+/// log.
 pub const START_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a node may take to stop: it closes each of its logs with some syncs, and thousands of
-/// partitions on a slow disk take their time.
+/// How long a node may take to shut down. It is long because closing each log takes several syncs,
+/// and a broker may have thousands of partitions on a slow disk.
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(120);
-/// How often a stopping child is polled. No figure depends on it.
+/// How often a stopping child is polled. No measurement depends on this interval.
 const POLL: Duration = Duration::from_millis(2);
-/// How long a keeper may take to end after its node was killed, and to say what the node has used.
+/// How long a remote node's supervisor (`ackmark keep`) may take to exit after its node was killed,
+/// or to report the node's resource usage.
 const KEEPER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Why a node could not be started, or ended.
+/// An error in starting or controlling a node's process, or its unexpected exit.
 #[derive(Debug, thiserror::Error)]
 pub enum ChildError {
     /// The process could not be spawned.
     #[error("cannot start {name}")]
     Start {
-        /// The node.
+        /// The node's name.
         name: String,
         /// The underlying I/O error.
         #[source]
@@ -56,25 +59,26 @@ pub enum ChildError {
     /// The child did not announce its address, or acknowledge a command, in time.
     #[error("{name} did not listen within {}{said}", seconds(*waited))]
     Silent {
-        /// The node.
+        /// The node's name.
         name: String,
-        /// The time waited.
+        /// How long the harness waited.
         waited: Duration,
-        /// The end of its error output, prefixed with a colon; may be empty.
+        /// The last lines of the node's standard error, prefixed with a colon. Empty if there were
+        /// none.
         said: String,
     },
     /// The child printed something other than its address.
     #[error("{name} announced `{line}`: must be {{\"listening\":\"ip:port\"}}")]
     Announcement {
-        /// The node.
+        /// The node's name.
         name: String,
-        /// The line that it printed.
+        /// The line that the node printed.
         line: String,
     },
     /// The child did not accept a command.
     #[error("{name} cannot be sent a command on standard input")]
     Order {
-        /// The node.
+        /// The node's name.
         name: String,
         /// The underlying I/O error.
         #[source]
@@ -83,37 +87,40 @@ pub enum ChildError {
     /// The child exited unexpectedly.
     #[error("{name} {how}{said}")]
     Ended {
-        /// The node.
+        /// The node's name.
         name: String,
-        /// How it ended, such as `ended with exit status: 3`.
+        /// How the process exited, such as `ended with exit status: 3`.
         how: String,
-        /// The end of its error output, prefixed with a colon; may be empty.
+        /// The last lines of the node's standard error, prefixed with a colon. Empty if there were
+        /// none.
         said: String,
     },
 }
 
-/// How a child is started.
+/// The command and the options with which a node's process is started.
 #[derive(Clone, Debug)]
 pub struct Launch {
     /// The node's name, such as `broker-1`.
     pub name: String,
-    /// The program.
+    /// The path of the program to run.
     pub executable: PathBuf,
     /// The command-line arguments.
     pub arguments: Vec<OsString>,
-    /// The file to which its standard error is appended, as far as disk space allows.
+    /// The file to which the child's standard error is appended, as far as disk space allows.
     pub log: PathBuf,
-    /// Whether it accepts commands on standard input: see [`Child::order`].
+    /// Whether the child accepts commands on standard input: see [`Child::order`].
     pub takes_orders: bool,
-    /// Its exit status after an orderly stop by SIGTERM.
+    /// The exit status with which the child reports a clean shutdown after SIGTERM.
     pub stopped_status: i32,
-    /// The configuration of a remote node. The local process is then an `ssh` that runs `ackmark
-    /// keep`, which receives this file first, and then signals as text lines.
+    /// The text of the node's configuration file, if the node is remote. The local process is then
+    /// an `ssh` that runs `ackmark keep`, which reads this text first, and afterwards signals as
+    /// lines of text.
     pub kept: Option<String>,
 }
 
 impl Launch {
-    /// A node of this program, `executable`: a `controller` or a `broker` that reads `config`.
+    /// Returns the command that runs `executable` as a `controller` or a `broker`, according to
+    /// `role`, with the configuration file `config`.
     pub fn node(executable: &Path, role: &str, name: &str, config: &Path) -> Launch {
         let arguments = [role.as_ref(), "--config".as_ref(), config.as_os_str()];
         let stop = "--stop-with-stdin".as_ref();
@@ -134,21 +141,21 @@ impl Launch {
 pub struct Child {
     launch: Launch,
     process: Process,
-    /// Its standard input, which closes on drop.
+    /// The child's standard input, which is closed on drop.
     line: Line,
     stdout: Stdout,
     words: LastWords,
-    /// Out-of-memory kills counted before it started.
+    /// The counts of out-of-memory kills from before the child started.
     oom_kills: OomKills,
-    /// Whether this side killed it.
+    /// Whether this process killed the child.
     was_killed: bool,
 }
 
 impl Child {
-    /// Starts the process; it is not waited for: see [`Child::listening`].
+    /// Starts the process and returns at once. [`Child::listening`] waits until the node is ready.
     ///
-    /// The kernel kills the child when the calling *thread* ends, so call this on one that lives as
-    /// long as the run.
+    /// The kernel kills the child when the calling *thread* ends, so call this on a thread that
+    /// lives as long as the run.
     ///
     /// # Errors
     /// [`ChildError::Start`].
@@ -161,8 +168,8 @@ impl Child {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
-            // A group of its own: an interrupt typed at the terminal is for the harness alone,
-            // which then stops its children in order.
+            // Give the child its own process group, so that Ctrl-C at the terminal reaches only the
+            // harness, which then stops its children in order.
             .process_group(0);
         end_with_parent(&mut command, libc::SIGKILL);
         let oom_kills = OomKills::counted();
@@ -188,17 +195,19 @@ impl Child {
         &self.launch.name
     }
 
-    /// Its process id; of a node on another host, that of its `ssh`.
+    /// Returns the child's process id. For a remote node, that is the id of the local `ssh`
+    /// process.
     pub fn pid(&self) -> u32 {
         self.process.id()
     }
 
-    /// Whether it runs on this host.
+    /// Whether the node runs on this host.
     pub fn is_here(&self) -> bool {
         self.launch.kept.is_none()
     }
 
-    /// Its resource usage so far; `None` if its keeper does not respond.
+    /// Returns the node's resource usage so far, or `None` if the node is remote and its supervisor
+    /// does not respond.
     pub fn usage(&self) -> Option<ProcessUse> {
         if self.is_here() {
             return Some(ProcessUse::of(self.pid()));
@@ -219,7 +228,7 @@ impl Child {
                 waited: patience,
                 said: self.said(),
             }),
-            // Its output is closed: it is ending, or has.
+            // The child closed its standard output, so it is exiting or has exited.
             Err(mpsc::RecvTimeoutError::Disconnected) => {
                 self.line.close();
                 let status = self.process.wait().map_err(|source| ChildError::Start {
@@ -255,8 +264,8 @@ impl Child {
         }
     }
 
-    /// Sends one line and returns the line it responds with. After a failure it is killed, so that
-    /// a late response is not taken for the next one.
+    /// Sends one line to the child and returns the line that it responds with. If there is no
+    /// response, the child is killed, so that a late response cannot be mistaken for the next one.
     pub(super) fn call(&mut self, line: &str, timeout: Duration) -> io::Result<String> {
         let response =
             self.line.say(line).ok().and_then(|()| self.stdout.lines.recv_timeout(timeout).ok());
@@ -266,10 +275,10 @@ impl Child {
         })
     }
 
-    /// Whether it still runs.
+    /// Checks that the child is still running.
     ///
     /// # Errors
-    /// [`ChildError::Ended`] if not.
+    /// [`ChildError::Ended`] if it has exited.
     pub fn check_running(&mut self) -> Result<(), ChildError> {
         match self.process.try_wait() {
             Ok(Some(status)) => Err(self.ended(status)),
@@ -296,7 +305,7 @@ impl Child {
     fn signal(&mut self, number: libc::c_int) {
         match (self.process.try_wait(), &self.launch.kept) {
             (Ok(None), None) => signal(self.process.id(), number),
-            // It fails if the connection is lost, and the node with it.
+            // The write fails only if the ssh connection is lost, which also ends the node.
             (Ok(None), Some(_)) => drop(self.line.say(&keep::signal_line(number))),
             _ => {}
         }
@@ -320,12 +329,12 @@ impl Child {
         }
     }
 
-    /// Kills it (SIGKILL) and waits for its end: the process loses what it has not written; the
-    /// page cache stays.
+    /// Kills the child with SIGKILL and waits for its exit. Data in the process's own memory is
+    /// lost, but data in the page cache survives.
     pub fn kill(&mut self) {
         self.was_killed |= matches!(self.process.try_wait(), Ok(None));
         if self.launch.kept.is_some() {
-            // The node first: its keeper ends with it, and with that the `ssh`.
+            // Kill the remote node first. Its supervisor then exits, which ends the `ssh` process.
             self.signal(libc::SIGKILL);
             let deadline = Instant::now() + KEEPER_TIMEOUT;
             while matches!(self.process.try_wait(), Ok(None)) && Instant::now() < deadline {
@@ -376,8 +385,8 @@ fn seconds(time: Duration) -> String {
     format!("{:.1} s", time.as_secs_f64())
 }
 
-/// Has the kernel send `number` to the child when the thread that starts it ends, however that
-/// happens.
+/// Makes the kernel send the signal `number` to the child of `command` when the thread that spawned
+/// the child ends for any reason.
 pub fn end_with_parent(command: &mut Command, number: libc::c_int) {
     let parent = std::process::id();
     let before_exec = move || {

@@ -1,12 +1,13 @@
-//! Nodes on a host whose address is not on one of its interfaces, as behind NAT. They listen on all
-//! interfaces and advertise that address.
+//! Supports hosts whose public address is not on any of their interfaces, as behind NAT. Nodes on
+//! such a host listen on all interfaces and advertise the public address.
 
 use std::io::{self, BufRead, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 
 use toml::{Table, Value};
 
-/// What to bind in order to be reached at `address`.
+/// Returns the address to bind in order to be reachable at `address`: that address itself if it is
+/// local, and otherwise the wildcard address with the same port.
 pub(in crate::harness::deployment) fn bindable(address: SocketAddr) -> SocketAddr {
     match TcpListener::bind((address.ip(), 0)) {
         Err(error) if error.kind() == io::ErrorKind::AddrNotAvailable => wildcard(address),
@@ -14,7 +15,8 @@ pub(in crate::harness::deployment) fn bindable(address: SocketAddr) -> SocketAdd
     }
 }
 
-/// If this host cannot bind the address in a node's `file`: the file to use, and that address.
+/// Rewrites a node's configuration `file` to listen on all interfaces, and returns the new text
+/// with the original address. Returns `None` if this host can bind that address.
 pub(super) fn translate(file: &str) -> Option<(String, SocketAddr)> {
     let table: Table = file.parse().ok()?;
     let listen = address(&table, "listen").filter(|it| bindable(*it) != *it)?;

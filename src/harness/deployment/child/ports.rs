@@ -14,8 +14,9 @@ pub fn free_addresses(ip: Ipv4Addr, count: usize) -> io::Result<Vec<SocketAddr>>
     listeners(ip, count)?.iter().map(TcpListener::local_addr).collect()
 }
 
-/// As [`free_addresses`], but for a minute the kernel gives these ports to nobody who asks for a
-/// free one, such as a run that starts at the same time. Binding them takes `SO_REUSEADDR`.
+/// Finds free addresses like [`free_addresses`], and leaves their ports in `TIME_WAIT`. For a
+/// minute the kernel then assigns them to no other process, such as a concurrent run. Binding them
+/// requires `SO_REUSEADDR`.
 pub(crate) fn reserve_addresses(ip: Ipv4Addr, count: usize) -> io::Result<Vec<SocketAddr>> {
     let reserve = |listener: &TcpListener| {
         let address = listener.local_addr()?;

@@ -1,4 +1,5 @@
-//! A child's standard output, split into the node's lines and its keeper's usage reports.
+//! Reads a child's standard output, and separates the node's own lines from the usage reports of
+//! its remote supervisor (the keeper).
 
 use std::cell::Cell;
 use std::io::{self, BufRead, BufReader};
@@ -14,7 +15,7 @@ use super::keep::{Line, USE};
 
 #[derive(Debug)]
 pub(super) struct Stdout {
-    /// The node's lines.
+    /// The lines that the node itself printed.
     pub(super) lines: Receiver<String>,
     /// The keeper's responses to usage requests, each prefixed with its request's number.
     usage: Receiver<String>,

@@ -5,7 +5,8 @@ use std::path::Path;
 
 use super::*;
 
-/// How to start a shell script instead of a node: role and config become its arguments.
+/// Returns a command that starts the shell script `text` in place of a node, with a node's usual
+/// arguments.
 pub(in crate::harness::deployment) fn launch(folder: &Path, text: &str) -> Launch {
     let executable = folder.join("node.sh");
     fs::write(&executable, format!("#!/bin/sh\n{text}\n")).expect("a writable folder");
@@ -91,7 +92,7 @@ fn a_keeper_s_late_answer_is_not_taken_for_the_next_one() {
     let launch = Launch { kept, ..launch(folder.path(), &text) };
     let mut child = Child::start(launch).expect("a shell starts");
     assert_eq!(child.usage(), Some(used));
-    // Nor is the announcement lost that came before it.
+    // The address announcement that preceded the usage report must not be lost.
     assert_eq!(child.listening(TIMEOUT).expect("an address").port(), 9);
 }
 
@@ -109,7 +110,7 @@ fn a_child_that_ignores_the_signal_is_killed() {
 #[test]
 fn last_words_are_repeated_though_the_disk_takes_none_of_them() {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    // Every write to it fails as on a full disk.
+    // Every write to `/dev/full` fails with ENOSPC, as on a full disk.
     std::os::unix::fs::symlink("/dev/full", folder.path().join("broker-1.log")).expect("a link");
     let mut child = script(folder.path(), "echo 'no space left' >&2; exit 3");
     let error = child.listening(TIMEOUT).expect_err("it ended").to_string();

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use crate::runtime::measure::threads;
 
-/// The bytes of error output that are kept. An error message quotes fewer.
+/// How many of the last bytes of a child's standard error are kept in memory. An error message
+/// quotes only the last lines of them.
 const KEPT_BYTES: usize = 16 << 10;
 /// The most lines that an error message quotes.
 const LINES_MAX: usize = 12;
@@ -53,7 +54,8 @@ impl LastWords {
         Ok(LastWords { shared })
     }
 
-    /// The latest lines, prefixed with `:\n`; empty if there was no output.
+    /// Returns the last lines of standard error so far, prefixed with `:\n`, or an empty string if
+    /// there was no output.
     pub(super) fn so_far(&self) -> String {
         last_lines(&self.shared.held().text)
     }
@@ -86,8 +88,8 @@ impl Shared {
             let surplus = heard.text.len().saturating_sub(KEPT_BYTES);
             heard.text.drain(..surplus);
             drop(heard);
-            // The disk may be full, which the child may be reporting. Its output is also kept in
-            // memory.
+            // Ignore a failed write: the disk may be full, which may be what the child is
+            // reporting. The output is also kept in memory.
             let _ = log.write_all(said);
         }
     }

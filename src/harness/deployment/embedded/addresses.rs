@@ -1,4 +1,5 @@
-//! Where the nodes of a cluster reach each other: directly or through the relay, and how far away.
+//! Determines the addresses at which a cluster's nodes reach each other, directly or through the
+//! relay, and the emulated delay of each link.
 
 use std::ffi::OsString;
 use std::io;
@@ -12,7 +13,8 @@ use crate::harness::faults::relay::{End, Relay};
 use crate::kafka::types::BrokerId;
 
 impl Cluster {
-    /// Its emulated network, which may be without delay; `None` on other hosts.
+    /// Returns the cluster's emulated network, whose delays may be zero, or `None` if the nodes run
+    /// on remote hosts.
     pub(crate) fn distance(&self) -> Option<&Distance> {
         self.distance.as_deref()
     }
@@ -23,7 +25,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Where the brokers will listen, if the controllers have to know that when they start.
+    /// Reserves and returns the brokers' listen addresses if links are delayed, because the
+    /// controllers then need those addresses at startup. Returns `None` otherwise.
     pub(super) fn place_distant_brokers(
         &mut self,
         plan: &Plan<'_>,
@@ -42,7 +45,8 @@ impl Cluster {
         Ok(Some(seats))
     }
 
-    /// Puts Kafka's nodes at their distance. Clients reach the brokers directly, at `seats`.
+    /// Sets up the emulated link delays for Kafka's nodes, starting the relay if there are any.
+    /// Clients connect directly to the brokers' listen addresses, `seats`.
     pub(super) fn place_kafka(&mut self, seats: &[SocketAddr]) -> Result<(), ClusterError> {
         if self.distance().is_some_and(|distance| !distance.is_zero()) {
             self.start_relay()?;
@@ -54,7 +58,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// The arguments of the node at `site`, which reaches the controllers at these addresses.
+    /// Returns the command-line arguments that set the link delays of the node at `site`.
+    /// `controllers` are the addresses at which that node reaches the controllers.
     pub(super) fn link_delays(&self, site: Site, controllers: &[SocketAddr]) -> Vec<OsString> {
         self.distance().map(|distance| distance.arguments(site, controllers)).unwrap_or_default()
     }
@@ -66,7 +71,8 @@ impl Cluster {
         self.relay.as_mut().map(door).transpose()
     }
 
-    /// All voters as voter `own` reaches them.
+    /// Returns each voter's id with the address at which the voter `own` reaches it. `seats` are
+    /// the voters' listen addresses.
     pub(super) fn voters_for(
         &mut self,
         own: BrokerId,
@@ -79,7 +85,8 @@ impl Cluster {
         seats.iter().map(reached).collect()
     }
 
-    /// Where broker `id` reaches the controllers, and where others reach the broker.
+    /// Returns the addresses for the configuration of broker `id`: those at which it reaches the
+    /// controllers, and the one that it advertises. With a relay, opens relay ports for them.
     pub(super) fn doors(&mut self, id: BrokerId, listen: SocketAddr) -> io::Result<Doors> {
         let advertised = self.shared_door(id)?;
         let Some(relay) = &mut self.relay else {

@@ -1,7 +1,8 @@
-//! The emulated network of a local cluster: who delays which connection.
+//! Emulates the round-trip times between the zones of a local cluster.
 //!
-//! The driver and this program's nodes delay their own connections, by the routes they are given.
-//! Kafka's nodes cannot, so they reach each other through the relay.
+//! The load generator and ackmark's nodes delay their own connections, according to the routes that
+//! they are given. Kafka's nodes cannot, so they reach each other through the relay, which adds the
+//! delay.
 
 use std::ffi::OsString;
 use std::net::SocketAddr;
@@ -28,7 +29,8 @@ pub(crate) struct Distance {
 }
 
 impl Distance {
-    /// `None` on other hosts, whose network is real.
+    /// Returns the emulated network for `plan`, or `None` if the nodes run on remote hosts, whose
+    /// network is real.
     pub(super) fn of(plan: &Plan<'_>) -> Option<Box<Distance>> {
         plan.hosts.is_none().then(|| {
             Box::new(Distance {
@@ -45,19 +47,19 @@ impl Distance {
         self.zone_rtt.is_zero() && self.zones.controller_rtt().is_zero()
     }
 
-    /// Takes note of the brokers' addresses, and delays this process's connections to them.
+    /// Records the brokers' addresses, and makes this process delay its connections to them.
     pub(super) fn set_brokers(&mut self, advertised: Vec<SocketAddr>) {
         self.brokers = advertised;
         self.driver = Installed::new(&self.routes(Site::Driver, &[]));
     }
 
-    /// The link delay arguments of the node at `from`, which reaches the controllers at these
-    /// addresses.
+    /// Returns the command-line arguments that set the link delays of the node at `from`.
+    /// `controllers` are the addresses at which that node reaches the controllers.
     pub(super) fn arguments(&self, from: Site, controllers: &[SocketAddr]) -> Vec<OsString> {
         self.routes(from, controllers).into_iter().flat_map(Route::arguments).collect()
     }
 
-    /// Has `relay` delay the connections between the brokers and the one controller.
+    /// Makes `relay` delay the connections among the brokers and the single controller.
     pub(super) fn delay_in(&mut self, relay: &Relay) {
         let ids = (1..).map(BrokerId).take(self.brokers.len());
         let mut nodes = Vec::from_iter(ids.map(|id| (id, Site::Broker(id))));
@@ -71,7 +73,8 @@ impl Distance {
         }
     }
 
-    /// How long this process has held frames so far, by where.
+    /// Returns statistics of the delays that this process has applied to frames so far, for the
+    /// load generator and for the relay, each with a label.
     pub(crate) fn holds(&self) -> [(String, Holds); 2] {
         let mut relayed = Holds::default();
         self.relayed.iter().for_each(|link| link.add_to(&mut relayed));

@@ -36,14 +36,15 @@ pub(crate) use crate::harness::machine::cpu::placement::Placement;
 use distance::Distance;
 pub use plan::Plan;
 
-/// How long Kafka's nodes may take to listen: quiet cores take ten seconds for all four.
+/// How long Kafka's nodes may take to start listening. Four JVMs need about ten seconds on idle
+/// CPUs, and the limit leaves a wide margin for busy ones.
 const KAFKA_TIMEOUT: Duration = Duration::from_secs(300);
 /// The timeout of a metadata request.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 /// The interval between metadata polls.
 const ASK_AGAIN: Duration = Duration::from_millis(20);
 
-/// Why a cluster could not be started, or failed.
+/// An error in starting a cluster, or the failure of one of its nodes.
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
     /// A folder or file of the cluster could not be made.
@@ -55,10 +56,10 @@ pub enum ClusterError {
         #[source]
         source: io::Error,
     },
-    /// No port for a node.
+    /// No free port was found for a node.
     #[error("cannot find a free port: {0}")]
     Port(#[source] io::Error),
-    /// A node's configuration could not be written down.
+    /// A node's configuration could not be serialised.
     #[error(transparent)]
     Config(#[from] ConfigError),
     /// A node failed.
@@ -73,20 +74,20 @@ pub enum ClusterError {
     /// Kafka's jars were not found.
     #[error("{} holds no Apache Kafka: `ackmark fetch-kafka` or `make kafka` fetches it", folder.display())]
     NoKafka {
-        /// Where its jars should be.
+        /// The folder that was searched for the jars.
         folder: PathBuf,
     },
     /// Java, or one of Kafka's tools, failed.
     #[error("cannot run java, which Apache Kafka needs (17 or newer)")]
     Java(#[source] io::Error),
-    /// Brokers did not come back.
+    /// Not all brokers were unfenced when the wait for them timed out.
     #[error("{seen} of {brokers} brokers are in the cluster after {} s", waited.as_secs())]
     Incomplete {
         /// The number of unfenced brokers.
         seen: usize,
         /// The expected number of brokers.
         brokers: usize,
-        /// The time waited.
+        /// How long the harness waited.
         waited: Duration,
     },
 }
@@ -103,12 +104,13 @@ pub struct Cluster {
     relay: Option<Relay>,
     distance: Option<Box<Distance>>,
     placement: Box<Placement>,
-    /// Declared after the members, so that their processes and open files are dropped first.
+    /// The brokers' loop disks. This field follows the nodes, so that their processes have closed
+    /// their files when the disks are dropped.
     disks: Vec<(BrokerId, LoopDisk)>,
 }
 
 impl Cluster {
-    /// Its own folder.
+    /// Returns the cluster's folder, which holds the nodes' configuration files and logs.
     pub fn folder(&self) -> &Path {
         &self.folder
     }
@@ -116,12 +118,14 @@ impl Cluster {
     /// Starts the controllers, then all brokers at once, and waits until each listens.
     ///
     /// # Errors
-    /// [`ClusterError`], with the failed node's own words; then no process is left.
+    /// [`ClusterError`], which quotes a failed node's error output. No process is left running
+    /// after an error.
     pub fn start(plan: &Plan<'_>) -> Result<Cluster, ClusterError> {
         Cluster::start_beside(plan, 1)
     }
 
-    /// As [`Cluster::start`]; pinning leaves cores for `threads` producer threads.
+    /// Starts a cluster like [`Cluster::start`]. If nodes are pinned to CPUs, cores are left free
+    /// for `threads` producer threads.
     pub(crate) fn start_beside(plan: &Plan<'_>, threads: usize) -> Result<Cluster, ClusterError> {
         let folder = &plan.folder;
         let data_dirs = plan.create_folders()?;
@@ -181,7 +185,8 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Kafka's nodes, all at once: each takes seconds of CPU until it listens.
+    /// Starts Kafka's nodes concurrently, since each needs seconds of CPU time before it listens,
+    /// and waits until all brokers are unfenced.
     fn start_kafka(&mut self, plan: &Plan<'_>, jars: &Jars) -> Result<(), ClusterError> {
         let controller = reserve_addresses(CONTROLLER_ADDRESS, 1).map_err(ClusterError::Port)?[0];
         let seats =
@@ -200,7 +205,8 @@ impl Cluster {
         let cpus = &self.placement.controllers;
         self.controllers.push(Member::start_on(controller_id, nodes.controller()?, cpus)?);
         self.controllers[0].listen(KAFKA_TIMEOUT)?;
-        // Behind the relay, brokers cannot register before it leads to the controller.
+        // Point the relay at the controller now, because brokers that connect through the relay
+        // cannot register until then.
         self.look()?;
         for broker in &mut self.brokers {
             broker.listen(KAFKA_TIMEOUT)?;
@@ -208,7 +214,8 @@ impl Cluster {
         self.await_complete(KAFKA_TIMEOUT)
     }
 
-    /// Under `pin = true`, keeps the calling thread on the driver's CPUs while the result lives.
+    /// Pins the calling thread to the load generator's CPUs until the returned value is dropped.
+    /// Does nothing unless the workload has `pin = true`.
     pub(crate) fn confine_driver(&self) -> Result<Option<Confinement>, ClusterError> {
         Confinement::to(&self.placement.driver).map_err(cannot_pin)
     }
@@ -218,8 +225,8 @@ impl Cluster {
         self.system
     }
 
-    /// The topic setting that gives Kafka this `durability`. ackmark's brokers need none, since
-    /// they are started with their mode.
+    /// Returns the topic setting that Kafka needs for this `durability`, if any. ackmark's brokers
+    /// need none, since they are started with their mode.
     pub fn durability_settings(&self, durability: DurabilityMode) -> Option<(String, String)> {
         let is_told = self.system == SystemKind::Kafka && durability.is_synced();
         is_told.then(|| (kafka::FLUSH_KEY.to_owned(), "1".to_owned()))
@@ -232,8 +239,8 @@ impl Cluster {
             || key == kafka::RETENTION_KEY
     }
 
-    /// Starts all controllers and waits until they listen. The first one names the voters and
-    /// campaigns at once, so it starts last, when the others can vote.
+    /// Starts all controllers and waits until they listen. The first controller initialises the set
+    /// of voters and starts an election at once, so it is started last, when the others can vote.
     fn start_controllers(&mut self, plan: &Plan<'_>) -> Result<(), ClusterError> {
         let count = plan.settings.controllers;
         let ids = (defaults::CONTROLLER_NODE_ID..).map(BrokerId);
@@ -278,7 +285,8 @@ impl Cluster {
         self.relay.as_ref()
     }
 
-    /// A broker that answers for the whole cluster: the first that is up.
+    /// Returns the address at which clients reach the first running broker, or an address with port
+    /// 0 if no broker is running.
     pub fn bootstrap(&self) -> SocketAddr {
         let nobody = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let up = self.brokers.iter().find(|broker| broker.address().is_some());
@@ -288,7 +296,7 @@ impl Cluster {
         door.or(up.and_then(Member::address)).unwrap_or(nobody)
     }
 
-    /// All brokers, by id.
+    /// Returns all brokers, ordered by id.
     pub fn brokers(&self) -> &[Member] {
         &self.brokers
     }
@@ -304,12 +312,13 @@ impl Cluster {
         self.folder.join(self.data_dirs.iter().find(|it| it.ends_with(&name)).unwrap_or(&name))
     }
 
-    /// The disk of a broker, if it can lose its page cache.
+    /// Returns the broker's loop disk, if it was given one so that the loss of its page cache can
+    /// be simulated.
     pub fn disk_mut(&mut self, broker: BrokerId) -> Option<&mut LoopDisk> {
         self.disks.iter_mut().find(|(id, _)| *id == broker).map(|(_, disk)| disk)
     }
 
-    /// All controllers, by id.
+    /// Returns all controllers, ordered by id.
     pub fn controllers(&self) -> &[Member] {
         &self.controllers
     }
@@ -328,22 +337,22 @@ impl Cluster {
         ids.map(|id| plan.folder.join(events_file(id))).collect()
     }
 
-    /// Every running node's name and process.
+    /// Returns the name and the process id of every node that has a process on this host.
     pub fn processes(&self) -> impl Iterator<Item = (&str, u32)> {
         let members = self.controllers.iter().chain(&self.brokers);
         members.filter_map(|member| Some((member.name(), member.pid()?)))
     }
 
-    /// Every node's name and use of the machine since it started.
+    /// Returns each running node's name and its resource usage since it started.
     pub fn usage(&self) -> Vec<(String, ProcessUse)> {
         let running = self.controllers.iter().chain(&self.brokers);
         running.filter_map(|member| Some((member.name().to_owned(), member.usage()?))).collect()
     }
 
-    /// Whether all nodes still run that are meant to.
+    /// Checks that no node has exited unexpectedly.
     ///
     /// # Errors
-    /// [`ChildError::Ended`] for the first that does not, with its own words.
+    /// [`ChildError::Ended`] for the first node that has, with its error output.
     pub fn check_running(&mut self) -> Result<(), ChildError> {
         let mut members = self.controllers.iter_mut().chain(&mut self.brokers);
         members.try_for_each(Member::check_running)
@@ -364,16 +373,19 @@ impl Cluster {
         Ok(())
     }
 
-    /// Waits until every running node listens, and every broker is unfenced as one of them sees it.
+    /// Waits until every running node listens, and one broker's metadata shows all brokers as
+    /// unfenced.
     ///
     /// # Errors
-    /// [`ChildError`] if a node ended; [`ClusterError::Incomplete`] after `patience`.
+    /// [`ChildError`] if a node exits, or [`ClusterError::Incomplete`] if the wait exceeds
+    /// `patience`.
     pub fn await_complete(&mut self, patience: Duration) -> Result<(), ClusterError> {
         let deadline = Instant::now() + patience;
         loop {
             self.look()?;
             self.check_running()?;
-            // A broker that was restarted within its session still looks unfenced.
+            // A broker that restarts before its session expires still appears unfenced, so also
+            // count the brokers that listen.
             let listening = self.brokers.iter().filter_map(Member::address).count();
             let seen = self.ask(None).map_or(0, |seen| seen.brokers.len()).min(listening);
             let is_starting = |it: &Member| it.is_up() && it.address().is_none();
@@ -388,7 +400,8 @@ impl Cluster {
         }
     }
 
-    /// The description of `topic`, if all brokers agree on it.
+    /// Asks every broker for the metadata of `topic`, and returns it if all brokers respond and
+    /// agree.
     pub fn ask_all(&self, topic: &str) -> Option<Description> {
         let ask = |broker: &Member| describe(broker.address()?, Some(topic), REQUEST_TIMEOUT);
         let mut answers = self.brokers.iter().map(ask);
@@ -396,14 +409,15 @@ impl Cluster {
         answers.all(|answer| answer.as_ref() == Some(&first)).then_some(first)
     }
 
-    /// The description of the cluster and `topic` from the first broker that responds.
+    /// Returns the metadata of the cluster and of `topic`, as given by the first broker that
+    /// responds.
     pub fn ask(&self, topic: Option<&str>) -> Option<Description> {
         let mut addresses = self.brokers.iter().filter_map(Member::address);
         addresses.find_map(|address| describe(address, topic, REQUEST_TIMEOUT))
     }
 
-    /// Ends the brokers without the sync of a clean shutdown. All are paused first, so that none starts
-    /// another while the first is waited for.
+    /// Kills the brokers, which avoids the sync of a clean shutdown. All brokers are paused first,
+    /// so that none can start another sync while the harness waits for an earlier one to exit.
     pub(crate) fn kill_brokers(&mut self) {
         for broker in &mut self.brokers {
             broker.pause();
@@ -425,7 +439,8 @@ fn cannot_pin(source: io::Error) -> ClusterError {
     ChildError::Start { name: "a cluster with pin = true".to_owned(), source }.into()
 }
 
-/// Starts the node that is to listen at `seat`.
+/// Starts one node, locally or on its remote host. `seat` is the address on which it will listen,
+/// and `file` is the text of its configuration.
 fn start(
     plan: &Plan<'_>,
     (id, seat): (BrokerId, SocketAddr),

@@ -18,17 +18,18 @@ use crate::kafka::types::{DurabilityMode, EngineKind};
 /// A cluster's launch parameters.
 #[derive(Clone, Debug)]
 pub struct Plan<'a> {
-    /// This program.
+    /// The path of the ackmark executable that the nodes run.
     pub executable: &'a Path,
-    /// The cluster's own folder; made here, must not exist.
+    /// The cluster's folder, which must not exist yet and is created at the start.
     pub folder: PathBuf,
     /// The workload's cluster settings.
     pub settings: &'a Settings,
-    /// Event loop of the brokers. `Uring` means `epoll` if that is the first engine of `settings`.
+    /// The brokers' event loop. `Uring` stands for `epoll` if `epoll` is the first engine in
+    /// `settings`.
     pub engine: EngineKind,
     /// Durability mode of the brokers.
     pub durability: DurabilityMode,
-    /// The other settings that the matrix varies.
+    /// The cell's values of the other cluster settings that the workload's matrix varies.
     pub variant: ClusterVariant,
     /// Whether connections run through the harness's relay, so that links can be cut.
     pub relayed: bool,
@@ -36,19 +37,21 @@ pub struct Plan<'a> {
     pub fault_control: bool,
     /// Whether brokers serve KIP-848 groups.
     pub reconciles: bool,
-    /// Size of the loop disk each broker gets, so that its page cache can be lost; `None` for none.
+    /// The size of each broker's loop disk, in bytes, or `None` for no loop disks. A loop disk
+    /// allows the loss of the page cache to be simulated.
     pub loop_disk_bytes: Option<u64>,
     /// If set, the nodes serve metrics on the ports after this one.
     pub metrics: Option<SocketAddr>,
     /// If set, Kafka's nodes are started from these jars instead of ackmark's. They use the plan's
     /// folder and settings.
     pub kafka: Option<&'a Jars>,
-    /// The remote hosts of the nodes, if any. The local folder then holds the nodes' output.
+    /// The remote hosts on which the nodes run, if any. The local folder then holds the nodes'
+    /// logs.
     pub hosts: Option<&'a Hosts>,
 }
 
 impl<'a> Plan<'a> {
-    /// The cluster of a workload's first cell, without fault injection or metrics.
+    /// Returns the plan for a workload's first cell, without fault injection or metrics.
     pub fn plain(workload: &'a Workload, executable: &'a Path, folder: PathBuf) -> Plan<'a> {
         let cell = workload.cells()[0];
         Plan {
@@ -68,7 +71,8 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// The data directory of node `name` as its file gives it: absolute, or relative to the folder.
+    /// Returns the data directory of node `name` as it appears in the node's configuration: an
+    /// absolute path, or one relative to the cluster's folder.
     pub(in crate::harness::deployment) fn data_dir(&self, name: &str) -> PathBuf {
         layout::data_dir(self.settings, &self.folder, name)
     }
@@ -85,7 +89,7 @@ impl<'a> Plan<'a> {
         Ok((1..=self.settings.brokers).map(|id| self.data_dir(&format!("broker-{id}"))).collect())
     }
 
-    /// The brokers' listen addresses.
+    /// Chooses and returns the brokers' listen addresses.
     pub(in crate::harness::deployment) fn broker_seats(&self) -> io::Result<Vec<SocketAddr>> {
         let count = self.settings.brokers;
         match self.hosts {
@@ -94,7 +98,7 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// The controllers' listen addresses.
+    /// Chooses and returns the controllers' listen addresses.
     pub(in crate::harness::deployment) fn controller_seats(&self) -> io::Result<Vec<SocketAddr>> {
         let count = self.settings.controllers;
         match self.hosts {
@@ -103,11 +107,14 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// Where node `number`, which listens at `seat`, serves metrics: brokers by id, then the controllers.
+    /// Returns the metrics address of the node that listens at `seat`, if metrics are enabled.
+    /// `number` is added to the run's metrics port: it is a broker's id, and the controllers'
+    /// numbers follow the brokers'.
     pub fn metrics_of(&self, number: usize, seat: SocketAddr) -> Option<SocketAddr> {
         let run = self.metrics?;
         let port = u16::try_from(number).ok().and_then(|number| run.port().checked_add(number))?;
-        // The run's address is this machine's.
+        // The run's metrics address belongs to this machine, so a remote node uses its own IP
+        // address.
         let ip = if self.hosts.is_some() { seat.ip() } else { run.ip() };
         Some(SocketAddr::new(ip, port))
     }

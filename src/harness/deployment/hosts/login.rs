@@ -1,5 +1,5 @@
-//! Commands on one host, by the system's own `ssh`: the user's configuration, keys and jump hosts
-//! apply as they do at a prompt.
+//! Runs commands on one host through the system's `ssh`, so that the user's ssh configuration, keys
+//! and jump hosts apply.
 
 use std::collections::BTreeSet;
 use std::env::consts::ARCH;
@@ -25,7 +25,8 @@ const OPTIONS: [&str; 5] = [
     "ServerAliveCountMax=3",
     "ControlMaster=no",
 ];
-/// On standard error once the program is there, before the host's architecture and C library.
+/// The marker that the installation script prints on standard error once the program is copied. The
+/// host's architecture and C library follow on the same line.
 const COPIED: &str = ":ackmark-copied ";
 const MOUNTS: &str = "/proc/self/mountinfo";
 
@@ -37,8 +38,11 @@ pub(in crate::harness::deployment) struct Login {
     pub(super) folders: Vec<PathBuf>,
 }
 
-/// The script that removes the shell-quoted `folders`, unless `mounts` lists a mount below one. Their
-/// names are unique to the run, and `rm --one-file-system` would miss a bind mount.
+/// Returns a script that removes the shell-quoted `folders`, but fails if the mount table `mounts`
+/// has a mount point in one of them.
+///
+/// The script searches the table for the folders' names, which are unique to the run. `rm
+/// --one-file-system` would not do, because it descends into bind mounts.
 fn removal(folders: &str, mounts: &str) -> String {
     format!(
         "for d in {folders}; do ! cut -d' ' -f5 {mounts} | grep -qF \"/$(basename \"$d\")\" || \
@@ -63,8 +67,8 @@ impl Login {
         Vec::from_iter(folders.iter().map(|folder| quoted(&folder.join(name)))).join(" ")
     }
 
-    /// Makes the run's folders and copies the program, unless they are there, and tries it. A copy
-    /// that is cut short removes the folders.
+    /// Creates the run's folders on the host and copies `executable` there, unless they exist, and
+    /// checks that the copy runs. If the copy is incomplete, the folders are removed.
     pub(in crate::harness::deployment) fn install(
         &self,
         executable: &Path,
@@ -108,7 +112,8 @@ impl Login {
         self.launch("its monitor", &format!("monitor {folders}"), "", "/dev/null".into())
     }
 
-    /// A subcommand of the copied program that lives as long as its connection.
+    /// Returns the ssh command that runs `command`, a subcommand of the remote copy of ackmark, for
+    /// as long as the connection lasts.
     pub(super) fn launch(&self, name: &str, command: &str, file: &str, log: PathBuf) -> Launch {
         Launch {
             name: name.to_owned(),
@@ -122,7 +127,8 @@ impl Login {
         }
     }
 
-    /// Runs `script` there and returns its output.
+    /// Runs `script` on the host and returns its standard output. `doing` names the operation in an
+    /// error.
     pub(super) fn run(
         &self,
         doing: &str,
@@ -135,7 +141,8 @@ impl Login {
 
     fn ssh(&self, script: &str) -> Command {
         let mut ssh = Command::new("ssh");
-        // An interrupt at the terminal is for this program alone, which then clears up.
+        // Give ssh its own process group, so that Ctrl-C at the terminal reaches only this process,
+        // which then cleans up.
         ssh.args(self.arguments(&banner::enclosed(script))).process_group(0);
         ssh
     }
@@ -166,7 +173,8 @@ impl Login {
     }
 }
 
-/// `stderr` begins with a line of the host's architecture and C library.
+/// Explains why the copied program did not run on the host. The first line of `stderr` names the
+/// host's architecture and C library.
 fn why_not_executed(directory: &Path, status: i32, stderr: &str) -> String {
     let (system, said) = stderr.split_once('\n').unwrap_or((stderr, ""));
     let (machine, libc) = system.split_once(' ').unwrap_or((system, "no glibc"));
@@ -197,8 +205,8 @@ pub(super) fn quoted(path: &Path) -> String {
     format!("'{}'", path.to_string_lossy().replace('\'', r"'\''"))
 }
 
-/// A command that makes any login shell hand `script` to `sh`. Within single quotes fish interprets
-/// a backslash and csh an exclamation mark, so both are escaped outside them.
+/// Returns a command that makes any login shell pass `script` to `sh`. Within single quotes, fish
+/// interprets a backslash and csh an exclamation mark, so both are escaped outside the quotes.
 fn under_sh(script: &str) -> String {
     let mut command = "exec sh -c '".to_owned();
     for character in script.chars() {

@@ -1,9 +1,9 @@
-//! Other machines that nodes run on.
+//! Runs nodes on remote hosts over ssh.
 //!
-//! Each has a folder for the run, with this program and the nodes' own folders. A node is started
-//! and kept over an ssh connection of its own (`child::keep`). One more connection per host lasts
-//! for the whole run and serves requests (`monitor`). `login` makes the connections, and `reach`
-//! checks the network.
+//! Each host has a folder for the run, with a copy of ackmark and the nodes' folders. Each node is
+//! started and supervised over its own ssh connection (`child::keep`). One more connection to each
+//! host lasts for the whole run and serves requests (`monitor`). `login` makes the connections, and
+//! `reach` checks the network.
 
 pub(super) mod login;
 mod reach;
@@ -36,11 +36,11 @@ use crate::runtime::measure::threads;
 
 /// The offset of the controllers' ports from the brokers'.
 const CONTROLLER_PORTS_AFTER: u16 = 100;
-/// How long a run waits for a host whose connection was lost.
+/// How long a run waits for a lost connection to a host to be restored.
 const OUTAGE_MAX: Duration = Duration::from_secs(60);
 const OUTAGE_POLL: Duration = Duration::from_millis(200);
 
-/// A host cannot be used.
+/// An operation on a remote host failed.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("host {host}: cannot {doing}: {why}")]
 pub struct HostError {
@@ -55,11 +55,13 @@ impl HostError {
     }
 }
 
-/// The hosts of a run, with this program on each. Dropping the last clone removes the run's folders.
+/// The remote hosts of a run, each with a copy of ackmark. Dropping the last clone removes the
+/// run's folders from them.
 #[derive(Clone, Debug)]
 pub struct Hosts {
     shared: Arc<Shared>,
-    /// Added to every port; reserved while a clone has it.
+    /// The offset that is added to every port, so that concurrent clusters use different ports. The
+    /// offset stays reserved as long as a clone holds it.
     port_offset: Arc<u16>,
 }
 
@@ -111,10 +113,11 @@ impl Drop for Shared {
 }
 
 impl Hosts {
-    /// Makes the run's folder on each host, and copies the program into it.
+    /// Creates the run's folder on each host, and copies `executable` into it.
     ///
     /// # Errors
-    /// [`HostError`] of the first that fails; then nothing is left on the others.
+    /// [`HostError`] for the first host that fails. The run's folders are then removed from the
+    /// other hosts.
     pub fn prepare(file: &HostFile, executable: &Path, run_id: &str) -> Result<Hosts, HostError> {
         let folder = format!("ackmark-run-{run_id}");
         let mut shared = Shared { folder, machines: Vec::new(), ports: Mutex::default() };
@@ -132,7 +135,8 @@ impl Hosts {
         Ok(Hosts { shared: Arc::new(shared), port_offset: Arc::new(0) })
     }
 
-    /// Removes all that the run has made there. Returns a message for what is left.
+    /// Removes the run's folders from all hosts. Returns a message for each host on which that
+    /// failed.
     pub fn clear(&self) -> Vec<String> {
         self.shared.clear()
     }
@@ -152,12 +156,14 @@ impl Hosts {
         self.machines().iter().map(|machine| machine.remote.send(request)).collect()
     }
 
-    /// The response of each host. A lost connection also shows in [`Hosts::warnings`].
+    /// Sends `request` to all hosts and returns their responses, with `None` for a host that
+    /// failed. A lost connection is also reported by [`Hosts::warnings`].
     pub(crate) fn each<T: DeserializeOwned>(&self, request: &HostRequest) -> Vec<Option<T>> {
         self.send(request).into_iter().map(|pending| pending.wait().ok()).collect()
     }
 
-    /// As [`Hosts::each`], for a request without a result. `doing` completes "cannot …".
+    /// Sends `request` to all hosts like [`Hosts::each`], but returns only the first error. `doing`
+    /// names the operation in that error, after "cannot".
     pub(crate) fn all(&self, doing: &str, request: &HostRequest) -> Result<(), HostError> {
         self.send(request).into_iter().try_for_each(|pending| pending.wait_for(doing))
     }
@@ -167,8 +173,9 @@ impl Hosts {
         self.machines().iter().filter_map(|machine| machine.remote.warning())
     }
 
-    /// These hosts for one more cluster, on ports that no running one has. Waits for hosts that
-    /// were lost lately, and checks that the nodes can reach each other.
+    /// Reserves ports for another cluster, and returns a handle to these hosts that uses those
+    /// ports. First waits for hosts whose connection was recently lost, and afterwards checks that
+    /// the nodes can reach each other.
     pub(crate) fn reserve(
         &self,
         settings: &Settings,
@@ -198,7 +205,8 @@ impl Hosts {
         Ok(reserved)
     }
 
-    /// The host of the broker at `index`, from 0, and which of its data directories the broker has.
+    /// Returns the host of the broker with the zero-based `index`, and the index of the broker's
+    /// data directory on that host.
     pub(crate) fn place(&self, index: usize) -> (&Machine, usize) {
         let machines = self.machines();
         let machine = &machines[index % machines.len()];
@@ -209,12 +217,12 @@ impl Hosts {
         self.place(usize::try_from(id.0 - 1).unwrap_or(0))
     }
 
-    /// Where `count` brokers listen.
+    /// Returns the listen addresses of `count` brokers.
     pub(super) fn broker_seats(&self, count: usize) -> Vec<SocketAddr> {
         self.seats(count, 0)
     }
 
-    /// Where `count` controllers listen.
+    /// Returns the listen addresses of `count` controllers.
     pub(super) fn controller_seats(&self, count: usize) -> Vec<SocketAddr> {
         self.seats(count, CONTROLLER_PORTS_AFTER)
     }
@@ -225,8 +233,8 @@ impl Hosts {
         hosts.zip(ports).map(|(host, n)| SocketAddr::new(host.address, host.port + n)).collect()
     }
 
-    /// How the node that listens at `seat` is started, a member of `plan`; its `file` is
-    /// sent with it, its error output is kept in `log`.
+    /// Returns the ssh command that starts the node of `plan` that listens at `seat`. `file` is the
+    /// text of the node's configuration, and `log` is the local file for its standard error.
     pub(super) fn launch(
         &self,
         seat: SocketAddr,
@@ -251,15 +259,15 @@ impl Hosts {
         login.launch(name, &command, file, log)
     }
 
-    /// Copies the ISR events of the `brokers` of a stopped cluster into its folder here, and removes
-    /// its data there. Returns a message for each failure.
+    /// Copies the ISR event logs of a stopped cluster's brokers into the local folder `cluster`,
+    /// and removes the cluster's data from the hosts. Returns a message for each failure.
     pub fn collect(&self, cluster: &Path, brokers: usize) -> Vec<String> {
         let mut complaints = self.fetch_events(cluster, brokers);
         complaints.extend(self.remove(cluster).err().map(|error| error.to_string()));
         complaints
     }
 
-    /// The first part of [`Hosts::collect`].
+    /// Copies the ISR event logs like [`Hosts::collect`], but leaves the data on the hosts.
     pub(crate) fn fetch_events(&self, cluster: &Path, brokers: usize) -> Vec<String> {
         let fetch = |id: BrokerId| -> Result<(), HostError> {
             let (machine, folder) = self.place_of(id);
@@ -279,11 +287,14 @@ impl Hosts {
         self.all("remove the nodes' data", &HostRequest::Remove { prefix: prefix(cluster) })
     }
 
-    /// Has this program on each host measure the round trips to the brokers of `bootstrap`. Returns
-    /// its output by the first broker there. A host behind NAT that cannot reach itself is left out.
+    /// Measures the round-trip times from each host to the brokers of `bootstrap`, by running
+    /// `ackmark links` there.
+    ///
+    /// Returns each host's output with the id of the first broker on that host. A host behind NAT
+    /// on which the command fails is omitted, since it may be unable to reach its own address.
     ///
     /// # Errors
-    /// [`HostError`], with its error output.
+    /// [`HostError`], with the command's error output.
     pub fn links(&self, bootstrap: SocketAddr) -> Result<Vec<(BrokerId, Vec<u8>)>, HostError> {
         let doing = "measure the round trips to the brokers";
         thread::scope(|scope| {
@@ -305,10 +316,11 @@ impl Hosts {
         })
     }
 
-    /// Has this program on the host of broker `id` answer `question` about that broker's logs.
+    /// Runs `ackmark read-log` on the data directory of broker `id`, on that broker's host. Passes
+    /// `question` as the command's standard input, and returns its output.
     ///
     /// # Errors
-    /// [`HostError`], with its error output.
+    /// [`HostError`], with the command's error output.
     pub fn read_log(
         &self,
         (cluster, id): (&Path, BrokerId),
@@ -328,8 +340,8 @@ impl Hosts {
     }
 }
 
-/// How the remote folders of a cluster's nodes begin, given its folder here, `…/RUN/CLUSTER`.
-/// Several runs may share their hosts.
+/// Returns `RUN.CLUSTER.` for a cluster whose local folder is `…/RUN/CLUSTER`. This prefix of the
+/// nodes' remote folders keeps apart the runs that share a host.
 pub(crate) fn prefix(cluster: &Path) -> String {
     let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     format!("{}.{}.", cluster.parent().map(name).unwrap_or_default(), name(cluster))

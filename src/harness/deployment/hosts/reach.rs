@@ -1,5 +1,5 @@
-//! Checks that the driver and every node can reach every other node, before a cluster is started.
-//! Each host's agent listens on its nodes' ports meanwhile.
+//! Checks, before a cluster is started, that the load generator and every node can reach every
+//! other node. During the check, each host's agent listens on the ports of that host's nodes.
 
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
@@ -16,7 +16,8 @@ struct Node {
 }
 
 impl Hosts {
-    /// The error names the first pair that cannot connect.
+    /// Checks all connections that a cluster with `settings` needs. The error names the first pair
+    /// that cannot connect.
     pub(super) fn check_reachable(&self, settings: &Settings) -> Result<(), HostError> {
         let mut addresses = self.broker_seats(settings.brokers);
         addresses.extend(self.controller_seats(settings.controllers));
@@ -34,7 +35,8 @@ impl Hosts {
             self.each::<()>(&HostRequest::CloseListeners);
             checked
         };
-        // Listeners end with their agent's connection, which says nothing about the routes.
+        // An agent's listeners close if its ssh connection is lost. A failure then says nothing
+        // about the network, so the check is repeated once.
         let losses = || self.machines().iter().map(|it| it.remote.losses()).sum::<usize>();
         let before = losses();
         check().or_else(|error| if losses() > before { check() } else { Err(error) })?;
@@ -63,7 +65,8 @@ impl Hosts {
         }
         for (index, machine) in self.machines().iter().enumerate() {
             for to in nodes {
-                // A broker and a controller on one host need no route.
+                // A broker and a controller on the same host do not need to reach each other at the
+                // public address, so that pair is not checked.
                 let needs_it = |from: &&Node| {
                     from.slot.host == index
                         && from.address != to.address

@@ -1,4 +1,5 @@
-//! Performs the driver's operations and measurements on a remote host, other than running nodes.
+//! The agent that runs on a remote host and performs the harness's operations and measurements
+//! there, apart from running nodes.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -24,53 +25,57 @@ use crate::harness::machine::{cpu_time, direct_io, drop_cached, flushers, write_
 use crate::runtime::measure::clock;
 use crate::runtime::measure::threads::Periodic;
 
-/// Allows for two lost SYNs.
+/// The timeout of a reachability check. It allows for two lost SYNs, which Linux retransmits after
+/// 1 s and 3 s.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(4);
 const ACCEPT_PAUSE: Duration = Duration::from_millis(2);
 
-/// A `folder` is an index into the host's data directories. A `prefix` selects the nodes' folders
-/// whose names begin with it.
+/// A request to a host's agent. A `folder` field is an index into the host's data directories. A
+/// `prefix` field selects the node folders whose names begin with it.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum HostRequest {
     Ping,
     Devices(Request),
     /// Responds with [`HostFacts`].
     Facts,
-    /// Responds with an optional [`Space`].
+    /// Responds with the [`Space`] of the data directory's file system, if it can be read.
     Space {
         folder: usize,
     },
-    /// Responds with the reason why there is no O_DIRECT, if there is none.
+    /// Responds with the reason why the data directory does not support `O_DIRECT`, or with null if
+    /// it does.
     NoDirect {
         folder: usize,
     },
-    /// Listens at `address` and greets each connection. The response says whether the address is on
-    /// no local interface.
+    /// Listens at `address` and sends `greeting` on each connection. Responds with true if the
+    /// address is on none of the host's interfaces, as behind NAT.
     Listen {
         address: SocketAddr,
         greeting: String,
     },
     CloseListeners,
-    /// As [`connect`].
+    /// Connects to `address`, and responds with the result of [`connect`].
     Connect {
         address: SocketAddr,
         greeting: String,
     },
-    /// Starts an [`Observation`], a full one if the run's processes are given.
+    /// Starts an [`Observation`] of the host: a full one if the run's processes are given, and
+    /// otherwise one of totals only.
     Observe(Option<RunProcesses>),
-    /// Responds with its result.
+    /// Ends the observation that `Observe` started, and responds with its result.
     Observed,
     /// Starts [`flushers`] for the brokers.
     Flush {
         prefix: String,
     },
-    /// Stops the flushers, and writes back the rest.
+    /// Stops the flushers, and writes back the remaining dirty pages.
     WriteBack,
     /// Stops the flushers, and starts a [`LogSync`].
     SyncLogs {
         prefix: String,
     },
-    /// Responds with its progress. The last such request abandons what is left of it.
+    /// Responds with the progress of the log sync that `SyncLogs` started. If `is_last` is set, the
+    /// remainder of the sync is abandoned.
     SyncedLogs {
         is_last: bool,
     },
@@ -82,7 +87,8 @@ pub(crate) enum HostRequest {
     Use {
         prefix: String,
     },
-    /// Responds with the text of a file below a folder's nodes; empty if it is not there.
+    /// Responds with the text of the file at `path`, relative to the nodes' folder, or with an
+    /// empty string if it does not exist.
     Read {
         folder: usize,
         path: PathBuf,
@@ -93,22 +99,23 @@ pub(crate) enum HostRequest {
     Remove {
         prefix: String,
     },
-    /// As [`sequential::Sequential::run`].
+    /// Runs [`sequential::Sequential::run`] in the given data directories, and responds with its
+    /// result.
     Sequential {
         folders: Vec<usize>,
         probe: sequential::Sequential,
     },
-    /// As [`BareLoad::run`].
+    /// Runs [`BareLoad::run`] in the given data directories, and responds with its result.
     Bare {
         folders: Vec<usize>,
         load: BareLoad,
     },
 }
 
-/// What the nodes of a host have used so far.
+/// The CPU time that a host's nodes have used so far, and their threads' demand for CPUs.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct NodesUse {
-    /// On the host's clock.
+    /// The time of the sample, on the host's monotonic clock.
     pub(crate) at: Duration,
     pub(crate) used: Vec<(String, Duration)>,
     pub(crate) threads: Vec<(String, Demand)>,
@@ -220,7 +227,7 @@ impl Agent {
         self.folders.get(index).map(PathBuf::as_path).ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
-    /// The data directory itself.
+    /// Returns the data directory with this `index`, which is the parent of the run's folder.
     fn directory(&self, index: usize) -> io::Result<&Path> {
         self.folder(index)?.parent().ok_or_else(|| io::ErrorKind::NotFound.into())
     }
@@ -229,7 +236,8 @@ impl Agent {
         Ok(self.folder(index)?.join(NODES))
     }
 
-    /// Folders for the files of probes, among those of the nodes.
+    /// Creates and returns a scratch folder for probes, beside the nodes' folders, in each of the
+    /// data directories `folders`.
     fn scratch(&self, folders: &[usize]) -> io::Result<Vec<PathBuf>> {
         let made = |index: &usize| {
             let folder = self.nodes_folder(*index)?.join(SCRATCH);
@@ -238,7 +246,8 @@ impl Agent {
         folders.iter().map(made).collect()
     }
 
-    /// Each once, also if a data directory is listed twice.
+    /// Returns the sorted paths of the node folders whose names begin with `prefix`. No path is
+    /// repeated, even if a data directory is listed twice.
     fn entries(&self, prefix: &str) -> Vec<PathBuf> {
         let all = self.folders.iter().filter_map(|it| fs::read_dir(it.join(NODES)).ok()).flatten();
         let chosen =
@@ -249,7 +258,8 @@ impl Agent {
         paths
     }
 
-    /// Name and id of each process that is `ackmark ROLE --config FOLDER/NAME.toml`.
+    /// Returns the name and the process id of each running node whose folder begins with `prefix`.
+    /// Nodes are recognised by their command line, `ackmark ROLE --config FOLDER/NAME.toml`.
     fn nodes(&self, prefix: &str) -> io::Result<Vec<(String, u32)>> {
         let folders = self.entries(prefix);
         let node = |entry: fs::DirEntry| {
@@ -268,7 +278,7 @@ impl Agent {
         listener.set_nonblocking(true)?;
         self.listeners.add("reachability", ACCEPT_PAUSE, move |_| {
             for (mut stream, _) in iter::from_fn(|| listener.accept().ok()) {
-                // The other side reports a failure.
+                // Ignore a failed write, which the connecting side reports as a missing greeting.
                 let _ = stream.write_all(greeting.as_bytes());
             }
         })?;
@@ -276,7 +286,8 @@ impl Agent {
     }
 }
 
-/// The prefix of the probes' files.
+/// The name of the folder for the probes' files, which is also the `prefix` that selects that
+/// folder in a request.
 pub(crate) const SCRATCH: &str = "scratch";
 
 fn nodes_use(nodes: &[(String, u32)]) -> NodesUse {
@@ -290,7 +301,8 @@ fn nodes_use(nodes: &[(String, u32)]) -> NodesUse {
     }
 }
 
-/// Why the listener that sends `greeting` is not reached at `address`, if it is not.
+/// Connects to `address` and expects to receive `greeting`. Returns the reason for a failure, or
+/// `None` on success.
 pub(crate) fn connect(address: SocketAddr, greeting: &str) -> Option<String> {
     let mut stream = match TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
         Ok(stream) => stream,

@@ -1,6 +1,7 @@
-//! The connection to a host's [`Monitor`]: a call on this host, JSON lines over ssh to another.
+//! Sends requests to a host's [`Monitor`], by a function call for this host, and as JSON lines over
+//! ssh for a remote one.
 //!
-//! [`remote`] is the driver's end of such a connection. At the other end, [`serve`] passes each
+//! [`remote`] is the harness's end of an ssh connection. On the remote host, [`serve`] passes each
 //! request to the [`agent`].
 
 pub(crate) mod agent;
@@ -21,7 +22,8 @@ use super::child::keep::{self, BEAT, Event, LOST, SIGNAL, SILENCE_MAX};
 use super::child::lease::{self, Lease};
 use crate::harness::machine::samplers::monitor::{Monitor, Request};
 
-/// How long the run's folders are kept for a driver that reconnects.
+/// How long a remote host keeps the run's folders after a lost connection, so that the harness can
+/// reconnect.
 const GRACE: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
@@ -43,15 +45,18 @@ impl Connection {
     }
 }
 
-/// The remote end: serves standard input until the driver ends it. If the connection is lost, waits
-/// until no other holds the run's `folders`, and removes them.
+/// Serves the requests on a remote host's standard input until the harness ends the session. If the
+/// connection is lost instead, waits until no other connection has a lease on the run's `folders`,
+/// and removes them.
 pub(crate) fn serve(folders: &[PathBuf]) -> io::Result<()> {
     let leases: Vec<Lease> = folders.iter().map(|it| Lease::take(it)).collect::<Result<_, _>>()?;
     let mut agent = Agent::new(folders.to_vec());
     let Err(error) = respond(&mut agent) else { return Ok(()) };
-    // The connection may still be open, and the driver waiting on it.
+    // Announce the exit, because the connection may still be open and the harness may be waiting
+    // for a response.
     let _ = writeln!(io::stdout(), "{LOST}");
-    // The ballast stays for as long as the run goes on over another connection.
+    // Keep the device monitor alive, so that its ballast files (which fill the disk) stay while the
+    // run continues over a new connection.
     let _devices = agent.into_devices();
     thread::sleep(GRACE);
     drop(leases);
@@ -66,7 +71,7 @@ fn respond(agent: &mut Agent) -> io::Result<()> {
         Ok(Event::Said(line)) => Ok(line),
         _ => Err(io::Error::other(LOST)),
     };
-    // Skips the line that would carry a node's file.
+    // Skip the first line, in which a node's connection carries its configuration file.
     next()?;
     loop {
         let line = next()?;

@@ -1,5 +1,7 @@
-//! The driver's end of the connection to a host's agent. A thread owns it, installs the program and
-//! reconnects by itself, so that the host never takes a living driver for gone.
+//! The harness's end of the ssh connection to a host's agent.
+//!
+//! A thread owns the connection, installs the program on the host, and reconnects automatically.
+//! Otherwise the host would conclude that the harness has exited, and delete the run's folders.
 
 use std::io;
 use std::path::PathBuf;
@@ -17,14 +19,15 @@ use crate::harness::deployment::hosts::HostError;
 use crate::harness::deployment::hosts::login::Login;
 use crate::runtime::measure::threads;
 
-/// Writing back a large page cache takes minutes; ssh notices a lost host much sooner.
+/// How long the agent may take to respond. Writing back a large page cache takes minutes, and ssh
+/// detects a lost host much sooner by itself.
 const TIMEOUT: Duration = Duration::from_secs(600);
 /// How often an idle connection is checked.
 const POLL: Duration = Duration::from_millis(200);
 /// After a failed attempt to connect, requests fail at once for this long.
 const BACKOFF: Duration = Duration::from_secs(1);
 
-/// Clones share the connection.
+/// A handle for sending requests to one host's agent. Clones share the connection.
 #[derive(Clone, Debug)]
 pub(crate) struct Remote {
     host: Arc<str>,
@@ -56,7 +59,8 @@ pub(crate) struct Pending {
 }
 
 impl Remote {
-    /// Connects with the first request.
+    /// Starts the thread that owns the connection. The thread connects when the first request is
+    /// sent.
     pub(in crate::harness::deployment) fn start(
         login: Login,
         executable: PathBuf,
@@ -71,32 +75,33 @@ impl Remote {
         Ok(Remote { host, messages, health })
     }
 
-    /// Does not block.
+    /// Queues `request` without blocking, and returns a handle for its response.
     pub(crate) fn send(&self, request: &HostRequest) -> Pending {
         let (sender, response) = mpsc::channel();
-        // Waiting fails if the thread has ended.
+        // Ignore the error: if the thread has ended, waiting for the response reports that.
         let _ = self.messages.send(Message::Request(json!(request).to_string(), sender));
         Pending { host: Arc::clone(&self.host), response }
     }
 
-    /// Starts to remove the run's folders. Nothing is received if that was done before.
+    /// Starts removing the run's folders from the host, and returns a channel for the result. The
+    /// channel closes without a result if the folders were removed earlier.
     pub(in crate::harness::deployment) fn close(&self) -> Receiver<Result<(), HostError>> {
         let (sender, removed) = mpsc::channel();
         let _ = self.messages.send(Message::Close(sender));
         removed
     }
 
-    /// How often the connection was lost so far.
+    /// Returns the number of times that the connection has been lost.
     pub(in crate::harness::deployment) fn losses(&self) -> usize {
         locked(&self.health).losses
     }
 
-    /// For how long the connection has been lost; zero if it is not.
+    /// Returns the time since the connection was lost, or zero if it is up.
     pub(in crate::harness::deployment) fn lost_for(&self) -> Duration {
         locked(&self.health).lost_at.map_or(Duration::ZERO, |at| at.elapsed())
     }
 
-    /// The result's warning if the connection was ever lost.
+    /// Returns a warning for the run's result if the connection was ever lost.
     pub(in crate::harness::deployment) fn warning(&self) -> Option<String> {
         let health = locked(&self.health);
         let lost = format!("the connection to the monitor on {} was lost", self.host);
@@ -115,7 +120,8 @@ impl Pending {
         self.wait_for("serve a request")
     }
 
-    /// `doing` completes "cannot …" if the host refuses.
+    /// Waits for the response and decodes it. `doing` names the operation in an error, after
+    /// "cannot".
     pub(crate) fn wait_for<T: DeserializeOwned>(self, doing: &str) -> Result<T, HostError> {
         let failed = |why: String| HostError::new(&self.host, doing, why);
         let line = self.response.recv().map_err(|_| failed("the run is over".to_owned()))??;
@@ -129,12 +135,13 @@ fn locked(health: &Mutex<Health>) -> MutexGuard<'_, Health> {
     health.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// The state of the thread. Its `ssh` ends with it.
+/// The state of the thread that owns the connection. The `ssh` process is killed when that thread
+/// ends.
 struct Owner {
     login: Login,
     executable: PathBuf,
     child: Option<Child>,
-    /// The last attempt to connect, if it failed.
+    /// The time and the error of the last attempt to connect, if it failed.
     backoff: Option<(Instant, HostError)>,
     health: Arc<Mutex<Health>>,
 }
@@ -144,7 +151,7 @@ impl Owner {
         loop {
             match messages.recv_timeout(POLL) {
                 Ok(Message::Request(line, sender)) => {
-                    // The second attempt is on a new connection.
+                    // Retry once. A failed call drops the connection, so the retry makes a new one.
                     let response = self.call(&line).or_else(|_| self.call(&line));
                     if let Err(error) = &response {
                         locked(&self.health).failure = Some(error.clone());
@@ -152,7 +159,8 @@ impl Owner {
                     let _ = sender.send(response);
                 }
                 Ok(Message::Close(sender)) => {
-                    // The agent outlives this, in case the driver does not.
+                    // Remove the folders before stopping the agent, so that the agent can still
+                    // clean up if this process dies meanwhile.
                     let removed = self.login.remove();
                     self.child = None;
                     let _ = sender.send(removed);

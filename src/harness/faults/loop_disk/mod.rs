@@ -25,13 +25,16 @@ use crate::config::log_dirs;
 use crate::kafka::types::MonotonicTime;
 use crate::runtime::measure::{clock, threads};
 
-/// EXT4_IOC_SHUTDOWN and XFS_IOC_GOINGDOWN: `_IOR('X', 125, u32)`.
+/// The ioctl that shuts a file system down. ext4 calls it `EXT4_IOC_SHUTDOWN` and XFS
+/// `XFS_IOC_GOINGDOWN`, and both define it as `_IOR('X', 125, u32)`.
 const SHUTDOWN: libc::Ioctl = 0x8004_587d_u32 as libc::Ioctl;
-/// The journal is not flushed first.
+/// The flag for the shutdown ioctl that skips flushing the file system's journal.
 const NO_LOG_FLUSH: u32 = 2;
-/// A process that was killed may keep files open until the kernel has ended its io_uring.
+/// How long unmounting is retried. A killed process may keep files open until the kernel has torn
+/// down its io_uring.
 const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The size of the trial disk, enough for a file system.
+/// The size of the disk with which `try_in` tests loop devices, in bytes. It only needs to hold an
+/// empty ext4 file system.
 const TRIED_BYTES: u64 = 16 << 20;
 const UNMOUNT_AGAIN: Duration = Duration::from_millis(5);
 
@@ -41,10 +44,10 @@ pub enum LoopDiskError {
     /// A private mount namespace could not be created.
     #[error("page-cache loss needs root: a mount namespace of its own")]
     Namespace(#[source] io::Error),
-    /// The thread for the trial could not be spawned.
+    /// The thread that tests loop devices could not be spawned.
     #[error("page-cache loss: {0}")]
     Thread(#[source] io::Error),
-    /// A program failed or is not there.
+    /// An external command failed or is not installed.
     #[error("page-cache loss: `{command}` failed: {reason}")]
     Command {
         /// The command line.
@@ -85,14 +88,14 @@ pub fn try_in(folder: &Path) -> Result<(), LoopDiskError> {
     tried
 }
 
-/// Gives the calling thread, and whatever it starts from now on, a mount namespace of its own: what
-/// is mounted there is seen nowhere else and ends with its last process.
+/// Moves the calling thread into a new, private mount namespace, which its future children inherit.
+/// Mounts made there are invisible elsewhere, and disappear with the namespace's last process.
 ///
 /// # Errors
-/// [`LoopDiskError`]: not root, or no namespaces.
+/// [`LoopDiskError`] if the process is not root, or if mount namespaces are unavailable.
 pub fn enter_mount_namespace() -> Result<(), LoopDiskError> {
-    // SAFETY: unshare takes flags and touches no memory; only this thread's view of mounts (and its
-    // working directory, which stays) is made its own.
+    // SAFETY: `unshare` takes only flags and accesses no memory. It affects only this thread, which
+    // gets its own mount table and keeps its working directory.
     let status = unsafe { libc::unshare(libc::CLONE_NEWNS) };
     if status != 0 {
         return Err(LoopDiskError::Namespace(io::Error::last_os_error()));
@@ -100,7 +103,7 @@ pub fn enter_mount_namespace() -> Result<(), LoopDiskError> {
     run("mount", &["--make-rprivate", "/"]).map(drop)
 }
 
-/// One mounted ext4 in an image file.
+/// An ext4 file system in an image file, mounted through a loop device.
 #[derive(Debug)]
 pub struct LoopDisk {
     image: PathBuf,
@@ -109,8 +112,8 @@ pub struct LoopDisk {
 }
 
 impl LoopDisk {
-    /// Makes `image` (sparse, of `size_bytes`) an ext4 and mounts it on `mount_point`, which is made.
-    /// Call [`enter_mount_namespace`] on this thread first.
+    /// Creates the sparse file `image` of `size_bytes`, formats it as ext4, creates `mount_point`
+    /// and mounts the image there. Call [`enter_mount_namespace`] on this thread first.
     ///
     /// # Errors
     /// [`LoopDiskError`].
@@ -123,7 +126,8 @@ impl LoopDisk {
             let path = path.to_owned();
             move |source| LoopDiskError::File { path, source }
         };
-        // The mount point itself may be the log directory of a Kafka that the run starts.
+        // Check only the parent, because the mount point itself may be the log directory of a Kafka
+        // broker that the run starts.
         mount_point
             .parent()
             .map_or(Ok(()), log_dirs::require_outside)
@@ -138,13 +142,13 @@ impl LoopDisk {
         Ok(disk)
     }
 
-    /// Where it is mounted.
+    /// Returns the disk's mount point.
     pub fn path(&self) -> &Path {
         &self.mount_point
     }
 
-    /// Drops what was not synced: from now on every call on a file fails until
-    /// [`LoopDisk::remount`]. Returns the time of the action.
+    /// Simulates a power cut by discarding all unsynced data, and returns the time of the cut.
+    /// Every file operation on the disk then fails until [`LoopDisk::remount`].
     ///
     /// # Errors
     /// [`LoopDiskError::File`].
@@ -173,7 +177,8 @@ impl LoopDisk {
         let shown = run("losetup", &["--find", "--show", "--direct-io=on", &text(&self.image)])?;
         let device = String::from_utf8_lossy(&shown.stdout).trim().to_owned();
         let mounted = run("mount", &["-t", "ext4", &device, &text(&self.mount_point)]);
-        // A mounted loop device is detached when it is unmounted, and an unmounted one at once.
+        // Request the detach now. The kernel defers it until the unmount if the mount succeeded,
+        // and otherwise detaches the device at once.
         let detached = run("losetup", &["--detach", &device]);
         mounted?;
         self.is_mounted = true;

@@ -14,7 +14,7 @@ fn disk() -> Option<(tempfile::TempDir, LoopDisk)> {
         eprintln!("SKIPPED: {error}");
         return None;
     }
-    // Beside the test's own program: /tmp may be a tmpfs.
+    // Create the folder beside the test executable, because /tmp may be a tmpfs.
     let program = std::env::current_exe().expect("a running program");
     let beside = program.parent().expect("a folder");
     let folder = tempfile::tempdir_in(beside).expect("a temporary folder");
@@ -49,8 +49,8 @@ fn a_cut_keeps_what_was_synced_and_nothing_that_was_not_written() {
     let left = fs::read(&path).expect("synced with its name");
     assert!(left.len() >= 10_000, "a synced record is lost: {} bytes", left.len());
     assert_eq!(left[..10_000], [1; 10_000]);
-    // The kernel may have written some of the rest by itself: a prefix, or zeros for what it had
-    // only made room for.
+    // The kernel may have written back some of the unsynced data. The file then has a prefix of
+    // that data, or zeros where only space was allocated.
     assert!(left.len() <= 20_000);
     assert!(left[10_000..].iter().all(|byte| matches!(byte, 0 | 2)), "bytes nobody wrote");
     let unsynced = fs::read(&unsynced).unwrap_or_default();

@@ -2,12 +2,12 @@
 //! link can be cut or delayed separately.
 //!
 //! A cut link passes no bytes and no new connections, and neither end is notified. Bytes in flight
-//! arrive once it is restored, as retransmitted packets would. Resets and the effect of lost ACKs
-//! on the window are not emulated.
+//! arrive once the link is restored, as retransmitted packets would. Resets and the effect of lost
+//! ACKs on the window are not emulated.
 //!
-//! A *door* is a relay port that forwards to one node. Each broker has its own door to a
-//! controller, which identifies the caller. A broker's door is shared, so there the client id of
-//! the first request does.
+//! A *door* is a relay port that forwards to one node. Each broker has its own door to each
+//! controller, so the port identifies the caller. All callers share the door to a broker, so there
+//! the relay identifies the caller by the client id in its first request.
 //!
 //! The relay also emulates the network delay between Kafka's nodes.
 
@@ -30,18 +30,22 @@ use crate::runtime::measure::{clock, threads};
 /// The relay's ports (doors) have their own loopback address, so that no outgoing connection takes
 /// one.
 const DOORS_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 200);
-/// Bytes read at a time.
+/// The most bytes that are read from a socket in one call.
 const CHUNK_BYTES: usize = 64 << 10;
-/// Chunks buffered per connection and direction before the sender gets backpressure.
+/// The most chunks that are buffered for one direction of a connection. Beyond that, the relay
+/// stops reading, which applies backpressure to the sender.
 const CHUNKS_MAX: usize = 256;
-/// What precedes the node id in a node's client id: in this program's brokers, then in Kafka's
-/// replica fetchers, Raft clients and channels to the controller.
+/// The prefixes that precede the node id in a node's client id. They belong to ackmark's brokers,
+/// and to Kafka's replica fetchers, Raft clients and broker-to-controller channels, in that order.
 const NODE_CLIENT_IDS: [&str; 4] = ["ackmark-broker-", "broker-", "raft-client-", ""];
-/// Length prefix, API key, version, correlation id, length of the client id.
+/// The size of a request up to its client id, in bytes: the length prefix, the API key, the
+/// version, the correlation id and the length of the client id.
 const HEAD_BYTES: usize = 14;
-/// No node or driver uses a longer client id.
+/// The longest client id that is read, in bytes. No node uses a longer one, so a caller that does
+/// is treated as a client.
 const CLIENT_ID_BYTES_MAX: usize = 256;
-/// The API keys that begin a connection of heartbeats: BrokerRegistration, BrokerHeartbeat.
+/// The big-endian keys of BrokerRegistration and BrokerHeartbeat. A connection whose first request
+/// has one of them is a broker's heartbeat connection.
 const HEARTBEAT_APIS: [[u8; 2]; 2] = [[0, 62], [0, 63]];
 /// The position of a request's API key, after the length prefix.
 const API_KEY: std::ops::Range<usize> = 4..6;
@@ -54,9 +58,9 @@ const BACKLOG: u32 = 1024;
 /// An endpoint of a relayed connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum End {
-    /// A broker or a controller: node ids are unique.
+    /// A broker or a controller, identified by its node id.
     Node(BrokerId),
-    /// All clients, such as the driver.
+    /// All clients together, such as the load generator's producers and consumers.
     Clients,
 }
 
@@ -68,11 +72,11 @@ pub struct LinkState {
     /// Whether a broker's heartbeat connection to a controller is blocked. It also carries the
     /// registration and ISR proposals, but not the metadata log.
     pub cuts_heartbeats: bool,
-    /// Everything arrives this much later.
+    /// The extra one-way delay of all traffic in this direction.
     pub delay: Duration,
 }
 
-/// The switches of all directed links, shared between the harness and the relay's thread.
+/// The fault state of all directed links, shared between the harness and the relay's thread.
 #[derive(Clone, Default)]
 struct Switches(Arc<Mutex<Links>>);
 
@@ -82,7 +86,8 @@ type Links = HashMap<(End, End), Switch>;
 #[derive(Default)]
 struct Switch {
     state: watch::Sender<LinkState>,
-    /// Times the delays; without a distance it has none of its own.
+    /// Schedules the delayed delivery of bytes. It adds no delay of its own unless a round-trip
+    /// time is emulated.
     link: Arc<Link>,
 }
 
@@ -101,13 +106,14 @@ struct Door {
     from: Option<End>,
     to: End,
     address: SocketAddr,
-    /// Bound and not listening: keeps the port while the door is closed.
+    /// A socket that is bound but not listening, which reserves the port while the relay refuses
+    /// connections on it.
     _reserved: TcpSocket,
-    /// Set while the door is open; dropping it closes the door.
+    /// The target address and the task that accepts connections, while the port is forwarding.
     open: Option<(SocketAddr, tokio::task::AbortHandle)>,
 }
 
-/// The relay. Dropping it closes every door and connection.
+/// The running relay. Dropping it closes all its ports and connections.
 pub struct Relay {
     /// A handle to the event loop, which runs on a thread of its own until `_running` is dropped.
     runtime: tokio::runtime::Handle,
@@ -123,7 +129,7 @@ impl std::fmt::Debug for Relay {
 }
 
 impl Relay {
-    /// Starts a relay without ports on its own thread.
+    /// Starts a relay on its own thread. The relay has no ports yet.
     ///
     /// # Errors
     /// The thread or its event loop cannot be created.
@@ -177,18 +183,19 @@ impl Relay {
         Ok(())
     }
 
-    /// Where clients reach `to` through the relay.
+    /// Returns the relay address for `to` that all callers share, if there is one.
     pub fn address(&self, to: End) -> Option<SocketAddr> {
         self.doors.iter().find(|door| door.to == to && door.from.is_none()).map(|door| door.address)
     }
 
-    /// Changes the link from `from` to `to`: the bytes that `from` sends, whichever end opened the
-    /// connection.
+    /// Applies `change` to the state of the link from `from` to `to`. The state governs the bytes
+    /// that `from` sends, no matter which end opened the connection.
     pub fn switch(&self, from: End, to: End, change: impl FnOnce(&mut LinkState)) {
         self.switches.with(from, to, |switch| switch.state.send_modify(change));
     }
 
-    /// Connections that are made between the two from now on cross `link`.
+    /// Gives future connections between `one` and `other` the emulated delay of `link`, in both
+    /// directions.
     pub(crate) fn set_link(&self, one: End, other: End, link: &Arc<Link>) {
         for (from, to) in [(one, other), (other, one)] {
             self.switches.with(from, to, |switch| switch.link = Arc::clone(link));
@@ -196,11 +203,12 @@ impl Relay {
     }
 }
 
-/// Binds with SO_REUSEPORT, so that a door's placeholder socket and its listener can share a port.
+/// Binds with `SO_REUSEPORT`, so that the socket that reserves a relay port and the listener can
+/// share that port.
 fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
     let socket = TcpSocket::new_v4()?;
-    // With port 0, SO_REUSEPORT is set after the bind, or the kernel might pick another door's
-    // port.
+    // With port 0, set `SO_REUSEPORT` only after the bind. Otherwise the kernel might pick a port
+    // that the relay already uses.
     socket.set_reuseport(address.port() != 0)?;
     socket.bind(address)?;
     socket.set_reuseport(true)?;
@@ -220,7 +228,7 @@ async fn accept(listener: TcpListener, passage: Passage) {
     loop {
         match listener.accept().await {
             Ok((stream, _)) => drop(tokio::spawn(carry(stream, passage.clone()))),
-            // File descriptors may have run out.
+            // File descriptors may have run out, so wait before accepting again.
             Err(_) => sleep(DIAL_AGAIN).await,
         }
     }
@@ -286,8 +294,8 @@ async fn dial(target: SocketAddr) -> Option<TcpStream> {
     None
 }
 
-/// Carries one direction until it ends. Chunks wait in `queue` until they are due and the link is
-/// not cut.
+/// Forwards one direction of a connection until it closes. Each chunk is queued until its delay has
+/// passed and the link is not cut.
 async fn pump(
     mut reads: OwnedReadHalf,
     mut writes: OwnedWriteHalf,
@@ -318,7 +326,8 @@ async fn pump(
                 if slept.is_err() || writes.write_all(&bytes).await.is_err() {
                     return;
                 }
-                // After the write, which a direct connection would not need.
+                // Record the arrival after the write, so that the measured delay includes the
+                // relay's own write, which a direct connection would not need.
                 link.arrive(hold, clock::now());
             }
             read = reads.read(&mut buffer), if !is_cut && !has_ended && queue.len() < CHUNKS_MAX => {

@@ -1,4 +1,4 @@
-//! The relay between echoing servers and clients of this process.
+//! Tests the relay with echo servers and clients in the test process.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpListener as Listener;
@@ -10,12 +10,12 @@ use crate::runtime::measure::delay::{Delay, Holds, Setting};
 
 const BROKER_1: End = End::Node(BrokerId(1));
 const BROKER_2: End = End::Node(BrokerId(2));
-/// Longer than anything here takes.
+/// A timeout that no operation in these tests should reach.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// Long enough that bytes which can pass have passed.
+/// How long a test waits before it concludes that the relay is holding bytes back.
 const QUIET: Duration = Duration::from_millis(100);
 
-/// A server that sends back what it gets.
+/// Starts an echo server and returns its address.
 fn echo() -> SocketAddr {
     let listener = Listener::bind("127.0.0.1:0").expect("a port");
     let address = listener.local_addr().expect("bound");
@@ -42,7 +42,7 @@ fn relay() -> (Relay, SocketAddr) {
     (relay, door)
 }
 
-/// The head of a request from `client_id`.
+/// Returns the bytes of a request header with `client_id`.
 fn head(client_id: &str) -> Vec<u8> {
     let mut head = vec![0; 12];
     head.extend((client_id.len() as i16).to_be_bytes());
@@ -50,7 +50,7 @@ fn head(client_id: &str) -> Vec<u8> {
     head
 }
 
-/// A connection whose first request was answered.
+/// Connects through the relay port `door`, sends a request header and waits for its echo.
 fn call(door: SocketAddr, client_id: &str) -> Stream {
     let mut stream = Stream::connect(door).expect("an open door");
     stream.set_read_timeout(Some(TIMEOUT)).expect("set");
@@ -65,7 +65,7 @@ fn send(stream: &mut Stream, bytes: &[u8]) {
     assert_eq!(back, bytes);
 }
 
-/// Whether nothing arrives while bytes that can pass would have.
+/// Whether nothing arrives on `stream` within `QUIET`.
 fn is_silent(stream: &mut Stream) -> bool {
     stream.set_read_timeout(Some(QUIET)).expect("set");
     let read = stream.read_exact(&mut [0]);

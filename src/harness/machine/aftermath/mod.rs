@@ -1,8 +1,9 @@
-//! Keeps what one measurement frees from disturbing the next.
+//! Waits between measurements until the disk stalls caused by freeing files or memory are over.
 //!
-//! A drive may stall while it discards deleted files, and a virtual one while its hypervisor takes
-//! freed memory back. Whoever frees either says so with [`note`], and [`rest`] waits until small
-//! writes show that the stalls are over. The account is the process's, as all its runs share a machine.
+//! A disk may stall while it discards deleted files, and a virtual disk may stall while its
+//! hypervisor reclaims freed memory. Code that frees either calls [`note`]. [`rest`] then cools
+//! down until small writes show that the stalls have ended. The state is global, because all runs
+//! of a process share one machine.
 
 mod quiet;
 
@@ -21,42 +22,50 @@ use super::probes::scratch::trial_path;
 use super::text;
 use crate::config::host_limits;
 
-/// Freeing less needs no rest. Derived: a GiB stalls a virtual disk for 200 ms, and so this much for
-/// about the shortest stall that a rest can see.
+/// The least amount of freed files or memory that requires a cool-down, in bytes. Freeing 1 GiB
+/// stalls a virtual disk for 200 ms, so this amount causes about the shortest stall that a
+/// cool-down detects.
 const DISTURBING_BYTES: u64 = 128 << 20;
-/// Cited: Linux reports freed pages in bursts that are 2 s apart. A longer quiet time follows the last.
+/// The stall-free time that ends a cool-down under free page reporting. Linux reports freed pages
+/// in bursts 2 s apart, so a longer gap means that the last burst is over.
 const QUIET_WITH_REPORTING: Duration = Duration::from_millis(2_200);
-/// Discards begin with the sync that follows a deletion. The value is a convention.
+/// The stall-free time that ends a cool-down without free page reporting. It can be short because
+/// discards begin with the sync that follows a deletion. The value is a convention.
 const QUIET: Duration = Duration::from_millis(500);
-/// A drive that still stalls so long after an event does that by itself. The value is a convention.
+/// The longest time after files or memory were freed for which a cool-down waits. Later stalls are
+/// attributed to the disk itself. The value is a convention.
 pub(crate) const REST_MAX: Duration = Duration::from_secs(15);
 const WRITE_INTERVAL: Duration = Duration::from_millis(25);
-/// Files stay in the page cache while the free memory would hold them so many times over.
+/// Logs may stay in the page cache if the free memory is at least this multiple of their size.
 const SPARE_MEMORY_FACTOR: u64 = 3;
 
-/// When a disturbing amount was last freed, unless a rest has seen the end of its stalls.
+/// The time at which at least `DISTURBING_BYTES` were last freed, or `None` if a cool-down has
+/// since seen the stalls end.
 static FREED_AT: Mutex<Option<Instant>> = Mutex::new(None);
 
 fn freed_at() -> MutexGuard<'static, Option<Instant>> {
     FREED_AT.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Files or memory of this size have just been freed.
+/// Records that `bytes` of files or memory were just freed, so that a cool-down follows if the
+/// amount is large.
 pub(crate) fn note(bytes: u64) {
     if bytes >= DISTURBING_BYTES {
         *freed_at() = Some(Instant::now());
     }
 }
 
-/// The length of the files below `folder` that can be read.
+/// Returns the total size of the readable files below `folder`, in bytes.
 pub(crate) fn file_bytes(folder: &Path) -> u64 {
     let mut bytes = 0;
     let _ = for_each_file(folder, &mut |file| file.metadata().map(|it| bytes += it.len()));
     bytes
 }
 
-/// Drops the buffered logs below `folders` from the page cache. Where that would stall the disk and
-/// give the next load faster memory than this one had, they stay as long as memory is ample.
+/// Drops the logs below `folders` from the page cache.
+///
+/// Large logs stay cached if the hypervisor reclaims free pages and memory is ample. Dropping them
+/// would then stall the disk, and would give the next load faster memory than this one had.
 pub(crate) fn release_cache(folders: &[impl AsRef<Path>]) {
     let bytes: u64 = folders.iter().map(|folder| file_bytes(folder.as_ref())).sum();
     let is_ample = || unlimited_free_bytes() >= Some(SPARE_MEMORY_FACTOR * bytes);
@@ -64,13 +73,14 @@ pub(crate) fn release_cache(folders: &[impl AsRef<Path>]) {
         return;
     }
     for folder in folders {
-        // This is only a hint to the kernel.
+        // Ignore errors, since eviction is only a hint to the kernel.
         let _ = evict(folder.as_ref());
     }
     note(bytes);
 }
 
-/// The machine's free memory; `None` if this process may use only a part of the machine's.
+/// Returns the machine's free memory in bytes, or `None` if a limit restricts this process to less
+/// than the machine's memory.
 fn unlimited_free_bytes() -> Option<u64> {
     let meminfo = text::read("/proc/meminfo")?;
     let bytes = |key| {
@@ -80,23 +90,28 @@ fn unlimited_free_bytes() -> Option<u64> {
     bytes("MemFree").filter(|_| host_limits::memory_bytes() >= bytes("MemTotal"))
 }
 
-/// How long a drive must not stall before a rest ends. Other hosts may have any hypervisor.
+/// Returns how long a disk must be free of stalls for a cool-down to end. A remote host gets the
+/// longer time, because its hypervisor is unknown.
 pub(crate) fn quiet_time(is_remote: bool) -> Duration {
     if is_remote || reports_free_pages() { QUIET_WITH_REPORTING } else { QUIET }
 }
 
-/// If much was freed, waits for at most `allowed` until the drives of `directories` are quiet, and
-/// returns how long that took. Without directories, as for other hosts, it waits for one quiet time.
+/// Cools down after a large amount of files or memory was freed, and returns the time spent.
+///
+/// Waits until small synced writes in `directories` no longer stall, but at most for `allowed`.
+/// With no directories, as for remote hosts, nothing can be observed, and the wait lasts for
+/// `quiet_time`.
 pub(crate) fn rest(directories: &[&Path], allowed: Duration, stop: &AtomicBool) -> Duration {
     let Some(freed) = *freed_at() else { return Duration::ZERO };
     let quiet = quiet_time(directories.is_empty());
     let allowed = allowed.min(REST_MAX.saturating_sub(freed.elapsed()));
-    // A shorter rest would end just as the stalls begin.
+    // Skip the cool-down, because one that is shorter than the quiet time would end just as the
+    // stalls begin.
     if allowed < quiet {
         return Duration::ZERO;
     }
     let began = Instant::now();
-    // The load that follows reports a directory that takes no writes.
+    // Skip a directory that cannot be written. The next load reports that error.
     let files = Vec::from_iter(directories.iter().filter_map(|it| unnamed_file(it).ok()));
     let mut writes = Writes::default();
     while began.elapsed() < allowed && !stop.load(Ordering::Relaxed) {
@@ -114,7 +129,8 @@ pub(crate) fn rest(directories: &[&Path], allowed: Duration, stop: &AtomicBool) 
     began.elapsed()
 }
 
-/// As [`rest`], after a deletion that has not been synced. Its discards begin only with that sync.
+/// Cools down like [`rest`] after an unsynced deletion. Syncs the file systems first, because the
+/// discards begin only with that sync.
 pub(crate) fn rest_after_deletion(directories: &[&Path], allowed: Duration, stop: &AtomicBool) {
     if freed_at().is_some() && allowed >= quiet_time(false) && !stop.load(Ordering::Relaxed) {
         directories.iter().for_each(|directory| _ = write_back(directory));

@@ -1,15 +1,15 @@
-//! Decides from the times of small synced writes when a drive has stopped stalling.
+//! Decides from the latencies of small synced writes when a disk has stopped stalling.
 
 use std::time::Duration;
 
-/// A write has stalled if it took this long, and so many times as long as the median write. Both are
-/// conventions.
+/// A write counts as a stall if it takes longer than both this time and `STALL_FACTOR` times the
+/// median write. Both values are conventions.
 const STALL_MIN: Duration = Duration::from_millis(20);
 const STALL_FACTOR: u32 = 10;
 
 #[derive(Default)]
 pub(super) struct Writes {
-    /// When each ended, counted from the start of the rest, and how long it took.
+    /// Each write's end time, measured from the start of the cool-down, and its latency.
     timed: Vec<(Duration, Duration)>,
 }
 
@@ -18,9 +18,11 @@ impl Writes {
         self.timed.push((ended, took));
     }
 
-    /// The time from the last stall to the last write.
+    /// Returns the time from the end of the last stall, or from the start if there was none, to the
+    /// end of the last write.
     pub(super) fn quiet_for(&self) -> Duration {
-        // A lone write is its own median, however long it took.
+        // Require three writes, because a lone write is its own median and could never count as a
+        // stall.
         let [_, _, .., (now, _)] = self.timed[..] else { return Duration::ZERO };
         let mut times = Vec::from_iter(self.timed.iter().map(|(_, took)| *took));
         let (_, median, _) = times.select_nth_unstable((self.timed.len() - 1) / 2);

@@ -1,8 +1,9 @@
-//! The least that `acks=all` costs: a leader and two followers that only receive, append to the page
-//! cache and forward. There is no protocol, checksum or index. An acknowledgement is the number of
-//! bytes appended so far.
+//! Measures a lower bound on the cost of `acks=all`, with a leader and two followers that only
+//! receive bytes, append them to the page cache and forward them.
 //!
-//! The three are forked processes, because waking a broker also changes the address space.
+//! There is no protocol, checksum or index, and an acknowledgement is just the number of bytes
+//! appended so far. The three are separate processes, because waking a real broker also switches
+//! the address space.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -17,33 +18,35 @@ use serde::Serialize;
 use crate::runtime::measure::clock;
 use crate::runtime::measure::histogram::LatencyHistogram;
 
-/// What one read takes at most.
+/// The most bytes that one read from a socket returns.
 const READ_BYTES_MAX: usize = 1 << 20;
-/// Requests in flight without a rate.
+/// The number of requests that are kept in flight when the load has no fixed rate.
 const WINDOW: usize = 32;
-/// A relay that acknowledges nothing for so long has failed.
+/// How long the client waits for an acknowledgement before it fails with a timeout.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
-/// What the client sends.
+/// The load that the client sends to the leader.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Load {
-    /// At least 1.
+    /// The size of each request in bytes, which must be at least 1.
     pub(crate) request_bytes: usize,
-    /// Requests per second; `None` keeps the window full.
+    /// The requests per second. With `None`, the client keeps `WINDOW` requests in flight.
     pub(crate) rate: Option<u32>,
     pub(crate) duration: Duration,
 }
 
-/// What the requests of one run cost.
+/// The throughput, CPU cost and latency measured in one run.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(crate) struct Cost {
     requests: u64,
     requests_per_s: f64,
-    /// Of leader and followers together.
+    /// The CPU time of the leader and both followers together, in microseconds per request.
     cpu_us_per_request: f64,
-    /// Over all three logs; absent if the kernel does not count a process's writes.
+    /// The mean number of requests in one append, over all three logs. Absent if the kernel does
+    /// not count a process's write calls.
     requests_per_append: Option<f64>,
-    /// From the intended send time.
+    /// The median latency from a request's intended send time to its acknowledgement, in
+    /// microseconds.
     p50_us: f64,
 }
 
@@ -60,7 +63,8 @@ pub(crate) fn run(directory: &Path, load: Load) -> io::Result<Cost> {
     let ((to_leader, to_client), log) = (connection()?, log("leader")?);
     let peers = [&followers[0], &followers[1], &to_client];
     servers.push(Server::fork(|| lead(peers, &log, load.request_bytes as u64, &mut buffer))?);
-    // A server that ends must close its connections for good.
+    // Close this process's copies of the leader's sockets, so that its peers see the connections
+    // close if the leader exits.
     drop((followers, to_client));
 
     let began = clock::now();
@@ -98,7 +102,8 @@ fn follow(mut leader: &TcpStream, mut log: &File, buffer: &mut [u8]) -> io::Resu
     }
 }
 
-/// `peers` are the followers, then the client.
+/// Runs the leader's loop, which forwards and appends the client's bytes, and acknowledges the
+/// requests that both followers have. `peers` holds the two followers, followed by the client.
 fn lead(
     peers: [&TcpStream; 3],
     mut log: &File,
@@ -141,7 +146,8 @@ fn produce(mut leader: &TcpStream, load: Load) -> io::Result<LatencyHistogram> {
         };
         let due = due.filter(|due| *due < end);
         if let Some(due) = due.filter(|due| *due <= now) {
-            // Like the driver, it fills its window in one call, so that both sides batch alike.
+            // Fill the window with one write, as the load generator does, so that this reference
+            // and the brokers see the same batching.
             let count = if load.rate.is_some() { 1 } else { WINDOW - in_flight.len() };
             leader.write_all(&requests[..count * load.request_bytes])?;
             in_flight.extend(std::iter::repeat_n(due, count));
@@ -198,11 +204,12 @@ fn wait_until_readable<const N: usize>(
     Ok(polls.map(|poll| poll.revents != 0))
 }
 
-/// A forked process; killed when dropped.
+/// A forked leader or follower process, which is killed on drop.
 struct Server(libc::pid_t);
 
 impl Server {
-    /// `serve` must neither allocate nor lock.
+    /// Forks a child that runs `serve`. As the parent may have other threads, `serve` must neither
+    /// allocate nor take a lock.
     fn fork(serve: impl FnOnce() -> io::Result<()>) -> io::Result<Server> {
         // SAFETY: the child makes only async-signal-safe calls, on memory allocated before.
         match unsafe { libc::fork() } {
@@ -218,7 +225,8 @@ impl Server {
         }
     }
 
-    /// Its calls of write(2). Sockets are written with send(2), which is not counted.
+    /// Returns the number of appends, which is the process's count of write(2) calls. Sockets are
+    /// written with send(2), which the count excludes.
     fn appends(&self) -> Option<u64> {
         let counts = std::fs::read_to_string(format!("/proc/{}/io", self.0)).ok()?;
         counts.lines().find_map(|line| line.strip_prefix("syscw: "))?.parse().ok()

@@ -1,8 +1,9 @@
-//! A paced load without brokers: each replica is a thread that appends what is due, and syncs it.
+//! Measures the write latency of a fixed-rate load without brokers. Each replica is a thread that
+//! appends the records that are due, and syncs them.
 //!
-//! A record counts once every replica has it, and its latency runs from its due time. All replicas
-//! sync at the same instant, while the brokers' syncs are spread in time. The result is therefore a
-//! reference for an `acks=all` write, and not a part of its latency.
+//! A record's latency runs from its scheduled time until every replica has stored it. All replicas
+//! sync at the same instant, whereas brokers' syncs are spread in time. The result is therefore a
+//! reference for an `acks=all` write, and not a component of its latency.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -25,17 +26,18 @@ const LEAD: Duration = Duration::from_millis(2);
 pub(crate) struct BareLoad {
     #[serde(with = "by_name")]
     pub(crate) mode: DurabilityMode,
-    /// Writers per replica, which divide the rate among them.
+    /// The number of writer threads for each replica. They divide the rate equally.
     pub(crate) shards: u32,
     pub(crate) records_per_s: u32,
     pub(crate) record_bytes: u64,
-    /// How long the oldest record of a write waits for more.
+    /// How long a write is delayed after its oldest record is due, so that more records can join
+    /// it.
     pub(crate) linger: Duration,
     pub(crate) warmup: Duration,
     pub(crate) duration: Duration,
 }
 
-/// A completed write: how many records are stored now, and the nanoseconds since the start.
+/// A completed write, as the number of records stored so far and the nanoseconds since the start.
 type Commit = (u64, u64);
 
 /// The writes of one replica, by shard.
@@ -43,7 +45,8 @@ type Commit = (u64, u64);
 pub(crate) struct ReplicaWrites(Vec<Vec<Commit>>);
 
 impl BareLoad {
-    /// Runs it with a replica in each of `folders`. The files stay there.
+    /// Runs the load with one replica in each of `folders`, and returns the replicas' writes. The
+    /// files are not removed.
     pub(crate) fn run(&self, folders: &[PathBuf]) -> io::Result<Vec<ReplicaWrites>> {
         let all = folders.iter().flat_map(|folder| (0..self.shards).map(move |_| folder));
         let files: Vec<PatternFile> = all.map(|it| self.create(it)).collect::<Result<_, _>>()?;
@@ -64,7 +67,8 @@ impl BareLoad {
         Ok(commits.chunks(self.shards as usize).map(|it| ReplicaWrites(it.to_vec())).collect())
     }
 
-    /// Replicas may be of different hosts: each is timed from its own start.
+    /// Computes the records' latencies from the writes of all `replicas`. The replicas may have run
+    /// on different hosts, since each one's times are relative to its own start.
     pub(crate) fn latency(&self, replicas: &[ReplicaWrites]) -> LatencyHistogram {
         let mut latency = LatencyHistogram::new();
         for shard in 0..self.shards as usize {
@@ -96,7 +100,7 @@ impl BareLoad {
         PatternFile::create(Pattern {
             path: folder.join(uuid::Uuid::new_v4().to_string()),
             mode: self.mode,
-            // The brokers' defaults.
+            // Prepare the file as brokers do by default.
             preparation: match self.mode.is_synced() {
                 true => Preparation::Fallocate,
                 false => Preparation::Growing,
@@ -107,7 +111,7 @@ impl BareLoad {
     }
 
     fn write(&self, mut file: PatternFile, start: MonotonicTime) -> io::Result<Vec<Commit>> {
-        // Where the kernel refuses, this writer's timers are as late as the driver's.
+        // Ignore a failure, which would leave the load generator's timers equally imprecise.
         let _ = clock::use_finest_timers();
         let all = self.due_within(self.warmup + self.duration);
         let block_bytes = if self.mode.is_direct() { BLOCK_BYTES } else { 1 };
@@ -122,7 +126,8 @@ impl BareLoad {
         Ok(commits)
     }
 
-    /// Counts the records after the warm-up, each at the commit of its slowest replica.
+    /// Adds the latency of each record after the warm-up to `into`. A record is complete when the
+    /// slowest replica has committed it.
     fn record(&self, replicas: &[&[Commit]], into: &mut LatencyHistogram) {
         let mut from = self.due_within(self.warmup) - 1;
         loop {
@@ -141,7 +146,8 @@ impl BareLoad {
     }
 }
 
-/// The modes without parameters.
+/// Serialises a durability mode by its name. Only the modes that have no parameters can be read
+/// back.
 pub(crate) mod by_name {
     use serde::de::Error;
     use serde::{Deserialize, Deserializer, Serializer};

@@ -3,7 +3,8 @@
 use crate::harness::machine::text::field;
 
 const ARM: &str = "0x41";
-/// Names are part of a machine's identity, so adding one would split the history of its users.
+/// The implementer number, part number and name of each known core. The name is part of a machine's
+/// identity, so adding a row would split the benchmark history of machines with that core.
 const PARTS: [(&str, &str, &str); 10] = [
     (ARM, "0xd03", "Cortex-A53"),
     (ARM, "0xd05", "Cortex-A55"),
@@ -17,7 +18,8 @@ const PARTS: [(&str, &str, &str); 10] = [
     ("0xc0", "0xac3", "AmpereOne"),
 ];
 
-/// Names each kind of core once.
+/// Returns the names of the distinct core types in `cpuinfo`, joined by ` + `, or `None` if it
+/// describes no ARM CPU.
 pub(super) fn model(cpuinfo: &str) -> Option<String> {
     let mut names = Vec::from_iter(cpuinfo.split("\n\n").filter_map(name));
     names.sort();

@@ -1,10 +1,12 @@
-//! Machines for tests, read from sysfs trees that are laid out as Linux numbers their CPUs.
+//! Example CPU topologies for tests. Each is read from a fake sysfs tree that numbers the CPUs as
+//! Linux does.
 
 use super::topology::Topology;
 use crate::harness::machine::tests::sysfs_tree;
 use crate::kafka::types::cpu_list;
 
-/// `core` gives the NUMA node and the SMT siblings of each `allowed` CPU.
+/// Builds a fake sysfs tree and reads its topology. `core` returns the NUMA node and the SMT
+/// siblings of each `allowed` CPU, and `more` lists additional files.
 fn read(allowed: &str, core: impl Fn(usize) -> (usize, String), more: &str) -> Topology {
     let (cpus, mut listing) = (cpu_list::parse(allowed), String::new());
     for &cpu in &cpus {
@@ -34,7 +36,8 @@ pub(crate) fn laptop(fast: usize) -> Topology {
     read(&format!("0-{last}"), core, &more)
 }
 
-/// Two sockets with SMT. The second threads of all cores follow the first ones.
+/// A two-socket topology with `cores` cores in total and SMT. The first hardware threads of all
+/// cores are numbered before the second ones.
 pub(crate) fn server(cores: usize) -> Topology {
     let core = |cpu: usize| {
         let first = cpu % cores;
@@ -43,12 +46,12 @@ pub(crate) fn server(cores: usize) -> Topology {
     read(&format!("0-{}", 2 * cores - 1), core, "")
 }
 
-/// One socket without SMT.
+/// A single-socket topology with `cores` cores and no SMT.
 pub(crate) fn graviton(cores: usize) -> Topology {
     read(&format!("0-{}", cores - 1), single, "")
 }
 
-/// Four fast ARM cores and four slow ones.
+/// A topology of four fast ARM cores and four slow ones.
 pub(in crate::harness::machine) fn big_little() -> Topology {
     let line = |cpu| {
         format!("devices/system/cpu/cpu{cpu}/cpu_capacity = {}", if cpu < 4 { 1024 } else { 414 })
@@ -56,7 +59,8 @@ pub(in crate::harness::machine) fn big_little() -> Topology {
     read("0-7", single, &Vec::from_iter((0..8).map(line)).join("\n"))
 }
 
-/// Booted with `isolcpus=2-13`.
+/// The topology of a machine booted with `isolcpus=2-13`, as seen by a process that may run on the
+/// CPUs `allowed`.
 pub(crate) fn isolated(allowed: &str) -> Topology {
     read(allowed, single, "devices/system/cpu/isolated = 2-13")
 }

@@ -1,10 +1,11 @@
-//! Whether this is a virtual machine. x86 has a CPU flag; elsewhere only the firmware reports it.
+//! Detects whether this is a virtual machine. On x86 a CPU flag shows that, and on other
+//! architectures only the firmware does.
 
 use std::path::Path;
 
 use crate::harness::machine::text::{self, field};
 
-/// Parts of the SMBIOS vendor and product names that hypervisors set.
+/// Substrings of the SMBIOS vendor and product names that identify a hypervisor.
 const VIRTUAL_PRODUCTS: [&str; 14] = [
     "Alibaba Cloud ECS",
     "Amazon EC2",
@@ -22,8 +23,8 @@ const VIRTUAL_PRODUCTS: [&str; 14] = [
     "vServer",
 ];
 
-/// Returns `None` without evidence either way: a hypervisor need not announce itself in the
-/// firmware.
+/// Whether this is a virtual machine. Returns `None` if there is no evidence either way, since a
+/// hypervisor need not announce itself in the firmware.
 pub(super) fn detect(cpuinfo: &str, sysfs: &Path) -> Option<bool> {
     if let Some(flags) = field(cpuinfo, "flags") {
         return Some(flags.split_whitespace().any(|flag| flag == "hypervisor"));
@@ -31,7 +32,8 @@ pub(super) fn detect(cpuinfo: &str, sysfs: &Path) -> Option<bool> {
     let read = |path: &str| text::read(sysfs.join(path)).unwrap_or_default();
     let tree = |path: &str| read(&format!("firmware/devicetree/base/{path}"));
     let product = ["class/dmi/id/sys_vendor", "class/dmi/id/product_name"].map(read).join(" ");
-    // EC2's bare-metal instance types, such as `c7g.metal`.
+    // EC2's bare-metal instance types, such as `c7g.metal`, have the same vendor name as its
+    // virtual ones.
     if product.contains(".metal") {
         return Some(false);
     }
@@ -39,7 +41,7 @@ pub(super) fn detect(cpuinfo: &str, sysfs: &Path) -> Option<bool> {
         || !read("hypervisor/type").is_empty()
         || !tree("hypervisor/compatible").is_empty()
         || tree("compatible").contains("dummy-virt")
-        // CPUs are switched on and off by hypervisor calls.
+        // The PSCI method `hvc` means that CPUs are powered on and off through hypervisor calls.
         || tree("psci/method").starts_with("hvc");
     is_virtual.then_some(true)
 }

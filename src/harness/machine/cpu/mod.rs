@@ -1,4 +1,5 @@
-//! The processors: their model, the ones this process may use, and whether they are virtual.
+//! Reads the facts about the CPUs: their model, which of them this process may use, and whether
+//! they are virtual.
 
 mod arm;
 #[cfg(test)]
@@ -16,23 +17,23 @@ use super::text::{self, field, list_count};
 /// Facts about the processors; `None` means the host does not report the fact.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CpuFacts {
-    /// Model name of the first CPU.
+    /// The model name of the first CPU.
     pub model: Option<String>,
-    /// Microcode revision of the first CPU.
+    /// The microcode revision of the first CPU.
     pub microcode: Option<String>,
-    /// CPUs online.
+    /// The number of online logical CPUs.
     pub online_count: Option<usize>,
-    /// CPUs this process may run on, as a list such as `0-3,8`.
+    /// The CPUs that this process may run on, as a list such as `0-3,8`.
     pub allowed: Option<String>,
     /// How many CPUs this process may run on.
     pub allowed_count: Option<usize>,
-    /// NUMA nodes online.
+    /// The number of online NUMA nodes.
     pub numa_node_count: Option<usize>,
-    /// Whether two CPUs share a core.
+    /// Whether simultaneous multithreading (SMT) is active, so that logical CPUs share a core.
     pub smt_active: Option<bool>,
-    /// Frequency governor of CPU 0.
+    /// The frequency governor of CPU 0.
     pub governor: Option<String>,
-    /// Whether the CPU or the firmware says that a hypervisor runs below.
+    /// Whether the CPU flags or the firmware show that this is a virtual machine.
     pub hypervisor: Option<bool>,
 }
 
@@ -62,7 +63,7 @@ impl CpuFacts {
         }
     }
 
-    /// The same facts as a JSON object.
+    /// Returns the facts as a JSON object.
     pub fn to_json(&self) -> Value {
         json!({
             "model": text::json(self.model.clone()),

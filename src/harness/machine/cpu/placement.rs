@@ -1,8 +1,9 @@
-//! Which CPUs each process gets under `pin = true`.
+//! Assigns CPUs to the processes of a run under `pin = true`.
 //!
-//! With enough cores, no two of brokers, controllers and driver share one. A broker gets whole cores,
-//! within one NUMA node where it fits; its helper threads run on the shards' SMT siblings. The others
-//! get one hardware thread of each core. With too few cores, hardware threads are dealt out evenly.
+//! With enough cores, each broker, the controllers and the load generator get separate cores. A
+//! broker gets whole cores, within one NUMA node if they fit, and its helper threads run on its
+//! shards' SMT siblings. The controllers and the load generator get one hardware thread of each of
+//! their cores. With too few cores, hardware threads are assigned round-robin.
 
 use std::io;
 
@@ -10,23 +11,26 @@ use super::topology::{Confinement, Core, allowed_cores};
 use crate::kafka::types::cpu_list;
 use crate::runtime::engine::affinity;
 
-/// CPU numbers by process; all empty if nothing is pinned.
+/// The CPUs assigned to each process. All lists are empty if nothing is pinned.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Placement {
     pub(crate) driver: Vec<usize>,
-    /// Shared by all controllers.
+    /// The CPUs that all controllers share.
     pub(crate) controllers: Vec<usize>,
     brokers: Vec<Vec<usize>>,
 }
 
 impl Placement {
-    /// One per shard, one for the controllers and one for the driver.
+    /// Returns the number of cores needed for exclusive placement: one for each shard, one for the
+    /// controllers and one for the load generator.
     pub(crate) fn cores_needed(brokers: usize, shards: usize) -> usize {
         brokers * shards + 2
     }
 
-    /// `cores` are ordered by NUMA node. Cores that no shard needs go to the driver first, up to
-    /// two for each of its producer `threads`: the second is for a consumer thread.
+    /// Divides `cores`, which must be ordered by NUMA node, among the processes.
+    ///
+    /// Cores that no shard needs go to the load generator first. It gets up to two for each of its
+    /// producer `threads`, the second being for a consumer thread.
     pub(crate) fn plan(cores: &[Core], brokers: usize, shards: usize, threads: usize) -> Placement {
         if cores.len() < Placement::cores_needed(brokers, shards) {
             return Placement::shared(cores, brokers, shards, threads);
@@ -37,7 +41,8 @@ impl Placement {
             .into_iter()
             .map(|wanted| Vec::from_iter(cores.iter().filter(|it| wanted(it)).cloned()));
         let pool = pools.find(|it| it.len() >= brokers * shards).unwrap_or_else(|| cores.to_vec());
-        // The driver times every request, so it comes before a broker's spare cores.
+        // The load generator times every request, so reserve its cores before giving spare ones to
+        // the brokers.
         let fast = cores.iter().filter(|it| !it.is_slow).count().max(pool.len());
         let most = (fast.saturating_sub(1 + 2 * threads).min(pool.len()) / brokers).max(shards);
         // Brokers take cores from the end: CPU 0 tends to serve interrupts and housekeeping.
@@ -59,7 +64,8 @@ impl Placement {
         }
     }
 
-    /// Names each process and its CPUs, which a broker divides between shards and helper threads.
+    /// Returns each process's name with a description of its CPUs. A broker's description separates
+    /// the CPUs of its shards from those of its helper threads.
     pub(crate) fn roles(&self, cores: &[Core], shards: usize) -> Vec<(String, String)> {
         let core_of = |cpu| cores.iter().position(|it| it.cpus.contains(&cpu)).unwrap_or(cpu);
         let mut roles = Vec::new();
@@ -82,15 +88,16 @@ impl Placement {
         Placement { brokers, driver: take(threads.min(cpus.len())), controllers: take(1) }
     }
 
-    /// On a host without the driver, confines the caller to the CPUs of the `broker` at that index,
-    /// or else to the controllers'.
+    /// Pins the calling thread on a remote host, where no load generator runs. The thread gets the
+    /// CPUs of the broker with the index `broker`, or CPUs for the controllers if that is `None`.
     pub(crate) fn confine_remote(
         broker: Option<usize>,
         brokers: usize,
         shards: usize,
     ) -> io::Result<Option<Confinement>> {
         let plan = Placement::plan(&allowed_cores()?, brokers.max(1), shards.max(1), 1);
-        // The driver's CPUs are the first that the brokers leave.
+        // The controllers get the CPUs that the plan reserves for the load generator, which does
+        // not run on this host.
         Confinement::to(broker.map_or(&plan.driver[..], |index| plan.broker(index)))
     }
 
@@ -119,7 +126,7 @@ mod tests {
 
     #[test]
     fn each_kind_of_machine_is_divided_by_its_cores() {
-        // The first broker, the controller and the driver.
+        // The expected CPUs are those of the first broker, the controller and the load generator.
         for (topology, shards, threads, expected) in [
             (laptop(4), 1, 1, ["shards 6, helpers 7", "8", "0,9-15"]),
             (big_little(), 1, 1, ["shards 3, helpers 3", "4", "0,5-7"]),
@@ -135,7 +142,8 @@ mod tests {
         }
     }
 
-    /// Core `n` has the CPUs `2n` and `2n + 1`.
+    /// Returns the cores of a machine with `nodes` NUMA nodes of `each` cores. Core `n` has the
+    /// CPUs `2n` and `2n + 1`.
     fn machine(nodes: usize, each: usize) -> Vec<Core> {
         let core =
             |n| Core { numa_node: n / each, cpus: vec![2 * n, 2 * n + 1], ..Core::default() };

@@ -14,21 +14,23 @@ use crate::kafka::types::cpu_list;
 use crate::runtime::engine::affinity;
 use crate::runtime::measure::warning::{Severity, Warning};
 
-/// A core with less than this share of the largest capacity is an efficiency core. Cores of one
-/// kind differ by a few percent.
+/// A core whose `cpu_capacity` is below this percentage of the largest one is an efficiency core.
+/// Cores of the same type differ by only a few percent.
 const EFFICIENCY_CAPACITY_PERCENT: u64 = 75;
-/// Waking from an idle state shows in a latency if it may take as long as a replicated write does.
+/// The exit latency, in microseconds, at or above which an idle state causes a warning. A wake-up
+/// then takes about as long as a replicated write, and so affects the measured latency.
 const DEEP_IDLE_US: u64 = 100;
 
 /// One physical core.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Core {
     pub(crate) numa_node: usize,
-    /// Its allowed hardware threads, ascending; at least one.
+    /// The core's hardware threads that this process may use, in ascending order. There is at least
+    /// one.
     pub(crate) cpus: Vec<usize>,
-    /// Whether it is an efficiency core of a hybrid CPU.
+    /// Whether this is an efficiency core of a hybrid CPU.
     pub(crate) is_slow: bool,
-    /// Whether `isolcpus` keeps the scheduler from moving threads to and from it.
+    /// Whether `isolcpus` excludes this core from the scheduler's load balancing.
     pub(crate) is_isolated: bool,
 }
 
@@ -38,7 +40,7 @@ struct IdleState {
     exit_latency_us: u64,
 }
 
-/// The processors as placement and sizing see them.
+/// The CPU topology, as needed to pin processes and to size a cluster.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Topology {
     /// The usable cores, ordered by NUMA node and CPU number.
@@ -50,12 +52,14 @@ pub(crate) struct Topology {
 }
 
 impl Topology {
-    /// Describes the calling thread's affinity. It has no cores if that cannot be read.
+    /// Reads the topology of the CPUs in the calling thread's affinity mask. The result has no
+    /// cores if the mask cannot be read.
     pub(crate) fn capture() -> Topology {
         Topology::read(Path::new("/sys"), &affinity::allowed_cpus().unwrap_or_default())
     }
 
-    /// A CPU that `sysfs` does not describe is a core of its own on node 0.
+    /// Reads the topology of `cpus` from the sysfs tree at `sysfs`. A CPU that is not described
+    /// there counts as a separate core on NUMA node 0.
     pub(super) fn read(sysfs: &Path, cpus: &[usize]) -> Topology {
         let all = sysfs.join("devices/system/cpu");
         let folder = |cpu: usize| all.join(format!("cpu{cpu}"));
@@ -78,12 +82,13 @@ impl Topology {
         Topology { cores: cores.into_values().collect(), isolated, idle_states }
     }
 
-    /// The hardware threads of the cores that are `wanted`.
+    /// Returns the hardware threads of the cores for which `wanted` is true.
     pub(crate) fn cpus(&self, wanted: fn(&Core) -> bool) -> Vec<usize> {
         self.cores.iter().filter(|it| wanted(it)).flat_map(|it| &it.cpus).copied().collect()
     }
 
-    /// How many cores are of the fastest kind that may be used.
+    /// Returns the number of usable performance cores, or of all usable cores if every one is an
+    /// efficiency core.
     pub(crate) fn fast_cores(&self) -> usize {
         match self.cores.iter().filter(|it| !it.is_slow).count() {
             0 => self.cores.len(),
@@ -102,8 +107,8 @@ impl Topology {
         })
     }
 
-    /// Warns of CPU settings that will affect the figures. Each warning has its gist before the
-    /// colon.
+    /// Returns warnings about CPU settings that will affect the measurements. The text before each
+    /// warning's colon serves as its brief form.
     pub(crate) fn warnings(&self, is_pinned: bool) -> Vec<Warning> {
         let mut warnings = Vec::new();
         let isolated = cpu_list::show(&self.isolated);
@@ -191,16 +196,17 @@ pub(crate) fn process_cpus(pid: u32) -> Option<Vec<usize>> {
     (!cpus.is_empty()).then(|| cpus.into_iter().collect())
 }
 
-/// The CPUs of a run's processes on this host.
+/// The CPU affinities of a run's processes on this host.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Affinities {
     /// The CPUs of each process. All controllers share one entry.
     pub(crate) cpus: BTreeMap<String, Vec<usize>>,
-    /// Physical cores that any of them may run on.
+    /// The number of physical cores on which at least one of the processes may run.
     pub(crate) cores: usize,
-    /// Whether two of them may run on one core.
+    /// Whether any two of the processes may run on the same core.
     pub(crate) shares_cores: bool,
-    /// Whether one of them may run wherever the caller may.
+    /// Whether any of the processes has the calling thread's full affinity mask, and so is not
+    /// pinned.
     pub(crate) is_unconfined: bool,
 }
 
@@ -225,20 +231,20 @@ impl Affinities {
     }
 }
 
-/// Confines the calling thread until it is dropped. Threads and processes started meanwhile stay
-/// confined.
+/// Keeps the calling thread pinned to a set of CPUs, and restores its previous affinity on drop.
+/// Threads and processes that are started meanwhile stay pinned.
 #[derive(Debug)]
 pub(crate) struct Confinement {
     previous: Vec<usize>,
 }
 
 impl Confinement {
-    /// `None` if `cpus` is empty.
+    /// Pins the calling thread to `cpus`. Does nothing and returns `None` if `cpus` is empty.
     pub(crate) fn to(cpus: &[usize]) -> io::Result<Option<Confinement>> {
         if cpus.is_empty() {
             return Ok(None);
         }
-        // It remembers what its first call finds.
+        // Cache the process's original CPU set before the affinity is narrowed.
         own_cpus();
         let previous = affinity::allowed_cpus()?;
         affinity::confine_to(cpus)?;
@@ -248,7 +254,7 @@ impl Confinement {
 
 impl Drop for Confinement {
     fn drop(&mut self) {
-        // Fails only if all of those CPUs were taken away meanwhile.
+        // Restoring fails only if none of the previous CPUs is available any more.
         let _ = affinity::confine_to(&self.previous);
     }
 }

@@ -18,7 +18,8 @@ use crate::runtime::measure::mounts::{MOUNTS, mount_of};
 const WRITE_THROUGH: &str = "write through";
 const PARAVIRTUAL_DRIVERS: [&str; 6] =
     ["virtio_blk", "virtio_scsi", "xen_blkfront", "vbd", "hv_storvsc", "vmw_pvscsi"];
-/// Disks behind an emulated SCSI or SATA adapter, which has the driver of a real one.
+/// The model names of disks behind an emulated SCSI or SATA adapter. Such an adapter uses a real
+/// adapter's driver, so only the model shows that the disk is virtual.
 const EMULATED_MODELS: [&str; 4] =
     ["QEMU HARDDISK", "VBOX HARDDISK", "Virtual disk", "VMware Virtual S"];
 
@@ -28,49 +29,55 @@ const EMULATED_MODELS: [&str; 4] =
 /// bottom of its stack, separated by commas where they differ.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeviceFacts {
-    /// Kernel name of the whole device, such as `nvme0n1`.
+    /// The kernel's name for the whole device, such as `nvme0n1`.
     pub name: String,
-    /// Kernel name of the partition the file system is on, if it is one.
+    /// The kernel's name for the partition that holds the file system, if it is on a partition.
     pub partition: Option<String>,
-    /// Kernel driver, such as `nvme` or `virtio_blk`.
+    /// The kernel driver, such as `nvme` or `virtio_blk`.
     pub driver: Option<String>,
-    /// Model, as the device says.
+    /// The model name that the device reports.
     pub model: Option<String>,
-    /// Firmware revision, as the device says.
+    /// The firmware revision that the device reports.
     pub firmware: Option<String>,
-    /// Devices below a mapped or RAID device.
+    /// The names of the member devices of a device-mapper or RAID device.
     pub below: Vec<String>,
-    /// What the kernel calls rotational. Virtual disks say `true` whatever is below them.
+    /// Whether the kernel considers the device rotational. Virtual disks report `true` regardless
+    /// of the storage behind them.
     pub rotational: Option<bool>,
-    /// I/O scheduler in force.
+    /// The active I/O scheduler.
     pub scheduler: Option<String>,
-    /// `write back` (a volatile cache, flushed on demand) or `write through` (flushes are dropped).
+    /// The cache mode: `write back` for a volatile cache that is flushed on demand, or `write
+    /// through`, in which case the kernel sends no flushes.
     pub write_cache: Option<String>,
-    /// Whether a single write can force itself to the medium.
+    /// Whether the device supports force unit access (FUA), which makes a single write durable
+    /// without a flush.
     pub force_unit_access: Option<bool>,
-    /// Smallest addressable unit.
+    /// The logical block size in bytes, which is the smallest addressable unit.
     pub logical_block_bytes: Option<u64>,
-    /// Smallest unit written without a read first.
+    /// The physical block size in bytes, which is the smallest unit that is written without a
+    /// read-modify-write cycle.
     pub physical_block_bytes: Option<u64>,
     /// The largest write that the device reports as atomic under power loss; 0 if it reports none.
     pub atomic_write_bytes_max: Option<u64>,
-    /// Requests the queue takes.
+    /// The most requests that the block layer queues for the device (`nr_requests`).
     pub request_count_max: Option<u64>,
-    /// Largest request.
+    /// The size of the largest request, in KiB (`max_sectors_kb`).
     pub request_kibibytes_max: Option<u64>,
-    /// Latency target of write-back throttling in microseconds; 0 is off.
+    /// The latency target of write-back throttling, in microseconds (`wbt_lat_usec`). With 0,
+    /// throttling is off.
     pub writeback_throttle_us: Option<u64>,
-    /// Request merging: 0 all, 1 simple, 2 none.
+    /// The `nomerges` setting: 0 allows all merging of requests, 1 only simple merging, and 2 none.
     pub no_merges: Option<u64>,
-    /// Where completions run: 0 anywhere, 1 the submitter's group, 2 its CPU.
+    /// The `rq_affinity` setting: completions run on any CPU with 0, in the submitter's CPU group
+    /// with 1, and on the submitter's CPU with 2.
     pub completion_affinity: Option<u64>,
-    /// Whether completions are polled for.
+    /// Whether polling for completions is enabled (`io_poll`).
     pub polled: Option<bool>,
 }
 
 impl DeviceFacts {
-    /// The device under `directory`; `None` if its file system has none of its own (memory, overlay,
-    /// network) or /sys does not know it.
+    /// Reads the facts about the device that holds `directory`. Returns `None` if the file system
+    /// has no block device (memory, overlay, network), or if /sys does not list it.
     pub fn capture(directory: &Path) -> Option<DeviceFacts> {
         let node = device_node(directory)?;
         Some(DeviceFacts::from_node(Sysfs::mounted(), &node))
@@ -105,7 +112,7 @@ impl DeviceFacts {
         }
     }
 
-    /// The same facts as a JSON object.
+    /// Returns the facts as a JSON object.
     pub fn to_json(&self) -> Value {
         json!({
             "name": self.name,
@@ -135,8 +142,8 @@ impl DeviceFacts {
         self.effective_write_cache().as_deref() == Some(WRITE_THROUGH)
     }
 
-    /// The cache mode that decides whether flushes reach a drive. md always says `write back`, but
-    /// the kernel drops the flushes that it passes to `write through` members.
+    /// Returns the cache mode that decides whether flushes reach a disk. An md array always reports
+    /// `write back`, but the kernel drops its flushes if its members are `write through`.
     pub(super) fn effective_write_cache(&self) -> Option<String> {
         self.write_cache_in(Sysfs::mounted())
     }
@@ -149,7 +156,8 @@ impl DeviceFacts {
             .or_else(|| self.write_cache.clone())
     }
 
-    /// Names all whole devices of the file system on this one. Only btrfs can have several.
+    /// Returns the names of all whole devices that belong to this device's file system. Only btrfs
+    /// can span several.
     pub(super) fn pool_members(&self) -> Vec<String> {
         let sysfs = Sysfs::mounted();
         let node = sysfs.by_name(self.partition.as_ref().unwrap_or(&self.name));
@@ -176,7 +184,7 @@ impl DeviceFacts {
             || names.any(|name| software.iter().any(|prefix| name.starts_with(prefix)))
     }
 
-    /// Whether it is an NVMe namespace, or is built of nothing else.
+    /// Whether the device is an NVMe namespace, or consists only of NVMe namespaces.
     pub fn is_nvme(&self) -> bool {
         self.name.starts_with("nvme") || self.driver.as_deref() == Some("nvme")
     }
@@ -185,27 +193,28 @@ impl DeviceFacts {
 /// A device's I/O counters since boot (/sys/block/NAME/stat).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DeviceCounters {
-    /// Writes completed.
+    /// The number of completed writes.
     pub writes: u64,
-    /// Bytes written.
+    /// The number of bytes written.
     pub written_bytes: u64,
     /// The total time spent on writes.
     pub write_time: Duration,
-    /// Flushes completed; `None` on kernels before 5.5.
+    /// The number of completed flushes, or `None` on kernels before 5.5.
     pub flushes: Option<u64>,
     /// The total time spent on flushes.
     pub flush_time: Option<Duration>,
 }
 
 impl DeviceCounters {
-    /// Reads the counters of the whole device under `directory`, or of all those of a btrfs; `None` as for
-    /// [`DeviceFacts::capture`].
+    /// Reads the counters of the whole device that holds `directory`, summed over all devices for
+    /// btrfs. Returns `None` in the same cases as [`DeviceFacts::capture`].
     pub fn sample(directory: &Path) -> Option<DeviceCounters> {
         DeviceCounters::from_node(Sysfs::mounted(), &device_node(directory)?)
     }
 
-    /// Writes are counted at the top of a stack, so that mirroring does not multiply them. Only
-    /// the drives at its bottom count flushes.
+    /// Reads the counters of the device whose sysfs directory is `node`. For a stacked device,
+    /// writes are taken from the top layer, so that mirroring does not multiply them. Flushes are
+    /// taken from the disks at the bottom, since only those count them.
     fn from_node(sysfs: Sysfs<'_>, node: &Path) -> Option<DeviceCounters> {
         let pool = sysfs.pool(node);
         let drives = sysfs.pool_drives(&pool).and_then(DeviceCounters::total);
@@ -219,7 +228,8 @@ impl DeviceCounters {
         })
     }
 
-    /// Flushes are unknown if one of the devices keeps no statistics.
+    /// Sums the counters of `devices`. The number of flushes is unknown if any device has `iostats`
+    /// turned off.
     fn total(devices: impl IntoIterator<Item = PathBuf>) -> Option<DeviceCounters> {
         let read = |device: PathBuf| {
             let counters = DeviceCounters::parse(&text::read(device.join("stat"))?)?;
@@ -236,8 +246,11 @@ impl DeviceCounters {
         })
     }
 
-    /// Fields as in the kernel's `block/stat.rst`: 5 writes, 7 sectors of 512 bytes, 8
-    /// milliseconds; 16 flushes, 17 milliseconds.
+    /// Parses a device's `stat` file, as documented in the kernel's `block/stat.rst`.
+    ///
+    /// Counting from 1, field 5 has the writes, field 7 the written sectors of 512 bytes, and field
+    /// 8 the write time in milliseconds. Field 16 has the flushes, and field 17 their time in
+    /// milliseconds.
     pub(super) fn parse(stat: &str) -> Option<DeviceCounters> {
         let fields: Vec<u64> =
             stat.split_whitespace().map(str::parse).collect::<Result<_, _>>().ok()?;
@@ -266,7 +279,7 @@ impl DeviceCounters {
         }
     }
 
-    /// The same counters as a JSON object.
+    /// Returns the counters as a JSON object.
     pub fn to_json(&self) -> Value {
         let milliseconds = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         json!({
@@ -279,8 +292,8 @@ impl DeviceCounters {
     }
 }
 
-/// The device's folder below /sys, with links resolved. Device numbers with major 0 are anonymous:
-/// the file system has no block device of its own.
+/// Returns the resolved sysfs directory of the device that holds `directory`. A device number with
+/// major 0 is anonymous, so the device is then looked up through the mount table.
 fn device_node(directory: &Path) -> Option<PathBuf> {
     let (major, minor) = device_number(directory)?;
     if major == 0 {
@@ -289,21 +302,24 @@ fn device_node(directory: &Path) -> Option<PathBuf> {
     Sysfs::mounted().by_number(major, minor)
 }
 
-/// btrfs and others use anonymous numbers though the mount names a device.
+/// Finds the device through the source of the directory's mount. This is for file systems such as
+/// btrfs, which use anonymous device numbers although they have a block device.
 fn device_by_mount(directory: &Path) -> Option<PathBuf> {
     let mounts = text::read(MOUNTS)?;
     let mount = mount_of(&mounts, &directory.canonicalize().ok()?)?;
     Sysfs::mounted().by_source(&mount.source)
 }
 
-/// The different values of a fact among `drives`; `None` unless each has one.
+/// Returns the distinct values of `fact` among `drives`, separated by commas, or `None` if any disk
+/// lacks the fact.
 fn distinct(drives: &BTreeSet<PathBuf>, fact: impl Fn(&Path) -> Option<String>) -> Option<String> {
     let values: BTreeSet<String> = drives.iter().map(|drive| fact(drive)).collect::<Option<_>>()?;
     (!values.is_empty()).then(|| Vec::from_iter(values).join(", "))
 }
 
-/// An NVMe namespace's `device` is its controller, whose own `device` carries the driver. A fabrics
-/// controller has no such link.
+/// Returns the name of a disk's kernel driver. For an NVMe namespace, the `device` link leads to
+/// its controller, whose own `device` has the driver. An NVMe over Fabrics controller has no such
+/// link.
 fn driver(drive: &Path) -> Option<String> {
     let links = ["device/driver", "device/device/driver"];
     match links.iter().find_map(|link| std::fs::read_link(drive.join(link)).ok()) {
@@ -312,7 +328,8 @@ fn driver(drive: &Path) -> Option<String> {
     }
 }
 
-/// The driver of every SCSI disk is `sd`. Its adapter is one of the devices above it.
+/// Whether a SCSI disk is attached to a paravirtual adapter. Every SCSI disk has the driver `sd`,
+/// so this checks the drivers of its ancestors in sysfs.
 fn has_paravirtual_adapter(drive: &Path) -> bool {
     let mut drivers = drive.ancestors().filter_map(|it| std::fs::read_link(it.join("driver")).ok());
     drivers.any(|driver| PARAVIRTUAL_DRIVERS.contains(&file_name(&driver).as_str()))

@@ -1,4 +1,4 @@
-//! What is sampled from a device during a cell: its I/O counters, temperature and throttling.
+//! Samples a block device's I/O counters, temperature and thermal throttling during a cell.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -20,44 +20,46 @@ const QUEUED_MS: usize = 10;
 /// A device's directories in sysfs, resolved once.
 #[derive(Debug)]
 pub(crate) struct Sensors {
-    /// The name of the whole device that the file system is mounted from.
+    /// The name of the whole device from which the file system is mounted.
     name: String,
     pool: Pool,
-    /// Where requests to the pool's devices are counted.
+    /// The sysfs directories whose `stat` files count the requests to the file system's devices.
     paths: Vec<PathBuf>,
-    /// The bottom of its stack.
+    /// The sysfs directories of the physical disks at the bottom of the device stack.
     drives: Vec<PathBuf>,
 }
 
-/// Counters since boot.
+/// One sample of a device's cumulative counters since boot, and of its health.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Reading {
     pub(crate) writes: u64,
     pub(crate) written_bytes: u64,
     pub(crate) read_bytes: u64,
     pub(crate) flushes: Option<u64>,
-    /// Time with a request in flight, per drive.
+    /// For each disk, the milliseconds during which at least one request was in flight.
     pub(crate) busy_ms: Vec<u64>,
-    /// Sum of the times of all requests.
+    /// The sum of all requests' times in flight, in milliseconds, over all disks.
     pub(crate) queued_ms: u64,
     pub(crate) health: Health,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Health {
-    /// Of the hottest drive.
+    /// The temperature of the hottest disk, in degrees Celsius.
     pub(crate) celsius: Option<f64>,
-    /// Rises while a drive throttles or is above its warning temperature. It has no unit.
+    /// A counter that increases while a disk throttles or is above its warning temperature. It is a
+    /// sum of several SMART counters, and so has no unit.
     pub(crate) throttling: Option<u64>,
 }
 
-/// The directories of this machine's drives.
+/// Returns the sysfs directories of all of this machine's disks.
 pub(in crate::harness::machine) fn all_drives() -> Vec<PathBuf> {
     Sysfs::mounted().all_drives()
 }
 
 impl Sensors {
-    /// `None` if `directory` has no block device of its own.
+    /// Finds the devices that hold `directory`. Returns `None` if its file system has no block
+    /// device.
     pub(crate) fn below(directory: &Path) -> Option<Sensors> {
         Sensors::of(Sysfs::mounted(), &device_node(directory)?)
     }
@@ -80,12 +82,14 @@ impl Sensors {
         &self.drives
     }
 
-    /// The directories of the pool's devices and of all below them.
+    /// Returns the sysfs directories of the file system's devices, and of all devices in the stack
+    /// below them.
     pub(in crate::harness::machine) fn layers(&self) -> Vec<PathBuf> {
         self.pool.devices.iter().flat_map(|whole| Sysfs::mounted().layers(whole)).collect()
     }
 
-    /// Names the devices of the stack to which the kernel sends no flushes.
+    /// Returns the names of the devices in the stack that report `write through`, and to which the
+    /// kernel therefore sends no flushes.
     pub(in crate::harness::machine) fn write_through(&self) -> Vec<String> {
         let drops_flushes = |layer: &&PathBuf| {
             text::read(layer.join("queue/write_cache")).as_deref() == Some(WRITE_THROUGH)
@@ -97,8 +101,9 @@ impl Sensors {
         names
     }
 
-    /// The lowest devices that count each of its bytes once, apart from the pool's redundancy. They
-    /// count its neighbours' too.
+    /// Returns the lowest devices in the stack that still count each byte of this file system once,
+    /// each with the file system's own redundancy. These devices also count the writes of other
+    /// volumes on them.
     pub(in crate::harness::machine) fn lowest_volumes(&self) -> Vec<(PathBuf, Redundancy)> {
         let volumes =
             self.pool.devices.iter().flat_map(|whole| Sysfs::mounted().lowest_volumes(whole));
@@ -109,7 +114,8 @@ impl Sensors {
         self.drives.iter().map(|drive| file_name(drive)).collect()
     }
 
-    /// Of the drives below it, however small the volume: a drive's cache depends on its own size.
+    /// Returns the capacity of the underlying disks, in bytes. A small volume reports its disks'
+    /// full size, because the size of a disk's write cache depends on that.
     pub(crate) fn capacity_bytes(&self) -> Option<u64> {
         let size = |node: &PathBuf| Some(text::read_number(node.join("size"))? * SECTOR_BYTES);
         let is_stacked = self.drives.iter().any(|drive| !self.paths.contains(drive));
@@ -117,9 +123,12 @@ impl Sensors {
         devices.iter().map(size).sum()
     }
 
-    /// `None` if the kernel keeps no statistics. Reading the health sends each drive an admin command.
+    /// Samples the counters, or returns `None` if the kernel keeps no statistics. With
+    /// `with_health`, also reads the temperature and throttling, which sends an admin command to
+    /// each disk.
     pub(crate) fn read(&self, with_health: bool) -> Option<Reading> {
-        // Only the drives' flag is reliable: dm on Linux 6.1 counts with `iostats` off.
+        // Check `iostats` only on the physical disks, because device-mapper on Linux 6.1 counts
+        // even when its flag is off.
         if self.drives.iter().any(|it| text::read_flag(it.join("queue/iostats")) == Some(false)) {
             return None;
         }
@@ -159,7 +168,8 @@ fn stats(devices: &[PathBuf]) -> Option<Vec<Vec<u64>>> {
     devices.iter().map(read).collect()
 }
 
-/// Needs no privilege. Older kernels attach the sensor to the PCI device.
+/// Reads a controller's temperature in degrees Celsius from hwmon, which needs no privilege. Older
+/// kernels attach the sensor to the PCI device instead of the controller.
 fn hwmon(controller: &Path) -> Option<f64> {
     let parents = [controller.to_owned(), controller.join("device/hwmon")];
     let mut entries = parents.iter().flat_map(fs::read_dir).flatten().flatten();
@@ -167,7 +177,8 @@ fn hwmon(controller: &Path) -> Option<f64> {
     Some(millidegrees.parse::<f64>().ok()? / 1e3)
 }
 
-/// Needs `CAP_SYS_ADMIN`.
+/// Reads an NVMe controller's temperature and throttling counters from its SMART log, which needs
+/// `CAP_SYS_ADMIN`.
 fn smart(controller: &Path, dev: &Path) -> Option<Health> {
     let name = Some(file_name(&controller.canonicalize().ok()?));
     let file = File::open(dev.join(name.filter(|name| name.starts_with("nvme"))?)).ok()?;
@@ -175,8 +186,9 @@ fn smart(controller: &Path, dev: &Path) -> Option<Health> {
 }
 
 fn parse_smart(page: &[u8; 512]) -> Health {
-    // Minutes above the warning and critical temperatures; transitions to, and seconds in, light and
-    // heavy throttling.
+    // The byte offsets of six counters in the SMART log: the minutes above the warning and the
+    // critical temperature, the transitions to light and to heavy throttling, and the seconds spent
+    // in each.
     const THERMAL_COUNTERS: [usize; 6] = [192, 196, 216, 220, 224, 228];
     let counter = |at: usize| u64::from(u32::from_le_bytes([0, 1, 2, 3].map(|n| page[at + n])));
     let kelvin = u16::from_le_bytes([page[1], page[2]]);
@@ -246,7 +258,7 @@ mod tests {
         let mut page = [0; 512];
         assert_eq!(parse_smart(&page), Health { celsius: None, throttling: Some(0) });
         page[1..3].copy_from_slice(&353_u16.to_le_bytes());
-        // The temperature sensors lie between the counters.
+        // The temperature sensors' values lie between the counters, and must not be added to them.
         page[200..216].fill(0xff);
         (page[216], page[225]) = (2, 1);
         let health = parse_smart(&page);

@@ -6,7 +6,8 @@ use crate::harness::machine::tests::sysfs_tree;
 const LINUX_6_1: &str = include_str!("../../../../fixtures/sysfs/linux-6.1.txt");
 const LINUX_6_12: &str = include_str!("../../../../fixtures/sysfs/linux-6.12.txt");
 
-/// Facts, effective cache mode and counters of a device.
+/// Returns the facts, the effective cache mode and the counters of the device `name` in a recorded
+/// sysfs `listing`.
 fn read(listing: &str, name: &str) -> (DeviceFacts, String, DeviceCounters) {
     let tree = sysfs_tree(listing);
     let sysfs = Sysfs(tree.path());
@@ -20,12 +21,12 @@ fn read(listing: &str, name: &str) -> (DeviceFacts, String, DeviceCounters) {
 fn multipath_md_and_dm_are_nvme_and_their_flushes_are_counted() {
     for (listing, name, writes, flushes, expected_cache) in [
         (LINUX_6_1, "nvme8n1", 366, 122, "write back"),
-        // Multipath: the visible device counts nothing.
+        // With NVMe multipath on Linux 6.1, the visible device counts nothing.
         (LINUX_6_1, "nvme0n1", 692, 126, "write back"),
         (LINUX_6_1, "md0", 890, 2 * 123, "write back"),
         (LINUX_6_1, "dm-0", 1008, 2 * 123, "write back"),
         (LINUX_6_1, "md1", 891, 0, "write through"),
-        // Multipath: the visible device counts writes, but no flushes.
+        // With NVMe multipath on Linux 6.12, the visible device counts writes but no flushes.
         (LINUX_6_12, "nvme3n1", 762, 139, "write back"),
         (LINUX_6_12, "dm-0", 1087, 2 * 140, "write back"),
         (LINUX_6_12, "md1", 957, 0, "write through"),

@@ -1,14 +1,15 @@
-//! The memory that probes write from.
+//! Page-aligned buffers for the probes' writes.
 //!
-//! A direct write from scattered 4 KiB pages can be half as fast as one from a huge page, and what
-//! the heap provides changes while the process runs. So each buffer is a mapping of its own, and
-//! asks for huge pages as a broker's does.
+//! A direct write from scattered 4 KiB pages can be half as fast as one from a huge page, and the
+//! kind of page that the heap provides changes while the process runs. Each buffer is therefore a
+//! separate mapping that requests huge pages, as a broker's buffers do.
 
 use std::alloc::{Layout, handle_alloc_error};
 use std::{ptr, slice};
 
 const HUGE_PAGE_BYTES: usize = 2 << 20;
-/// Smaller buffers take too few pages to gain from a huge one.
+/// The smallest buffer size, in bytes, for which huge pages are requested. Smaller buffers span too
+/// few pages to benefit.
 const HUGE_FROM_BYTES: usize = 64 << 10;
 
 /// A buffer that begins on a page boundary.
@@ -20,7 +21,7 @@ pub(crate) struct AlignedBytes {
     length: usize,
 }
 
-// SAFETY: it owns its mapping, as a `Vec` owns its allocation.
+// SAFETY: an `AlignedBytes` owns its mapping exclusively, as a `Vec` owns its allocation.
 unsafe impl Send for AlignedBytes {}
 
 impl AlignedBytes {
@@ -44,7 +45,8 @@ impl AlignedBytes {
         AlignedBytes { mapping: mapping.cast(), mapped_bytes, start, length }
     }
 
-    /// Bytes that no device can compress or deduplicate (M35): a xorshift sequence from `seed`.
+    /// Returns a buffer filled with a xorshift sequence from `seed`, which no device can compress
+    /// or deduplicate (M35).
     pub(crate) fn random(length: usize, seed: u64) -> AlignedBytes {
         let mut bytes = AlignedBytes::zeroed(length);
         let mut state = seed | 1;

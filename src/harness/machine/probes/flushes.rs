@@ -15,7 +15,8 @@ use crate::harness::machine::{DeviceCounters, DeviceFacts, Environment, Filesyst
 const TRIAL_SYNCS: u64 = 16;
 const TRIAL_WRITE_BYTES: usize = 4096;
 
-/// The layers between a sync call and the storage medium.
+/// The layers between a sync call and the storage medium: the file system, its mount options and
+/// the device's cache.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyncPath {
     /// The kind of storage that backs the files.
@@ -31,16 +32,17 @@ pub struct SyncPath {
 /// The properties of a device's write cache.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CacheFacts {
-    /// Kernel name.
+    /// The kernel's name for the device.
     pub name: String,
-    /// As [`DeviceFacts::write_cache`], but `write through` if all drives below it are.
+    /// The cache mode as in [`DeviceFacts::write_cache`], except that a stacked device counts as
+    /// `write through` if all its disks are.
     pub write_cache: Option<String>,
-    /// As [`DeviceFacts::force_unit_access`].
+    /// Whether the device supports FUA writes: see [`DeviceFacts::force_unit_access`].
     pub force_unit_access: Option<bool>,
 }
 
 impl SyncPath {
-    /// The path below `directory`.
+    /// Reads the facts about the file system and the device that hold `directory`.
     pub fn capture(directory: &Path) -> SyncPath {
         SyncPath::of(&FilesystemFacts::capture(directory), DeviceFacts::capture(directory))
     }
@@ -58,10 +60,12 @@ impl SyncPath {
         }
     }
 
-    /// Why `mode` cannot be said to survive power loss, although its writes are synced: at least
-    /// `needed` syncs had to reach the device one after the other, and `sent` is what it was sent
-    /// meanwhile. `None` if nothing speaks against it. Under `direct-dsync` its writes are taken
-    /// for FUA writes, so the caller must leave out those that were no overwrites.
+    /// Returns a reason to doubt that the synced writes of `mode` would survive a power loss, or
+    /// `None` if there is no such evidence.
+    ///
+    /// `needed` is the number of sequential syncs that had to reach the device, and `sent` is the
+    /// increase of the device's counters over the same time. Under `direct-dsync`, the device's
+    /// writes count as FUA writes, so the caller must exclude writes that were not overwrites.
     pub fn doubt(
         &self,
         mode: DurabilityMode,
@@ -90,7 +94,7 @@ impl SyncPath {
         let Some((sent, flushes)) = counted else {
             return Some(format!("no flush can be counted: {name} keeps no count of them"));
         };
-        // A write that forces itself to the medium is counted among the writes only.
+        // The kernel counts a FUA write as a write, and not as a flush.
         let forced = mode == DurabilityMode::DirectDsync && device.force_unit_access == Some(true);
         let (seen, what) = match forced {
             true => (flushes + sent.writes, "flushes and writes"),
@@ -137,8 +141,8 @@ fn sync_some(folder: &Path) -> std::io::Result<()> {
     synced.and(std::fs::remove_file(&trial))
 }
 
-/// Preloaded libraries, which can intercept calls to libc: `LD_PRELOAD` and /etc/ld.so.preload, in
-/// the order they are loaded.
+/// Returns the preloaded libraries in load order, given the value of `LD_PRELOAD` and the text of
+/// /etc/ld.so.preload. Such libraries can intercept calls to libc.
 pub(crate) fn preloaded(variable: &str, file: &str) -> Vec<String> {
     let of_variable = variable.split([':', ' ']);
     let of_file = file

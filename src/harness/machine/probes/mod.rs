@@ -1,4 +1,5 @@
-//! Measurements that put their own load on a drive or on loopback, before or after a run.
+//! Measurements that put their own load on a disk or on the loopback interface, before or after a
+//! run.
 
 pub(super) mod aligned_bytes;
 pub mod fio;

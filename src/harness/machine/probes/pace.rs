@@ -1,4 +1,4 @@
-//! A steady rate.
+//! Paces a probe's operations at a fixed rate.
 
 use std::thread;
 use std::time::Duration;
@@ -14,13 +14,14 @@ pub(crate) struct Pace {
 }
 
 impl Pace {
-    /// `rate_per_second` is at least 1; the first tick is one interval from now.
+    /// Creates a timer whose first tick is one interval from now. `rate_per_second` must be at
+    /// least 1.
     pub(crate) fn new(rate_per_second: u32) -> Pace {
         let interval = Duration::from_secs(1) / rate_per_second;
         Pace { next: clock::now().plus(interval), interval }
     }
 
-    /// Sleeps until the next tick; returns how long after it the thread woke.
+    /// Sleeps until the next tick, and returns how late the thread woke up.
     pub(crate) fn wait(&mut self) -> Duration {
         let now = clock::now();
         self.next = self.next.max(now);
@@ -30,7 +31,7 @@ impl Pace {
         overshoot
     }
 
-    /// Ticks that fit into `duration`; at least one.
+    /// Returns the number of ticks in `duration`, rounded, and at least 1.
     pub(in crate::harness::machine) fn ticks_in(&self, duration: Duration) -> u64 {
         let ticks = duration.as_secs_f64() / self.interval.as_secs_f64();
         (ticks.round() as u64).max(1)

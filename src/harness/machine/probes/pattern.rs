@@ -1,7 +1,8 @@
-//! The file pattern every floor is measured on, by plain blocking calls: one file, written from
-//! front to back in equal pieces, each piece synced as its durability mode says.
+//! The write pattern with which every floor is measured: one file, written sequentially in equal
+//! pieces by blocking calls, with each piece synced as its durability mode requires.
 //!
-//! This is the simplest code that keeps a mode's promise, so that what it costs is the floor.
+//! This is the simplest code that provides a mode's durability guarantee, so its cost is a lower
+//! bound (the floor).
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -18,35 +19,38 @@ use crate::harness::machine::system_calls;
 /// The write size for filling files with zeros.
 const FILL_BYTES: usize = 1 << 20;
 
-/// What to write, and where.
+/// The file, the durability mode and the sizes of a sequence of writes.
 #[derive(Clone, Debug)]
 pub(crate) struct Pattern {
     pub path: PathBuf,
     pub mode: DurabilityMode,
     pub preparation: Preparation,
-    /// Length of one write; a multiple of the block for direct modes.
+    /// The size of one write, in bytes. In the direct modes it must be a multiple of the block
+    /// size.
     pub write_bytes: usize,
-    /// Writes begin again at the front here; a multiple of `write_bytes`.
+    /// The file's size in bytes, at which writing wraps around to the start. It must be a multiple
+    /// of `write_bytes`.
     pub file_bytes: u64,
 }
 
-/// An open [`Pattern`].
+/// A file that is open for the writes of a [`Pattern`].
 #[derive(Debug)]
 pub(crate) struct PatternFile {
     file: File,
     pattern: Pattern,
     data: AlignedBytes,
     position: u64,
-    /// How far each write advances, and what its start is rounded down to.
+    /// The bytes by which the position advances after each write. Each write starts at the position
+    /// rounded down to a multiple of `block_bytes`.
     step_bytes: u64,
     block_bytes: u64,
 }
 
-/// Times of one write.
+/// The durations of one write and of the sync that follows it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WriteTime {
     pub write: Duration,
-    /// Zero where no separate sync follows.
+    /// The duration of the sync, or zero if the mode has no separate sync.
     pub sync: Duration,
 }
 
@@ -57,7 +61,8 @@ impl WriteTime {
 }
 
 impl PatternFile {
-    /// Makes the file as its preparation says, and opens it as its mode says.
+    /// Creates and preallocates the file according to the pattern's preparation, and opens it for
+    /// the pattern's mode.
     pub(crate) fn create(pattern: Pattern) -> io::Result<PatternFile> {
         assert!(
             pattern.file_bytes.is_multiple_of(pattern.write_bytes as u64),
@@ -69,13 +74,14 @@ impl PatternFile {
         PatternFile::open(pattern)
     }
 
-    /// Opens a file that was made before.
+    /// Opens an existing file for the pattern's mode.
     pub(crate) fn open(pattern: Pattern) -> io::Result<PatternFile> {
         let flags = if pattern.mode.is_direct() { libc::O_DIRECT } else { 0 };
         let file =
             OpenOptions::new().read(true).write(true).custom_flags(flags).open(&pattern.path)?;
         if pattern.mode.is_direct() {
-            // Every direct write over a cached page would first have to throw that page out.
+            // Drop the file's cached pages, because each direct write would otherwise have to evict
+            // a page first.
             file.sync_all()?;
             system_calls::drop_page_cache(&file)?;
         }
@@ -84,13 +90,14 @@ impl PatternFile {
         Ok(PatternFile { file, pattern, data, position: 0, step_bytes, block_bytes: 1 })
     }
 
-    /// Advances by `batch_bytes` and rewrites a partly filled block, as a log does: the first write
-    /// to a block costs more unless the file is zero-filled.
+    /// Makes the writes advance by `batch_bytes` and rewrite a partly filled block, as a log's
+    /// appends do. This matters because the first write to a block costs more, unless the file is
+    /// zero-filled.
     pub(crate) fn appending(self, batch_bytes: usize, block_bytes: usize) -> PatternFile {
         PatternFile { step_bytes: batch_bytes as u64, block_bytes: block_bytes as u64, ..self }
     }
 
-    /// Writes the next piece and waits until its mode's promise holds.
+    /// Writes the next piece, syncs it if the mode requires that, and returns the durations.
     pub(in crate::harness::machine) fn write_next(&mut self) -> io::Result<WriteTime> {
         let position = self.position - self.position % self.block_bytes;
         self.position = (self.position + self.step_bytes) % self.pattern.file_bytes;
@@ -105,8 +112,8 @@ impl PatternFile {
         Ok(WriteTime { write, sync: clock::now().since(written) })
     }
 
-    /// Appends `length` bytes, in pieces of at most the pattern's write size, and waits until its
-    /// mode's promise holds.
+    /// Appends `length` bytes in pieces of at most the pattern's write size, and then syncs if the
+    /// mode requires that.
     pub(crate) fn append(&mut self, length: u64) -> io::Result<()> {
         let end = self.position + length;
         while self.position < end {
@@ -125,7 +132,7 @@ impl PatternFile {
         }
     }
 
-    /// Waits until all that was written is on the device.
+    /// Syncs the file, so that all written data is on the device.
     pub(crate) fn finish(&self) -> io::Result<()> {
         self.file.sync_all()
     }
@@ -136,7 +143,7 @@ pub(in crate::harness::machine) fn syncs_apart(mode: DurabilityMode) -> bool {
     matches!(mode, DurabilityMode::Fsync | DurabilityMode::DirectFsync)
 }
 
-/// Makes a file of `length` zeros and puts it, and its name, on the device.
+/// Creates a file of `length` zero bytes, and syncs both the file and its directory.
 pub(in crate::harness::machine) fn zero_filled(path: &Path, length: u64) -> io::Result<()> {
     let file = created(path)?;
     fill_with_zeros(&file, length)?;
@@ -152,7 +159,8 @@ fn prepare(pattern: &Pattern) -> io::Result<()> {
             // Preallocation is only an optimisation, so its failure is ignored.
             let _ = system_calls::reserve(&file, pattern.file_bytes);
             if pattern.mode.is_synced() || pattern.mode.is_direct() {
-                // As the log does: a write then does not change the file's size.
+                // Set the size in advance, as a broker's log does, so that writes do not change the
+                // file's size.
                 file.set_len(pattern.file_bytes)?;
             }
             put_on_device(&file, &pattern.path)
@@ -164,7 +172,8 @@ fn created(path: &Path) -> io::Result<File> {
     OpenOptions::new().write(true).create(true).truncate(true).open(path)
 }
 
-/// A new file is found again after power loss only once its directory is synced too.
+/// Syncs a new file and its directory. Without the directory's sync, the file might not exist after
+/// a power loss.
 fn put_on_device(file: &File, path: &Path) -> io::Result<()> {
     file.sync_all()?;
     path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())

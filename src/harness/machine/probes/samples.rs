@@ -1,4 +1,5 @@
-//! The durations of a repeated operation, with the percentiles that their number supports.
+//! Collects the durations of a repeated operation, and reports only the percentiles for which there
+//! are enough samples.
 
 use std::time::Duration;
 
@@ -6,9 +7,9 @@ use serde_json::{Value, json};
 
 use crate::harness::machine::text;
 
-/// Samples that must lie beyond a percentile before it is reported.
+/// The fewest samples that must lie above a percentile for it to be reported.
 const SAMPLES_BEYOND_MIN: f64 = 10.0;
-/// The number of samples from which a p99 is reported.
+/// The fewest samples for which a p99 is reported.
 pub(crate) const P99_SAMPLES_MIN: usize = 100 * SAMPLES_BEYOND_MIN as usize;
 
 /// Durations in nanoseconds, in ascending order.
@@ -23,20 +24,21 @@ impl Samples {
         self.sorted_ns.len()
     }
 
-    /// The middle sample; `None` if there is none.
+    /// Returns the median in nanoseconds, or `None` if there are no samples.
     pub fn median_ns(&self) -> Option<u64> {
         self.at(0.5)
     }
 
-    /// The smallest sample at or above the share `quantile` (0 to 1) of all, if at least ten lie
-    /// beyond it (so the 99th percentile takes 1 000 samples).
+    /// Returns the nearest-rank `quantile` (0 to 1) in nanoseconds, or `None` if fewer than ten
+    /// samples lie above it. A p99 thus needs 1,000 samples.
     pub fn quantile_ns(&self, quantile: f64) -> Option<u64> {
         let beyond = self.count() as f64 * (1.0 - quantile);
-        // 1 - 0.99 is a hair under 0.01 in binary.
+        // Allow for rounding error, since `1.0 - quantile` is not exact in binary floating point.
         if beyond + 1e-6 < SAMPLES_BEYOND_MIN { None } else { self.at(quantile) }
     }
 
-    /// The 99th percentile, under the rule of [`Samples::quantile_ns`].
+    /// Returns the p99 in nanoseconds, or `None` with fewer than 1,000 samples: see
+    /// [`Samples::quantile_ns`].
     pub fn p99_ns(&self) -> Option<u64> {
         self.quantile_ns(0.99)
     }
@@ -48,7 +50,7 @@ impl Samples {
         self
     }
 
-    /// Count and percentiles as a JSON object.
+    /// Returns the count, the median and the p99 as a JSON object.
     pub fn to_json(&self) -> Value {
         json!({
             "count": self.count(),

@@ -1,4 +1,5 @@
-//! Where probes put their files: one folder inside the probed directory, gone afterwards.
+//! Temporary folders for the probes' files, which are created inside the probed directory and
+//! removed afterwards.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,31 +12,32 @@ use crate::harness::machine::owned_folder::{self, OwnedFolder};
 /// The start of the name of every scratch folder.
 pub(crate) const NAME_PREFIX: &str = "ackmark-probe-";
 
-/// The folders of this process that still exist.
+/// The paths of this process's scratch folders that still exist.
 static EXISTING: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
 
-/// How often a removal is tried while other threads may still create files in the folder.
+/// The number of attempts to remove a folder at exit. An attempt may fail because other threads are
+/// still creating files in the folder.
 const REMOVAL_ATTEMPTS: usize = 3;
 
-/// A folder that is removed with all it holds when this value goes, on success and on error.
+/// A temporary folder that is removed with its contents when this value is dropped.
 #[derive(Debug)]
 pub struct Scratch {
     folder: OwnedFolder,
 }
 
-/// The folder could not be made.
+/// A scratch folder could not be created.
 #[derive(Debug, thiserror::Error)]
 #[error("{}: cannot make a folder for measuring in it", directory.display())]
 pub struct ScratchError {
     /// The directory that was to hold the folder.
     pub directory: PathBuf,
-    /// Why.
+    /// The underlying I/O error.
     #[source]
     pub source: io::Error,
 }
 
 impl Scratch {
-    /// Makes `ackmark-probe-PID-N` inside `directory`.
+    /// Creates the folder `ackmark-probe-PID-N` inside `directory`, where `N` is random.
     pub fn create(directory: &Path) -> Result<Scratch, ScratchError> {
         let path = directory.join(format!("{NAME_PREFIX}{}", suffix()));
         let mut existing = existing();
@@ -45,7 +47,7 @@ impl Scratch {
         Ok(Scratch { folder })
     }
 
-    /// The folder.
+    /// Returns the folder's path.
     pub fn path(&self) -> &Path {
         self.folder.path()
     }
@@ -64,12 +66,13 @@ fn existing() -> MutexGuard<'static, Vec<PathBuf>> {
 
 /// Removes every scratch folder of this process, which must exit next. Returns the errors.
 ///
-/// From then on, a thread that creates or drops a [`Scratch`] blocks. It therefore neither leaves a
-/// new folder behind nor reports the loss of its files as a failure of the disk.
+/// From then on, any thread that creates or drops a [`Scratch`] blocks. Such a thread therefore
+/// neither leaves a new folder behind nor reports the loss of its files as a disk failure.
 pub(crate) fn remove_all_before_exit() -> Vec<String> {
     let existing = existing();
     let failure = |path: &PathBuf| {
-        // The marker goes last, so that a later run can finish a removal that was killed.
+        // Delete the marker file last, so that a later run can finish the removal if this process
+        // is killed during it.
         let remove = || owned_folder::clear(path).and_then(|()| owned_folder::remove_tree(path));
         let outcome = (1..REMOVAL_ATTEMPTS).fold(remove(), |last, _| last.or_else(|_| remove()));
         outcome.err().map(|error| format!("cannot remove {}: {error}", path.display()))
@@ -84,12 +87,14 @@ pub(crate) fn require_writable(directory: &Path) -> io::Result<()> {
     Ok(access(directory.join("."), Access::WRITE_OK | Access::EXEC_OK)?)
 }
 
-/// A name for one small file in `directory` that its maker removes at once.
+/// Returns a unique path in `directory` for a small trial file, which the caller must remove at
+/// once.
 pub(in crate::harness::machine) fn trial_path(directory: &Path) -> PathBuf {
     directory.join(format!(".ackmark-trial-{}", suffix()))
 }
 
-/// Processes in different containers may have the same id, so a random number follows it.
+/// Returns a unique suffix for a name: the process id, followed by a random number because
+/// processes in different containers may have the same id.
 fn suffix() -> String {
     format!("{}-{}", std::process::id(), rand::random::<u32>())
 }

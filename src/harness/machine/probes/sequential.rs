@@ -15,10 +15,12 @@ use crate::kafka::types::{DurabilityMode, Preparation};
 use crate::runtime::engine::affinity;
 use crate::runtime::measure::threads;
 
-/// A writer without syncs starts over at the end of a file of this size.
+/// The largest size of a writer's file, in bytes. In a mode without syncs, a writer that reaches
+/// the end of its file continues at the start.
 const FILE_BYTES_MAX: u64 = 128 << 20;
 
-/// Writers that append as fast as they can, each to a file of its own.
+/// The parameters of the throughput probe, whose writers each append to their own file as fast as
+/// they can.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Sequential {
     #[serde(with = "crate::harness::machine::bare::writer::by_name")]
@@ -26,21 +28,23 @@ pub(crate) struct Sequential {
     pub(crate) writers_per_replica: u64,
     pub(crate) write_bytes: u64,
     pub(crate) length: Duration,
-    /// The size limit per replica. Every writer makes at least one write.
+    /// The most bytes that are written for each replica. Every writer makes at least one write
+    /// regardless.
     pub(crate) bytes_max: u64,
 }
 
-/// What the writers of one replica did.
+/// The throughput and the volume of one replica's writers.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Written {
-    /// The rate includes the final flush.
+    /// The throughput in bytes per second, including the time of the final sync.
     pub(crate) bytes_per_s: f64,
     pub(crate) bytes: u64,
 }
 
 impl Sequential {
-    /// `folders` and the result have an entry per replica; replicas on one file system split its
-    /// rate. The files stay in `folders`.
+    /// Runs the probe with one replica in each of `folders`, and returns one result for each.
+    /// Replicas on the same file system each get an equal part of its throughput. The files are not
+    /// removed.
     pub(crate) fn run(&self, folders: &[PathBuf]) -> io::Result<Vec<Written>> {
         let mut files = Vec::new();
         for folder in folders.iter().cycle().take(folders.len() * self.writers_per_replica as usize)
@@ -72,7 +76,8 @@ impl Sequential {
         folders.iter().map(of_replica).collect()
     }
 
-    /// A writer's file, and the most that it may write.
+    /// Creates a writer's file in `folder`, and returns it with the most bytes that the writer may
+    /// write.
     fn create(&self, folder: &Path) -> io::Result<(PatternFile, u64)> {
         let free = system_calls::file_system_status(folder).map_or(u64::MAX, |it| it.free_bytes);
         let [room, share] = [free / 32, self.bytes_max].map(|it| it / self.writers_per_replica);
@@ -85,7 +90,8 @@ impl Sequential {
             write_bytes: self.write_bytes as usize,
             file_bytes,
         })?;
-        // A log never overwrites, and the sync of an overwrite is cheaper.
+        // In a syncing mode, stop at the end of the file. Syncing an overwrite is cheaper, and a
+        // real log never overwrites.
         Ok((file, if self.mode.is_synced() { share.min(file_bytes) } else { share }))
     }
 

@@ -7,53 +7,56 @@ use serde_json::{Value, json};
 use crate::harness::machine::limits::cgroup_directories;
 use crate::harness::machine::text;
 
-/// Shares of stolen CPU time, in percent, above which a run is marked.
+/// The percentage of CPU time stolen by the hypervisor above which a run is graded `noted`. The
+/// next two constants are the thresholds for `doubtful` and `bad`.
 const STEAL_PERCENT_NOTED: f64 = 1.0;
 const STEAL_PERCENT_DOUBTFUL: f64 = 5.0;
 const STEAL_PERCENT_BAD: f64 = 15.0;
 
-/// A reading of the host's counters.
+/// One sample of the host's cumulative interference counters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HostSample {
-    /// CPU time of all kinds, in ticks.
+    /// The total CPU time in /proc/stat, including idle time, in clock ticks.
     pub cpu_ticks: Option<u64>,
-    /// CPU time a hypervisor gave to others, in ticks.
+    /// The CPU time that the hypervisor gave to other guests (steal time), in clock ticks.
     pub steal_ticks: Option<u64>,
-    /// Time in which some task waited for a CPU.
+    /// The total time during which at least one task waited for a CPU, from pressure stall
+    /// information (PSI).
     pub cpu_pressure: Option<Duration>,
-    /// Time in which some task waited for memory.
+    /// The total time during which at least one task waited for memory (PSI).
     pub memory_pressure: Option<Duration>,
-    /// Time in which some task waited for I/O.
+    /// The total time during which at least one task waited for I/O (PSI).
     pub io_pressure: Option<Duration>,
-    /// CPU time this process's control group, and those above it, were held back by their quotas.
+    /// The total time for which CPU quotas throttled this process's cgroup and its ancestors.
     pub throttled: Option<Duration>,
 }
 
-/// The host between two samples.
+/// The interference on the host between two samples.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Contamination {
-    /// Share of CPU time stolen.
+    /// The percentage of CPU time that the hypervisor stole.
     pub steal_percent: Option<f64>,
-    /// As in [`HostSample`], over the interval.
+    /// The time within the interval during which at least one task waited for a CPU.
     pub cpu_pressure: Option<Duration>,
-    /// As in [`HostSample`], over the interval.
+    /// The time within the interval during which at least one task waited for memory.
     pub memory_pressure: Option<Duration>,
-    /// As in [`HostSample`], over the interval.
+    /// The time within the interval during which at least one task waited for I/O.
     pub io_pressure: Option<Duration>,
-    /// As in [`HostSample`], over the interval.
+    /// The time within the interval for which CPU quotas throttled this process's cgroup and its
+    /// ancestors.
     pub throttled: Option<Duration>,
 }
 
-/// How much stolen CPU time harms a run's figures.
+/// A grade for how much steal time affects a run's measurements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StealLevel {
-    /// At most 1 %.
+    /// At most 1 % of the CPU time was stolen.
     Clean,
-    /// At most 5 %.
+    /// More than 1 % and at most 5 % of the CPU time was stolen.
     Noted,
-    /// At most 15 %.
+    /// More than 5 % and at most 15 % of the CPU time was stolen.
     Doubtful,
-    /// More than 15 %.
+    /// More than 15 % of the CPU time was stolen.
     Bad,
 }
 
@@ -74,7 +77,7 @@ impl HostSample {
         }
     }
 
-    /// What happened between `earlier` and this sample.
+    /// Returns the interference between `earlier` and this sample.
     pub fn since(&self, earlier: &HostSample) -> Contamination {
         let passed = |now: Option<Duration>, then: Option<Duration>| {
             now.zip(then).map(|(now, then)| now.saturating_sub(then))
@@ -95,7 +98,7 @@ impl HostSample {
 }
 
 impl Contamination {
-    /// Grades the stolen share (M40); `None` if the host does not report it.
+    /// Grades the steal time (M40). Returns `None` if the host does not report it.
     pub fn steal_level(&self) -> Option<StealLevel> {
         let percent = self.steal_percent?;
         Some(if percent <= STEAL_PERCENT_NOTED {
@@ -109,7 +112,7 @@ impl Contamination {
         })
     }
 
-    /// The same figures as a JSON object.
+    /// Returns the measurements as a JSON object.
     pub fn to_json(&self) -> Value {
         let microseconds = |time: Option<Duration>| {
             text::json(time.map(|time| u64::try_from(time.as_micros()).unwrap_or(u64::MAX)))
@@ -137,8 +140,8 @@ impl StealLevel {
     }
 }
 
-/// All ticks and stolen ticks of the first line of /proc/stat. Guest time (fields 9 and 10) is
-/// already inside user time.
+/// Returns the total ticks and the stolen ticks from the `cpu` line of /proc/stat. Guest time
+/// (fields 9 and 10) is not added, because user time already includes it.
 pub(in crate::harness::machine) fn parse_cpu_line(stat: &str) -> Option<(u64, u64)> {
     let line = stat.lines().find_map(|line| line.strip_prefix("cpu "))?;
     let ticks: Vec<u64> =
@@ -146,7 +149,8 @@ pub(in crate::harness::machine) fn parse_cpu_line(stat: &str) -> Option<(u64, u6
     Some((ticks.iter().sum(), *ticks.get(7)?))
 }
 
-/// The total of the `some` line, in microseconds.
+/// Returns the total stall time from the `some` line of a file in /proc/pressure, which gives it in
+/// microseconds.
 pub(in crate::harness::machine) fn parse_pressure(text: &str) -> Option<Duration> {
     let line = text.lines().find(|line| line.starts_with("some"))?;
     let total = line.split_whitespace().find_map(|word| word.strip_prefix("total="))?;
@@ -160,8 +164,9 @@ fn throttled() -> Option<Duration> {
     parse_throttled(directories.filter_map(|group| text::read(group.join("cpu.stat"))))
 }
 
-/// The sum over the `cpu.stat` of a group and of all above it, each of which reports its own quota
-/// only: microseconds in version 2, nanoseconds in version 1.
+/// Sums the throttled time in `stats`, the `cpu.stat` files of a cgroup and its ancestors. Each
+/// file reports only its own quota's throttling, in microseconds for cgroup v2 and in nanoseconds
+/// for v1.
 pub(in crate::harness::machine) fn parse_throttled(
     stats: impl Iterator<Item = String>,
 ) -> Option<Duration> {

@@ -6,16 +6,18 @@ use super::files::numbers;
 use crate::harness::machine::cpu::topology::own_cpus;
 use crate::harness::machine::text;
 
-/// `USER_HZ` on every architecture that has io_uring, except Alpha.
+/// The clock ticks per second in /proc/stat (`USER_HZ`). The value is 100 on every architecture
+/// that has io_uring, except Alpha.
 pub(super) const TICKS_PER_S: f64 = 100.0;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct CpuTicks {
-    /// The number of our CPUs, and their totals. They include processes that are hidden from this one.
+    /// The number of CPUs that this process may use. `user` and `idle` are those CPUs' total ticks,
+    /// which include processes that this one cannot see.
     pub(super) cpus: u32,
     pub(super) user: u64,
     pub(super) idle: u64,
-    /// The time in which the other CPUs ran anything.
+    /// The ticks during which the machine's other CPUs were busy.
     pub(super) elsewhere: u64,
 }
 
@@ -49,7 +51,8 @@ impl CpuTicks {
     }
 }
 
-/// How long this process's CPUs have been idle on average, waits for I/O included.
+/// Returns the mean idle time since boot of the CPUs that this process may use, counting iowait as
+/// idle.
 pub(crate) fn idle_time() -> Option<Duration> {
     CpuTicks::read().mean_idle_time()
 }

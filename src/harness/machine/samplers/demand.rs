@@ -1,6 +1,7 @@
-//! How long each thread of a process has been runnable: on a CPU, or waiting for one.
+//! Samples how long each thread of a process has been runnable, either running on a CPU or waiting
+//! for one.
 //!
-//! CPU time alone does not show a thread that is starved by a quota or by other processes.
+//! CPU time alone does not reveal a thread that is starved by a quota or by other processes.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,14 +13,15 @@ use super::files::numbers;
 use crate::harness::machine::text;
 use crate::runtime::measure::threads::runnable;
 
-/// The times by thread id; empty if the kernel keeps no scheduler statistics.
+/// The cumulative runnable time of each thread, by thread id. The map is empty if the kernel keeps
+/// no scheduler statistics.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Demand(BTreeMap<String, Times>);
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Times {
     runnable: Duration,
-    /// The part of that on a run queue.
+    /// The part of `runnable` that the thread spent waiting on a run queue.
     queued: Duration,
 }
 
@@ -35,8 +37,8 @@ impl Demand {
         Demand::of_threads(threads(pid))
     }
 
-    /// The CPU demand of the threads of `pids` whose name contains `name`. The kernel keeps 15
-    /// bytes of a name.
+    /// Samples the threads of the processes `pids` whose name contains `name`. The kernel truncates
+    /// a thread's name to 15 bytes.
     pub(crate) fn of_named(pids: impl Iterator<Item = u32>, name: &str) -> Demand {
         let is_named = |thread: &fs::DirEntry| {
             text::read(thread.path().join("comm")).is_some_and(|comm| comm.contains(name))
@@ -60,7 +62,8 @@ impl Demand {
         self.largest_increase(earlier, |times| times.queued)
     }
 
-    /// Only the threads that exist in both samples count.
+    /// Returns the largest increase, in any one thread, of the time that `of` selects. Only threads
+    /// that exist in both samples count.
     fn largest_increase(&self, earlier: &Demand, of: fn(&Times) -> Duration) -> Option<Duration> {
         self.0.iter().filter_map(|(id, now)| of(now).checked_sub(of(earlier.0.get(id)?))).max()
     }

@@ -1,7 +1,8 @@
-//! Follows how many bytes of some folders are not on their drive yet.
+//! Tracks how many bytes in a set of folders have not been written back to disk yet.
 //!
-//! cachestat(2) counts them exactly, but older kernels lack it, and on overlayfs it reads zero. The
-//! totals of a container or a machine stand in for it only if syncing the folders has cleared them.
+//! cachestat(2) counts them exactly, but older kernels lack it, and on overlayfs it returns zero.
+//! The dirty total of the container or the machine is used instead, but only if syncing the folders
+//! cleared nearly all of that total.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -11,17 +12,19 @@ use super::files::value;
 use crate::harness::machine::filesystem::for_each_file;
 use crate::harness::machine::{system_calls, text};
 
-/// Others may own this share of a total. Derived from the 10 % beyond which a verdict must be right.
+/// The largest fraction of dirty bytes that may belong to other files for a container's or
+/// machine's total to be used. It matches the 10 % margin beyond which a verdict must be right.
 const FOREIGN_SHARE_MAX: f64 = 0.1;
 
-/// What each source showed at one time.
+/// One sample of the dirty bytes, from each of the sources.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct DirtyReading {
     at_s: f64,
-    /// The length of the folders' files.
+    /// The total size of the folders' files, in bytes.
     file_bytes: u64,
     own_bytes: u64,
-    /// The totals of the container and of the machine.
+    /// The bytes that are dirty or under write-back in the container's cgroup, and in the whole
+    /// machine.
     totals: [Option<u64>; 2],
 }
 
@@ -38,12 +41,14 @@ impl DirtyReading {
     }
 }
 
-/// The length of the wanted files, and the part of it that is known to be unwritten.
+/// Returns the total size of the files below `folders` that `is_wanted` selects, and how many of
+/// those bytes cachestat(2) reports as not yet written back.
 fn count(folders: &[PathBuf], is_wanted: fn(&Path) -> bool) -> (u64, u64) {
     let mut file_bytes = 0;
     let mut unwritten_bytes = 0;
     for folder in folders {
-        // A file that cannot be opened cannot be synced either, and is reported then.
+        // Ignore errors. A file that cannot be opened cannot be synced either, and the sync reports
+        // that.
         let _ = for_each_file(folder, &mut |path| {
             if is_wanted(path) {
                 let file = File::open(path)?;
@@ -56,13 +61,18 @@ fn count(folders: &[PathBuf], is_wanted: fn(&Path) -> bool) -> (u64, u64) {
     (file_bytes, unwritten_bytes)
 }
 
-/// The bytes of the segments below `folders` that are known to be unwritten.
+/// Returns the bytes in the log segments below `folders` that cachestat(2) reports as not yet
+/// written back.
 pub(crate) fn of_segments(folders: &[PathBuf]) -> u64 {
     count(folders, |path| path.extension().is_some_and(|ending| ending == "log")).1
 }
 
-/// The readings during a sync, from the best source that has shown the folders' own bytes. The totals
-/// cannot tell drives apart, so they count only if it was `the_only_drive`.
+/// Returns the folders' dirty bytes during a sync, as pairs of seconds and bytes, from the most
+/// exact source that shows them.
+///
+/// The container's and the machine's totals do not distinguish disks, so they are used only if
+/// `the_only_drive` says that no other disk was being synced. The result is empty if no source
+/// qualifies.
 pub(crate) fn own_series(readings: &[DirtyReading], the_only_drive: bool) -> Vec<(f64, u64)> {
     let Some((first, last)) = readings.first().zip(readings.last()) else { return Vec::new() };
     if first.own_bytes > 0 {

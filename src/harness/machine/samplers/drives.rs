@@ -1,5 +1,5 @@
-//! Reads what the drives below some directories did, and what processes gave them to do.
-//! `measure::authorship` decides from that whose bytes they wrote.
+//! Reads the I/O counters of the disks that hold some directories, and the bytes that processes
+//! wrote. `measure::authorship` uses both to attribute the disks' writes.
 
 use std::path::{Path, PathBuf};
 
@@ -13,11 +13,13 @@ const SECTOR_BYTES: u64 = 512;
 
 #[derive(Debug, Default)]
 pub(super) struct DriveSet {
-    /// The directories in /sys of the drives that keep statistics.
+    /// The sysfs directories of the disks that keep I/O statistics.
     drives: Vec<PathBuf>,
-    /// As [`Sensors::lowest_volumes`].
+    /// The devices that count each written byte once, with their redundancy: see
+    /// [`Sensors::lowest_volumes`].
     volumes: Vec<(PathBuf, Redundancy)>,
-    /// `MAJOR:MINOR` of the devices on which a control group may limit the writes.
+    /// The `MAJOR:MINOR` numbers of the devices on which a cgroup may limit the directories'
+    /// writes.
     pub(super) numbers: Vec<String>,
 }
 
@@ -40,7 +42,7 @@ impl DriveSet {
         set
     }
 
-    /// The machine's other drives.
+    /// Returns the machine's disks that are not in this set.
     pub(super) fn rest(&self) -> DriveSet {
         let mut drives = all_drives();
         drives.retain(|drive| !self.drives.contains(drive));
@@ -57,12 +59,13 @@ impl DriveSet {
         self.drives.iter().map(writes).sum()
     }
 
-    /// What the volumes were asked for, without a RAID's mirrors and parity.
+    /// Returns the volumes' summed counters, which exclude a RAID's mirror and parity writes.
     pub(super) fn read_volumes(&self, files: &mut Files) -> Option<Drives> {
         total(self.volumes.iter().map(|(volume, redundancy)| (volume, *redundancy)), files)
     }
 
-    /// Leaves `charged_bytes` to the caller. `None` without a drive.
+    /// Returns the disks' summed counters, with the busy time as their mean, or `None` if there is
+    /// no disk. The caller must fill in `charged_bytes`.
     pub(super) fn read(&self, files: &mut Files) -> Option<Drives> {
         let drives = total(self.drives.iter().map(|drive| (drive, Redundancy::NONE)), files)?;
         let volumes = self.read_volumes(files)?;
@@ -85,17 +88,19 @@ fn total<'a>(
     sum
 }
 
-/// What a process has dirtied or written directly, from its `io` file.
+/// Returns the bytes that a process has dirtied in the page cache or written directly, from the
+/// text of its `/proc/PID/io`. Cancelled writes are subtracted.
 pub(super) fn charged_bytes(io: &str) -> Option<u64> {
     Some(value(io, "write_bytes:")?.saturating_sub(value(io, "cancelled_write_bytes:")?))
 }
 
-/// The machine's pages that are dirty or under write-back, from /proc/meminfo.
+/// Returns the machine's bytes that are dirty or under write-back, from the text of /proc/meminfo.
 pub(super) fn dirty_bytes(memory: &str) -> Option<u64> {
     Some((value(memory, "Dirty:")? + value(memory, "Writeback:")?) << 10)
 }
 
-/// The fields are those of the kernel's `block/stat.rst`.
+/// Adds the counters in a device's `stat` file to `sum`. The kernel's `block/stat.rst` describes
+/// the fields.
 fn add_stat(sum: &mut Drives, stat: &str, redundancy: Redundancy) {
     let fields: [u64; 17] = numbers(stat);
     sum.reads += fields[0];

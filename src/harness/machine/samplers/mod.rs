@@ -1,4 +1,4 @@
-//! Counters of the host, its drives and the nodes, read while a run lasts.
+//! Samples the counters of the host, its disks and the nodes during a run.
 
 pub mod contamination;
 pub(crate) mod cpu_ticks;

@@ -1,9 +1,11 @@
-//! What this machine can replicate without a broker: for each partition, a leader and two followers
-//! that only receive frames over loopback, verify their CRC-32C, forward them and store them.
+//! Measures how much this machine can replicate without brokers. For each partition, a leader and
+//! two followers only receive frames over loopback, verify their CRC-32C, forward them and store
+//! them.
 //!
-//! Each replica has a thread that receives and one that writes, so a commit group is whatever arrived
-//! during the previous write. Acknowledgements pass through memory, which favours the reference. A
-//! log is one file unless it has [`Load::rolls`]. Segments, and synced or direct files, are fallocated.
+//! Each replica has one thread that receives and one that writes, so a commit group consists of the
+//! frames that arrived during the previous write. Acknowledgements pass through memory, which gives
+//! this reference an advantage over brokers. A log is a single file unless [`Load::rolls`] is set.
+//! Segments, and synced or direct files, are fallocated.
 
 pub(crate) mod rolls;
 
@@ -34,35 +36,40 @@ use crate::runtime::measure::{clock, threads};
 const REPLICAS: usize = 3;
 const BLOCK_BYTES: usize = 4096;
 const CRC_BYTES: usize = 4;
-/// Sent and not yet stored by all replicas, per partition.
+/// The most bytes of one partition that may be sent but not yet stored by all replicas.
 const WINDOW_BYTES: usize = 8 << 20;
 const FRAME_BYTES_MAX: usize = 256 << 10;
 const READ_BYTES_MAX: usize = 1 << 20;
-/// The step of write-back, as under `write_back = "paced"`.
+/// The number of appended bytes after which write-back is started, as with the brokers' `write_back
+/// = "paced"`.
 const WRITE_BACK_BYTES: u64 = 1 << 20;
-/// A paced frame holds about this much of the load, as a batch does that lingers so long.
+/// The seconds of load that one frame holds at a fixed rate. A frame thus resembles a producer's
+/// batch with this linger time.
 const FRAME_S: f64 = 1e-3;
-/// The rate for which the files of an unpaced load are allocated.
+/// The throughput, in bytes per second, that is assumed when files are preallocated for a load
+/// without a fixed rate.
 const UNPACED_BYTES_PER_S: f64 = 2e9;
 
-/// What the producers send.
+/// The parameters of one run of the reference program.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Load {
     pub(crate) mode: DurabilityMode,
-    /// At least 1.
+    /// The number of partitions, which must be at least 1.
     pub(crate) partitions: usize,
-    /// Over all partitions; `None` keeps the windows full.
+    /// The bytes per second over all partitions. With `None`, each producer keeps its window full.
     pub(crate) bytes_per_s: Option<f64>,
-    /// A log is written back as it grows, and overwritten once it has this length. A buffered log
-    /// is synced first, since a page that is overwritten while dirty would reach the drive only once.
+    /// If set, each log is written back as it grows, and is overwritten from the start once it
+    /// reaches this many bytes. A buffered log is synced before that, since a page that is
+    /// overwritten while dirty would reach the disk only once.
     pub(crate) lap_bytes: Option<u64>,
-    /// Excludes `lap_bytes`.
+    /// How logs are split into segments, if they are. This must not be combined with `lap_bytes`.
     pub(crate) rolls: Option<Rolls>,
     pub(crate) warmup: Duration,
     pub(crate) duration: Duration,
 }
 
-/// The measured part of a run. Latency runs from a frame's due time until all replicas have stored it.
+/// The results of a run's measured period. Latency runs from a frame's scheduled time until all
+/// replicas have stored the frame.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(crate) struct Figures {
     frames: u64,
@@ -74,37 +81,42 @@ pub(crate) struct Figures {
     p99_ms: Option<f64>,
 }
 
-/// A replica has stored so many more frames.
+/// A report that `replica` finished storing `frames` more frames at the time `at`.
 struct Commit {
     replica: usize,
     frames: usize,
     at: MonotonicTime,
 }
 
-/// Shared between a replica's two threads while it is forwarded and written.
+/// A frame's buffer, which a replica's two threads share while one forwards the frame and the other
+/// writes it.
 type Frame<'a> = Arc<&'a mut [u8]>;
 
 struct Replica {
     log: File,
     roller: Option<Roller>,
-    /// Holds a whole window, so that receiving never waits for a buffer.
+    /// The memory for received frames. It holds a whole window, so that the receiver never waits
+    /// for a free buffer.
     memory: AlignedBytes,
 }
 
 impl Load {
-    /// Runs it with unlinked logs in `directory`.
+    /// Runs the load with its logs in `directory`, and returns the measurements. The log files are
+    /// unlinked at creation, so nothing is left behind.
     pub(crate) fn run(&self, directory: &Path) -> io::Result<Figures> {
         let mut replicas = self.create_replicas(directory)?;
         let figures = self.replicate(&mut replicas);
-        // A failed seal explains a failed roll, so its error comes first.
+        // Report a background thread's error first, because a failure to seal a segment is the
+        // cause of a failed roll.
         for roller in replicas.into_iter().filter_map(|replica| replica.roller) {
             roller.finish()?;
         }
         figures
     }
 
-    /// Only direct writes are aligned. A log's other appends end anywhere in a page, which the next
-    /// sync then writes again.
+    /// Returns the size of a frame, in bytes. Only direct I/O uses block-aligned frames. Otherwise
+    /// the size is odd, so that appends end within a page that the next sync rewrites, as in a real
+    /// log.
     fn frame_bytes(&self) -> usize {
         let paced = |rate: f64| (rate * FRAME_S / self.partitions as f64).ceil() as usize;
         let bytes = self.bytes_per_s.map_or(FRAME_BYTES_MAX, paced);
@@ -129,7 +141,7 @@ impl Load {
             let log = new_file()?;
             let roller = self.rolls.map(|it| Roller::start(it, new_file)).transpose()?;
             let mut memory = AlignedBytes::zeroed(WINDOW_BYTES + READ_BYTES_MAX);
-            // The page faults come before the load.
+            // Touch every page now, so that no page fault occurs during the load.
             memory.as_mut_slice().fill(1);
             Ok(Replica { log, roller, memory })
         };
@@ -149,7 +161,7 @@ impl Load {
                 })
             });
             let partitions = partitions.collect::<io::Result<Vec<_>>>()?;
-            // A failure ends the wait.
+            // Sleep for `wait` and then read the CPU time, but return early if a partition fails.
             let cpu_after =
                 |wait| failures.recv_timeout(wait).err().and_then(|_| cpu_time(std::process::id()));
             let cpu = cpu_after(self.warmup)
@@ -171,7 +183,8 @@ impl Load {
         Ok(Figures { frames: latency.count(), mb_per_s, cpu_s_per_gb, p50_ms, p90_ms, p99_ms })
     }
 
-    /// Every thread ends once the socket or the queue before it is closed.
+    /// Runs one partition's producer and replicas, and returns the producer's result. Each replica
+    /// thread exits when the socket or queue that feeds it is closed.
     fn run_partition(&self, replicas: &mut [Replica]) -> io::Result<(LatencyHistogram, usize)> {
         let (reports, commits) = channel();
         let produced = thread::scope(|scope| {
@@ -197,7 +210,7 @@ impl Load {
             }
             self.produce(leader.0, &commits)
         });
-        // A replica's own error explains a broken connection.
+        // If the connection broke, prefer the error of the replica that caused it.
         produced.map_err(|error| match error.kind() {
             io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset => {
                 commits.try_iter().find_map(Result::err).unwrap_or(error)
@@ -206,7 +219,8 @@ impl Load {
         })
     }
 
-    /// Returns the latency of the frames due in the measured part, and how many were stored in it.
+    /// Sends one partition's frames. Returns the latencies of the frames that were due in the
+    /// measured period, and the number of frames that were stored during that period.
     fn produce(
         &self,
         mut leader: TcpStream,
@@ -225,7 +239,8 @@ impl Load {
             let due = period_s.map_or_else(clock::now, paced);
             let is_over = due >= measured.end;
             let window = if is_over { 1 } else { WINDOW_BYTES / frame_bytes };
-            // Commits carry their own time, so they can wait until the window is full.
+            // Commit reports carry their own timestamps, so they need not be read until the window
+            // is full.
             while in_flight.len() >= window {
                 let Commit { replica, frames, at } = commits.recv().map_err(io::Error::other)??;
                 ends[replica] += frames;
@@ -250,7 +265,9 @@ impl Load {
         Ok((latency, stored_frames))
     }
 
-    /// Reuses the buffers that were freed last, which the CPU's caches still hold.
+    /// Receives frames, verifies their checksums, and passes them to the `writer` and the
+    /// `followers`. The most recently freed buffers are reused first, because the CPU's caches
+    /// still hold them.
     fn receive<'a>(
         &self,
         mut from: &TcpStream,
@@ -313,7 +330,8 @@ impl Load {
                 }
             }
             let commit = Commit { replica, frames: group.len(), at: clock::now() };
-            // The buffers must be free before the window moves.
+            // Release the buffers before reporting the commit, which lets the producer send more
+            // frames.
             drop(group);
             commits.send(Ok(commit)).map_err(|_| io::ErrorKind::BrokenPipe)?;
             if let Some(roller) = roller.as_mut() {
@@ -324,7 +342,8 @@ impl Load {
     }
 }
 
-/// The file is unlinked, so closing it deletes it.
+/// Creates a log file in `directory`, opened and preallocated as `mode` requires. The file is
+/// unlinked at once, so closing it deletes it.
 fn create_file(
     directory: &Path,
     mode: DurabilityMode,
@@ -338,7 +357,8 @@ fn create_file(
     };
     let path = crate::harness::machine::scratch::trial_path(directory);
     let file = File::options().write(true).create_new(true).custom_flags(flags).open(&path);
-    // An open that is refused for O_DIRECT leaves the file too.
+    // Unlink before checking the result, because an open that fails for `O_DIRECT` still creates
+    // the file.
     let removed = fs::remove_file(&path);
     let file = file?;
     removed?;
@@ -346,7 +366,8 @@ fn create_file(
         fallocate(&file, FallocateFlags::empty(), 0, allocated.max(1))?;
         file.sync_all()?;
     } else if is_segment {
-        // A broker reserves its segments too. Appends would otherwise wait while write-back allocates.
+        // Reserve the segment's space, as a broker does. Appends would otherwise wait while
+        // write-back allocates blocks.
         fallocate(&file, FallocateFlags::KEEP_SIZE, 0, allocated.max(1))?;
     }
     Ok(file)
@@ -368,7 +389,7 @@ fn write_frames(mut to: impl Write, frames: &[Frame<'_>]) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    /// 103 frames of 100,001 bytes, which is more than a window.
+    /// A load of 103 frames of 100,001 bytes, which is more than one window.
     const LOAD: Load = Load {
         mode: DurabilityMode::PageCache,
         partitions: 1,

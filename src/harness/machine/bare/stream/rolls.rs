@@ -1,5 +1,7 @@
-//! Rolls a bare log as a broker rolls its own. One thread prepares the next segment, and another
-//! writes back, syncs each full segment and then expires the one before it.
+//! Splits the reference program's logs into segments, as a broker does.
+//!
+//! One background thread prepares the next segment. Another starts write-back, syncs each full
+//! segment, and then expires the segment before it.
 
 use std::fs::File;
 use std::io::{self, Seek};
@@ -12,17 +14,18 @@ use super::WRITE_BACK_BYTES;
 use crate::runtime::engine::helper::start_write_back;
 use crate::runtime::measure::threads;
 
-/// A deleted segment shrinks in such steps, as a broker's does. With `discard`, freeing it at once
-/// would stop the drive.
+/// The bytes by which an expired segment is truncated in each step, as in a broker. On a file
+/// system mounted with `discard`, freeing a whole segment at once would stall the disk.
 const FREED_BYTES: u64 = 256 << 10;
 
-/// What a writer leaves to the background. Even starting a write-back can block behind a sync.
+/// Work that a writer hands to the background thread. Starting write-back is included, because even
+/// that can block behind a sync.
 enum Task {
     WriteBack(File, u64),
     Seal(File),
 }
 
-/// What becomes of a segment once the next one is full and synced.
+/// What happens to a segment once the next one is full and synced.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Expiry {
     Never,
@@ -32,10 +35,10 @@ pub(crate) enum Expiry {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rolls {
-    /// A segment ends with the commit group that reaches this length.
+    /// The segment size, in bytes. The log rolls after the commit group that reaches this size.
     pub(crate) segment_bytes: u64,
     pub(crate) expiry: Expiry,
-    /// Whether write-back follows the appends instead of waiting for the roll.
+    /// Whether write-back is started as the segment grows, instead of only when the log rolls.
     pub(crate) is_paced: bool,
 }
 
@@ -63,7 +66,8 @@ impl Roller {
         Ok(Roller { rolls, position: 0, prepared, recycled, tasks, preparer, sealer })
     }
 
-    /// Replaces `active` if these bytes have filled it.
+    /// Records that `bytes` were appended to the `active` segment. Replaces that segment with the
+    /// next one if it is full, and otherwise starts paced write-back when that is due.
     pub(super) fn appended(&mut self, active: &mut File, bytes: u64) -> io::Result<()> {
         let (start, end) = (self.position, self.position + bytes);
         self.position = end;
@@ -81,7 +85,8 @@ impl Roller {
         Ok(())
     }
 
-    /// Waits for the last seal, and returns the full segments that have not expired.
+    /// Waits until the last full segment is synced, and returns the full segments that have not
+    /// expired.
     pub(super) fn finish(self) -> io::Result<Vec<File>> {
         drop((self.prepared, self.tasks));
         let sealed = self.preparer.join().and(self.sealer.join());
@@ -125,7 +130,8 @@ fn seal(tasks: &Receiver<Task>, expiry: Expiry, recycle: &Sender<File>) -> io::R
     }
 }
 
-/// An expired segment that shrinks evenly until the next roll is due.
+/// An expired segment that is being truncated in steps, spread over the time until the next
+/// expected roll.
 struct Deletion {
     file: File,
     bytes: u64,
@@ -134,7 +140,8 @@ struct Deletion {
 
 impl Deletion {
     fn begin(file: File, period: Duration) -> io::Result<Deletion> {
-        // A broker frees nine bytes for each eight that it writes.
+        // Finish in 8/9 of the time between rolls, because a broker frees nine bytes for every
+        // eight that it writes.
         Ok(Deletion {
             bytes: file.metadata()?.len(),
             file,
@@ -142,13 +149,15 @@ impl Deletion {
         })
     }
 
-    /// It is random, lest the replicas' discards queue behind each other at every step.
+    /// Returns the time to wait before the next truncation. It is randomised, so that the replicas'
+    /// discards do not queue behind each other at every step.
     fn pause(&self) -> Duration {
         let steps = self.bytes.div_ceil(FREED_BYTES).max(1) as f64;
         (self.deadline - Instant::now()).mul_f64(rand::random_range(0.5..1.5) / steps)
     }
 
-    /// Returns what is left.
+    /// Truncates the file by `FREED_BYTES`. Returns the remaining deletion, or `None` once the file
+    /// is empty.
     fn step(self) -> io::Result<Option<Deletion>> {
         let bytes = self.bytes.saturating_sub(FREED_BYTES);
         self.file.set_len(bytes)?;

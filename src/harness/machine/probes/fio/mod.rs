@@ -1,8 +1,9 @@
-//! Runs the same file patterns through `fio`, as a well-known reference.
+//! Runs the probes' write patterns through `fio`, as a well-known reference.
 //!
-//! fio keeps the latency of a write and of the fdatasync after it in two histograms. Percentiles of
-//! the sum are found by adding the two as if they were independent. If slow writes and slow syncs
-//! come together, the true percentile is higher, so a bar set against this one is never too lax.
+//! fio records the latency of a write and that of the following fdatasync in separate histograms.
+//! Percentiles of their sum are computed as if the two were independent. If slow writes and slow
+//! syncs coincide, the true percentile is higher, so a target based on the computed one is never
+//! too lenient.
 
 mod output;
 #[cfg(test)]
@@ -24,8 +25,9 @@ use crate::harness::machine::filesystem::{NotEnoughSpace, require_free_space};
 
 pub use output::{FioLatency, FioResult, parse};
 
-/// The write size and total of [`sequential_buffered_bandwidth`]. The size is a throughput run's
-/// batch. The total is large enough to time, but ends before write-back begins.
+/// The write size of [`sequential_buffered_bandwidth`] in bytes, which equals the batch size of a
+/// throughput run. The file size below is large enough to time, but is reached before write-back
+/// begins.
 const SEQUENTIAL_WRITE_BYTES: usize = 64 << 10;
 const SEQUENTIAL_FILE_BYTES: u64 = 384 << 20;
 const SEQUENTIAL_RUNS: usize = 3;
@@ -33,22 +35,23 @@ const SEQUENTIAL_RUNS: usize = 3;
 /// One job for fio: sequential writes of equal length, one at a time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FioPattern {
-    /// The file. Unless `end` is [`FioEnd::FileGrown`] it must be there, full of zeros, with
-    /// `file_bytes` ([`zero_filled_file`] makes it); fio then makes no file or folder of its own.
+    /// The file to write. Unless `end` is [`FioEnd::FileGrown`], the file must already hold
+    /// `file_bytes` zeros (see [`zero_filled_file`]), and fio creates no file or folder.
     pub path: PathBuf,
-    /// Decides fio's engine (io_uring for direct modes, psync for buffered ones) and its sync.
+    /// The durability mode, which determines how fio syncs and which I/O engine it uses: io_uring
+    /// for the direct modes, and psync for the buffered ones.
     pub mode: DurabilityMode,
-    /// Length of one write.
+    /// The size of one write, in bytes.
     pub write_bytes: usize,
-    /// Writes begin again at the front here.
+    /// The file's size in bytes, at which writing wraps around to the start.
     pub file_bytes: u64,
-    /// When the job ends.
+    /// The condition that ends the job.
     pub end: FioEnd,
     /// Writes per second; `None` means unthrottled.
     pub rate_per_second: Option<u32>,
 }
 
-/// When a job ends.
+/// The condition that ends a fio job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FioEnd {
     /// Overwrites the file repeatedly for this long.
@@ -59,35 +62,35 @@ pub enum FioEnd {
     FileGrown,
 }
 
-/// fio gave no result.
+/// An error in running fio or in reading its output.
 #[derive(Debug, thiserror::Error)]
 pub enum FioError {
-    /// No such program.
+    /// fio is not installed.
     #[error("fio is not installed: install it (Debian: apt-get install fio), or leave it out")]
     NotInstalled,
     /// The file that fio should write does not exist.
     #[error("{}: there is no such file for fio to write", path.display())]
     NoFile {
-        /// The file.
+        /// The path of the missing file.
         path: PathBuf,
         /// The underlying I/O error.
         #[source]
         source: io::Error,
     },
-    /// It could not be started.
+    /// The fio process could not be started.
     #[error("fio could not be started")]
     Start(#[source] io::Error),
-    /// It ended with an error.
+    /// fio exited with an error.
     #[error("fio failed ({status}) on {}: {message}", path.display())]
     Failed {
-        /// The file it was to write.
+        /// The file that fio was to write.
         path: PathBuf,
-        /// How it ended.
+        /// The exit status of fio.
         status: String,
         /// The end of fio's error output.
         message: String,
     },
-    /// Its output is not what fio 3 writes.
+    /// The output does not have the format of fio 3.
     #[error("fio's output is not understood: {0}")]
     Output(String),
     /// The scratch folder could not be created.
@@ -96,10 +99,10 @@ pub enum FioError {
     /// There is not enough free space for the files.
     #[error(transparent)]
     Space(#[from] NotEnoughSpace),
-    /// The file could not be filled.
+    /// The file could not be filled with zeros.
     #[error("{}: cannot fill the file with zeros", path.display())]
     Fill {
-        /// The file.
+        /// The path of the file.
         path: PathBuf,
         /// The underlying I/O error.
         #[source]
@@ -107,13 +110,13 @@ pub enum FioError {
     },
 }
 
-/// fio's version line; `None` if it is not installed.
+/// Returns the output of `fio --version`, or `None` if fio is not installed.
 pub fn version() -> Option<String> {
     let output = Command::new("fio").arg("--version").output().ok()?;
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
 }
 
-/// Makes a file of `file_bytes` zeros on the device, as fio's and our patterns want it.
+/// Creates and syncs a file of `file_bytes` zeros, for fio or a probe to overwrite.
 pub fn zero_filled_file(path: &Path, file_bytes: u64) -> Result<(), FioError> {
     pattern::zero_filled(path, file_bytes)
         .map_err(|source| FioError::Fill { path: path.to_owned(), source })
@@ -121,7 +124,8 @@ pub fn zero_filled_file(path: &Path, file_bytes: u64) -> Result<(), FioError> {
 
 /// Runs one job and waits for its result.
 ///
-/// A missing file is found here and not by fio, which makes missing folders before it complains.
+/// The file's existence is checked first, because fio would create missing parent folders before it
+/// fails.
 pub fn run(job: &FioPattern) -> Result<FioResult, FioError> {
     if job.end != FioEnd::FileGrown {
         std::fs::metadata(&job.path)
@@ -156,7 +160,9 @@ pub(crate) fn run_prepared(
 
 fn run_with(job: &FioPattern, arguments: Vec<String>) -> Result<FioResult, FioError> {
     let mut command = Command::new("fio");
-    // fio ends with this process, so that it does not go on loading the disk after an interrupt.
+    // Make fio exit with this process, so that it does not keep loading the disk after an
+    // interrupt.
+    //
     // SAFETY: the closure makes one system call, and neither allocates nor takes a lock.
     unsafe { command.pre_exec(|| Ok(set_parent_process_death_signal(Some(Signal::TERM))?)) };
     let output = command.args(arguments).output().map_err(|error| match error.kind() {
@@ -176,12 +182,12 @@ fn run_with(job: &FioPattern, arguments: Vec<String>) -> Result<FioResult, FioEr
     })
 }
 
-/// Bytes a second at which fio writes a growing file into the page cache, in 64 KiB pieces without
-/// a sync; the median of three runs of 384 MiB.
+/// Returns the bytes per second at which fio appends to a file in the page cache, with 64 KiB
+/// writes and no sync. The result is the median of three runs of 384 MiB.
 ///
-/// Each run has a file of its own, and none is removed before the last has ended: pages that were
-/// just freed are several times faster to fill than fresh ones, above all in a virtual machine,
-/// where the host has to find memory for each fresh one. A log that grows gets fresh ones.
+/// Each run has its own file, and none is removed until all runs have ended, so that every run
+/// fills fresh memory pages as a growing log does. Recently freed pages are several times faster to
+/// fill, especially in a virtual machine, whose host must allocate memory for each fresh page.
 pub fn sequential_buffered_bandwidth(directory: &Path) -> Result<f64, FioError> {
     require_free_space(directory, SEQUENTIAL_FILE_BYTES * SEQUENTIAL_RUNS as u64)?;
     let scratch = Scratch::create(directory)?;
@@ -201,13 +207,14 @@ pub fn sequential_buffered_bandwidth(directory: &Path) -> Result<f64, FioError> 
     Ok(rates[SEQUENTIAL_RUNS / 2])
 }
 
-/// fio's engine for the direct modes.
+/// Returns fio's I/O engine for the direct modes: `io_uring`, or `psync` if io_uring is denied.
 pub(in crate::harness::machine) fn direct_engine() -> &'static str {
     if crate::runtime::engine::uring::is_denied() { "psync" } else { "io_uring" }
 }
 
-/// fio's arguments for a job. `overwrite` and `fallocate=none` keep fio from preparing the file in
-/// its own way; times carry their unit because fio reads a bare 0.9 as 0.
+/// Returns fio's arguments for `job`. `overwrite` and `fallocate=none` stop fio from preparing an
+/// existing file again. Times are given in milliseconds, because fio reads a fraction such as 0.9
+/// as 0.
 fn arguments(job: &FioPattern) -> Vec<String> {
     let mode = job.mode;
     let engine = if mode.is_direct() { direct_engine() } else { "psync" };
@@ -230,8 +237,8 @@ fn arguments(job: &FioPattern) -> Vec<String> {
         DurabilityMode::DirectDsync => arguments.push("--sync=dsync".to_owned()),
         DurabilityMode::PageCache | DurabilityMode::PageCacheFlush(_) | DurabilityMode::Direct => {}
     }
-    // A direct write over a cached page would first have to throw that page out; a buffered one
-    // finds it there, as in a file just prepared.
+    // Drop the file's cached pages only for direct writes, each of which would otherwise evict a
+    // page. Buffered writes should find the pages cached, as in a newly prepared file.
     let invalidate = format!("--invalidate={}", u8::from(mode.is_direct()));
     let existing = ["--overwrite=1", "--fallocate=none", "--allow_file_create=0", &invalidate];
     let existing = existing.map(str::to_owned);

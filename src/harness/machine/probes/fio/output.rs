@@ -6,7 +6,8 @@ use serde_json::Value;
 
 use super::FioError;
 
-/// A latency histogram of fio's: samples by nanoseconds, exact to about 1.5 %.
+/// One of fio's latency histograms, which maps nanoseconds to sample counts with a precision of
+/// about 1.5 %.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FioLatency {
     bins: BTreeMap<u64, u64>,
@@ -15,16 +16,16 @@ pub struct FioLatency {
 /// The result of one fio job.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FioResult {
-    /// Writes a second.
+    /// The writes per second.
     pub iops: f64,
-    /// Bytes a second.
+    /// The bytes written per second.
     pub bytes_per_second: f64,
-    /// From submission to completion of a write.
+    /// The latency of a write, from submission to completion.
     pub write: FioLatency,
-    /// The fdatasync after it; empty if there was none.
+    /// The latency of the fdatasync after each write. It is empty if the job did not sync.
     pub sync: FioLatency,
-    /// A write and its sync together: `write` itself if there was no sync, else the sum of two
-    /// independent draws (see the top of the `fio` module).
+    /// The latency of a write and its sync together, computed as if the two were independent (see
+    /// the `fio` module). It equals `write` if the job did not sync.
     pub total: FioLatency,
 }
 
@@ -34,7 +35,8 @@ impl FioLatency {
         self.bins.values().sum()
     }
 
-    /// The lowest bin that has at least the share `quantile` (0 to 1) of samples at or below it.
+    /// Returns the nearest-rank `quantile` (0 to 1) in nanoseconds, or `None` if the histogram is
+    /// empty.
     pub fn quantile_ns(&self, quantile: f64) -> Option<u64> {
         let rank = ((quantile * self.count() as f64).ceil() as u64).max(1);
         let mut below = 0;
@@ -44,7 +46,8 @@ impl FioLatency {
         })
     }
 
-    /// The sum of one independent draw of each.
+    /// Returns the distribution of the sum of two independent samples, one from each histogram
+    /// (their convolution).
     fn plus(&self, other: &FioLatency) -> FioLatency {
         let mut bins = BTreeMap::new();
         for (ns, count) in &self.bins {
@@ -56,7 +59,8 @@ impl FioLatency {
     }
 }
 
-/// Keeps eight leading bits: finer than fio's own bins, and bounds the number of sums.
+/// Rounds `ns` down to its eight most significant bits. That is finer than fio's own bins, and
+/// limits the number of bins in a convolution.
 fn rounded(ns: u64) -> u64 {
     let dropped = (u64::BITS - ns.leading_zeros()).saturating_sub(8);
     (ns >> dropped) << dropped
@@ -66,7 +70,7 @@ fn rounded(ns: u64) -> u64 {
 pub fn parse(output: &str) -> Result<FioResult, FioError> {
     let unclear = |what: &str| FioError::Output(what.to_owned());
     let start = output.find('{').ok_or_else(|| unclear("no JSON in it"))?;
-    // Only the first value: fio may print more below it.
+    // Parse only the first JSON value, because fio may print more text after it.
     let mut values = serde_json::Deserializer::from_str(&output[start..]).into_iter::<Value>();
     let report = match values.next() {
         Some(Ok(report)) => report,

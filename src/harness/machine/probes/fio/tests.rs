@@ -25,7 +25,8 @@ fn output_is_read_past_a_warning_line() {
 #[test]
 fn a_write_and_its_sync_are_summed_as_independent() {
     let total = parse(WITH_SYNC).unwrap().total;
-    // 96.04 % are 150; 1.96 % are 1100; 1.96 % are 2050 and 0.04 % are 3000, to eight bits.
+    // The sums are 150 ns (96.04 %), 1100 ns (1.96 %), 2050 ns (1.96 %) and 3000 ns (0.04 %), each
+    // rounded down to eight significant bits.
     assert_eq!(total.quantile_ns(0.5), Some(150));
     assert_eq!(total.quantile_ns(0.97), Some(1096));
     assert_eq!(total.quantile_ns(0.99), Some(2048));

@@ -1,22 +1,27 @@
-//! The least that an acknowledged write can take on this host and directory, from parts measured on
-//! the spot, paced like the run they are set against.
+//! Computes the floor: a lower bound on the latency of an acknowledged write on this host and
+//! directory.
 //!
-//! With R a loopback round trip to another process, R(n) one to n processes at once that is over
-//! when the last has answered, W a write into the page cache and D(q) a durable write while q
-//! writers work at once (spec/io.md section 5, lower bounds over medians):
+//! The floor is a sum of parts, each measured at the same rate as the run that it is compared with.
+//! The formulas apply to medians (spec/io.md section 5), and use these parts:
+//!
+//! - R is a loopback round trip to another process.
+//! - R(n) is a round trip to n processes at once, which ends when the last has responded.
+//! - W is a write into the page cache.
+//! - D(q) is a durable write while q writers write at the same time.
 //!
 //! | | page-cache, page-cache-flush | direct, and the syncing modes |
 //! |---|---|---|
 //! | acks=1 | R + W | R + D(brokers) |
 //! | acks=all | R + R(followers) + 2W | R + max(D(brokers), R(followers) + D(brokers)) |
 //!
-//! The high watermark waits for every member of the ISR, so the leader's round trip is one to all
-//! followers at once. Every append is written by all brokers, on their one device, at about the
-//! same time, whatever the producer waits for: hence D(brokers) for acks=1 too. In the last cell
-//! the leader's D and the followers' overlap, since followers are served from memory at append time.
-//! D is measured with blocking calls on a file prepared like the cell's: that is never
-//! slower than an asynchronous route (spec/io.md section 2). A tight loop would give a smaller D
-//! than a paced run can reach, because a busy CPU and device need no waking.
+//! The high watermark waits for every member of the ISR, so the leader's round trip goes to all
+//! followers at once. All brokers write each append to their shared device at about the same time,
+//! whatever the producer's `acks`, so `acks=1` also has D(brokers). With `acks=all`, the leader's
+//! durable write overlaps the followers', because followers are served from memory at append time.
+//!
+//! D is measured with blocking calls on a file that is prepared like the cell's segments, which is
+//! never slower than an asynchronous commit route (spec/io.md section 2). A tight loop would give a
+//! smaller D than a paced run can reach, because a busy CPU and device do not have to wake up.
 
 mod parts;
 mod peer;
@@ -36,60 +41,69 @@ use super::samples::Samples;
 use super::scratch::{Scratch, ScratchError};
 use crate::harness::machine::text;
 
-/// How floors are measured.
+/// The parameters with which the parts of a floor are measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FloorSettings {
-    /// Operations per second in each part: the run's rate, and at least 1.
+    /// The operations per second in each part. This is normally the run's rate, and must be at
+    /// least 1.
     pub rate_per_second: u32,
-    /// The payload of one operation: the run's record or batch size.
+    /// The payload of one operation in bytes, which is the run's record or batch size.
     pub record_bytes: usize,
-    /// Writers at once for acks=all: the brokers that share the directory's device.
+    /// The number of brokers that share the directory's device, and so the number of simultaneous
+    /// writers.
     pub broker_count: usize,
-    /// How long each part is measured; about one second gives a steady median at 500/s.
+    /// How long each part is measured. About one second gives a stable median at 500 operations per
+    /// second.
     pub part_duration: Duration,
 }
 
-/// Measured parts of the floor.
+/// The measured parts from which the floors (lower bounds on latency) are computed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Floors {
-    /// How they were measured.
+    /// The parameters with which the parts were measured.
     pub settings: FloorSettings,
-    /// R: request of one record and a small answer over loopback TCP between two processes.
+    /// The times of a loopback TCP round trip between two processes, with one record as the request
+    /// and a small response (R in the formulas).
     pub round_trip: Samples,
-    /// R(followers): the same to all followers at once, until the last answer; empty without any.
+    /// The times of a round trip to all followers at once, until the last response (R(followers) in
+    /// the formulas). There are no samples if there are no followers.
     pub followers_round_trip: Samples,
-    /// W: pwrite(2) of one record into a growing file.
+    /// The times of a pwrite(2) of one record to a growing file in the page cache (W in the
+    /// formulas).
     pub page_cache_write: Samples,
-    /// D, one entry for each mode asked for that has one.
+    /// The durable write times (D in the formulas), with one entry for each requested mode that
+    /// waits for the device.
     pub durable: Vec<DurableFloor>,
-    /// How late a sleeping thread of this host wakes. No part of any floor: it tells how much of a
-    /// latency from the intended send time is the driver's own timer.
+    /// The delays with which a sleeping thread wakes up on this host. They are not part of any
+    /// floor, but show how much of a latency measured from the intended send time is due to the
+    /// load generator's timer.
     pub timer_overshoot: Samples,
 }
 
 /// The durable write times (D) of one mode.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DurableFloor {
-    /// The mode.
+    /// The durability mode.
     pub mode: DurabilityMode,
-    /// Length of one write: the record rounded up to whole blocks.
+    /// The size of one write in bytes, which is the record's size rounded up to whole blocks.
     pub write_bytes: usize,
-    /// D(1): a durable write by one writer.
+    /// The times of a durable write by a single writer (D(1) in the formulas).
     pub alone: Samples,
-    /// D(brokers): simultaneous durable writes, one per broker.
+    /// The times of simultaneous durable writes, one for each broker (D(brokers) in the formulas).
     pub together: Samples,
 }
 
-/// The parts that one bound needs, in nanoseconds.
+/// The median times from which one floor is computed, in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FloorParts {
-    /// R: the round trip to one peer.
+    /// The loopback round trip to one peer (R in the formulas).
     pub round_trip_ns: u64,
-    /// R(followers): the round trip to all followers.
+    /// The round trip to all followers at once (R(followers) in the formulas).
     pub followers_round_trip_ns: u64,
-    /// W: a write to the page cache.
+    /// The time of a write to the page cache (W in the formulas).
     pub page_cache_write_ns: u64,
-    /// D(brokers); unused by the page-cache modes.
+    /// The time of a durable write while all brokers write at once (D(brokers) in the formulas).
+    /// The page-cache modes ignore it.
     pub durable_together_ns: u64,
 }
 
@@ -108,7 +122,7 @@ pub enum FloorError {
     /// Reading, writing or the loopback connection failed.
     #[error("measuring the floor part `{part}` in {} failed", directory.display())]
     Io {
-        /// Which part.
+        /// The name of the part that was being measured.
         part: String,
         /// The directory under test.
         directory: std::path::PathBuf,
@@ -119,10 +133,13 @@ pub enum FloorError {
 }
 
 impl Floors {
-    /// Measures R, W, the timer, and D of each of `modes`, in a folder inside `directory` that is
-    /// removed afterwards. Takes about (4 + 2 x modes with a D) times the part duration, less
-    /// if `stop` is set. Direct
-    /// modes must have been checked with [`crate::harness::machine::direct_io()`].
+    /// Measures the round trips, the page-cache write, the timer's delay, and the durable write of
+    /// each of `modes`.
+    ///
+    /// The files are in a folder inside `directory`, which is removed afterwards. This takes about
+    /// four part durations, plus two for each mode that waits for the device, and ends early if
+    /// `stop` is set. Direct modes must have been checked with
+    /// [`crate::harness::machine::direct_io()`].
     pub fn measure(
         directory: &Path,
         settings: FloorSettings,
@@ -132,7 +149,8 @@ impl Floors {
         Floors::measure_prepared(directory, settings, modes, |mode| mode.preparation().into(), stop)
     }
 
-    /// As [`Floors::measure`], on files with the given `preparation` for each mode.
+    /// Measures like [`Floors::measure`], on files that are preallocated as `preparation` returns
+    /// for each mode.
     pub(crate) fn measure_prepared(
         directory: &Path,
         settings: FloorSettings,
@@ -182,8 +200,8 @@ impl Floors {
         })
     }
 
-    /// The samples of both measurements together, such as one before and one after a run. Modes
-    /// that only one of them has are kept.
+    /// Combines the samples of two measurements, such as one before and one after a run. A mode
+    /// that only one of them has is kept.
     pub fn merged(self, other: Floors) -> Floors {
         let mut durable = self.durable;
         for theirs in other.durable {
@@ -205,12 +223,14 @@ impl Floors {
         }
     }
 
-    /// Median of R.
+    /// Returns the median loopback round trip (R), in nanoseconds.
     pub fn round_trip_ns(&self) -> Option<u64> {
         self.round_trip.median_ns()
     }
 
-    /// Median of R(followers), which cannot truly be less than R; zero without followers.
+    /// Returns the median round trip to all followers in nanoseconds, or zero without followers.
+    /// The result is never below the round trip to one peer, since a lower value could only be
+    /// noise.
     pub fn followers_round_trip_ns(&self) -> Option<u64> {
         match self.settings.broker_count {
             0 | 1 => Some(0),
@@ -218,19 +238,20 @@ impl Floors {
         }
     }
 
-    /// Median of W.
+    /// Returns the median page-cache write (W), in nanoseconds.
     pub fn page_cache_write_ns(&self) -> Option<u64> {
         self.page_cache_write.median_ns()
     }
 
-    /// Median of D(1) or, with `together`, D(brokers); `None` if the mode was not measured.
+    /// Returns the median durable write in nanoseconds, of a single writer or, with `together`, of
+    /// all brokers at once. Returns `None` if `mode` was not measured.
     pub fn durable_ns(&self, mode: DurabilityMode, together: bool) -> Option<u64> {
         let floor = self.durable.iter().find(|floor| floor.mode == mode)?;
         if together { floor.together.median_ns() } else { floor.alone.median_ns() }
     }
 
-    /// The floor of an acknowledged write in this mode, from the medians; `None` for `acks=0`, which
-    /// is never acknowledged, and for modes that were not measured.
+    /// Returns the floor of an acknowledged write in nanoseconds, computed from the parts' medians.
+    /// Returns `None` for `acks=0`, which is never acknowledged, and if `mode` was not measured.
     pub fn bound_ns(&self, mode: DurabilityMode, acks: Acks) -> Option<u64> {
         let parts = FloorParts {
             round_trip_ns: self.round_trip_ns()?,
@@ -244,7 +265,7 @@ impl Floors {
         ack_floor_ns(&parts, mode, acks)
     }
 
-    /// All parts, and the bound of each mode measured, as a JSON object.
+    /// Returns all parts, and the floor of each measured mode, as a JSON object.
     pub fn to_json(&self) -> Value {
         let durable = self.durable.iter().map(DurableFloor::to_json).collect::<Vec<_>>();
         json!({
@@ -292,9 +313,9 @@ fn has_durable_part(mode: DurabilityMode) -> bool {
     !matches!(mode, DurabilityMode::PageCache | DurabilityMode::PageCacheFlush(_))
 }
 
-/// The lower bound of an acknowledgement's latency; `None` for `acks=0`.
+/// Returns the lower bound of an acknowledgement's latency in nanoseconds, or `None` for `acks=0`.
 ///
-/// Formulas: spec/io.md section 5, as tabled at the top of this file.
+/// The formulas are those of spec/io.md section 5, and are listed in this module's documentation.
 pub fn ack_floor_ns(parts: &FloorParts, mode: DurabilityMode, acks: Acks) -> Option<u64> {
     let (round_trip, write) = (parts.round_trip_ns, parts.page_cache_write_ns);
     let followers = parts.followers_round_trip_ns;
@@ -308,7 +329,7 @@ pub fn ack_floor_ns(parts: &FloorParts, mode: DurabilityMode, acks: Acks) -> Opt
     }
 }
 
-/// The formula of [`ack_floor_ns`] in letters, for a report's legend; `none` for `acks=0`.
+/// Returns the formula of [`ack_floor_ns`] as text for a report's legend, or `none` for `acks=0`.
 pub fn formula(mode: DurabilityMode, acks: Acks) -> &'static str {
     match (acks, has_durable_part(mode)) {
         (Acks::None, _) => "none",

@@ -16,20 +16,22 @@ use super::peer::Peer;
 use super::{DurableFloor, FloorSettings};
 use crate::harness::machine::{DirectIo, direct_io};
 
-/// A produce answer for one partition is about this long.
+/// The approximate size of a Produce response for one partition, in bytes.
 const ANSWER_BYTES: usize = 64;
 
-/// Unmeasured operations at the start of each part, which warm connections, caches and extents.
+/// The number of unmeasured operations at the start of each part, which warm up connections, caches
+/// and extents.
 const WARM_UP_COUNT: u64 = 10;
 
-/// Block of writes in a mode that needs no alignment: the page, since that is what a sync writes.
+/// The block size of writes in the buffered modes, in bytes. It is one page, because a sync writes
+/// whole pages.
 const PAGE_BYTES: usize = 4096;
 
 fn act_count(settings: &FloorSettings) -> u64 {
     Pace::new(settings.rate_per_second).ticks_in(settings.part_duration)
 }
 
-/// Runs `act` at the pace, first for warm-up, then for its times.
+/// Calls `act` at the configured rate, and returns the durations that it reports after the warm-up.
 fn paced(
     settings: &FloorSettings,
     mut act: impl FnMut() -> io::Result<Duration>,
@@ -45,8 +47,8 @@ fn paced(
     (0..act_count(settings)).map(timed).collect()
 }
 
-/// R(n): the requester waits for its tick, sends to `n` peers in turn, and blocks until each has
-/// answered. No samples for no peers.
+/// Measures round trips to `peers` processes. At each tick, sends a request to every peer, and then
+/// waits for all responses. Returns no samples if `peers` is 0.
 pub(super) fn round_trip(settings: &FloorSettings, peers: usize) -> io::Result<Samples> {
     if peers == 0 {
         return Ok(Samples::default());
@@ -67,7 +69,8 @@ pub(super) fn round_trip(settings: &FloorSettings, peers: usize) -> io::Result<S
     })
 }
 
-/// W: the file grows, as a segment does in page-cache mode.
+/// Measures appends to a file in the page cache. The file grows, as a segment does in the
+/// page-cache mode.
 pub(super) fn page_cache_write(
     settings: &FloorSettings,
     folder: &Path,
@@ -84,7 +87,8 @@ pub(super) fn page_cache_write(
     paced(settings, || Ok(file.write_next()?.total()))
 }
 
-/// D(1), then D(brokers), on files of their own.
+/// Measures durable writes by a single writer, and then by one writer for each broker at once. Each
+/// writer has its own file.
 pub(super) fn durable(
     settings: &FloorSettings,
     folder: &Path,
@@ -116,8 +120,9 @@ pub(super) fn durable(
     Ok(DurableFloor { mode, write_bytes, alone, together })
 }
 
-/// One thread per file; a barrier releases all of them at each tick. A thread that failed keeps
-/// coming to the barrier, so that the others are not left waiting there.
+/// Measures simultaneous writes, with one thread for each file and a barrier that releases all
+/// threads at each tick. A thread whose write failed still joins the barrier, so that the others do
+/// not block forever.
 fn write_together(settings: &FloorSettings, files: Vec<PatternFile>) -> io::Result<Samples> {
     let ticks = WARM_UP_COUNT + act_count(settings);
     // The lock is held until all threads have started, because the barrier would never open with
@@ -164,7 +169,7 @@ fn write_together(settings: &FloorSettings, files: Vec<PatternFile>) -> io::Resu
     Ok(times.into_iter().flatten().collect())
 }
 
-/// How late this host wakes a sleeping thread.
+/// Measures how late a sleeping thread wakes up on this host.
 pub(super) fn timer_overshoot(settings: &FloorSettings) -> Samples {
     let mut pace = Pace::new(settings.rate_per_second);
     (0..act_count(settings)).map(|_| pace.wait()).collect()

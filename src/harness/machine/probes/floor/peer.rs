@@ -1,21 +1,23 @@
-//! Processes that answer on loopback: what R is measured against.
+//! The peer processes against which loopback round trips are measured.
 //!
-//! A peer is a fork of this process and not a thread of it, because brokers are processes: waking
-//! one costs a change of address space too. It makes nothing but read(2) and write(2) calls.
+//! A peer is a forked process and not a thread, because brokers are processes too, and waking one
+//! includes a switch of address space. A peer only calls read(2) and write(2).
 
 use std::io;
 use std::net::{TcpListener, TcpStream};
 use std::os::fd::AsRawFd;
 
-/// A forked process that answers every request on one connection. Ended when dropped.
+/// A forked process that answers every request on one connection. It is killed when this value is
+/// dropped.
 pub(super) struct Peer {
     process: libc::pid_t,
-    /// The connection to it.
+    /// The loopback connection to the peer.
     pub(super) connection: TcpStream,
 }
 
 impl Peer {
-    /// Starts a peer that answers `answer_bytes` to every `request_bytes`.
+    /// Starts a peer that responds with `answer_bytes` bytes each time that it has received
+    /// `request_bytes` bytes.
     pub(super) fn start(request_bytes: usize, answer_bytes: usize) -> io::Result<Peer> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let connection = TcpStream::connect(listener.local_addr()?)?;
@@ -35,7 +37,7 @@ impl Peer {
 
 impl Drop for Peer {
     fn drop(&mut self) {
-        // SAFETY: the process is this one's own child and not reaped yet, so the id is its.
+        // SAFETY: the process is an unreaped child of this one, so its id cannot have been reused.
         unsafe {
             libc::kill(self.process, libc::SIGKILL);
             libc::waitpid(self.process, std::ptr::null_mut(), 0);

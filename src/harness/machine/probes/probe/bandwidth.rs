@@ -11,20 +11,20 @@ use super::super::pattern::{Pattern, PatternFile};
 use super::{ProbeError, Site};
 use crate::harness::machine::text;
 
-/// The bytes that each part of the probe writes.
+/// The bytes that each of the bandwidth measurements writes.
 pub(super) const WRITTEN_BYTES: u64 = 192 << 20;
 
-/// The write size: the largest that most devices accept without splitting.
+/// The size of one write in bytes, which is the largest that most devices accept without splitting.
 const WRITE_BYTES: usize = 1 << 20;
 
-/// Bytes a second of sequential 1 MiB writes.
+/// The bandwidth of sequential 1 MiB writes, in bytes per second.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Bandwidth {
-    /// Into the page cache, a growing file.
+    /// The bytes per second of appends to the page cache.
     pub buffered: f64,
-    /// The same, with the fdatasync that brings all of it to the device.
+    /// The bytes per second of the same appends, including the time of a final sync.
     pub buffered_synced: f64,
-    /// With O_DIRECT over written blocks; `None` where it is not available.
+    /// The bytes per second of `O_DIRECT` overwrites, or `None` if direct I/O is unavailable.
     pub direct: Option<f64>,
 }
 

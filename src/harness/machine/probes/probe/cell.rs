@@ -1,4 +1,5 @@
-//! Probes one mode at one write size: in a tight loop, alternating with fio, and at a modest rate.
+//! Probes one durability mode at one write size: with back-to-back writes, optionally interleaved
+//! with fio, and with writes at a fixed, low rate.
 
 use std::time::Duration;
 use std::{fs, io};
@@ -16,54 +17,56 @@ use super::length::Length;
 use super::{PACED_DURATION, PACED_RATE_PER_SECOND, ProbeError, ROUNDS_WITH_FIO, Site};
 use crate::harness::machine::DeviceCounters;
 
-/// A tight loop.
+/// The latencies of back-to-back writes in one durability mode and at one write size.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ProbeCell {
-    /// The mode.
+    /// The durability mode.
     pub mode: DurabilityMode,
-    /// Length of one write.
+    /// The size of one write, in bytes.
     pub write_bytes: usize,
-    /// Writes a second, each with its sync; the median if there were several rounds.
+    /// The writes per second, each including its sync. With several rounds, this is their median.
     pub iops: f64,
-    /// The write calls.
+    /// The latencies of the write calls alone.
     pub write: Samples,
-    /// The sync calls after them, in modes that have one apart.
+    /// The latencies of the sync calls, in the modes that sync with a separate call.
     pub sync: Option<Samples>,
-    /// Each write with its sync.
+    /// The latencies of each write and its sync together.
     pub total: Samples,
-    /// Why a synced mode is not shown to reach the medium, if it is not.
+    /// The reason to doubt that this mode's synced writes survive a power loss, if there is one.
     pub power_loss_doubt: Option<String>,
-    /// The same pattern through fio.
+    /// The results of the same pattern with fio, if it was run.
     pub fio: Option<FioCell>,
 }
 
-/// fio's side of a cell: medians over its rounds.
+/// The results of fio for one cell, as medians over its rounds.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct FioCell {
-    /// Writes a second, each with its sync.
+    /// The writes per second, each including its sync.
     pub iops: f64,
-    /// A write with its sync; see [`fio`] for how the two are summed.
+    /// The median latency of a write and its sync, in nanoseconds. See [`fio`] for how the two are
+    /// summed.
     pub p50_ns: u64,
-    /// As `p50_ns`.
+    /// The p99 latency of a write and its sync, in nanoseconds.
     pub p99_ns: u64,
-    /// The probe's `iops` by fio's: the median over the pairs of rounds.
+    /// The probe's own IOPS divided by fio's, as the median over the rounds.
     pub ratio: f64,
 }
 
-/// Writes at a steady pace.
+/// The latencies of writes at a fixed rate in one durability mode.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PacedCell {
-    /// The mode.
+    /// The durability mode.
     pub mode: DurabilityMode,
-    /// Length of one write.
+    /// The size of one write, in bytes.
     pub write_bytes: usize,
     /// The requested writes per second.
     pub rate_per_second: u32,
-    /// Each write with its sync.
+    /// The latencies of each write and its sync together.
     pub total: Samples,
 }
 
-/// Measures a tight loop. If fio is enabled, alternates with it three times.
+/// Measures back-to-back writes of `pattern`. If fio is enabled, measures three rounds, each
+/// followed by a run of fio.
 pub(super) fn measure(
     site: &Site<'_>,
     pattern: &Pattern,
@@ -79,7 +82,7 @@ pub(super) fn measure(
         if mode.is_synced() {
             let after = DeviceCounters::sample(site.directory);
             let sent = after.zip(before).map(|(now, then)| now.since(&then));
-            // One writer: each write's sync is a flush of its own.
+            // With a single writer, syncs cannot be merged, so each write needs its own flush.
             let needed = round.times.len() as u64;
             let doubt = site.sync_path.doubt(mode, needed, sent.as_ref());
             power_loss_doubt = power_loss_doubt.or(doubt);
@@ -105,7 +108,7 @@ pub(super) fn measure(
     })
 }
 
-/// Measures paced writes.
+/// Measures overwrites at `PACED_RATE_PER_SECOND`.
 pub(super) fn measure_paced(
     site: &Site<'_>,
     mode: DurabilityMode,
@@ -115,7 +118,8 @@ pub(super) fn measure_paced(
         let mut file = PatternFile::open(site.pattern(mode, write_bytes))?;
         let mut pace = super::super::pace::Pace::new(PACED_RATE_PER_SECOND);
         let count = pace.ticks_in(PACED_DURATION);
-        // A disk that cannot keep the pace needs longer for these writes.
+        // Set a deadline, because a disk that cannot sustain the rate would take too long for all
+        // the writes.
         let deadline = clock::now().plus(Length::of_row(None).duration_max);
         let mut times = Vec::new();
         for _ in (0..count).take_while(|_| clock::now() < deadline) {
@@ -130,7 +134,7 @@ pub(super) fn measure_paced(
 }
 
 struct Round {
-    /// The time spent writing, without that for preparing files.
+    /// The time spent writing, excluding the preparation of files.
     elapsed: Duration,
     times: Vec<WriteTime>,
 }

@@ -1,4 +1,4 @@
-//! The answer with which a probe begins: how long a small write with fdatasync takes.
+//! The headline of a probe's output, which says how long a small write with fdatasync takes.
 
 use super::super::samples::P99_SAMPLES_MIN;
 use super::cell::{ProbeCell, size};
@@ -6,10 +6,12 @@ use crate::analysis::report::document::Block;
 use crate::analysis::report::numbers::latency;
 use crate::kafka::types::DurabilityMode;
 
-/// A suggested duration exceeds the estimated one by this factor, because disks vary.
+/// The factor by which a suggested `--duration` exceeds the estimated need, because a disk's speed
+/// varies.
 const DURATION_MARGIN: f64 = 1.2;
 
-/// Returns a sentence on the first row with fdatasync in each table.
+/// Returns one sentence for the appends and one for the overwrites, each with the latency of the
+/// first row that uses fdatasync.
 pub(super) fn of(appends: &[ProbeCell], overwrites: &[ProbeCell]) -> Block {
     let sentence = |(noun, cells): (&str, &[ProbeCell])| {
         let cell = cells.iter().find(|cell| cell.mode == DurabilityMode::Fsync)?;

@@ -10,12 +10,13 @@ const BYTES_MIN: u64 = 64 << 20;
 /// By default, a row ends after this time even if it has too few writes for a p99.
 const DURATION_MAX: Duration = Duration::from_secs(10);
 
-/// The same two times for the appends of the headline. They run longer, so that their p99 includes
-/// periodic pauses, and so that a hard disk has a p99 too.
+/// The default minimum duration of the row of appends that the headline quotes, followed by its
+/// maximum. That row runs longer than the others, so that its p99 includes periodic pauses and so
+/// that a hard disk also gets a p99.
 const HEADLINE_DURATION_MIN: Duration = Duration::from_secs(3);
 const HEADLINE_DURATION_MAX: Duration = Duration::from_secs(30);
 
-/// No row has more writes than this, which bounds the memory for their times.
+/// The most writes in one row, which bounds the memory for their latencies.
 const WRITES_MAX: usize = 1_000_000;
 
 /// The conditions under which a row, or one round of it, ends.

@@ -1,9 +1,9 @@
-//! `ackmark probe DIR`: what the directory's disk does by itself, mode by mode, with nothing of
-//! ackmark's log, network or replication in the way.
+//! Implements `ackmark probe DIR`, which measures the directory's disk in each durability mode,
+//! without ackmark's log, network or replication.
 //!
-//! Each row of the latency tables runs until it has enough writes for a p99, within the bounds of
-//! the module `length`. All files lie in one folder inside the directory, which is removed
-//! afterwards, on error too.
+//! Each row of the latency tables runs until it has enough writes for a p99, within the limits of
+//! the module `length`. All files are in one folder inside the directory, which is removed
+//! afterwards, even after an error.
 
 mod bandwidth;
 mod cell;
@@ -33,7 +33,7 @@ use crate::harness::machine::{
 pub use bandwidth::Bandwidth;
 pub use cell::{FioCell, PacedCell, ProbeCell};
 
-/// The modes of a probe, in the order of their promise.
+/// The durability modes that a probe measures, in the order in which they are reported.
 pub(crate) const MODES: [DurabilityMode; 5] = [
     DurabilityMode::PageCache,
     DurabilityMode::Fsync,
@@ -42,31 +42,34 @@ pub(crate) const MODES: [DurabilityMode; 5] = [
     DurabilityMode::DirectDsync,
 ];
 
-/// Write lengths of a probe.
+/// The write sizes that a probe measures by default, in bytes.
 pub(crate) const WRITE_BYTES: [usize; 2] = [4 << 10, 64 << 10];
 
-/// The size of the file that is overwritten, and of each file that is appended to. It is larger than
-/// any device's own small cache of hot blocks, and small enough to fill quickly.
+/// The size in bytes of the file that is overwritten, and of each file that is appended to. It is
+/// larger than a device's small cache of hot blocks, and small enough to fill quickly.
 const FILE_BYTES: u64 = 64 << 20;
 
-/// The rate of a modest run, which no busy CPU and no warm device helps along.
+/// The rate of the paced writes, per second. It represents a light load, under which the CPU and
+/// the device go idle between writes.
 const PACED_RATE_PER_SECOND: u32 = 500;
 const PACED_DURATION: Duration = Duration::from_millis(500);
 
-/// Rounds of each cell when alternating with fio; the median of three drops one outlier.
+/// The number of rounds of each cell when the probe is interleaved with fio. The median of three
+/// discards one outlier.
 const ROUNDS_WITH_FIO: u32 = 3;
 
-/// The peak disk use: the tight loops' file and the growing one of the bandwidth part.
+/// The peak disk space that a probe uses, in bytes: the file of the latency tables, and the growing
+/// file of the bandwidth measurement.
 const SPACE_BYTES: u64 = FILE_BYTES + bandwidth::WRITTEN_BYTES;
 
-/// What the user chose for a probe.
+/// The user's options for a probe.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Settings {
     /// Whether fio runs the same patterns, interleaved with the probe.
     pub(crate) with_fio: bool,
-    /// The size of each write, instead of [`WRITE_BYTES`].
+    /// The size of each write in bytes, if it replaces [`WRITE_BYTES`].
     pub(crate) write_bytes: Option<usize>,
-    /// How long each row runs, instead of until it has a p99.
+    /// A fixed duration for each row. By default, a row runs until it has enough writes for a p99.
     pub(crate) row_duration: Option<Duration>,
 }
 
@@ -74,22 +77,22 @@ pub(crate) struct Settings {
 #[derive(Debug)]
 pub(crate) struct Report {
     probe: Probe,
-    /// Appends in each synced mode, by size and mode.
+    /// The latencies of appends in each syncing mode, ordered by write size and mode.
     appends: Vec<ProbeCell>,
 }
 
-/// What `probe` found.
+/// The results of probing a directory.
 #[derive(Debug)]
 pub struct Probe {
     /// The host, file system and device that were probed.
     pub environment: Environment,
-    /// Tight loops of overwrites, by length and mode.
+    /// The latencies of back-to-back overwrites, ordered by write size and mode.
     pub cells: Vec<ProbeCell>,
-    /// Paced writes of the shortest length, by mode.
+    /// The latencies of writes at a fixed, low rate, for each mode at the smallest write size.
     pub paced: Vec<PacedCell>,
-    /// Long sequential writes.
+    /// The bandwidth of large sequential writes.
     pub bandwidth: Bandwidth,
-    /// Modes left out, each with the reason.
+    /// The modes that could not be measured, each with the reason.
     pub skipped: Vec<(DurabilityMode, String)>,
     /// fio's version line, if fio was run.
     pub fio_version: Option<String>,
@@ -108,7 +111,7 @@ pub enum ProbeError {
     /// There is not enough free space for the files.
     #[error(transparent)]
     Space(#[from] NotEnoughSpace),
-    /// fio was asked for and gave no result.
+    /// A comparison with fio was requested, but fio failed.
     #[error(transparent)]
     Fio(#[from] FioError),
     /// A write failed.
@@ -153,7 +156,8 @@ fn measure(directory: &Path, settings: Settings, with_appends: bool) -> Result<R
         modes.iter().map(move |&(mode, block_bytes)| (mode, size.next_multiple_of(block_bytes)))
     });
 
-    // The appends come first, so that the headline's disk has not yet been loaded by other rows.
+    // Measure the appends first, so that the headline result comes from a disk that no other row
+    // has loaded yet.
     let mut appends = Vec::new();
     for (mode, write_bytes) in rows.clone().filter(|(mode, _)| with_appends && mode.is_synced()) {
         let length = if appends.is_empty() { Length::of_headline } else { Length::of_row };
@@ -202,7 +206,7 @@ impl Settings {
 }
 
 impl Report {
-    /// Returns the JSON object of the [`Probe`], with the further key `appends`.
+    /// Returns the JSON object of the [`Probe`], with the additional key `appends`.
     pub(crate) fn to_json(&self) -> Value {
         let mut json = self.probe.to_json();
         json["appends"] = self.appends.iter().map(ProbeCell::to_json).collect();
@@ -216,7 +220,7 @@ impl Report {
 }
 
 impl Probe {
-    /// All findings as one JSON object.
+    /// Returns all results as one JSON object.
     pub fn to_json(&self) -> Value {
         let skipped = self
             .skipped
@@ -242,13 +246,13 @@ impl Probe {
         })
     }
 
-    /// All findings as text, ending with a newline.
+    /// Returns all results as text, ending with a newline.
     pub fn to_text(&self) -> String {
         text::render(self, &[])
     }
 }
 
-/// Where and how the cells of one probe are measured.
+/// The directory, the file and the options that all cells of one probe share.
 struct Site<'a> {
     directory: &'a Path,
     path: PathBuf,
@@ -283,7 +287,8 @@ impl Site<'_> {
     }
 }
 
-/// The modes this directory has, each with its block; and the others, each with the reason.
+/// The modes that can be measured in a directory, each with its block size in bytes, and the modes
+/// that cannot, each with the reason.
 type Modes = (Vec<(DurabilityMode, usize)>, Vec<(DurabilityMode, String)>);
 
 fn modes(environment: &Environment) -> Modes {

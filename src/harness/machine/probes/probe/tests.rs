@@ -48,7 +48,8 @@ fn a_chosen_size_is_appended_and_overwritten_and_the_answer_comes_first() {
         let measured: Vec<&str> =
             rows.iter().filter_map(|row| row["durability"].as_str()).collect();
         assert_eq!(measured, modes);
-        // 1,000 of these writes do not fit into one file.
+        // 1,000 writes of this size do not fit into one file, so the appends must continue in a
+        // second file.
         assert!(rows.iter().all(|row| row["write_bytes"] == 100_000), "{json}");
         assert!(rows.iter().all(|row| row["total"]["p99_ns"].is_u64()), "{json}");
     }

@@ -1,4 +1,5 @@
-//! Renders a probe as text: the answer, its limits, the tables, and then the facts of the host.
+//! Renders a probe as text: the headline, the warnings, the tables, and then the facts about the
+//! host.
 
 use super::cell::size;
 use super::{Probe, ProbeCell, headline};
@@ -150,7 +151,8 @@ fn uring(environment: &Environment) -> String {
     }
 }
 
-/// Returns what limits the meaning of the latencies: doubts about each mode, then the host's warnings.
+/// Returns the warnings that qualify the latencies: the doubts about each mode's durability,
+/// followed by the host's warnings.
 fn warnings(probe: &Probe, appends: &[ProbeCell]) -> Vec<String> {
     let doubts = super::MODES.into_iter().filter_map(|mode| {
         let cells = appends.iter().chain(&probe.cells).filter(|cell| cell.mode == mode);
