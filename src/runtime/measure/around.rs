@@ -1,11 +1,13 @@
-//! Splits latencies by whether the records met a stall.
+//! Splits latency samples into those of records that were in flight during a high watermark stall,
+//! and all others.
 
 use super::dues::Dues;
 use super::histogram::LatencyHistogram;
 use super::isr::{IsrEvent, IsrEventKind, StallReason};
 use crate::kafka::types::MonotonicTime;
 
-/// When a batch's records were due, and when they reached an endpoint.
+/// When a batch's records were due to be sent, and when they reached an endpoint: the
+/// acknowledgement or the commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Span {
     /// The intended send times.
@@ -14,7 +16,8 @@ pub struct Span {
     pub until: MonotonicTime,
 }
 
-/// The spans of measured batches, without records that were due before or after.
+/// The spans of the batches in the measured period. Records that were due before or after that
+/// period are left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Spans {
     /// The spans that end at the acknowledgement.
@@ -23,7 +26,7 @@ pub struct Spans {
     pub committed: Vec<Span>,
 }
 
-/// A latency, split by whether records met a stall.
+/// A latency distribution, split by whether the records were in flight during a stall.
 #[derive(Clone, Debug, Default)]
 pub struct Split {
     /// Records that were in flight while a partition's high watermark was stalled.
@@ -33,8 +36,8 @@ pub struct Split {
 }
 
 impl Split {
-    /// Splits `spans` by whether they overlap one of `stalls`, in nanoseconds, sorted and apart as
-    /// [`stalls`] gives them.
+    /// Splits `spans` by whether each record overlaps one of `stalls`. Those are pairs of start and
+    /// end in nanoseconds, sorted and disjoint, as [`stalls`] returns them.
     pub fn of(spans: &[Span], stalls: &[(u64, u64)]) -> Split {
         let mut split = Split::default();
         for span in spans {

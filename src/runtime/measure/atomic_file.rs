@@ -11,7 +11,8 @@ pub(crate) fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     replace_via(path, &temporary, bytes, File::sync_all)
 }
 
-/// As [`replace`] for a file with one writer. A `temporary` left by a crash is overwritten.
+/// Replaces `path` like [`replace`], through the fixed name `temporary`, so the file must have only
+/// one writer. A `temporary` left by a crash is overwritten.
 pub(crate) fn replace_via(
     path: &Path,
     temporary: &Path,

@@ -1,16 +1,20 @@
-//! Decides whose bytes a drive wrote, for a stall and for a whole repeat alike.
+//! Attributes the bytes that a disk wrote to our processes or to others, for a single stall or a
+//! whole repeat.
 //!
-//! The kernel charges a process when it dirties a page, which may be long before the drive writes
-//! it. We therefore have a credit of unwritten bytes. Only what the drives write beyond that credit,
-//! and beyond the file system's own records, is another process's.
+//! The kernel charges a process when it dirties a page, which may be long before the disk writes
+//! it. The bytes that our processes have dirtied and that are not yet written are therefore a
+//! *credit*. Only what the disks write beyond that credit, and beyond the file system's own
+//! metadata, is attributed to other processes.
 
 use super::stalls::sample::Drives;
 
-/// Fitted to ext4 and XFS: the most that a file system writes to commit one append.
+/// The most bytes of metadata that a file system writes to commit one append. The value was fitted
+/// to ext4 and XFS.
 const COMMIT_BYTES: u64 = 48 << 10;
 const PAGE_BYTES: u64 = 4 << 10;
 
-/// Bytes that a drive wrote. Those of unknown origin count for neither side.
+/// The bytes that the disks wrote for our processes and for others. Bytes of unknown origin count
+/// for neither.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Written {
     pub(crate) own: u64,
@@ -18,10 +22,13 @@ pub(crate) struct Written {
 }
 
 impl Written {
-    /// `witnessed` is what other processes are known to have written to these drives.
+    /// Attributes the bytes written between the readings `then` and `now`. `credit` is what our
+    /// processes have dirtied, and `witnessed` is what other processes are known to have written to
+    /// these disks.
     ///
-    /// Each commit takes a page of ours and a write. Flushes cannot count them, because a drive
-    /// without a volatile cache is sent none.
+    /// The number of file system commits is estimated from the fact that each takes one of our
+    /// pages and one write. Flushes cannot be used to count them, because a disk without a volatile
+    /// cache is sent none.
     pub(crate) fn between(then: &Drives, now: &Drives, credit: u64, witnessed: u64) -> Written {
         let bytes = now.volume_bytes.saturating_sub(then.volume_bytes);
         let own = bytes.min(credit);

@@ -1,16 +1,18 @@
-//! Acknowledgement latency while a consumer or a follower catches up, and at other times.
+//! Compares the acknowledgement latency while a consumer or a follower catches up with the latency
+//! at other times.
 
 use super::dues::Dues;
 use super::histogram::LatencyHistogram;
 use crate::kafka::types::MonotonicTime;
 
-/// An instant that has not come yet.
+/// A time later than any real one, which stands for an event that has not happened yet.
 pub(crate) const NEVER: MonotonicTime = MonotonicTime(u64::MAX);
 
-/// The times of one catch-up.
+/// The period of one catch-up, from `from` to `until`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Window {
-    /// Start of the eviction or outage before it. Records that meet this count on neither side.
+    /// The start of the cache eviction or outage that precedes the catch-up. Records in flight
+    /// during that preparation count neither as during nor as outside the catch-up.
     pub(crate) prepared_from: MonotonicTime,
     pub(crate) from: MonotonicTime,
     pub(crate) until: MonotonicTime,
@@ -18,9 +20,9 @@ pub(crate) struct Window {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Impact {
-    /// Records that were due in a window.
+    /// The latency of the records that were due during a catch-up.
     pub(crate) during: LatencyHistogram,
-    /// Records that met neither a window nor its preparation.
+    /// The latency of the records that overlapped neither a catch-up nor its preparation.
     pub(crate) outside: LatencyHistogram,
 }
 

@@ -1,7 +1,8 @@
-//! The one monotonic clock: the only reader of CLOCK_MONOTONIC, and what a reading costs; and the
-//! wall clock, for labels.
+//! The monotonic clock that all timestamps come from, and the wall clock for timestamps that people
+//! read. This is the only module that reads CLOCK_MONOTONIC, and it also measures what a reading
+//! costs.
 //!
-//! Leaves to others what the instants mean (`stage`) and when a timer is due (`engine`).
+//! `stage` interprets the timestamps, and `engine` decides when a timer is due.
 
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
@@ -13,11 +14,12 @@ use tokio::io::unix::AsyncFd;
 
 use crate::kafka::types::{ClockId, MonotonicTime};
 
-/// Readings taken by [`stamp_cost_ns`]: enough that the loop itself takes well over a millisecond.
+/// The number of clock readings that [`stamp_cost_ns`] averages over, enough that the loop takes
+/// well over a millisecond.
 const COST_READINGS: u64 = 100_000;
 
-/// A reading of CLOCK_MONOTONIC, which never steps with the wall clock. No system call where the
-/// kernel offers the vDSO; see [`stamp_cost_ns`] for what it costs here.
+/// Reads CLOCK_MONOTONIC, which does not jump when the wall clock is set. This makes no system call
+/// where the kernel offers the vDSO; [`stamp_cost_ns`] measures its cost.
 #[inline]
 pub fn now() -> MonotonicTime {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
@@ -27,7 +29,7 @@ pub fn now() -> MonotonicTime {
     MonotonicTime(time.tv_sec.unsigned_abs() * 1_000_000_000 + time.tv_nsec.unsigned_abs())
 }
 
-/// User and system time of the calling thread. A system call.
+/// Returns the user and system CPU time of the calling thread. This makes a system call.
 pub(crate) fn thread_cpu_time() -> Duration {
     let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: `time` is a valid, writable timespec for the whole call.
@@ -36,8 +38,8 @@ pub(crate) fn thread_cpu_time() -> Duration {
     Duration::new(time.tv_sec.unsigned_abs(), time.tv_nsec as u32)
 }
 
-/// Milliseconds of the Unix epoch, for timestamps that people or Kafka clients read. Steps when the
-/// wall clock is set: never subtract two of them.
+/// Returns the milliseconds since the Unix epoch, for timestamps that people or Kafka clients read.
+/// The value jumps when the wall clock is set, so never subtract two of them.
 pub fn wall_ms() -> i64 {
     let since_epoch = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX)
@@ -46,14 +48,14 @@ pub fn wall_ms() -> i64 {
 /// The wall clock and the monotonic clock at one instant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BothClocks {
-    /// Nanoseconds of the Unix epoch.
+    /// The wall-clock time, in nanoseconds since the Unix epoch.
     pub wall_ns: i128,
     /// The monotonic time at the same instant.
     pub monotonic: MonotonicTime,
 }
 
 impl BothClocks {
-    /// Reads both, a few times, and keeps the reading the kernel interrupted least.
+    /// Reads both clocks five times, and returns the pair that was read closest together.
     pub fn read() -> BothClocks {
         let reading = |_| {
             let before = now();
@@ -66,18 +68,21 @@ impl BothClocks {
         readings.into_iter().min_by_key(|(took, _)| *took).unwrap_or(first).1
     }
 
-    /// How far the wall clock was set since `earlier`, in nanoseconds, forward or back; it shows
-    /// against the monotonic clock, which is slewed alike but never set.
+    /// Returns how far the wall clock was stepped since `earlier`, in nanoseconds; negative means
+    /// backwards. A step shows as a difference from the monotonic clock, which is slewed like the
+    /// wall clock but never stepped.
     pub fn wall_step_ns(&self, earlier: &BothClocks) -> i128 {
         let passed = i128::from(self.monotonic.0) - i128::from(earlier.monotonic.0);
         self.wall_ns - earlier.wall_ns - passed
     }
 }
 
-/// Which clock [`now`] reads: the same for all processes of one boot of one host, and different for
-/// any other host, and for containers whose clock is set ahead. Where the kernel does not give a
-/// boot id it is this process's own, so that no other process's instants are ever mistaken for
-/// comparable ones.
+/// Returns the id of the clock that [`now`] reads. Timestamps with the same id can be compared
+/// directly.
+///
+/// The id is the same for all processes of one boot of one host. It differs on any other host, and
+/// in containers whose time namespace offsets the clock. If the kernel gives no boot id, the id is
+/// unique to this process, so that no other process's timestamps are mistaken for comparable ones.
 pub fn clock_id() -> ClockId {
     static CLOCK: OnceLock<ClockId> = OnceLock::new();
     *CLOCK.get_or_init(|| match std::fs::read("/proc/sys/kernel/random/boot_id") {
@@ -93,8 +98,8 @@ pub fn clock_id() -> ClockId {
     })
 }
 
-/// By how much this process's time namespace sets the clock ahead (time_namespaces(7)); empty if it does
-/// not.
+/// Returns the digits of the offset that this process's time namespace adds to the monotonic clock
+/// (time_namespaces(7)), or nothing if there is no offset.
 fn time_offset() -> Vec<u8> {
     let offsets = std::fs::read_to_string("/proc/self/timens_offsets").unwrap_or_default();
     let ahead = offsets.lines().find_map(|line| line.strip_prefix("monotonic")).unwrap_or_default();
@@ -111,10 +116,10 @@ pub fn stamp_cost_ns() -> f64 {
     now().since(started).as_nanos() as f64 / COST_READINGS as f64
 }
 
-/// Asks the kernel not to defer this thread's timers: its default slack of 50 us would be schedule
-/// lag in every open-loop sample. Holds for the calling thread and for threads it starts later.
+/// Sets the timer slack to 1 ns for the calling thread and for the threads that it starts later.
+/// The kernel's default slack of 50 us would show as schedule lag in every open-loop sample.
 ///
-/// Errors: the kernel's, where prctl(2) is filtered.
+/// Fails with the kernel's error if prctl(2) is filtered.
 pub fn use_finest_timers() -> io::Result<()> {
     let slack_ns: libc::c_ulong = 1;
     // SAFETY: PR_SET_TIMERSLACK takes one integer and touches no memory of this process.
@@ -136,7 +141,7 @@ pub(super) fn timer() -> io::Result<AsyncFd<OwnedFd>> {
     Ok(unsafe { AsyncFd::register_with_interest(timer, Interest::READABLE) }?)
 }
 
-/// Makes a [`timer`] readable at `at`, which is not zero.
+/// Makes a [`timer`] readable at the time `at`, which must not be zero.
 pub(super) fn set_timer(timer: &OwnedFd, at: MonotonicTime) -> io::Result<()> {
     let (tv_sec, tv_nsec) = ((at.0 / 1_000_000_000) as _, (at.0 % 1_000_000_000) as _);
     let once = libc::itimerspec {
@@ -149,7 +154,7 @@ pub(super) fn set_timer(timer: &OwnedFd, at: MonotonicTime) -> io::Result<()> {
     if status == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// FNV-1a, 64 bits: stable across builds, which std's hasher does not promise.
+/// Returns the 64-bit FNV-1a hash of `bytes`. Unlike std's hasher, it is stable across builds.
 fn fnv1a(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
         (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3)

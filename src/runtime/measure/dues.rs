@@ -1,13 +1,14 @@
-//! When the records of one batch should have been sent.
+//! The intended send times (*dues*) of the records of one batch, from which their latency is
+//! measured.
 //!
-//! Hot path: one allocation per batch whose records fell due at different times, none otherwise;
-//! clones share it.
+//! This is on the hot path: a batch whose records were due at different times costs one allocation,
+//! which clones share, and any other batch costs none.
 
 use std::sync::Arc;
 
 use crate::kafka::types::MonotonicTime;
 
-/// The intended send times of a batch's records, oldest first; at least one.
+/// The intended send times of a batch's records, oldest first. There is at least one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Dues(Times);
 
@@ -23,7 +24,8 @@ impl Dues {
         Dues(Times::Together { at, records })
     }
 
-    /// One record for each of `times`, which ascend; `None` without any.
+    /// Builds the dues of a batch with one record for each of `times`, which must be in ascending
+    /// order. Returns `None` if `times` is empty.
     pub fn of(times: &[MonotonicTime]) -> Option<Dues> {
         let (first, last) = (times.first()?, times.last()?);
         if first == last {
@@ -32,7 +34,7 @@ impl Dues {
         Some(Dues(Times::Apart(times.into())))
     }
 
-    /// When the oldest was due.
+    /// Returns when the oldest record was due.
     pub fn oldest(&self) -> MonotonicTime {
         match &self.0 {
             Times::Together { at, .. } => *at,
@@ -40,7 +42,7 @@ impl Dues {
         }
     }
 
-    /// How many records.
+    /// Returns the number of records.
     pub fn records(&self) -> u32 {
         match &self.0 {
             Times::Together { records, .. } => *records,
@@ -48,13 +50,14 @@ impl Dues {
         }
     }
 
-    /// Instants and how many records were due at each, oldest first.
+    /// Yields each send time with the number of records that were due at it, oldest first.
     pub fn iter(&self) -> impl Iterator<Item = (MonotonicTime, u64)> + Clone {
         let (times, records) = self.instants();
         times.iter().map(move |at| (*at, records))
     }
 
-    /// As [`Dues::iter`], with the records that were due by `floor` together at that instant.
+    /// Yields the same as [`Dues::iter`], except that all records due at or before `floor` are
+    /// reported as due at `floor`.
     pub(crate) fn not_before(
         &self,
         floor: MonotonicTime,
@@ -65,13 +68,13 @@ impl Dues {
             .chain(later.iter().map(move |at| (*at, records)))
     }
 
-    /// When the newest was due.
+    /// Returns when the newest record was due.
     pub(crate) fn newest(&self) -> MonotonicTime {
         let (times, _) = self.instants();
         times[times.len() - 1]
     }
 
-    /// The instants, and how many records each has.
+    /// Returns the send times, and the number of records that each of them stands for.
     #[inline]
     fn instants(&self) -> (&[MonotonicTime], u64) {
         match &self.0 {

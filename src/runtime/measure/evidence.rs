@@ -1,4 +1,5 @@
-//! What the driver saw of its own load during one repeat, beside latencies and record counts.
+//! What the load generator observed about its own load during one repeat, besides latencies and
+//! record counts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -6,7 +7,8 @@ use std::time::Duration;
 
 use crate::kafka::types::{BrokerId, MonotonicTime};
 
-/// Counts cover the measured part unless they say otherwise.
+/// The load generator's observations in one repeat. Counts cover only the measured period, unless a
+/// field says otherwise.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct LoadEvidence {
     pub(crate) producer: ProducerEvidence,
@@ -46,60 +48,66 @@ impl LoadEvidence {
     }
 }
 
-/// What became of each batch in a cell with faults. Times are nanoseconds of the shared clock, and a
-/// range begins when the batch's oldest record was due.
+/// The outcome of each batch in a cell with faults. Times are nanoseconds of the monotonic clock,
+/// and each range begins when the batch's oldest record was due.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct WaitEvidence {
     pub(crate) consumed: Vec<Range<u64>>,
-    /// Until its last attempt failed or the drain ended.
+    /// For each batch that was given up, the time until its last attempt failed or the drain ended.
     pub(crate) given_up: Vec<Range<u64>>,
-    /// When its first attempt got an error response, and its number of records.
+    /// For each batch whose first attempt got an error response, the time of that response and the
+    /// batch's number of records.
     pub(crate) refused: Vec<(u64, u64)>,
 }
 
-/// The threads that carried the load.
+/// The number and CPU use of the load generator's threads.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct ThreadEvidence {
     pub(crate) producers: usize,
-    /// Threads that only consumed.
+    /// The number of threads that only consumed.
     pub(crate) consumers: usize,
-    /// CPUs that they kept busy together.
+    /// The number of CPUs that all these threads together kept busy.
     pub(crate) cpus: f64,
-    /// Utilisation of the busiest thread, or of the CPUs that all share if that is higher; 0 to 1.
+    /// The utilisation of the busiest thread, or of the CPUs that all threads share if that is
+    /// higher, from 0 to 1.
     pub(crate) busy: Option<f64>,
-    /// The highest share of the time that a thread was on a CPU or waited for one.
+    /// The highest fraction of the time that any thread was running or waiting for a CPU.
     pub(crate) runnable: Option<f64>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ProducerEvidence {
-    /// Sockets that were established; a reconnection counts once.
+    /// The number of sockets that were established. A socket that reconnected counts only once.
     pub(crate) sockets: usize,
-    /// For each producer and each broker that it sent a request, the connections that carried one.
+    /// The number of connections that carried a request, for each pair of a producer and a broker
+    /// that it sent to.
     pub(crate) used_per_leader: Vec<usize>,
     pub(crate) requests: u64,
-    /// Requests after which an in-flight limit or a full socket held the next one back.
+    /// The number of requests after which an in-flight limit or a full socket held back the next
+    /// request.
     pub(crate) window_full: u64,
     pub(crate) in_flight_batches_max: usize,
     /// Established connections that a broker closed, warm-up included. Under `acks=0` that is how a
     /// broker reports an error.
     pub(crate) disconnects: u64,
-    /// The topic's metadata lists the user's authorized operations, and Write is not among them.
+    /// Whether the topic's metadata lists the user's authorized operations without Write among
+    /// them.
     pub(crate) lacks_write_permission: bool,
-    /// Includes the warm-up and the drain.
+    /// The produce responses that a quota throttled, including the warm-up and the drain.
     pub(crate) throttle: Throttle,
-    /// Empty unless the load has a limit on its latency.
+    /// The records and late records of each leader. Empty unless the load has a latency limit.
     pub(crate) by_leader: BTreeMap<BrokerId, LateCounts>,
-    /// For each error code, the batches that were refused with it and the first message.
+    /// For each error code, the number of batches refused with it and the first error message.
     pub(crate) refusals: BTreeMap<i16, (u64, Option<String>)>,
-    /// When a batch was first given up after an error response, and its code.
+    /// When a batch was first given up after an error response, and that response's error code.
     pub(crate) first_loss: Option<(MonotonicTime, i16)>,
     /// The shortest time from a send to its acknowledgement, warm-up and drain included.
     pub(crate) fastest_response: Option<Duration>,
     pub(crate) reuse: Reuse,
 }
 
-/// The batches of a cell that reuses compressed bodies, warm-up included. Other cells count none.
+/// How many batches were sent, and how many of them reused an already compressed body, including
+/// the warm-up. Both are zero in a cell that does not reuse bodies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reuse {
     pub(crate) batches: u64,
@@ -139,7 +147,8 @@ impl ProducerEvidence {
     }
 }
 
-/// The records that a leader acknowledged, and those of them that exceeded the limit.
+/// The number of records that one leader acknowledged, and how many of them exceeded the latency
+/// limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LateCounts {
     pub(crate) records: u64,
@@ -153,18 +162,19 @@ pub(crate) struct LateCounts {
 pub(crate) struct ConsumerEvidence {
     /// Whether the cell has a measuring consumer.
     pub(crate) is_present: bool,
-    /// How fast the high watermarks advanced; `None` if no fetch response carried one.
+    /// The rate at which the high watermarks advanced, in records per second, or `None` if no fetch
+    /// response carried one.
     pub(crate) committed_per_s: Option<f64>,
     /// Sum of the high watermarks at the end, warm-up included.
     pub(crate) committed_records: u64,
     /// Records of all fetched batches, readable or not, warm-up included.
     pub(crate) fetched_records: u64,
-    /// Acknowledged records in partitions that other shares of the load read, so that no consumer here
-    /// awaits them.
+    /// The acknowledged records in partitions that other load generators (`--share`) read, so that
+    /// no consumer of this one waits for them.
     pub(crate) records_for_other_readers: u64,
     /// Whether a fetched record was recognised as one that this cell sent.
     pub(crate) has_own_records: bool,
-    /// Value size of the first record read back.
+    /// The size in bytes of the value of the first record that was read back.
     pub(crate) value_bytes: Option<usize>,
     /// Whether the first batch read back had a producer id.
     pub(crate) has_producer_id: Option<bool>,

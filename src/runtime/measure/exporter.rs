@@ -20,11 +20,11 @@ use tokio::task::{AbortHandle, LocalSet};
 
 use super::threads;
 
-/// A connection has this long from its first byte to the last one of its answer.
+/// The time limit for a connection, from when it is accepted until its response is sent.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The limit on open connections. Beyond it, the oldest is closed.
 const CONNECTIONS_MAX: usize = 32;
-/// Wait after a failed accept: file descriptors may have run out.
+/// The pause after a failed `accept`, which avoids a busy loop when file descriptors have run out.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The media type by which a scraper requests OpenMetrics.
@@ -195,11 +195,11 @@ mod tests {
         let address = serving();
         let idle = (0..CONNECTIONS_MAX + 8).map(|_| TcpStream::connect(address));
         let mut idle = idle.collect::<io::Result<Vec<_>>>().expect("somebody listens");
-        // One of them stops in the middle of its request.
+        // One of the idle clients stops in the middle of its request.
         let last = idle.last_mut().expect("there are some");
         last.write_all(b"GET /metr").expect("sent");
         assert!(ask(address, "GET /metrics HTTP/1.1\r\n").contains("sent_total 3\n"));
-        // The oldest was closed for the newest, before its patience was over or after.
+        // The oldest connection is closed, either to make room for a newer one or by its timeout.
         idle[0].set_read_timeout(Some(AT_MOST)).expect("a socket");
         assert_eq!(idle[0].read(&mut [0]).unwrap_or(0), 0);
     }

@@ -1,7 +1,7 @@
 //! The timestamps of a leader failover, and the named intervals between them.
 //!
-//! Defines E1 to E3 (spec/kip966.md 5.2) and their parts. It does no I/O: the observations come
-//! from the harness, the driver and the metadata log.
+//! This module defines the intervals E1 to E3 of spec/kip966.md 5.2, and their parts. It does no
+//! I/O: the observations come from the harness, the load generator and the metadata log.
 
 use std::time::Duration;
 
@@ -10,11 +10,11 @@ use crate::kafka::types::{BrokerId, MonotonicTime};
 /// The new leader's status when the previous leader was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Successor {
-    /// In the ISR.
+    /// The new leader was in the ISR.
     Isr,
-    /// An eligible leader replica.
+    /// The new leader was an eligible leader replica (ELR).
     Elr,
-    /// Neither: records may be lost.
+    /// The new leader was in neither the ISR nor the ELR, so records may be lost.
     Unclean,
 }
 
@@ -34,7 +34,7 @@ impl Successor {
 pub struct Decision {
     /// When the controller appended the record, rounded down to a millisecond.
     pub decided: MonotonicTime,
-    /// When it was committed and an observer had read it.
+    /// When an observer of the metadata log read the committed record.
     pub seen: MonotonicTime,
     /// The content of the decision.
     pub what: Ruling,
@@ -45,9 +45,9 @@ pub struct Decision {
 pub enum Ruling {
     /// A broker is fenced.
     Fenced(BrokerId),
-    /// A fenced broker is in the cluster again.
+    /// A fenced broker has been unfenced.
     Unfenced(BrokerId),
-    /// A fenced broker is no partition's leader any more.
+    /// A fenced broker no longer leads any partition.
     Relieved(BrokerId),
     /// The partition has no leader.
     NoLeader,
@@ -55,14 +55,15 @@ pub enum Ruling {
     Leader {
         /// The elected broker.
         broker: BrokerId,
-        /// Its status before the election.
+        /// The broker's status before the election.
         from: Successor,
-        /// `None` if it was not seen in time.
+        /// When the broker's own metadata first showed it as the leader, or `None` if that was not
+        /// observed in time.
         known: Option<MonotonicTime>,
     },
 }
 
-/// Something a client saw of a leader.
+/// A client's observation of a partition's leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Mark {
     /// The time of the observation.
@@ -74,39 +75,42 @@ pub struct Mark {
 /// What a client saw of the leaders of one partition, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Marks {
-    /// A metadata answer named another leader than the one before.
+    /// The metadata responses that named a different leader than the previous one.
     pub learned: Vec<Mark>,
-    /// The first acknowledgement over a connection, after those over another.
+    /// The first acknowledgement on each connection that followed acknowledgements on another
+    /// connection.
     pub answered: Vec<Mark>,
     /// The first fetch response on a connection that reported a higher high watermark than any
     /// before.
     pub advanced: Vec<Mark>,
 }
 
-/// One loss of a leader and what followed. Later instants are never before earlier ones.
+/// The timestamps of one leader's loss and of the recovery. A later step's timestamp is never
+/// before an earlier step's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Failover {
     /// The leader that was lost.
     pub lost: BrokerId,
     /// When the harness injected the fault.
     pub injected: MonotonicTime,
-    /// Its successor, with its status before the election; `None` if there was none before the next
-    /// loss or the end.
+    /// The next leader, with its status before the election. `None` if there was none before the
+    /// next loss or the end of the run.
     pub successor: Option<(BrokerId, Successor)>,
-    /// The controller wrote down that the leader is fenced, or no leader any more.
+    /// When the controller recorded that the lost leader is fenced or no longer leads.
     pub decided: Option<MonotonicTime>,
-    /// The next leader was committed: E1.
+    /// When the election of the next leader was committed and observed. This ends E1.
     pub elected: Option<MonotonicTime>,
-    /// No partition of the cluster was led by the lost broker any more: the last one's change was
-    /// committed and read.
+    /// When the lost broker no longer led any partition of the cluster: the last such change was
+    /// committed and observed.
     pub relieved: Option<MonotonicTime>,
-    /// The next leader knew.
+    /// When the next leader's own metadata showed it as the leader.
     pub known: Option<MonotonicTime>,
-    /// The producer knew.
+    /// When the producer's metadata showed the next leader.
     pub learned: Option<MonotonicTime>,
-    /// The first acknowledgement by the next leader: E2 under `acks=1`, E3 under `acks=all`.
+    /// When the next leader's first acknowledgement arrived. This ends E2 under `acks=1`, and E3
+    /// under `acks=all`.
     pub answered: Option<MonotonicTime>,
-    /// The high watermark was seen to move under the next leader: E3.
+    /// When a consumer saw the high watermark advance under the next leader. This ends E3.
     pub advanced: Option<MonotonicTime>,
 }
 
@@ -179,29 +183,29 @@ fn is_end_of(lost: BrokerId, ruling: Ruling) -> bool {
 /// A named interval of a [`Failover`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Interval {
-    /// Leader lost → fenced, or replaced without being fenced.
+    /// From the loss of the leader until the controller fenced it, or replaced it without fencing.
     Detection,
-    /// Detection → next leader committed.
+    /// From the detection until the next leader's election was committed.
     Election,
-    /// Election → the next leader learns of it.
+    /// From the election until the next leader learned of it.
     Propagation,
-    /// Propagation → the producer learns of the new leader.
+    /// From when the next leader learned of its election until the producer did.
     Client,
-    /// The producer learns of the new leader → first acknowledgement.
+    /// From when the producer learned of the new leader until its first acknowledgement.
     Answer,
-    /// Leader lost → next leader committed.
+    /// From the loss of the leader until the next leader's election was committed.
     LeaderElected,
-    /// Leader lost → first acknowledgement.
+    /// From the loss of the leader until the first acknowledgement by the next.
     Acknowledged,
-    /// Leader lost → high watermark moved.
+    /// From the loss of the leader until the high watermark advanced again.
     HighWatermarkMoved,
-    /// Fenced → all partitions that the broker led have other leaders, or none.
+    /// From the fencing until every partition that the broker led had another leader, or none.
     AllElected,
 }
 
 impl Interval {
-    /// The parts of [`Interval::Acknowledged`], in order, then the sums, then what concerns other
-    /// partitions too.
+    /// All intervals: first the consecutive parts of [`Interval::Acknowledged`], then the totals
+    /// since the loss, and last the one that covers the broker's other partitions too.
     pub const ALL: [Interval; 9] = [
         Interval::Detection,
         Interval::Election,
@@ -255,7 +259,8 @@ impl Interval {
         }
     }
 
-    /// How long it took; `None` if one of its ends was not seen.
+    /// Returns the length of this interval in `failover`, or `None` if one of its ends was not
+    /// observed.
     pub fn of(self, failover: &Failover) -> Option<Duration> {
         let f = failover;
         let lost = Some(f.injected);

@@ -1,22 +1,24 @@
 //! The identity of a machine: the facts of an environment that stay the same after a reboot and on
-//! another machine of the same kind. Fingerprints, comparisons and histories all rest on it.
+//! another machine of the same kind. Fingerprints, comparisons and histories are all based on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-/// Values by keys such as `cpu.model`.
+/// Facts about a machine, by keys such as `cpu.model`.
 pub(crate) type Facts = BTreeMap<String, String>;
 
 pub(crate) const MEMORY: &str = "kernel.memory_bytes";
 pub(crate) const DEVICE_NAME: &str = "device.name";
 pub(crate) const UNKNOWN: &str = "unknown";
 
-/// Facts that earlier releases recorded as unknown: outside x86, on NVMe multipath, on md and dm.
+/// The facts that earlier releases recorded as unknown on some machines: those not on x86, and
+/// those with NVMe multipath, md or dm devices.
 pub(crate) const FORMERLY_UNKNOWN: [&str; 5] =
     ["cpu.hypervisor", "cpu.model", "device.driver", "device.model", "device.firmware"];
 
-/// Tables of the environment with the keys that describe the machine; all keys if none is listed.
+/// The tables of the recorded environment that describe the machine, each with the keys that count.
+/// An empty list means all keys.
 const TABLES: [(&str, &[&str]); 5] = [
     ("cpu", &[]),
     (
@@ -59,13 +61,14 @@ pub(crate) fn recorded(environment: &Value) -> Facts {
     facts
 }
 
-/// The stable part of recorded facts.
+/// Returns the recorded `facts` without the parts that change with a reboot or between machines of
+/// one kind.
 pub(crate) fn identity(facts: &Facts) -> Facts {
     facts.iter().filter_map(|(key, value)| Some((key.clone(), stable(key, value)?))).collect()
 }
 
-/// The recorded facts that make `one` and `other` different machines: key and both values. A fact
-/// that only one side has is no difference.
+/// Yields the key and both values of each recorded fact that makes `one` and `other` different
+/// machines. A fact that only one side has is not a difference.
 pub(crate) fn differences<'a>(
     one: &'a Facts,
     other: &'a Facts,
@@ -80,7 +83,8 @@ fn is_same(key: &str, one: &str, other: &str) -> bool {
         return true;
     }
     match (key, one.parse::<u64>(), other.parse::<u64>()) {
-        // Unlike rounding, a tolerance has no boundary for two boots to straddle.
+        // Memory sizes match within 2 %. Unlike rounding, a tolerance has no boundary that the
+        // sizes of two boots could fall on either side of.
         (MEMORY, Ok(one), Ok(other)) => one.abs_diff(other) <= one.max(other) / 50,
         _ => stable(key, one) == stable(key, other),
     }
@@ -100,14 +104,16 @@ fn stable(key: &str, value: &str) -> Option<String> {
     })
 }
 
-/// A kernel name without the part given in probing order: `nvme` of `nvme3n1`, `sd` of `sdb`.
+/// Returns a device's kernel name without the part that depends on probing order: `nvme` for
+/// `nvme3n1`, and `sd` for `sdb`.
 pub(crate) fn device_kind(name: &str) -> &str {
     let lettered = ["sd", "vd", "xvd", "hd", "dasd"].into_iter().find(|it| name.starts_with(*it));
     lettered.or_else(|| name.split(|c: char| !c.is_ascii_alphabetic()).next()).unwrap_or(name)
 }
 
-/// The kernel reports installed memory less what it reserved at this boot. Rounds up to three
-/// significant bits (8, 10, 12, 14, 16 GiB), with each boundary a little above the round size.
+/// Rounds a reported memory size up to the nominal one, since the kernel reports the installed
+/// memory less what it reserved at this boot. The result has three significant bits (8, 10, 12, 14,
+/// 16 GiB), and each rounding boundary lies a little above the round size.
 fn nominal_memory(bytes: u64) -> u64 {
     let lowered = (bytes - bytes / 128).max(4);
     lowered.checked_next_multiple_of(1 << (lowered.ilog2() - 2)).unwrap_or(bytes)

@@ -8,9 +8,9 @@ pub(crate) const MOUNTS: &str = "/proc/thread-self/mountinfo";
 /// One row of /proc/thread-self/mountinfo.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mount {
-    /// Where it is mounted.
+    /// The directory on which the file system is mounted.
     pub mount_point: PathBuf,
-    /// Kind, as the kernel names it.
+    /// The file system's type, as the kernel names it.
     pub kind: String,
     /// The mounted device or other source.
     pub source: String,
@@ -18,8 +18,8 @@ pub struct Mount {
     pub options: String,
 }
 
-/// The mount a directory is on: the last row with the longest mount point above it, since a later
-/// mount hides an earlier one on the same point.
+/// Returns the mount that `directory` is on: the one with the longest mount point that contains it.
+/// Among equal mount points the last row wins, since a later mount hides an earlier one.
 pub(crate) fn mount_of(mountinfo: &str, directory: &Path) -> Option<Mount> {
     let above = mountinfo.lines().filter_map(parse_mount);
     above
@@ -27,7 +27,8 @@ pub(crate) fn mount_of(mountinfo: &str, directory: &Path) -> Option<Mount> {
         .max_by_key(|mount| mount.mount_point.as_os_str().len())
 }
 
-/// One row, as proc_pid_mountinfo(5) lays it out: optional fields end at a lone dash.
+/// Parses one row in the format of proc_pid_mountinfo(5), in which the optional fields end at a
+/// lone dash.
 pub(crate) fn parse_mount(row: &str) -> Option<Mount> {
     let (left, right) = row.split_once(" - ")?;
     let mut left = left.split(' ').skip(4);
@@ -56,7 +57,7 @@ fn without_repeats(options: &str) -> String {
     kept.join(",")
 }
 
-/// The kernel writes blanks, tabs, newlines and backslashes as three octal digits.
+/// Undoes the kernel's escaping of spaces, tabs, newlines and backslashes as three octal digits.
 fn unescape(field: &str) -> String {
     let escapes = [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")];
     escapes.iter().fold(field.to_owned(), |text, (code, plain)| text.replace(code, plain))

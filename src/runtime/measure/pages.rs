@@ -1,15 +1,18 @@
 //! Keeps transparent huge pages out of this process's heap.
 //!
-//! The allocator asks for them, and the first touch of one stops the thread until 2 MiB are
-//! cleared: 4 ms on a virtual machine whose host has yet to back them. `PR_SET_THP_DISABLE` is no
-//! alternative, because brokers started afterwards would inherit it.
+//! The allocator requests huge pages, and the first touch of one stalls the thread while 2 MiB are
+//! zeroed. That takes 4 ms on a virtual machine whose host has not backed the memory yet.
+//! `PR_SET_THP_DISABLE` cannot be used instead, because brokers started afterwards would inherit
+//! it.
 
 use std::ops::Range;
 
-/// Smaller mappings are stacks and buffers, not the allocator's arenas.
+/// The size in bytes from which an anonymous mapping counts as one of the allocator's arenas.
+/// Smaller mappings are stacks and buffers.
 const ARENA_BYTES_MIN: usize = 32 << 20;
 
-/// Has the arenas mapped so far grow by small pages. Best effort: stalls show as schedule lag.
+/// Advises the kernel to use only small pages from now on in the arenas that are mapped so far.
+/// Failures are ignored, since any resulting stall shows as schedule lag.
 pub(crate) fn avoid_huge_pages() {
     let maps = std::fs::read_to_string("/proc/self/maps").unwrap_or_default();
     for range in maps.lines().filter_map(arena) {

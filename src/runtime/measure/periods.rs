@@ -1,5 +1,5 @@
-//! Distributions per period of ten seconds, taken as differences of cumulative histograms, so that
-//! they cost nothing per record.
+//! Latency distributions for each period of ten seconds. They are computed as differences of
+//! cumulative histograms, so they cost nothing per record.
 
 use std::time::Duration;
 
@@ -7,13 +7,15 @@ use super::histogram::LatencyHistogram;
 
 /// The sampling period of the OpenMessaging Benchmark, whose charts assume it.
 pub(crate) const PERIOD: Duration = Duration::from_secs(10);
-/// Values are kept to within 1 %, which bounds the memory of a long run.
+/// The number of significant bits kept of each value. Seven keep it to within 1 % and bound the
+/// memory of a long run.
 const SIGNIFICANT_BITS: u32 = 7;
 
 /// Values in nanoseconds, each with its number of samples.
 pub(crate) type Buckets = Vec<(u64, u64)>;
 
-/// Samples of one period, by the time at which they were taken.
+/// The samples of one period. A sample belongs to the period in which it was taken, not that in
+/// which its record was due.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PeriodSamples {
     pub(crate) acknowledged: Buckets,
@@ -44,7 +46,7 @@ impl PeriodSamples {
     }
 }
 
-/// The samples of `histogram`, ascending.
+/// Returns the samples of `histogram` in coarser buckets, in ascending order of value.
 pub(crate) fn buckets(histogram: &LatencyHistogram) -> Buckets {
     let mut coarse = Buckets::new();
     for (value, count) in histogram.buckets() {

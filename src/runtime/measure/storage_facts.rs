@@ -11,7 +11,7 @@ const BACKGROUND_RATIO: (&str, u64) = ("dirty_background_ratio", 10);
 const RATIO: (&str, u64) = ("dirty_ratio", 20);
 const BACKGROUND_BYTES: (&str, u64) = ("dirty_background_bytes", 0);
 const BYTES: (&str, u64) = ("dirty_bytes", 0);
-/// Cited: Linux's defaults.
+/// The kernel's write-back settings (`vm.*`), each with Linux's default.
 const DEFAULTS: [(&str, u64); 6] =
     [EXPIRY, INTERVAL, BACKGROUND_RATIO, RATIO, BACKGROUND_BYTES, BYTES];
 
@@ -19,7 +19,8 @@ fn setting(environment: &Value, (key, default): (&str, u64)) -> u64 {
     environment["kernel"][key].as_u64().unwrap_or(default)
 }
 
-/// How long a page can stay dirty before the kernel writes it back for its age.
+/// Returns the longest time in seconds that a page can stay dirty before the kernel writes it back
+/// because of its age.
 pub(crate) fn dirty_s_max(environment: &Value) -> f64 {
     match setting(environment, INTERVAL) {
         0 => f64::INFINITY,
@@ -31,7 +32,7 @@ pub(crate) fn dirty_s_max(environment: &Value) -> f64 {
 fn dirty_bytes_min(environment: &Value) -> f64 {
     let sizes =
         [&environment["kernel"]["memory_bytes"], &environment["limits"]["cgroup_memory_bytes"]];
-    // The ratios are of the memory that is available, which is taken to be at least half of it.
+    // The ratios refer to the available memory, which is assumed to be at least half of the total.
     let available =
         sizes.into_iter().filter_map(Value::as_f64).reduce(f64::min).unwrap_or(0.0) / 2.0;
     let of_memory = |percent: u64| available * percent as f64 / 100.0;
@@ -39,7 +40,8 @@ fn dirty_bytes_min(environment: &Value) -> f64 {
         0 => of_memory(setting(environment, ratio)),
         bytes => bytes as f64,
     };
-    // The kernel starts at half of the upper threshold if the lower one is above that.
+    // If the background threshold is above the throttling threshold, the kernel starts write-back
+    // at half of the latter.
     threshold(BACKGROUND_BYTES, BACKGROUND_RATIO)
         .min(threshold(BYTES, RATIO) / 2.0)
         .min(of_memory(BACKGROUND_RATIO.1))
@@ -55,7 +57,7 @@ pub(crate) fn unusual_write_back(environment: &Value, seconds: f64, bytes: f64) 
         .filter(|entry| if [EXPIRY, INTERVAL].contains(entry) { has_aged } else { has_filled });
     let changed = reached.filter_map(|(key, default)| {
         let value = setting(environment, (key, default));
-        // A ratio reads zero while its limit in bytes is set.
+        // A ratio reads as zero while the corresponding limit in bytes is set.
         let is_replaced = value == 0 && key.ends_with("ratio");
         (value != default && !is_replaced).then(|| format!("vm.{key}={value} (default {default})"))
     });
@@ -96,7 +98,8 @@ pub(crate) fn directory_warnings(directory: &Value) -> impl Iterator<Item = Warn
     synchronous.into_iter().chain(uncached).map(|text| Warning::new(Severity::OtherMode, text))
 }
 
-/// Words the warning for one or more `devices`. Their setting is normal with power-loss protection.
+/// Builds the warning that `devices` are set to `write through`, which is normal for disks with
+/// power-loss protection.
 pub(crate) fn write_through(devices: &[&str]) -> Warning {
     let (verb, object, subject) =
         if devices.len() == 1 { ("is", "it", "it") } else { ("are", "them", "each disk") };
@@ -123,7 +126,8 @@ fn has_option(directory: &Value, names: &[&str]) -> bool {
     options.split(',').any(|option| names.contains(&option))
 }
 
-/// Yields the facts of each data directory. The environment itself has those of the first.
+/// Yields the facts of each data directory, and last `environment` itself, which holds the facts of
+/// the first directory.
 pub(crate) fn directories(environment: &Value) -> impl Iterator<Item = &Value> {
     environment["data_directories"].as_array().into_iter().flatten().chain([environment])
 }

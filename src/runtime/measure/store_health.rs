@@ -3,12 +3,13 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-/// Keys of a broker's status.
+/// The key under which a broker's status reports its failed store requests. The two keys below are
+/// for the last error and the bytes sent directly.
 pub(crate) const FAILURES: &str = "store.failures";
 pub(crate) const LAST_ERROR: &str = "store.last_error";
 pub(crate) const FALLBACK_BYTES: &str = "store.fallback_bytes";
 
-/// Shared by all shards and the store's thread.
+/// The counts of object store failures, shared by all shards and the store's thread.
 #[derive(Debug, Default)]
 pub(crate) struct StoreHealth {
     failures: AtomicU64,
@@ -17,13 +18,14 @@ pub(crate) struct StoreHealth {
 }
 
 impl StoreHealth {
-    /// One attempt of a PUT or GET failed.
+    /// Counts a failed attempt of a PUT or GET, and remembers its `error`.
     pub(crate) fn failed(&self, error: String) {
         self.failures.fetch_add(1, Ordering::Relaxed);
         *self.last_error.lock().unwrap_or_else(PoisonError::into_inner) = error;
     }
 
-    /// A follower was sent record batches instead of their location in the store.
+    /// Counts `bytes` of record batches that were sent directly to a follower instead of through
+    /// the store.
     pub(crate) fn fell_back(&self, bytes: usize) {
         self.fallback_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }

@@ -6,7 +6,7 @@ use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::{Builder, JoinHandle, Scope, ScopedJoinHandle};
 use std::time::Duration;
 
-/// The lowest scheduling priority.
+/// The nice value of observer threads, which is the lowest scheduling priority.
 const NICENESS: i32 = 19;
 
 /// Lowers the priority of the calling observer thread, so that measured threads run first when CPUs
@@ -16,7 +16,8 @@ pub fn stand_back() {
     let _ = rustix::process::nice(NICENESS);
 }
 
-/// The sum of the first two fields of a `schedstat`: the time on a CPU and on a run queue.
+/// Returns the time that a thread has spent running or waiting on a run queue, which are the first
+/// two fields of its `schedstat`.
 pub(crate) fn runnable(schedstat: &str) -> Option<Duration> {
     let mut fields = schedstat.split_whitespace().map(|field| field.parse::<u64>().ok());
     let sum = fields.next()??.checked_add(fields.next()??)?;
@@ -55,12 +56,14 @@ pub fn start_in<'scope, T: Send + 'scope>(
     builder.spawn_scoped(scope, run).map_err(|error| refused(name, &error))
 }
 
-/// Threads that each repeat a task. Dropping it ends them after a last run.
+/// A set of threads that each repeat a task. Dropping the set runs each task a last time and ends
+/// the threads.
 #[derive(Debug, Default)]
 pub(crate) struct Periodic(Vec<(Sender<()>, JoinHandle<()>)>);
 
 impl Periodic {
-    /// Runs `task` after every `pause`. Its argument is whether this is the last run.
+    /// Starts a thread that runs `task` after every `pause`. The task's argument says whether this
+    /// is its last run.
     pub(crate) fn add(
         &mut self,
         name: &str,
@@ -84,7 +87,7 @@ impl Drop for Periodic {
         let (senders, threads): (Vec<_>, Vec<_>) = self.0.drain(..).unzip();
         drop(senders);
         for thread in threads {
-            // A panic has printed its message.
+            // The panic hook has already printed any panic.
             let _ = thread.join();
         }
     }

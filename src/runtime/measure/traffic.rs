@@ -1,7 +1,9 @@
-//! Messages between the processes of a cluster, by what they are for and by the zone at the other end.
+//! Counts the messages between the processes of a cluster, by purpose and by the zone at the other
+//! end.
 //!
-//! Whole frames with their length, without what TCP and IP add. Each exchange is counted once: by
-//! the broker that is asked, and by the broker alone where it talks to a controller.
+//! Sizes are whole frames including their length prefix, without TCP and IP headers. Each exchange
+//! is counted once: by the broker that receives the request or, for a request to a controller, by
+//! the broker that sends it.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -59,7 +61,8 @@ impl Traffic {
         zones.entry(zone.map(str::to_owned)).or_default().clone()
     }
 
-    /// All that was exchanged, by zone and purpose.
+    /// Returns everything that was exchanged, by zone and purpose. Combinations without traffic are
+    /// left out.
     pub fn exchanges(&self) -> Vec<Exchange> {
         let zones = self.zones.lock().unwrap_or_else(PoisonError::into_inner);
         let mut exchanges = Vec::new();

@@ -18,7 +18,7 @@ pub(crate) enum Severity {
     OtherMode,
     /// The results are not those of the measurement that was asked for.
     Distortion,
-    /// A step that decides no verdict had too little time or room.
+    /// A step that does not affect any verdict was skipped or shortened for lack of time or space.
     Omission,
     /// The build, or how the CPUs are limited or managed, slows the brokers.
     SlowCpus,
@@ -52,18 +52,20 @@ impl Warning {
         Warning { brief: Some(brief.into()), ..self }
     }
 
-    /// Puts the cell or cluster that it concerns before the text.
+    /// Prefixes the text with `subject`, the cell or cluster that the warning concerns.
     pub(crate) fn about(self, subject: &str) -> Warning {
         Warning { text: format!("{subject}: {}", self.text), ..self }
     }
 
-    /// Adds the machine or directory that it concerns to both texts.
+    /// Appends `place`, the machine or directory that the warning concerns, to both the full and
+    /// the brief text.
     pub(crate) fn on(self, place: &str) -> Warning {
         let located = |text: String| format!("{text} (on {place})");
         Warning { text: located(self.text), brief: self.brief.map(located), ..self }
     }
 
-    /// Returns the text for a summary. Further lines of `text` are the last words of a node.
+    /// Returns the text for a summary: the brief text if there is one, or else the first line of
+    /// `text`. Any further lines quote the end of a node's log.
     pub(crate) fn brief(&self) -> &str {
         let first_line = self.text.lines().next().unwrap_or_default();
         self.brief.as_deref().unwrap_or(first_line.trim_end_matches([' ', ':']))

@@ -1,13 +1,13 @@
-//! What became of the bytes that a load left in the page cache.
+//! Records what happened to the bytes that a load left dirty in the page cache.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The state of the brokers' logs after one unbroken run.
+/// The write-back state of the brokers' logs after one uninterrupted run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct LogWriteBack {
-    /// One entry for each drive, after a load in the page cache.
+    /// The final sync of the logs on each disk, after a load in a page cache mode.
     pub(crate) drives: Vec<FinalSync>,
     /// The bytes of all segments that were still dirty after a load in a synced mode; null if they were
     /// not counted.
@@ -16,16 +16,16 @@ pub(crate) struct LogWriteBack {
     pub(crate) error: Option<String>,
 }
 
-/// The sync of the logs on one drive.
+/// The sync of the logs on one disk after the load had ended.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct FinalSync {
-    /// The brokers on that drive, such as `broker-1`.
+    /// The brokers whose logs are on that disk, such as `broker-1`.
     pub(crate) nodes: Vec<String>,
     pub(crate) took_s: f64,
-    /// False if it was interrupted.
+    /// Whether the sync completed. False if it was interrupted.
     pub(crate) has_ended: bool,
-    /// Pairs of the seconds since it began and the bytes of the logs that were not stored yet. Empty
-    /// if no source showed them.
+    /// The progress of the sync, as pairs of the seconds since it began and the bytes of the logs
+    /// that were still dirty. Empty if the dirty bytes could not be read.
     pub(crate) dirty_bytes: Vec<(f64, u64)>,
 }

@@ -1,7 +1,8 @@
-//! One TCP connection: accepting, connecting, the task that reads, the task that writes the rest.
+//! One TCP connection on glommio: accepting, connecting, a task that reads, and a task that writes.
 //!
-//! A batch's frames are sent on the socket itself; only what it does not take waits for the writing
-//! task, which is started when that first happens. Both tasks share one glommio stream.
+//! The frames of a batch of events are sent directly on the socket. Only the bytes that the socket
+//! does not accept wait for the writing task, which is started when that first happens. Both tasks
+//! share one glommio stream.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::future::{Future, poll_fn};
@@ -25,44 +26,49 @@ use super::file::io_error;
 use super::shard::Shard;
 use crate::runtime::measure::clock;
 
-/// What one read takes off a socket at most. Above a segment of 64 KiB and a frame around it: a read
-/// that fills its buffer costs a pass over the rings.
+/// The most bytes that one read takes from a socket. The value is well above a 64 KiB segment with
+/// its framing, because a read that fills its buffer costs an extra pass over glommio's rings.
 const READ_BYTES_MAX: usize = 256 * 1024;
-/// Pieces handed to one `sendmsg`; more simply take another call.
+/// The most pieces passed to one `sendmsg`. Further pieces take another call.
 const SEND_PIECES_MAX: usize = 64;
-/// A timer so short that it has expired when glommio looks, which it does only after a pass over its
-/// rings.
+/// The duration of a timer that is awaited only to make glommio poll its rings. glommio checks
+/// timers after each such pass, and by then this one has expired.
 const RING_PASS: Duration = Duration::from_micros(1);
-/// Pause after a failed accept: out of descriptors, the next one would fail at once.
+/// The pause after a failed accept. If the process is out of descriptors, an immediate retry would
+/// fail again.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(10);
 
 pub(super) struct Connection {
     pub(super) id: ConnectionId,
     frame_bytes_max: usize,
-    /// For system calls glommio does not offer; set when the connection is up.
+    /// A second descriptor of the socket, for system calls that glommio does not offer. Set once
+    /// the connection is established.
     socket: OnceCell<OwnedFd>,
-    /// The same socket; there while the connection is up.
+    /// glommio's stream on the same socket, present while the connection is established.
     stream: RefCell<Option<TcpStream<Preallocated>>>,
     queue: RefCell<SendQueue>,
-    /// There if the connection is encrypted: between the socket, and frames and `queue`.
+    /// The TLS session, if the connection is encrypted. It decrypts what is read, and encrypts
+    /// frames into `queue`.
     tls: RefCell<Option<Box<Session>>>,
     is_paused: Cell<bool>,
-    /// `close` was called: ends when the queue is empty.
+    /// Whether the app has called `close`. The connection then ends once its queue is empty.
     is_closing: Cell<bool>,
-    /// The app has been told that it ended.
+    /// Whether the app has been told that the connection has ended.
     is_gone: Cell<bool>,
-    /// The socket takes no more; the writing task waits until it does.
+    /// Whether the socket's send buffer is full, so that the writing task waits for room.
     is_blocked: Cell<bool>,
-    /// What is queued waits for the end of the batch, and not for the socket.
+    /// Whether the queued bytes are waiting for the end of the batch of events, rather than for the
+    /// socket.
     is_deferred: Cell<bool>,
     has_writing_task: Cell<bool>,
     reading_task: Cell<Option<Waker>>,
     writing_task: Cell<Option<Waker>>,
 }
 
-/// What came of waiting for the socket.
+/// The outcome of waiting for the socket.
 enum Progress {
-    /// Bytes were moved; `ring_is_due` when the socket may well have more.
+    /// Bytes were read or written. `ring_is_due` is set if a read filled its buffer, so that
+    /// glommio should poll its rings before the next read.
     Moved {
         ring_is_due: bool,
     },
@@ -105,14 +111,14 @@ impl Connection {
         }
     }
 
-    /// Has what follows encrypted; before it is up.
+    /// Starts a TLS session for this connection. Call it before the connection is established.
     pub(super) fn encrypt(&self, tls: &Tls, address: SocketAddr) -> Result<(), TlsError> {
         let session = Session::begin(tls, address, &mut self.queue.borrow_mut())?;
         *self.tls.borrow_mut() = Some(session);
         Ok(())
     }
 
-    /// Whether the peer has not proved yet who it is, and must.
+    /// Returns whether a TLS handshake is in progress.
     fn is_greeting(&self) -> bool {
         self.tls.borrow().as_ref().is_some_and(|session| session.is_greeting())
     }
@@ -136,7 +142,7 @@ impl Connection {
         if self.queue.borrow().is_empty() {
             return shard.finish(self, CloseReason::Orderly);
         }
-        // From now on it minds how long the peer takes nothing.
+        // Wake the writing task, so that it starts timing how long the peer accepts nothing.
         wake(&self.writing_task);
     }
 
@@ -144,7 +150,8 @@ impl Connection {
     pub(super) fn retire(&self) {
         self.is_gone.set(true);
         self.queue.borrow_mut().clear();
-        // A poll in the ring keeps the socket open after close(2): the peer would learn nothing.
+        // Shut the socket down explicitly. A poll in the ring keeps it open after close(2), so the
+        // peer would not see the connection end.
         if let Some(socket) = self.socket.get() {
             socket::shut_down(socket);
         }
@@ -153,8 +160,8 @@ impl Connection {
         wake(&self.writing_task);
     }
 
-    /// Takes over an open stream and its [`own_socket`] and starts to read; `event` tells the app,
-    /// unless who listens there has to prove first who it is.
+    /// Takes over an open stream and its [`own_socket`], and starts reading. `event` is delivered
+    /// to the app at once, unless a TLS handshake must complete first.
     fn come_up(
         self: &Rc<Self>,
         shard: &Rc<Shard>,
@@ -172,7 +179,8 @@ impl Connection {
         self.flush(shard);
     }
 
-    /// Sends what the socket takes now and leaves the rest to the writing task.
+    /// Sends as much of the queue as the socket accepts now, and leaves the remainder to the
+    /// writing task.
     pub(super) fn flush(self: &Rc<Self>, shard: &Rc<Shard>) {
         self.is_deferred.set(false);
         let Some(socket) = self.socket.get() else { return };
@@ -236,7 +244,7 @@ impl Connection {
         }
     }
 
-    /// Waits until the socket takes something of the queue again.
+    /// Waits until the socket accepts more bytes from the queue.
     async fn make_room(&self, idle_max: Duration) -> Progress {
         let mut idle = Idle::at_most(idle_max);
         poll_fn(|context| self.poll_room(context, &mut idle)).await
@@ -273,10 +281,11 @@ impl From<io::Error> for Progress {
     }
 }
 
-/// How long a peer that owes something may do nothing.
+/// A timeout for a peer that must make progress: finish a frame or a handshake, or accept the bytes
+/// of a closing connection.
 struct Idle {
     longest: Duration,
-    /// Runs from the first poll that found the peer owing.
+    /// The timer, started by the first poll that had to wait for the peer.
     timer: Option<Timer>,
 }
 
@@ -285,7 +294,7 @@ impl Idle {
         Idle { longest, timer: None }
     }
 
-    /// Ends the connection when the time has run out.
+    /// Polls the timer, and yields the outcome that ends the connection once it has expired.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Progress> {
         let timer = self.timer.get_or_insert_with(|| Timer::new(self.longest));
         Pin::new(timer).poll(context).map(|_| Progress::Ended(CloseReason::Idle))
@@ -312,9 +321,10 @@ fn send_now(socket: &OwnedFd, queue: &mut SendQueue) -> io::Result<()> {
     Ok(())
 }
 
-/// A second descriptor of the stream's socket, set up as every engine does.
+/// Returns a second descriptor of the stream's socket, with TCP_NODELAY set as on every engine.
 fn own_socket(stream: &TcpStream) -> io::Result<OwnedFd> {
-    // glommio accepts without CLOEXEC: child processes would keep the connection open.
+    // glommio accepts without CLOEXEC, so child processes would keep the connection open.
+    //
     // SAFETY: F_SETFD takes no pointers, and `stream` keeps the descriptor open.
     if unsafe { libc::fcntl(stream.as_raw_fd(), libc::F_SETFD, libc::FD_CLOEXEC) } < 0 {
         return Err(io::Error::last_os_error());
@@ -325,7 +335,7 @@ fn own_socket(stream: &TcpStream) -> io::Result<OwnedFd> {
     Ok(socket)
 }
 
-/// Accepts until it is cancelled.
+/// Accepts connections on `listener` until the task is cancelled.
 pub(super) async fn accept(shard: Rc<Shard>, listener: OwnedFd) {
     // SAFETY: the descriptor is a listening socket, and handed over.
     let listener = unsafe { TcpListener::from_raw_fd(listener.into_raw_fd()) };
@@ -375,7 +385,7 @@ async fn read(shard: Rc<Shard>, connection: Rc<Connection>) {
             if was_greeting && !connection.is_greeting() {
                 shard.push(Event::Connected { connection: connection.id });
             }
-            // What TLS has to say, be it why it hangs up.
+            // Send whatever TLS has queued in reply, including an alert that explains a failure.
             connection.flush(&shard);
         }
         match progress {
@@ -385,8 +395,8 @@ async fn read(shard: Rc<Shard>, connection: Rc<Connection>) {
                 if let Err(length) = deliver(&shard, &connection, &mut reader) {
                     return shard.finish(&connection, CloseReason::BadFrameLength(length));
                 }
-                // A sender that fills every read would keep this task runnable and glommio away
-                // from its rings, and thus from the disk's completions.
+                // Force a pass over the rings. A sender that fills every read would otherwise keep
+                // this task runnable, and glommio would not see the disk's completions.
                 if ring_is_due {
                     Timer::new(RING_PASS).await;
                 }
@@ -403,7 +413,7 @@ fn deliver(shard: &Shard, connection: &Connection, reader: &mut FrameReader) -> 
     Ok(())
 }
 
-/// Writes what the socket did not take at once, whenever it takes more.
+/// Writes the bytes that the socket did not accept at once, whenever it has room again.
 async fn write(shard: Rc<Shard>, connection: Rc<Connection>) {
     loop {
         match connection.make_room(shard.limits.half_frame_idle_max).await {
@@ -412,7 +422,7 @@ async fn write(shard: Rc<Shard>, connection: Rc<Connection>) {
             Progress::Moved { .. } => {
                 connection.is_blocked.set(false);
                 connection.flush(&shard);
-                // The app may have paused it because of its unsent bytes.
+                // Wake the app, which may have paused the connection because of its unsent bytes.
                 if connection.is_paused.get() {
                     shard.push(Event::Woken);
                 }

@@ -21,10 +21,10 @@ use bytes::BytesMut;
 use super::super::{Write, helper};
 use crate::kafka::types::Sync;
 
-/// Larger reads are made in pieces: one read of several MiB has put processes of glommio's users
-/// into uninterruptible sleep.
+/// The most bytes that one read requests; larger reads are split. Other users of glommio have
+/// reported that a single read of several MiB put their process into uninterruptible sleep.
 const READ_BYTES_MAX: usize = 1 << 20;
-/// At least one block of any device.
+/// The size in bytes of the scratch file for probing a device: at least one block of any device.
 const SCRATCH_BYTES: usize = 4096;
 
 /// The devices (st_dev) glommio has probed for polled I/O in this shard, see [`File::probe_device`].
@@ -36,7 +36,7 @@ pub(super) struct File {
     plain: OnceCell<DmaFile>,
     dsync: OnceCell<DmaFile>,
     buffered: OnceCell<BufferedFile>,
-    /// One permit: held while glommio opens the file again.
+    /// A semaphore with one permit, held while glommio reopens the file.
     opening: Semaphore,
     probed: ProbedDevices,
 }
@@ -54,7 +54,7 @@ impl File {
         }
     }
 
-    /// Writes to a direct file and syncs as asked.
+    /// Writes to a file opened with O_DIRECT, and syncs it as `write.sync` requests.
     pub(super) async fn write(&self, write: &Write) -> io::Result<()> {
         let file = self.direct(write.sync).await?;
         if !write.data.is_empty() {
@@ -74,7 +74,7 @@ impl File {
         if must_sync { file.fdatasync().await.map_err(io_error) } else { Ok(()) }
     }
 
-    /// Reads until `length` bytes are there or the file ends.
+    /// Reads `length` bytes at `position`, or fewer if the file ends first.
     pub(super) async fn read(&self, position: u64, length: usize) -> io::Result<BytesMut> {
         let mut bytes = BytesMut::with_capacity(length);
         while bytes.len() < length {
@@ -94,11 +94,12 @@ impl File {
         Ok(bytes)
     }
 
-    /// Gives up one reference; the last one closes what was opened. glommio would close a dropped
-    /// file by itself, but not any more once its executor has ended.
+    /// Drops one reference to `file`, and closes glommio's handles if it was the last. glommio
+    /// would close a dropped file by itself, but only while its executor still runs.
     pub(super) async fn release(file: Rc<File>) {
         let Some(file) = Rc::into_inner(file) else { return };
-        // A failed close(2) has closed the descriptor all the same, and every write was answered.
+        // Errors are ignored: a failed close(2) has still closed the descriptor, and every write
+        // has been answered.
         for opened in [file.plain.into_inner(), file.dsync.into_inner()].into_iter().flatten() {
             let _ = opened.close().await;
         }
@@ -132,7 +133,7 @@ impl File {
         let obtained = unsafe { libc::fcntl(opened.as_raw_fd(), libc::F_GETFL) };
         let wanted = libc::O_DIRECT | flags;
         if obtained & wanted != wanted {
-            // glommio opens files on tmpfs without O_DIRECT and says nothing.
+            // On tmpfs, glommio silently opens files without O_DIRECT.
             return Err(io::Error::new(
                 io::ErrorKind::Unsupported,
                 "glommio opened the file without O_DIRECT or O_DSYNC: no block device behind it",
@@ -141,12 +142,13 @@ impl File {
         Ok(opened)
     }
 
-    /// Lets glommio find out with a scratch file whether the device can do polled I/O.
+    /// Makes glommio use a scratch file to find out whether the device supports polled I/O.
     ///
-    /// It finds out by reading the first block of the first file it opens on a device, and believes
-    /// in polled I/O unless the device refuses. An empty file or a hole never asks the device, and
-    /// from then on every read and write fails with EOPNOTSUPP. The scratch file has a written
-    /// block. Costs one sync, once per device and shard.
+    /// glommio tests this by reading the first block of the first file that it opens on a device,
+    /// and assumes polled I/O unless the device refuses. Reading an empty file or a hole never
+    /// reaches the device, so glommio can conclude wrongly, and every later read and write fails
+    /// with EOPNOTSUPP. The scratch file has a written block. The probe costs one sync per device
+    /// and shard.
     async fn probe_device(&self) -> io::Result<()> {
         let device = fs::File::from(self.fd.try_clone()?).metadata()?.dev();
         if !self.probed.borrow().contains(&device) {
@@ -197,7 +199,7 @@ fn scratch_file(fd: RawFd) -> io::Result<fs::File> {
     Ok(scratch)
 }
 
-/// The cause with its errno; glommio's own conversion would keep only its text.
+/// Converts a glommio error and keeps its errno. glommio's own conversion would keep only the text.
 pub(super) fn io_error(error: GlommioError<()>) -> io::Error {
     match error {
         GlommioError::EnhancedIoError { source, .. } => source,

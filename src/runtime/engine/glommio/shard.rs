@@ -1,4 +1,5 @@
-//! What the tasks of one shard share: the event queue, the connections, the files; and [`Io`].
+//! The state that the tasks of one glommio shard share (the event queue, the connections and the
+//! files), and its implementation of [`Io`].
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -28,28 +29,31 @@ use super::file::{File, ProbedDevices};
 use crate::kafka::types::{MonotonicTime, Sync};
 use crate::runtime::measure::clock;
 
-/// Wake-ups taken off the socket at once: 512 calls of `wake` become one event.
+/// The most bytes read from a waker's socket at once. Each wake writes eight bytes, so up to 512
+/// wakes become one event.
 const PULSE_BYTES_MAX: usize = 4096;
 
 pub(super) struct Shard {
     pub(super) limits: Limits,
     events: RefCell<VecDeque<Event>>,
-    /// The task that waits for events or, at the end, for tasks.
+    /// The waker of the app's task, while it waits for events or, during shutdown, for the other
+    /// tasks to end.
     sleeper: Cell<Option<task::Waker>>,
     connections: RefCell<BTreeMap<ConnectionId, Rc<Connection>>>,
     connections_opened: Cell<u64>,
     /// Connections with frames that wait for the end of the batch.
     deferred_sends: RefCell<Vec<Rc<Connection>>>,
-    /// How those are encrypted that this side opens.
+    /// The TLS settings for the connections that this side opens, if they are encrypted.
     tls: RefCell<Option<Tls>>,
-    /// The largest frame on those.
+    /// The size in bytes of the largest frame accepted on the connections that this side opens.
     response_bytes_max: Cell<usize>,
     files: RefCell<BTreeMap<FileId, Rc<File>>>,
     files_opened: Cell<u64>,
     probed_devices: ProbedDevices,
     /// Second descriptors of the listening sockets.
     listeners: RefCell<Vec<OwnedFd>>,
-    /// Tasks that end by themselves once their connection or operation is done.
+    /// The number of running tasks that end by themselves once their connection or operation is
+    /// done.
     tasks_running: Cell<usize>,
     /// Tasks that run until the shard ends: accepting, watching wake-ups.
     services: RefCell<Vec<Task<()>>>,
@@ -60,7 +64,7 @@ pub(super) struct Shard {
 }
 
 impl Shard {
-    /// Must be called on the executor.
+    /// Creates the shard's state. This must be called from within the glommio executor.
     pub(super) fn new(limits: Limits) -> io::Result<Rc<Shard>> {
         let (waker, watched) = Waker::over_socket()?;
         let shard = Rc::new(Shard {
@@ -103,8 +107,9 @@ impl Shard {
         !self.events.borrow().is_empty()
     }
 
-    /// Returns when there are events, or for the heartbeat; adds the deadline's event if it has
-    /// passed. Lets every runnable task run once in any case.
+    /// Waits until there are events, `deadline` passes, or it is time for the watchdog's heartbeat.
+    /// Queues `Event::Deadline` if the deadline has passed. In any case, every runnable task gets
+    /// to run once.
     pub(super) async fn sleep(&self, deadline: Option<MonotonicTime>) {
         let limit = deadline.map_or(TURN_INTERVAL_MAX, |at| at.since(clock::now()));
         if self.has_events() || limit.is_zero() {
@@ -125,7 +130,7 @@ impl Shard {
         }
     }
 
-    /// Runs `task` until it ends by itself; the shard's end waits for it.
+    /// Spawns `task`, which ends by itself. The shard's shutdown waits for it.
     pub(super) fn spawn(self: &Rc<Self>, task: impl Future<Output = ()> + 'static) {
         self.tasks_running.set(self.tasks_running.get() + 1);
         let shard = Rc::clone(self);
@@ -158,7 +163,7 @@ impl Shard {
         connection
     }
 
-    /// Tells the app, once, and lets go of the socket.
+    /// Closes `connection` and tells the app why. Does nothing if it has been closed already.
     pub(super) fn finish(&self, connection: &Connection, reason: CloseReason) {
         if self.connections.borrow_mut().remove(&connection.id).is_some() {
             connection.retire();
@@ -200,7 +205,8 @@ impl Shard {
                     File::release(file).await;
                 });
             }
-            // A ring would hand a buffered write to a worker thread: pwrite costs a tenth of that.
+            // io_uring would pass a buffered write to a worker thread. A direct pwrite costs a
+            // tenth of that.
             (Route::Async, Sync::None) => {
                 let result = helper::perform(&write, file.fd.as_raw_fd());
                 self.written(write.operation, result);
@@ -242,7 +248,7 @@ impl Shard {
         }
     }
 
-    // --- the end ---------------------------------------------------------------------------------
+    // --- shutdown --------------------------------------------------------------------------------
 
     /// Ends every connection and task; waits for the disk operations in flight, whose buffers
     /// belong to the kernel.
@@ -253,7 +259,8 @@ impl Shard {
         for service in services {
             service.cancel().await;
         }
-        // Only now: a connection that was accepted meanwhile would keep its task running.
+        // Connections are closed only after accepting has stopped, because one accepted later would
+        // keep its task running.
         let connections = std::mem::take(&mut *self.connections.borrow_mut());
         connections.values().for_each(|connection| connection.retire());
         drop(self.helper.borrow_mut().take());
@@ -287,7 +294,7 @@ async fn yield_now() {
     .await;
 }
 
-/// Calls `on_wake` whenever a [`Waker`] over a socket was used.
+/// Calls `on_wake` whenever the [`Waker`] at the other end of the socket `watched` is woken.
 async fn watch(shard: Rc<Shard>, watched: UnixStream, on_wake: fn(&Rc<Shard>)) {
     // SAFETY: the descriptor is a stream socket that was owned by `watched` alone.
     let mut stream =
@@ -297,7 +304,7 @@ async fn watch(shard: Rc<Shard>, watched: UnixStream, on_wake: fn(&Rc<Shard>)) {
         match poll_fn(|context| Pin::new(&mut stream).poll_read(context, &mut pulses)).await {
             Ok(_) => on_wake(&shard),
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            // A shard that cannot be woken any more must not look like a quiet one.
+            // Panic, because a shard that can no longer be woken would otherwise look idle.
             Err(error) => panic!("reading the shard's wake-ups: {error}"),
         }
     }

@@ -1,4 +1,5 @@
-//! The blocking disk calls, and the one thread per shard that can make them in its place.
+//! The blocking system calls that write and sync files, and a helper thread that makes them on a
+//! shard's behalf.
 
 use std::fs::File;
 use std::io::{self, IoSlice};
@@ -15,22 +16,22 @@ use crate::runtime::measure::{clock, threads};
 /// The most pieces that one system call takes (IOV_MAX).
 pub(super) const PIECES_MAX: usize = 1024;
 
-/// A [`Write`] the helper thread is done with.
+/// The outcome of a [`Write`] that a helper thread has finished.
 #[derive(Debug)]
 pub struct Completion {
-    /// As given.
+    /// The write's operation id.
     pub operation: OperationId,
-    /// As given.
+    /// The file that was written.
     pub file: FileId,
-    /// How it ended.
+    /// Whether the write and its sync succeeded.
     pub result: io::Result<()>,
-    /// When the last call of the write came back, on the helper thread.
+    /// When the write's last system call returned, measured on the helper thread.
     pub completed: MonotonicTime,
 }
 
-/// One thread that makes the blocking calls of the writes handed to it, in the order given.
+/// A thread that makes the blocking calls of the writes submitted to it, in order.
 ///
-/// Dropping it waits for the writes handed over so far.
+/// Dropping the helper waits for all writes submitted so far.
 #[derive(Debug)]
 pub struct Helper {
     jobs: Option<Sender<(Write, Vec<Bytes>, RawFd)>>,
@@ -42,7 +43,7 @@ impl Helper {
     /// Starts the thread; `waker` is called after every completion.
     ///
     /// # Errors
-    /// The system gives no thread.
+    /// The thread could not be started.
     pub fn start(waker: Waker) -> io::Result<Helper> {
         let (jobs, received) = unbounded::<(Write, Vec<Bytes>, RawFd)>();
         let (completed, done) = unbounded();
@@ -62,7 +63,8 @@ impl Helper {
         Ok(Helper { jobs: Some(jobs), done, thread: Some(thread) })
     }
 
-    /// Hands a write over. `fd` must stay open until its [`Completion`] has come back.
+    /// Submits a write to the thread. `fd` must stay open until the write's [`Completion`] has been
+    /// drained.
     pub fn submit(&mut self, write: Write, fd: RawFd) {
         self.submit_vectored(write, Vec::new(), fd);
     }
@@ -75,7 +77,7 @@ impl Helper {
         }
     }
 
-    /// Moves the completions that are there to the end of `into`.
+    /// Appends the available completions to `into`.
     pub fn drain(&mut self, into: &mut Vec<Completion>) {
         into.extend(self.done.try_iter());
     }
@@ -86,14 +88,16 @@ impl Drop for Helper {
         self.jobs = None;
         if let Some(thread) = self.thread.take() {
             thread.thread().unpark();
-            // A panic of the thread has been printed by its hook; there is nobody to hand it to.
+            // The panic hook has already printed any panic of the thread, and `drop` cannot return
+            // it.
             let _ = thread.join();
         }
     }
 }
 
-/// Sleeps until the shard unparks this thread. The channel's own wait would first yield the CPU, and
-/// a thread that has yielded waits for its next turn even when its job has come.
+/// Returns the next job, parking the thread until the shard unparks it. The channel's blocking
+/// receive is avoided because it first yields the CPU, and a thread that has yielded waits for its
+/// next time slice even if a job arrives.
 fn next_job<Job>(jobs: &Receiver<Job>) -> Option<Job> {
     loop {
         match jobs.try_recv() {
@@ -104,13 +108,13 @@ fn next_job<Job>(jobs: &Receiver<Job>) -> Option<Job> {
     }
 }
 
-/// Makes the calls of `write` on the calling thread, all of them before it returns. A write that
-/// the file takes only in part is continued; one it takes nothing of is an error.
+/// Performs `write` and its sync on the calling thread, and returns when both are done. A partial
+/// write is continued, and a write of zero bytes is an error.
 pub fn perform(write: &Write, fd: RawFd) -> io::Result<()> {
     perform_vectored(write, &[], fd)
 }
 
-/// As [`perform`], with `more` behind the write's data.
+/// Performs `write` like [`perform`], with the pieces of `more` following its data.
 pub(super) fn perform_vectored(write: &Write, more: &[Bytes], fd: RawFd) -> io::Result<()> {
     let flags = if write.sync == Sync::Dsync { libc::RWF_DSYNC } else { 0 };
     if more.is_empty() {
@@ -119,7 +123,8 @@ pub(super) fn perform_vectored(write: &Write, more: &[Bytes], fd: RawFd) -> io::
         let mut pieces = Vec::from_iter(write.pieces_with(more).map(|piece| IoSlice::new(piece)));
         write_all(fd, &mut pieces, write.position, flags)?;
     }
-    // Zero bytes carry no RWF_DSYNC to the device: a sync without data is always fdatasync.
+    // RWF_DSYNC has no effect on a write of zero bytes, so a sync without data always uses
+    // fdatasync.
     match write.sync {
         Sync::Fdatasync => data_sync(fd),
         Sync::Dsync if write.data.is_empty() => data_sync(fd),
@@ -127,9 +132,11 @@ pub(super) fn perform_vectored(write: &Write, more: &[Bytes], fd: RawFd) -> io::
     }
 }
 
-/// What is left for [`perform`] after an asynchronous attempt at `write` has ended with `result`.
-/// The kernel may take part of a write, or none for now. Blocking calls then finish it, or fail
-/// with the cause, such as a full disk.
+/// Returns the part of `write` that remains after an asynchronous attempt has ended with `result`,
+/// or `None` if it is complete.
+///
+/// The kernel may accept part of a write, or none of it for now. The caller finishes the remainder
+/// with [`perform`], which either succeeds or fails with the real cause, such as a full disk.
 pub(super) fn remainder(write: &Write, result: io::Result<usize>) -> io::Result<Option<Write>> {
     let written = match result {
         Ok(written) if written == write.data.len() => return Ok(None),
@@ -164,7 +171,7 @@ fn write_all(
 
 fn write_once(fd: RawFd, pieces: &[IoSlice<'_>], position: libc::off_t, flags: i32) -> isize {
     if let ([data], 0) = (pieces, flags) {
-        // SAFETY: `data` outlives the call and its length is its own.
+        // SAFETY: `data` outlives the call, and the length passed is that of `data`.
         return unsafe { libc::pwrite(fd, data.as_ptr().cast(), data.len(), position) };
     }
     let count = pieces.len().min(PIECES_MAX) as i32;

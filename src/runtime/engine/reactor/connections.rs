@@ -1,5 +1,5 @@
-//! Connections: accepting, reading frames, sending, and ending. Each operation's completion comes back
-//! to the function named after what happened.
+//! The reactor's connections: accepting, reading frames, sending and closing. The backend reports
+//! each completed operation to the method named after it, such as `accepted` or `received`.
 
 use std::io;
 use std::net::SocketAddr;
@@ -16,18 +16,21 @@ use crate::runtime::engine::tls::{Session, TlsError};
 use crate::runtime::engine::{CloseReason, ConnectionId, DEFERRED_BYTES_MAX, Event, socket};
 use crate::runtime::measure::clock;
 
-/// Wait after an accept that failed for want of resources.
+/// The pause after an accept that failed for lack of descriptors or memory.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(10);
-/// Pieces handed to one `sendmsg`; more simply take another call.
+/// The most pieces passed to one `sendmsg`. Further pieces take another call.
 const SEND_PIECES_MAX: usize = 64;
-/// What one frame with one payload is made of, and then some: most calls send no more.
+/// The size of the small iovec array that most sends use. It holds one frame with its payload, with
+/// room to spare.
 const SEND_PIECES_FEW: usize = 8;
 
-/// Frames that take a read each are read on up to this many bytes in one batch of events. Derived:
-/// one read of small frames takes as much.
+/// The most bytes read from one connection in one batch of events while its frames are being
+/// placed, which takes one read per frame. The value equals what a single read of small frames can
+/// return.
 pub(in crate::runtime::engine) const READ_ON_BYTES_MAX: usize = 512 << 10;
 
-/// The slot is in the low bits, the number of the opening above them: unique, yet found in one step.
+/// The number of low bits of a connection id that hold its slot. The bits above count the
+/// connections opened so far, so an id is unique and still indexes its connection directly.
 const CONNECTION_SLOT_BITS: u32 = 20;
 
 /// A slot number no connection ever has.
@@ -43,21 +46,24 @@ pub(in crate::runtime::engine) struct Connection {
     pub(in crate::runtime::engine) socket: OwnedFd,
     reader: PlacingReader,
     pub(super) queue: SendQueue,
-    /// There if the connection is encrypted: between the socket, and `reader` and `queue`.
+    /// The TLS session, if the connection is encrypted. It decrypts into `reader` and encrypts into
+    /// `queue`.
     tls: Option<Box<Session>>,
-    /// Set once the connection can carry data.
+    /// Whether the connection is established and can carry data.
     is_up: bool,
-    /// No more reads are started while set.
+    /// Whether the app has paused the connection, so that no further reads are started.
     pub(super) is_paused: bool,
     receive_in_flight: bool,
-    /// The last read left room: there was no more.
+    /// Whether the last read did not fill its buffer, which means that the socket had no more data.
     pub(in crate::runtime::engine) is_drained: bool,
     pub(super) poll_in_flight: bool,
-    /// What is queued waits for the end of the batch, and not for the socket.
+    /// Whether the queued bytes are waiting for the end of the batch of events, rather than for the
+    /// socket.
     pub(super) is_deferred: bool,
-    /// `close` was called: end as soon as the queue is empty.
+    /// Whether the app has called `close`. The connection then ends as soon as its queue is empty.
     pub(super) closes_when_sent: bool,
-    /// The app has been told; only operations in flight keep the slot.
+    /// Whether the app has been told that the connection has closed. The slot is then kept only for
+    /// operations in flight.
     is_closed: bool,
     pub(super) last_progress: MonotonicTime,
 }
@@ -70,7 +76,7 @@ impl Connection {
         }
     }
 
-    /// Where the next bytes from the socket go.
+    /// Returns the address and length of the buffer for the next read from the socket.
     pub(in crate::runtime::engine) fn spare(&mut self) -> (*mut u8, usize) {
         match &mut self.tls {
             None => self.reader.spare(),
@@ -81,14 +87,15 @@ impl Connection {
         }
     }
 
-    /// Takes in the first `length` bytes of [`Connection::spare`].
+    /// Marks the first `length` bytes of [`Connection::spare`] as received, and decrypts them if
+    /// necessary.
     ///
     /// # Safety
-    /// They must have been written since.
+    /// Those bytes must have been written since `spare` was called.
     unsafe fn received(&mut self, length: usize) -> Result<(), TlsError> {
         match &mut self.tls {
             None => {
-                // SAFETY: the caller's.
+                // SAFETY: the caller guarantees that the bytes were written.
                 self.is_drained = !unsafe { self.reader.received(length) };
                 Ok(())
             }
@@ -99,12 +106,13 @@ impl Connection {
         }
     }
 
-    /// Whether the peer has not proved yet who it is, and must.
+    /// Returns whether a TLS handshake is in progress.
     fn is_greeting(&self) -> bool {
         self.tls.as_ref().is_some_and(|session| session.is_greeting())
     }
 
-    /// Sends what the socket takes of the first `PIECES` queued.
+    /// Sends as much of the first `PIECES` queued pieces as the socket accepts. Returns the number
+    /// of bytes sent.
     fn send_now<const PIECES: usize>(&self) -> io::Result<usize> {
         let mut pieces = [io::IoSlice::new(&[]); PIECES];
         let count = self.queue.io_slices(&mut pieces);
@@ -112,7 +120,8 @@ impl Connection {
     }
 }
 
-/// The connection `id`, unless it is closed. Borrows no other part of the reactor.
+/// Returns the connection `id`, unless it is closed. This is a free function so that it borrows no
+/// other part of the reactor.
 #[inline]
 fn open_in(connections: &mut [Option<Connection>], id: ConnectionId) -> Option<&mut Connection> {
     connections.get_mut(slot_of(id))?.as_mut().filter(|it| it.id == id && !it.is_closed)
@@ -134,7 +143,7 @@ impl<B: Backend> Reactor<B> {
             }
         }
         match -result {
-            // Out of descriptors or memory: at once it would only fail again.
+            // The process is out of descriptors or memory, so an immediate retry would fail again.
             libc::EMFILE | libc::ENFILE | libc::ENOBUFS | libc::ENOMEM => {
                 self.accepts_paused.push(listener);
                 self.wake_for_housekeeping(now.plus(ACCEPT_PAUSE));
@@ -192,14 +201,15 @@ impl<B: Backend> Reactor<B> {
             Ok(stream) => stream,
             Err(error) => {
                 self.connections_opened += 1;
-                // A slot number no connection has: nothing but the event below refers to it.
+                // The id uses a slot that no connection has, since only the event below refers to
+                // it.
                 let id =
                     ConnectionId(self.connections_opened << CONNECTION_SLOT_BITS | NO_SLOT as u64);
                 self.tell(Event::Closed { connection: id, reason: CloseReason::Error(error) });
                 return id;
             }
         };
-        // TLS decrypts into the plain reader.
+        // Frames are not placed on a TLS connection, because TLS decrypts into the plain reader.
         let placer = self.placer.clone().filter(|_| self.tls.is_none());
         let reader = PlacingReader::new(self.response_bytes_max, placer, true);
         let id = self.add_connection(stream, reader, now);
@@ -321,7 +331,8 @@ impl<B: Backend> Reactor<B> {
             self.finish_connection(id, CloseReason::Orderly);
             return;
         }
-        // Only reading keeps a connection that is closing.
+        // For a closing connection, received bytes do not count as progress. Only the peer's
+        // reading does.
         if !connection.closes_when_sent {
             connection.last_progress = now;
         }
@@ -332,7 +343,7 @@ impl<B: Backend> Reactor<B> {
             if was_greeting && !connection.is_greeting() {
                 self.tell(Event::Connected { connection: id });
             }
-            // What TLS has to say, be it why it hangs up.
+            // Send whatever TLS has queued in reply, including an alert that explains a failure.
             self.flush(id);
         }
         if let Err(error) = taken_in {
@@ -423,7 +434,8 @@ impl<B: Backend> Reactor<B> {
         }
     }
 
-    /// Tells the app and lets go of the socket as soon as nothing in flight uses it.
+    /// Closes the connection and tells the app why. The socket is released once no operation in
+    /// flight uses it.
     #[cold]
     pub(in crate::runtime::engine) fn finish_connection(
         &mut self,
@@ -447,7 +459,8 @@ impl<B: Backend> Reactor<B> {
         }
     }
 
-    /// Ends connections stuck in the middle of a frame, or closing towards a peer that does not read.
+    /// Closes the connections that have made no progress for the idle limit: in the middle of a
+    /// frame or a handshake, or while closing to a peer that does not read.
     #[cold]
     pub(super) fn close_idle(&mut self, now: MonotonicTime) {
         for slot in 0..self.connections.len() {

@@ -7,7 +7,7 @@ use slab::Slab;
 
 use crate::runtime::engine::FileId;
 
-/// The low bits of an id, which name its slot.
+/// The number of low bits of a file id that hold its slot.
 const SLOT_BITS: u32 = 24;
 
 struct File {
@@ -36,7 +36,8 @@ impl Files {
         self.slots.get(slot(id)).is_some_and(|file| file.is_direct)
     }
 
-    /// Keeps the file open until [`Files::release`]; `None` if it was closed.
+    /// Returns the file's descriptor and keeps it open until [`Files::release`]. Returns `None` if
+    /// the file was closed.
     pub(super) fn acquire(&mut self, id: FileId) -> Option<RawFd> {
         let file = self.get(id).filter(|file| !file.closes_when_idle)?;
         file.in_flight += 1;

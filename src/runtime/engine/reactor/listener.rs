@@ -1,7 +1,7 @@
-//! Deals accepted connections out to the event loops that listen on one address.
+//! Distributes accepted connections round robin among the event loops that listen on one address.
 //!
 //! The kernel picks a listener by a hash, which with few connections leaves some shards several and
-//! others none. Only accepting a connection takes the lock here.
+//! others none. The lock here is taken only to accept a connection, never to serve one.
 
 use std::net::SocketAddr;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
@@ -9,7 +9,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError, mpsc};
 
 use crate::runtime::engine::Waker;
 
-/// All listeners of this process. The first one of an address gets its next connection.
+/// All listeners of this process, in round-robin order. The first listener of an address gets that
+/// address's next connection.
 static QUEUE: Mutex<Vec<Member>> = Mutex::new(Vec::new());
 
 struct Member {
@@ -30,7 +31,8 @@ pub(super) struct Listener {
 }
 
 impl Listener {
-    /// `waker` is called when another loop has dealt this one a connection.
+    /// Adds the listening `socket` to the queue. `waker` is called whenever another event loop has
+    /// passed it a connection.
     pub(super) fn new(socket: OwnedFd, address: SocketAddr, waker: Waker) -> Listener {
         let (sender, dealt) = mpsc::channel();
         queue().push(Member { address, socket: socket.as_raw_fd(), sender, waker });
@@ -48,7 +50,8 @@ impl Drop for Listener {
     }
 }
 
-/// Passes on a `connection` that `listener` has accepted, or returns it if it is that one's turn.
+/// Passes a `connection` that `listener` has accepted to the next event loop in the rotation.
+/// Returns the connection if the caller should serve it itself.
 pub(super) fn deal(listener: RawFd, connection: OwnedFd) -> Option<OwnedFd> {
     let mut queue = queue();
     let address = queue.iter().find(|it| it.socket == listener).map(|it| it.address);

@@ -26,15 +26,17 @@ use super::{
 use crate::kafka::types::MonotonicTime;
 use crate::runtime::measure::clock;
 
-/// What waits to be passed to the app.
+/// An event or a placed frame that waits to be passed to the app.
 pub(super) enum Delivery {
     Event(Event),
     /// The arguments of [`App::on_placed_frame`].
     Placed(ConnectionId, Bytes, MonotonicTime),
 }
 
-/// A kernel interface. [`Backend::reap`] passes the result of each operation to the [`Reactor`]
-/// method named here. An `i32` result is a count, a descriptor or a negated errno.
+/// The kernel interface behind a [`Reactor`]: io_uring or epoll.
+///
+/// Each method starts an operation, and [`Backend::reap`] later passes its result to the reactor
+/// method that its comment names. An `i32` result is a count, a descriptor or a negated errno.
 pub(super) trait Backend: Sized {
     /// The engine's name in errors.
     const NAME: &'static str;
@@ -43,21 +45,22 @@ pub(super) trait Backend: Sized {
 
     /// Prepares a new listener for [`Backend::accept`].
     fn add_listener(&mut self, listener: &OwnedFd) -> io::Result<()>;
-    /// Ends in [`Reactor::accepted`].
+    /// Starts accepting a connection. The result goes to [`Reactor::accepted`].
     fn accept(&mut self, listener: RawFd);
-    /// Ends in [`Reactor::connected`].
+    /// Starts connecting to `address`. The result goes to [`Reactor::connected`].
     fn connect(&mut self, connection: &Connection, address: SocketAddr);
-    /// Fills [`Connection::spare`] and ends in [`Reactor::received`].
+    /// Starts receiving into [`Connection::spare`]. The result goes to [`Reactor::received`].
     fn receive(&mut self, connection: &mut Connection);
-    /// Follows a send that the socket refused, and ends in [`Reactor::writable`].
+    /// Waits for a socket that refused a send to have room again, and then calls
+    /// [`Reactor::writable`].
     fn await_writable(&mut self, connection: &Connection);
-    /// Starts a write of [`Route::Async`], which ends in [`Reactor::write_done`].
+    /// Starts a write with [`Route::Async`]. The result goes to [`Reactor::write_done`].
     fn write(reactor: &mut Reactor<Self>, fd: RawFd, write: Write, more: Vec<Bytes>);
-    /// Ends in [`Reactor::read_done`].
+    /// Starts a file read. The result goes to [`Reactor::read_done`].
     fn read(reactor: &mut Reactor<Self>, read: Read);
     /// Hands queued operations to the kernel without waiting.
     fn submit(&mut self);
-    /// Sleeps until there is something to reap, a wake or `deadline`. May return early.
+    /// Sleeps until a result is available, `waker` is woken or `deadline` passes. May return early.
     fn wait(&mut self, waker: &Waker, deadline: Option<MonotonicTime>) -> Result<(), EngineError>;
     /// Delivers the results that are available.
     fn reap(reactor: &mut Reactor<Self>, now: MonotonicTime);
@@ -70,7 +73,8 @@ pub(super) struct Read {
     pub(super) fd: RawFd,
     pub(super) position: u64,
     pub(super) is_direct: bool,
-    /// As long as the read, and aligned if the file is direct.
+    /// The buffer to read into. Its length is that of the read, and it is aligned if the file uses
+    /// O_DIRECT.
     pub(super) buffer: BytesMut,
 }
 
@@ -85,7 +89,8 @@ fn read_buffer(length: usize, is_direct: bool) -> BytesMut {
 }
 
 pub(super) struct Reactor<B> {
-    /// First, so that it is dropped before the descriptors that it uses.
+    /// The kernel interface. This field comes first so that it is dropped before the descriptors
+    /// that it uses.
     pub(super) backend: B,
     limits: Limits,
     listeners: Vec<Listener>,
@@ -98,10 +103,10 @@ pub(super) struct Reactor<B> {
     deferred_receives: Vec<ConnectionId>,
     tls: Option<Tls>,
     placer: Option<FramePlacer>,
-    /// The largest frame on connections that this side opens.
+    /// The size in bytes of the largest frame accepted on connections that this side opens.
     response_bytes_max: usize,
-    /// Before `files`, since fields are dropped in order: its drop waits for the writes handed over,
-    /// and their descriptors must stay open until then.
+    /// The helper threads. This field must precede `files`, since fields are dropped in order:
+    /// dropping the pool waits for its writes, whose descriptors must stay open until then.
     helper: Option<HelperPool>,
     helper_completions: Vec<helper::Completion>,
     files: Files,

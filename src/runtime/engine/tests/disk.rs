@@ -1,4 +1,4 @@
-//! Files: every sync by every route, reads, and how they fail.
+//! Tests of file I/O: every kind of sync on every route, reads, and their failures.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -18,7 +18,8 @@ const BLOCK_BYTES: usize = 4096;
 const SYNCS: [Sync; 3] = [Sync::None, Sync::Dsync, Sync::Fdatasync];
 const ROUTES: [Route; 3] = [Route::Async, Route::Helper, Route::Inline];
 
-/// A directory beside the test's program: on the disk of the build, not on a tmpfs under /tmp.
+/// Creates a temporary directory beside the test binary, so that it is on the build's disk rather
+/// than on a tmpfs.
 fn directory() -> TempDir {
     let program = std::env::current_exe().unwrap();
     tempfile::tempdir_in(program.parent().unwrap()).unwrap()
@@ -34,7 +35,8 @@ fn open(path: &PathBuf, flags: i32) -> io::Result<File> {
         .open(path)
 }
 
-/// A file opened with O_DIRECT, or `None`, with a word about it, where no disk is behind.
+/// Opens a file with O_DIRECT. If no real disk is behind `path`, prints that the test is skipped
+/// and returns `None`.
 fn open_direct(path: &PathBuf) -> Option<File> {
     // SAFETY: statfs is plain data for which all zeros is a valid value.
     let mut about: libc::statfs = unsafe { std::mem::zeroed() };
@@ -62,7 +64,8 @@ fn aligned(byte: u8, blocks: usize) -> Bytes {
     memory.slice(pad..pad + blocks * BLOCK_BYTES)
 }
 
-/// Makes the write and waits for its end, by event or at once as its route has it.
+/// Submits `write` and returns its result, which arrives as an event or at once, depending on the
+/// route.
 fn write(host: &mut Host, write: Write) -> io::Result<()> {
     let (operation, route) = (write.operation, write.route);
     let at_once = host.call(move |_, io| io.submit_write(write));
@@ -95,7 +98,7 @@ fn writes_by_every_route(engine: Run, path: &PathBuf, file: File, direct: bool) 
     let mut number = 0;
     for sync in SYNCS {
         for route in ROUTES {
-            // One block, then three, over what zeros or an older write has left there.
+            // Write one block and then three, which overlap the blocks of the previous write.
             for (position, blocks) in [(2 * number, 1), (2 * number + 1, 3)] {
                 let data = aligned(number as u8 + 1, blocks);
                 let position = position * BLOCK_BYTES as u64;
@@ -233,7 +236,8 @@ pub(super) fn refuses_a_file_it_does_not_know(engine: Run) {
     assert!(host.finish().is_empty());
 }
 
-/// One write by each route that lasts, to be found in the file afterwards.
+/// Submits one large write on each asynchronous route. The test expects to find both in the file
+/// afterwards.
 fn submit_lasting_writes(io: &mut dyn crate::runtime::engine::Io, file: FileId) {
     for (number, route) in [(0, Route::Async), (1, Route::Helper)] {
         let data = aligned(number as u8 + 1, 64);
@@ -311,7 +315,7 @@ pub(super) fn writes_pieces_in_order(engine: Run) {
         let path = directory.path().join(number.to_string());
         let Some(file) = open_direct(&path) else { return };
         let (file, operation) = (register(&host, file, true), OperationId(number as u64));
-        // One system call does not take the larger number.
+        // 1030 pieces exceed IOV_MAX, so they need more than one system call.
         let count = if sync == Sync::None { 1030 } else { 3 };
         let mut more = Vec::from_iter((1..=count).map(|piece| aligned(piece as u8, 1)));
         let expected = more.concat();

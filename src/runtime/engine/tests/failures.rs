@@ -4,7 +4,7 @@ use super::LIMITS;
 use crate::kafka::types::{Engine, MonotonicTime};
 use crate::runtime::engine::{App, EngineError, Event, Io, LoopOptions, run};
 
-/// Connects to itself, passes each event to its function and never finishes.
+/// An app that connects to itself, passes each event to its function, and never finishes.
 pub(in crate::runtime::engine) struct Endless(pub(in crate::runtime::engine) fn(Event));
 
 impl App for Endless {
@@ -36,7 +36,7 @@ const PANICS: Endless = Endless(|event| {
 
 #[test]
 fn a_panic_of_the_app_is_an_error_of_the_engine() {
-    // Twice: a panic must leave the thread fit for another event loop.
+    // Each engine runs twice, because a panic must leave the thread able to run another event loop.
     for (name, engine) in Engine::ALL.repeat(2) {
         let error = run(engine, PANICS, LIMITS, LoopOptions::default()).map(drop).unwrap_err();
         let EngineError::Panicked { engine, message } = &error else { panic!("{error}") };

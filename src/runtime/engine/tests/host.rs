@@ -1,4 +1,5 @@
-//! An app that does what the test's thread tells it and tells what it sees.
+//! A remote-controlled app for tests: it runs the commands that the test's thread sends, and
+//! forwards the events that it sees.
 
 use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
@@ -13,12 +14,12 @@ use crate::runtime::engine::{
     App, ConnectionId, EngineError, Event, Io, Limits, LoopOptions, Waker,
 };
 
-/// Long enough for a busy machine; a test that waits this long has failed.
+/// The timeout for anything that a test waits for. It is long enough for a busy machine.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
 
 type Command = Box<dyn FnOnce(&mut Remote, &mut dyn Io) + Send>;
 
-/// The app.
+/// The app that runs on the engine and executes the test's commands.
 pub(super) struct Remote {
     commands: Receiver<Command>,
     events: Sender<Event>,
@@ -42,7 +43,7 @@ impl App for Remote {
                 }
             }
             Event::Deadline => {
-                // One that was taken back in the same batch may still fire.
+                // A deadline that was withdrawn in the same batch of events may still fire.
                 if let Some(deadline) = self.deadline.take() {
                     assert!(io.now() >= deadline, "the deadline fired early");
                     self.events.send(event).unwrap();
@@ -110,7 +111,8 @@ impl Host {
         result.recv_timeout(TIMEOUT).expect("the app was not woken")
     }
 
-    /// The first event, seen already or still to come, that `select` takes; others stay.
+    /// Waits for the first event, already received or still to come, for which `select` returns a
+    /// value. Other events are kept for later.
     pub(super) fn wait<R>(&mut self, mut select: impl FnMut(&mut Event) -> Option<R>) -> R {
         for index in 0..self.seen.len() {
             if let Some(result) = select(&mut self.seen[index]) {
@@ -144,7 +146,7 @@ impl Host {
         }
     }
 
-    /// Ends the app and the engine; gives back the events nobody waited for.
+    /// Ends the app and the engine, and returns the events that no one waited for.
     pub(super) fn finish(self) -> Vec<Event> {
         self.call(|remote, _| remote.is_finished = true);
         self.join()
@@ -173,7 +175,8 @@ impl Host {
         })
     }
 
-    /// A plain blocking socket to the host, and the host's name for it.
+    /// Connects a plain blocking socket to the app, and returns it with the app's id for the
+    /// connection.
     pub(super) fn peer(&mut self) -> (TcpStream, ConnectionId) {
         let address = self.listen();
         self.peer_of(address)
@@ -197,7 +200,8 @@ impl Host {
         })
     }
 
-    /// Frames of a connection that came without being waited for.
+    /// Returns the number of frames that have arrived from a connection and that the test has not
+    /// taken.
     pub(super) fn frames_seen(&mut self, from: ConnectionId) -> usize {
         self.seen.extend(self.events.try_iter());
         let is_from = |event: &&Event| matches!(event, Event::Frame { connection, .. } if *connection == from);

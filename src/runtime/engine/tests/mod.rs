@@ -1,5 +1,5 @@
-//! What every engine must do, run against each of them. A difference between engines that an app
-//! could notice belongs here.
+//! The behaviour that every engine must have, tested against each of them. Any difference between
+//! engines that an app could notice needs a test here.
 
 mod disk;
 mod failures;
@@ -17,10 +17,11 @@ pub(super) use self::failures::Endless;
 use self::host::Remote;
 use super::{EngineError, Limits, LoopOptions};
 
-/// An engine's `run`.
+/// The signature of an engine's `run` function.
 type Run = fn(Remote, Limits, LoopOptions) -> Result<Remote, EngineError>;
 
-/// No half frame of a test is ever idle for this long, unless idling is what it tests.
+/// The limits for most tests. The idle limit is so high that only the tests of idling, which lower
+/// it, ever reach it.
 pub(super) const LIMITS: Limits =
     Limits { frame_bytes_max: 8 << 20, half_frame_idle_max: Duration::from_secs(600) };
 
@@ -47,7 +48,8 @@ macro_rules! on_each_engine {
     };
 }
 
-/// What holds for a thread that sleeps holds for one that looks on for a moment first.
+/// Repeats some scenarios with `Idle::Spin`, under which the loop busy-polls briefly before it
+/// sleeps.
 mod spinning {
     use super::*;
     use crate::kafka::types::Idle;

@@ -1,4 +1,4 @@
-//! Connections: frames in, frames out, backpressure, and how connections end.
+//! Tests of connections: receiving and sending frames, backpressure, and how connections end.
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -37,7 +37,7 @@ pub(super) fn closed(host: &mut Host, which: ConnectionId) -> CloseReason {
 
 fn assert_ends(stream: &mut TcpStream) {
     let mut rest = Vec::new();
-    // A reset says as well as an end that the other side is gone.
+    // A reset shows that the other side has closed, just as an end of stream does.
     assert!(matches!(stream.read_to_end(&mut rest), Ok(0) | Err(_)), "{} bytes", rest.len());
 }
 
@@ -66,7 +66,7 @@ pub(super) fn joins_frames_that_arrive_in_pieces(engine: Run) {
     let stream = [framed(b"first"), framed(b""), framed(b"second frame")].concat();
     for byte in stream {
         peer.write_all(&[byte]).unwrap();
-        // A round trip of another connection lets the engine take the byte alone.
+        // A round trip on another connection gives the engine time to read this byte on its own.
         other.write_all(&framed(b"tick")).unwrap();
         assert_eq!(host.frame_from(other_connection), b"tick");
     }
@@ -230,7 +230,8 @@ pub(super) fn tells_that_the_peer_closed(engine: Run) {
 pub(super) fn sees_an_end_that_arrives_with_the_last_frame(engine: Run) {
     let mut host = Host::start(engine);
     let (mut peer, connection) = host.peer();
-    // On the shard's thread, so that the engine cannot poll between the frame and the end.
+    // The peer writes and closes on the shard's thread, so that the engine cannot poll between the
+    // frame and the end of the stream.
     host.call(move |_, _| peer.write_all(&framed(b"last words")).unwrap());
     assert_eq!(host.frame_from(connection), b"last words");
     assert!(matches!(closed(&mut host, connection), CloseReason::Orderly));
@@ -320,7 +321,7 @@ pub(super) fn ends_a_connection_at_once_when_nothing_is_queued(engine: Run) {
     let (mut peer, connection) = host.peer();
     host.call(move |_, io| {
         io.close(connection);
-        // Closing twice is closing.
+        // A second close must have no effect.
         io.close(connection);
     });
     assert!(matches!(closed(&mut host, connection), CloseReason::Orderly));
@@ -364,7 +365,7 @@ pub(super) fn stops_reading_while_paused(engine: Run) {
         read_frame(&mut other);
     }
     let early = host.frames_seen(paused);
-    // A read that was under way may still bring what one read brings.
+    // A read that was already in flight may still deliver one buffer of frames.
     assert!(early <= 16, "{early} frames came through a paused connection");
     host.call(move |_, io| io.pause_reading(paused, false));
     for number in 0..FRAMES {
@@ -393,7 +394,8 @@ pub(super) fn leaves_a_connection_idle_between_frames_alone(engine: Run) {
     let (mut quiet, quiet_connection) = host.peer_of(address);
     quiet.write_all(&framed(b"one")).unwrap();
     assert_eq!(host.frame_from(quiet_connection), b"one");
-    // Others are closed for idling meanwhile, several times over.
+    // Meanwhile, three other connections are closed for idling, so the idle limit passes several
+    // times.
     for _ in 0..3 {
         let (mut half, half_connection) = host.peer_of(address);
         half.write_all(&[0]).unwrap();
@@ -404,7 +406,7 @@ pub(super) fn leaves_a_connection_idle_between_frames_alone(engine: Run) {
     assert!(host.finish().is_empty());
 }
 
-/// Left to itself, the kernel would take the whole frame.
+/// Without the limit, the kernel would grow the send buffer and accept the whole frame.
 pub(super) fn queues_what_exceeds_a_limited_send_buffer(engine: Run) {
     let mut host = Host::start(engine);
     let (mut peer, connection) = host.peer();

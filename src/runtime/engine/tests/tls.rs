@@ -1,4 +1,4 @@
-//! Connections that are encrypted, to peers that are rustls' own server on a socket that blocks.
+//! Tests of TLS connections. The peer is rustls' own server on a blocking socket.
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -18,7 +18,8 @@ use super::{LIMITS, Run};
 use crate::runtime::engine::tls::{Tls, TlsError};
 use crate::runtime::engine::{CloseReason, ConnectionId, Event, Limits};
 
-/// A server with a certificate for `name`, and who trusts it.
+/// Returns a server configuration with a self-signed certificate for `name`, and client settings
+/// that trust it.
 fn certified(name: &str) -> (Arc<ServerConfig>, Tls) {
     let CertifiedKey { cert, signing_key } =
         generate_simple_self_signed([name.to_owned()]).unwrap();
@@ -36,7 +37,7 @@ fn certified(name: &str) -> (Arc<ServerConfig>, Tls) {
     (Arc::new(server), Tls::trusting(authorities).unwrap())
 }
 
-/// Who accepts one connection and does `then` with it.
+/// Starts a thread that accepts one connection and passes it to `then`.
 fn listener(then: impl FnOnce(TcpStream) + Send + 'static) -> (SocketAddr, JoinHandle<()>) {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let address = listener.local_addr().unwrap();
@@ -57,7 +58,8 @@ fn connect(host: &Host, tls: &Tls, address: SocketAddr) -> ConnectionId {
 }
 
 pub(super) fn speaks_tls(engine: Run) {
-    // Of 1 MiB: more than the sockets of both directions hold where their buffers may grow to 32 MiB.
+    // The number of 1 MiB frames. They exceed what the sockets of both directions hold, even if
+    // their buffers may grow to 32 MiB.
     const FRAMES: usize = 80;
     let (server, tls) = certified("localhost");
     let lengths = [5, 0, 1, 100, 65_536, 1_000_000];
@@ -85,7 +87,7 @@ pub(super) fn speaks_tls(engine: Run) {
         let expected = [b"head".to_vec(), numbered(*length, *length), b"tail".to_vec()].concat();
         assert!(host.frame_from(connection) == expected, "a frame of {length} bytes changed");
     }
-    // More at once than sockets hold.
+    // Send more at once than the sockets can hold.
     host.call(move |_, io| {
         (0..FRAMES).for_each(|n| io.send(connection, numbered(n, 1 << 20).into(), &[]));
         assert!(io.unsent_bytes(connection) > 0);
@@ -99,7 +101,7 @@ pub(super) fn speaks_tls(engine: Run) {
     assert!(host.finish().is_empty());
 }
 
-/// The reason for which a connection to `address` never was up.
+/// Connects to `address`, expects the handshake to fail, and returns the reason.
 fn refusal(engine: Run, tls: &Tls, address: SocketAddr) -> CloseReason {
     let limits = Limits { half_frame_idle_max: Duration::from_millis(200), ..LIMITS };
     let mut host = Host::with_limits(engine, limits);
@@ -144,7 +146,7 @@ pub(super) fn refuses_who_speaks_no_tls(engine: Run) {
     let reason = refusal(engine, &tls, address);
     assert!(matches!(reason, CloseReason::Tls(TlsError::None { .. })), "{reason:?}");
     serving.join().unwrap();
-    // Who says nothing at all is not waited for.
+    // A peer that never answers the handshake is closed at the idle limit.
     let (address, serving) = listener(|mut socket| drop(socket.read_to_end(&mut Vec::new())));
     assert!(matches!(refusal(engine, &tls, address), CloseReason::Idle));
     serving.join().unwrap();

@@ -1,4 +1,4 @@
-//! The loop itself: deadlines, wake-ups, its end.
+//! Tests of the event loop itself: deadlines, wake-ups and termination.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -53,7 +53,7 @@ pub(super) fn wakes_for_other_threads(engine: Run) {
     });
     let waker = host.call(|_, io| io.waker());
     assert!(host.finish().is_empty());
-    // A shard that has ended is not hurt by a late wake-up, nor is the caller.
+    // Waking a shard that has ended must be harmless.
     waker.wake();
 }
 

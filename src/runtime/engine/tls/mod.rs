@@ -26,7 +26,7 @@ pub(crate) use self::verifier::Trust;
 use self::verifier::Verifier;
 use super::framing::{FrameReader, SendQueue};
 
-/// The size of the read buffer. It holds a few TLS records of up to 16 KiB each.
+/// The size in bytes of a session's read buffer. It holds a few TLS records of up to 16 KiB each.
 const ARRIVED_BYTES: usize = 64 * 1024;
 /// The most buffers that one call encrypts.
 const PIECES_MAX: usize = 64;
@@ -50,7 +50,8 @@ pub struct Tls {
     config: Arc<ClientConfig>,
     /// The host name that each address was resolved from, which its certificate must match.
     names: Arc<Mutex<BTreeMap<SocketAddr, ServerName<'static>>>>,
-    /// Takes precedence over `names`: several brokers can share an address.
+    /// The name that every certificate must match, if set. It takes precedence over `names`,
+    /// because several brokers can share an address.
     server_name: Option<ServerName<'static>>,
     verifies_names: bool,
 }
@@ -64,7 +65,8 @@ impl Tls {
         Tls::new(authorities, None, true)
     }
 
-    /// As [`Tls::trusting`], presenting `identity` to peers that ask for a certificate.
+    /// Creates settings like [`Tls::trusting`], which also present `identity` to peers that ask for
+    /// a client certificate.
     pub(crate) fn new(
         trust: impl Into<Trust>,
         identity: Option<Identity>,
@@ -82,8 +84,9 @@ impl Tls {
         let config = match identity {
             Some((chain, key)) => {
                 let key = CertifiedKey::new(chain, keys.load_private_key(key)?);
-                // Other errors are for the peer to judge: Kafka accepts the X.509 v1 certificates
-                // of `openssl x509 -req`, which rustls cannot parse.
+                // Only a definite mismatch is refused, and other errors are left to the peer. Kafka
+                // accepts the X.509 v1 certificates of `openssl x509 -req`, which rustls cannot
+                // parse.
                 if key.keys_match() == Err(InconsistentKeys::KeyMismatch.into()) {
                     return Err(InconsistentKeys::KeyMismatch.into());
                 }
@@ -104,8 +107,8 @@ impl Tls {
         self.verifies_names
     }
 
-    /// The same settings for connections to `host`, which is sent as the server name (SNI) and which
-    /// the certificate must be valid for.
+    /// Returns the same settings for connections to `host`, which is sent as the server name (SNI)
+    /// and which the certificate must be valid for.
     pub(crate) fn for_host(&self, host: &str) -> Tls {
         Tls { server_name: ServerName::try_from(host.to_owned()).ok(), ..self.clone() }
     }
@@ -115,7 +118,8 @@ impl Tls {
     pub fn found_by(&self, host: &str, address: SocketAddr) {
         if let Ok(name @ ServerName::DnsName(_)) = ServerName::try_from(host.to_owned()) {
             let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
-            // A connection to one particular broker must not redirect those to the bootstrap address.
+            // Settings for one particular broker must not overwrite a known name, which the
+            // bootstrap connections to the same address rely on.
             if self.server_name.is_none() || !names.contains_key(&address) {
                 names.insert(address, name);
             }
@@ -202,7 +206,7 @@ pub enum TlsError {
     Certificate {
         /// The peer's address.
         address: SocketAddr,
-        /// Why it was rejected.
+        /// Why the certificate was rejected.
         why: CertificateError,
     },
     /// Any other TLS failure, such as an alert from the peer.
@@ -235,7 +239,7 @@ fn hint(error: &rustls::Error) -> &'static str {
         ) => CLIENT_CERTIFICATE_HINT,
         // A Java server that rejects the certificate can send an alert that does not decrypt.
         rustls::Error::DecryptError => CLIENT_CERTIFICATE_HINT,
-        // What a server sends if the client offers no signature scheme for its key.
+        // A server sends this alert if the client offers no signature scheme for the server's key.
         rustls::Error::AlertReceived(AlertDescription::HandshakeFailure) => {
             "; the broker may require a client certificate (--tls-cert), or have a key of an \
              unsupported type such as P-521, Ed448 or DSA: use an RSA, P-256, P-384 or Ed25519 key, \
@@ -266,7 +270,8 @@ impl Session {
         queue: &mut SendQueue,
     ) -> Result<Box<Session>, TlsError> {
         let mut connection = tls.greet(address)?;
-        // The engine reports its queue's size to the application, which applies backpressure.
+        // rustls needs no buffer limit, because the engine reports its queue's size to the
+        // application, which applies backpressure.
         connection.set_buffer_limit(None);
         let mut session = Session {
             tls: tls.clone(),

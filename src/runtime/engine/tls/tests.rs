@@ -24,7 +24,8 @@ impl Pki {
         pki
     }
 
-    /// Makes `file`.pem and `file`.key, valid for two days; of version 1 without extensions.
+    /// Creates `file`.pem and `file`.key with `openssl`, valid for two days. Without `extensions`,
+    /// the certificate is of X.509 version 1.
     fn issue(&self, file: &str, common_name: &str, issuer: &str, extensions: &str) {
         let openssl = |line: String| {
             let mut command = Command::new("openssl");
@@ -47,8 +48,8 @@ impl Pki {
         files.split(' ').map(|file| read(file).unwrap()).collect()
     }
 
-    /// The error of a handshake with a server that has `chain` and the key of `key`, by TLS 1.2 and
-    /// 1.3; empty if there is none.
+    /// Performs handshakes, with TLS 1.2 and 1.3, with a server that has `chain` and the key of
+    /// `key`. Returns the error message, which is empty on success.
     fn refusal_with(&self, chain: &str, key: &str, tls: &Tls) -> String {
         let [old, new] = [&version::TLS12, &version::TLS13].map(|version| {
             #[expect(deprecated, reason = "as the client does")]

@@ -1,9 +1,9 @@
 //! Verifies a broker's certificate.
 //!
-//! rustls applies the rules of the public web. With a trust store that the user configured, this also
-//! accepts what Kafka's Java client does:
+//! rustls applies the rules of the public web. With a trust store that the user configured, this
+//! verifier also accepts what Kafka's Java client does:
 //!
-//! - a certificate that is itself in the store, which vouches for no other unless it is a CA's;
+//! - a certificate that is itself in the store (it vouches for no other unless it is a CA's);
 //! - an X.509 v1 certificate, or one marked as a CA's, that a trusted authority signed;
 //! - the host in the common name, if the certificate has no DNS subjectAltName.
 //!
@@ -23,14 +23,15 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, Sign
 
 use super::x509::Certificate;
 
-/// At most this many intermediate certificates are searched for an issuer.
+/// The most intermediate certificates that are searched for an issuer, which bounds the work that a
+/// peer can cause.
 const INTERMEDIATES_MAX: usize = 8;
 
 /// The certificates that a client trusts.
 #[derive(Debug)]
 pub(crate) struct Trust {
     authorities: RootCertStore,
-    /// The user's trust store; empty for the system's.
+    /// The certificates in the user's trust store, or empty if the system's store is used.
     configured: Vec<CertificateDer<'static>>,
 }
 
@@ -56,7 +57,8 @@ impl Trust {
 #[derive(Debug)]
 pub(super) struct Verifier {
     pub(super) trust: Trust,
-    /// False for an empty `ssl.endpoint.identification.algorithm`.
+    /// Whether the certificate must match the host name. False if
+    /// `ssl.endpoint.identification.algorithm` is empty.
     pub(super) verifies_names: bool,
     pub(super) algorithms: WebPkiSupportedAlgorithms,
 }
@@ -192,7 +194,7 @@ fn parse(der: &[u8]) -> Result<Certificate<'_>, Error> {
     Certificate::parse(der).ok_or(CertificateError::BadEncoding.into())
 }
 
-/// Whether it may sign certificates, by OpenSSL's rule.
+/// Returns whether `certificate` may sign other certificates, by OpenSSL's rule.
 fn is_authority(certificate: &Certificate<'_>) -> bool {
     let Certificate { is_ca, signs_certificates, is_version_1, subject, issuer, .. } = *certificate;
     let is_old_root = is_version_1 && subject == issuer;
@@ -227,7 +229,8 @@ fn has_signed(
         .any(|algorithm| algorithm.verify_signature(signer.key, message, signature).is_ok())
 }
 
-/// A wildcard stands for the whole first label, before at least two others.
+/// Returns whether the name `pattern` matches `host`. A wildcard must be the whole first label, and
+/// be followed by at least two other labels.
 fn covers(pattern: &str, host: &str) -> bool {
     let host = host.trim_end_matches('.');
     match pattern.strip_prefix("*.").filter(|domain| domain.contains('.')) {

@@ -1,4 +1,5 @@
-//! Reads the fields of an X.509 certificate (RFC 5280), also of version 1, which rustls rejects.
+//! Reads the fields of an X.509 certificate (RFC 5280), including version 1 certificates, which
+//! rustls rejects.
 
 use asn1_rs::{FromBer, Header};
 use chrono::NaiveDate;
@@ -27,7 +28,8 @@ const SERVER_AUTH: &[u8] = &[0x2b, 6, 1, 5, 5, 7, 3, 1];
 /// The keyCertSign bit in the first byte of keyUsage.
 const KEY_CERT_SIGN: u8 = 0x04;
 
-/// Names and algorithms are the contents of their DER sequences, as in rustls.
+/// The fields of a certificate, borrowed from its DER encoding. As in rustls, names and algorithms
+/// are the contents of their DER sequences, without tag and length.
 #[derive(Debug, Default)]
 pub(super) struct Certificate<'a> {
     pub(super) signed: &'a [u8],
@@ -35,20 +37,20 @@ pub(super) struct Certificate<'a> {
     pub(super) signature: &'a [u8],
     pub(super) issuer: &'a [u8],
     pub(super) subject: &'a [u8],
-    /// The validity period, in seconds since the Unix epoch.
+    /// The start of the validity period, in seconds since the Unix epoch. `not_after` is its end.
     pub(super) not_before: u64,
     pub(super) not_after: u64,
-    /// The whole subjectPublicKeyInfo, then its two fields.
+    /// The whole subjectPublicKeyInfo. `key_algorithm` and `key` are its two fields.
     pub(super) key_info: &'a [u8],
     pub(super) key_algorithm: &'a [u8],
     pub(super) key: &'a [u8],
     pub(super) is_version_1: bool,
-    /// The flag of basicConstraints, if it has that extension.
+    /// The CA flag of basicConstraints, or `None` if the certificate lacks that extension.
     pub(super) is_ca: Option<bool>,
     pub(super) path_length: Option<u8>,
-    /// keyCertSign, if it has a keyUsage.
+    /// The keyCertSign bit, or `None` if the certificate has no keyUsage.
     pub(super) signs_certificates: Option<bool>,
-    /// It has an extendedKeyUsage without serverAuth.
+    /// Whether the certificate has an extendedKeyUsage without serverAuth.
     pub(super) excludes_servers: bool,
     pub(super) has_dns_names: bool,
     pub(super) has_name_constraints: bool,
@@ -56,7 +58,7 @@ pub(super) struct Certificate<'a> {
 }
 
 impl<'a> Certificate<'a> {
-    /// `None` if it is malformed.
+    /// Parses a DER certificate. Returns `None` if it is malformed.
     pub(super) fn parse(der: &'a [u8]) -> Option<Certificate<'a>> {
         let mut outer = Der(Der(der).take(SEQUENCE)?);
         let (signed, fields) = outer.take_whole(SEQUENCE)?;
@@ -167,7 +169,8 @@ impl<'a> Der<'a> {
         Some(self.any()?.1)
     }
 
-    /// The next value with its tag and length, and its contents.
+    /// Reads the next value if it has `tag`. Returns both its whole encoding, with tag and length,
+    /// and its contents alone.
     fn take_whole(&mut self, tag: u8) -> Option<(&'a [u8], &'a [u8])> {
         let before = self.0;
         let contents = self.take(tag)?;
@@ -183,7 +186,7 @@ impl<'a> Der<'a> {
         self.take(BIT_STRING)?.strip_prefix(&[0])
     }
 
-    /// In seconds of the Unix epoch; 0 for an earlier time.
+    /// Reads a time, and returns it in seconds since the Unix epoch. A time before 1970 becomes 0.
     fn time(&mut self) -> Option<u64> {
         let (tag, text) = self.any()?;
         let digits = text.strip_suffix(b"Z").filter(|it| it.iter().all(u8::is_ascii_digit))?;

@@ -1,8 +1,9 @@
-//! The `uring` engine: one io_uring per shard carries disk, sockets, wake-ups and the deadline.
+//! The `uring` engine: one io_uring per shard handles disk and socket operations, wake-ups and the
+//! deadline.
 //!
-//! Hot path: one `io_uring_enter` per batch of events, which submits and waits, and one send per
-//! connection; no lock and no allocation. It sleeps in the kernel whenever there is nothing to do,
-//! after a moment of polling if it is told to spin.
+//! The hot path takes no lock and allocates nothing. It makes one `io_uring_enter` per batch of
+//! events, which both submits and waits, and one send per connection. The loop sleeps in the kernel
+//! whenever it is idle, after a moment of polling if it is configured to spin.
 
 mod operation;
 mod ring;
@@ -31,7 +32,7 @@ pub use self::ring::SetupFlags;
 /// IORING_RECVSEND_POLL_FIRST (5.19): wait for the socket before the first try.
 const POLL_FIRST: u16 = 1;
 
-/// Hosts `app` on the calling thread until it is finished, and gives it back.
+/// Runs `app` on the calling thread until it is finished, and returns it.
 pub fn run<A: App>(app: A, limits: Limits, options: LoopOptions) -> Result<A, EngineError> {
     if let Some(cpu) = options.cpu {
         affinity::pin_to(cpu).map_err(|source| failed("sched_setaffinity", source))?;
@@ -46,19 +47,20 @@ fn run_on<A: App>(mut reactor: Reactor<Uring>, mut app: A) -> Result<A, EngineEr
         hosted.and(reactor.backend.shut_down())
     }));
     if ended.is_err() || !reactor.backend.operations.is_idle() {
-        // The kernel may still use the buffers of what is in flight, even after the ring is closed.
+        // Leak the reactor, because the kernel may still use the buffers of operations in flight,
+        // even after the ring is closed.
         std::mem::forget(reactor);
     }
     ended.unwrap_or_else(|panic| Err(EngineError::panicked("uring", &*panic))).map(|()| app)
 }
 
-/// What the kernel grants here, without starting anything.
+/// Returns the set-up flags that this kernel grants, without starting an event loop.
 pub fn probe() -> Result<SetupFlags, EngineError> {
     Ring::new(Idle::Sleep).map(|ring| ring.flags())
 }
 
-/// Whether io_uring is forbidden to this process, missing or too old. A lack of memory or
-/// descriptors is no denial: it stays an error of the engine.
+/// Returns whether io_uring is forbidden to this process, missing or too old. A lack of memory or
+/// descriptors does not count as a denial, and is reported as an engine error instead.
 pub(crate) fn is_denied() -> bool {
     static IS_DENIED: LazyLock<bool> = LazyLock::new(|| match IoUring::new(1) {
         Ok(ring) => !ring.params().is_feature_ext_arg(),
@@ -104,7 +106,8 @@ impl Backend for Uring {
 
     #[inline]
     fn receive(&mut self, connection: &mut Connection) {
-        // Both flags came with the same kernel.
+        // `POLL_FIRST` needs Linux 5.19, as `coop_taskrun` does, so that flag shows that it is
+        // supported.
         let polls_first = self.ring.flags().coop_taskrun && connection.is_drained;
         let (spare, spare_bytes) = connection.spare();
         let length = u32::try_from(spare_bytes).unwrap_or(u32::MAX);
@@ -130,7 +133,8 @@ impl Backend for Uring {
         let (target, length) = (read.buffer.as_mut_ptr(), read.buffer.len() as u32);
         let entry =
             opcode::Read::new(types::Fd(read.fd), target, length).offset(read.position).build();
-        // A buffered read would allocate its readahead pages and copy them on the event loop.
+        // A buffered read is forced to a kernel worker, because it would otherwise allocate its
+        // readahead pages and copy them on the event loop's thread.
         let entry =
             if read.is_direct { entry } else { entry.flags(io_uring::squeue::Flags::ASYNC) };
         ring.push(entry, operations.start(Operation::Read(read)));
@@ -186,8 +190,11 @@ impl Reactor<Uring> {
         }
     }
 
-    /// A write that fails or is short cancels its sync, whose result then means nothing. A sync
-    /// that fails is never repeated, since the kernel may have dropped the pages.
+    /// Handles a write's results `wrote` and `synced`, and passes any unwritten remainder to a
+    /// helper thread.
+    ///
+    /// A write that fails or is short cancels its linked sync, whose result is then ignored. A sync
+    /// that fails is never repeated, since the kernel may have dropped the dirty pages.
     fn write_completed(
         &mut self,
         fd: RawFd,
@@ -267,9 +274,9 @@ impl Uring {
         }
     }
 
-    /// Waits for what is in flight: its buffers belong to the kernel.
+    /// Waits until no operation is in flight, because the kernel may use their buffers until then.
     fn shut_down(&mut self) -> Result<(), EngineError> {
-        // What was handed to the disk gets there; only waiting is cancelled.
+        // Disk operations are allowed to finish. Only those that wait for a socket are cancelled.
         while self.operations.uses_disk() {
             self.discard_completions()?;
         }

@@ -1,4 +1,4 @@
-//! What is in flight: each operation owns the memory the kernel may still touch.
+//! The io_uring operations in flight. Each one owns the memory that the kernel may still access.
 
 use std::os::fd::RawFd;
 
@@ -10,8 +10,8 @@ use super::super::reactor::Read;
 use super::super::socket::RawAddress;
 use super::super::{ConnectionId, Write};
 
-/// The pieces behind a write's data, and the kernel's list of all pieces. Both are empty for a
-/// write in one piece.
+/// The further pieces that follow a write's data (`more`), and the iovec list of all pieces for the
+/// kernel (`list`). Both are empty for a write in one piece.
 pub(super) struct Pieces {
     pub(super) more: Vec<Bytes>,
     pub(super) list: Vec<libc::iovec>,
@@ -29,7 +29,7 @@ impl Pieces {
     }
 }
 
-/// One submitted entry.
+/// An operation that was submitted to the ring.
 pub(super) enum Operation {
     Accept {
         listener: RawFd,
@@ -49,13 +49,14 @@ pub(super) enum Operation {
         write: Write,
         pieces: Pieces,
     },
-    /// The first half of a write with fdatasync; its result waits in the second half.
+    /// A write that is linked to an fdatasync. Its result is stored in the `LinkedSync` whose key
+    /// is `sync`.
     LinkedWrite {
         sync: u64,
         _data: Bytes,
         _pieces: Pieces,
     },
-    /// The second half, or a sync alone.
+    /// The fdatasync that follows a `LinkedWrite`, or a sync without a write.
     LinkedSync {
         fd: RawFd,
         write: Write,
@@ -65,7 +66,7 @@ pub(super) enum Operation {
     Read(Read),
 }
 
-/// All operations in flight, by the key that travels through the ring.
+/// All operations in flight, by the key that the ring returns as `user_data`.
 pub(super) struct Operations {
     in_flight: Slab<Operation>,
 }
@@ -79,7 +80,8 @@ impl Operations {
         self.in_flight.insert(operation) as u64
     }
 
-    /// Takes the operation of a completion; `None` for keys that stand for nothing (cancels).
+    /// Removes and returns the operation with a completion's `key`. Returns `None` for keys without
+    /// an operation, such as those of cancel requests.
     pub(super) fn finish(&mut self, key: u64) -> Option<Operation> {
         self.in_flight.try_remove(usize::try_from(key).ok()?)
     }

@@ -13,18 +13,21 @@ use super::operation::Operations;
 use crate::kafka::types::{Idle, MonotonicTime};
 use crate::runtime::measure::clock;
 
-/// Entries of the submission queue; a full queue is submitted early, nothing is dropped.
+/// The number of entries in the submission queue. When it is full, it is submitted early, so
+/// nothing is dropped.
 const ENTRIES: u32 = 256;
-/// Key of entries whose completion means nothing.
+/// The key of entries whose completion is ignored, such as cancel requests.
 const NO_OPERATION: u64 = u64::MAX;
-/// Key of the poll of [`Ring::watch`].
+/// The key of the poll that [`Ring::watch`] starts.
 const WATCH: u64 = u64::MAX - 1;
-/// Keys of timers count up from here; those of operations are far below.
+/// The key from which timers are numbered. The keys of operations are far below it.
 const FIRST_TIMER: u64 = 1 << 62;
-/// A wait of at least this long is bounded by a timer that outlives it. A timeout per wait would
-/// start and cancel a kernel timer each time, which can cost two exits from a virtual machine.
+/// The shortest wait that uses a separate timer, which later waits can reuse, instead of a timeout
+/// of its own. A timeout per wait would start and cancel a kernel timer each time, which can cost
+/// two exits from a virtual machine.
 const TIMER_MIN: Duration = Duration::from_millis(5);
-/// Superseded timers are not cancelled but expire, after this time at most.
+/// The longest duration of a timer. A superseded timer is not cancelled but left to expire, so this
+/// bounds how long it lingers.
 const TIMER_MAX: Duration = Duration::from_secs(1);
 /// IORING_ENTER_GETEVENTS.
 const GET_EVENTS: u32 = 1;
@@ -43,15 +46,17 @@ pub(super) struct Ring {
     ring: IoUring,
     flags: SetupFlags,
     idle: Idle,
-    /// Key of the latest timer, and when it expires if it has not completed.
+    /// The key of the latest timer. `timer_at` is when that timer expires, or `None` once it has
+    /// completed.
     timer_key: u64,
     timer_at: Option<MonotonicTime>,
-    /// Read by the kernel when a timer is submitted.
+    /// The timer's duration, which is boxed because the kernel reads it when the timer is
+    /// submitted.
     timer_duration: Box<types::Timespec>,
     is_watching: bool,
     /// Completions that were taken early, so that the kernel would accept a submission.
     set_aside: Vec<cqueue::Entry>,
-    /// The errno of a submission that failed for good. Every later wait reports it.
+    /// The errno of a submission that failed permanently. Every later wait reports it.
     failure: Option<i32>,
 }
 
@@ -70,7 +75,8 @@ impl Ring {
         }
     }
 
-    /// The best set-up the kernel grants; older kernels refuse newer flags with EINVAL.
+    /// Creates a ring with the best set-up flags that the kernel accepts. Older kernels refuse
+    /// newer flags with EINVAL.
     pub(super) fn new(idle: Idle) -> Result<Ring, EngineError> {
         let wanted = [(true, true), (false, true), (false, false)];
         let mut refusal = io::Error::from(io::ErrorKind::Unsupported);
@@ -83,8 +89,9 @@ impl Ring {
             if coop_taskrun {
                 builder.setup_coop_taskrun();
             }
-            // Who spins sees in memory that there are completions; without the flag above they are
-            // there by themselves.
+            // This flag lets a spinning loop see in shared memory that completions are pending.
+            // Without `coop_taskrun`, the kernel posts completions by itself, so the flag is not
+            // needed.
             if coop_taskrun && idle == Idle::Spin {
                 builder.setup_taskrun_flag();
             }
@@ -130,7 +137,7 @@ impl Ring {
         assert!(pushed.is_ok() || self.failure.is_some(), "the submission queue is still full");
     }
 
-    /// Two entries, the second started only when the first has succeeded in full.
+    /// Queues two linked entries: the second starts only if the first has succeeded in full.
     pub(super) fn push_linked(&mut self, first: (Entry, u64), second: (Entry, u64)) {
         self.make_room(2);
         let pair = [first.0.user_data(first.1).flags(Flags::IO_LINK), second.0.user_data(second.1)];
@@ -148,7 +155,8 @@ impl Ring {
         }
     }
 
-    /// Submits all that is queued, without waiting for it. The next wait reports a failure.
+    /// Submits all queued entries without waiting for them. Any failure is reported by the next
+    /// wait.
     pub(super) fn submit(&mut self) {
         self.submit_by(IoUring::submit);
     }
@@ -172,8 +180,8 @@ impl Ring {
         self.is_watching
     }
 
-    /// Makes writes to an eventfd end a wait: the next one, or with a multishot poll all of them,
-    /// without the need to read it.
+    /// Polls `eventfd`, so that a write to it ends a wait. With a multishot poll, every write does
+    /// so and the eventfd need not be read. Otherwise only the next write does.
     pub(super) fn watch(&mut self, eventfd: RawFd) {
         let poll = opcode::PollAdd::new(types::Fd(eventfd), libc::POLLIN as u32);
         // A kernel with this flag has multishot polls.
@@ -203,7 +211,8 @@ impl Ring {
         self.submit_and_wait(None)
     }
 
-    /// Submits, and looks for completions until one is there or `until` has passed.
+    /// Submits the queued entries, and busy-polls until a completion is available or `until` has
+    /// passed.
     fn spin(&mut self, until: MonotonicTime) {
         self.submit();
         let has_any =
@@ -254,7 +263,7 @@ impl Ring {
         }
     }
 
-    /// Appends key and result of each operation that has completed.
+    /// Appends the key and the result of each completed operation to `into`.
     pub(super) fn completions(&mut self, into: &mut Vec<(u64, i32)>) {
         for entry in self.set_aside.drain(..).chain(self.ring.completion()) {
             match entry.user_data() {
@@ -277,7 +286,8 @@ impl Ring {
             for key in keys.drain(keys.len().saturating_sub(room)..) {
                 self.push(opcode::AsyncCancel::new(key).build(), NO_OPERATION);
             }
-            // Every cancel request completes; without one there may be nothing to wait for.
+            // Every cancel request yields a completion to wait for. If there was no room for any,
+            // the call must not wait.
             self.submit_and_wait((room == 0).then_some(Duration::ZERO))?;
             for completion in self.set_aside.drain(..).chain(self.ring.completion()) {
                 operations.finish(completion.user_data());
@@ -295,7 +305,7 @@ mod tests {
     use super::*;
 
     impl Ring {
-        /// Makes every later `io_uring_enter` fail, while what is in flight stays so.
+        /// Makes every later `io_uring_enter` fail, while the operations in flight stay in flight.
         pub(in crate::runtime::engine::uring) fn break_descriptor(&self) {
             let (other, _) = io::pipe().unwrap();
             // SAFETY: both descriptors are open, and each is still closed once, by its owner.
@@ -385,7 +395,7 @@ mod tests {
         assert_eq!(completions, [(7, 0); 100]);
     }
 
-    /// How often this thread has slept.
+    /// Returns how often this thread has slept (its voluntary context switches).
     fn sleeps() -> i64 {
         // SAFETY: rusage is plain data for which all zeros is a valid value.
         let mut used: libc::rusage = unsafe { std::mem::zeroed() };

@@ -1,4 +1,5 @@
-//! Results that a healthy kernel does not give on demand.
+//! Tests of how the engine handles results, such as short writes, that a healthy kernel does not
+//! produce on demand.
 
 use std::fs;
 
@@ -21,8 +22,8 @@ fn write_to(uring: &mut Reactor<Uring>, file: OwnedFd, data: Bytes, sync: Sync) 
     Write { operation: OPERATION, file, position: 1, data, sync, route: Route::Async }
 }
 
-/// Completes a write of `abcdef` into a file of dots with these results, as if from the kernel.
-/// Returns what the engine itself then wrote, or the errno that it reported.
+/// Simulates the kernel's completion of a write of `abcdef` into a file of dots, with the results
+/// `wrote` and `synced`. Returns what the engine itself then wrote, or the errno that it reported.
 fn after_completion(wrote: i32, synced: Option<i32>) -> Result<String, Option<i32>> {
     let whole = after_completion_of("abcdef", Vec::new(), wrote, synced);
     assert_eq!(after_completion_of("ab", vec!["c".into(), "def".into()], wrote, synced), whole);

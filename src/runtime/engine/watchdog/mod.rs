@@ -1,8 +1,10 @@
-//! Notices from outside when a shard's loop has stopped turning, and ends the process loudly.
+//! Detects from another thread that a shard's event loop is stuck, and ends the process with a
+//! message.
 //!
-//! A loop that sleeps for ever looks like a quiet one. So each watched loop promises to turn at
-//! least every [`TURN_INTERVAL_MAX`], and one thread per process counts its own ticks without a
-//! turn. It counts ticks rather than time: a stopped or suspended process is not a stalled shard.
+//! A loop that sleeps for ever looks like an idle one. So each watched loop must complete an
+//! iteration (a *turn*) at least every [`TURN_INTERVAL_MAX`], and one watchdog thread per process
+//! counts how many of its own ticks pass without one. The watchdog counts ticks rather than elapsed
+//! time, so that a stopped or suspended process is not mistaken for a stalled shard.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,31 +14,34 @@ use std::time::Duration;
 
 use crate::runtime::measure::threads;
 
-/// The longest a watched loop may sleep before it turns once.
+/// The longest that a watched event loop may sleep between two iterations. This is also the
+/// watchdog's tick.
 pub const TURN_INTERVAL_MAX: Duration = Duration::from_secs(1);
 /// Exit status of a process that was ended because one of its shards had stalled.
 pub const STALL_EXIT_CODE: i32 = 86;
 
-/// Disks under writeback stall a blocking call for seconds; half a minute is no longer a disk.
+/// The number of one-second ticks without an iteration after which a loop counts as stuck. A disk
+/// under write-back can stall a blocking call for seconds, but not for half a minute.
 const STILL_TICKS_MAX: u32 = 30;
 
-/// Kept by a watched loop; dropping it ends the watch.
+/// The handle through which a watched loop reports its iterations. Dropping it ends the watch.
 #[derive(Debug)]
 pub struct Heartbeat {
     turns: Arc<AtomicU64>,
 }
 
 impl Heartbeat {
-    /// Says that the loop has turned. Costs one relaxed atomic addition.
+    /// Reports that the loop has completed an iteration. This costs one relaxed atomic addition.
     pub fn beat(&self) {
         self.turns.fetch_add(1, Ordering::Relaxed);
     }
 }
 
-/// Watches the calling loop under `name` from now on, by the process's one watchdog thread.
+/// Starts watching the calling loop under `name`, and starts the process's watchdog thread if
+/// necessary.
 ///
 /// # Errors
-/// The system gives no thread.
+/// The thread could not be started.
 pub fn watch(name: String) -> io::Result<Heartbeat> {
     static WATCHDOG: Mutex<Option<Watchdog>> = Mutex::new(None);
     let mut watchdog = WATCHDOG.lock().unwrap_or_else(PoisonError::into_inner);
@@ -83,7 +88,8 @@ impl Watchdog {
     }
 }
 
-/// One tick over all loops; forgets those whose [`Heartbeat`] was dropped.
+/// Advances all watched loops by one tick, and returns the name of the first that is stuck. Forgets
+/// the loops whose [`Heartbeat`] was dropped.
 fn first_stalled(watched: &mut Vec<Watched>, still_ticks_max: u32) -> Option<String> {
     watched.retain(|watched| Arc::strong_count(&watched.turns) > 1);
     watched.iter_mut().for_each(Watched::tick);
@@ -103,10 +109,12 @@ fn end_process(name: &str, stalled: Duration) -> ! {
         "ackmark: shard \"{name}\" has not turned for {stalled:?}: its event loop is stuck; \
          ending this process with status {STALL_EXIT_CODE}\n"
     );
-    // Not through std's stderr: a stuck thread may hold its lock.
-    // SAFETY: `message` outlives the call and its length is its own.
+    // std's stderr is bypassed, because the stuck thread may hold its lock.
+    //
+    // SAFETY: `message` outlives the call, and the length passed is that of `message`.
     unsafe { libc::write(libc::STDERR_FILENO, message.as_ptr().cast(), message.len()) };
-    // SAFETY: _exit(2) takes no pointers. Not `exit`: a handler may wait for the stuck thread.
+    // SAFETY: _exit(2) takes no pointers. `exit` is avoided because an exit handler may wait for
+    // the stuck thread.
     unsafe { libc::_exit(STALL_EXIT_CODE) }
 }
 

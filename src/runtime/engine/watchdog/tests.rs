@@ -33,7 +33,7 @@ fn dropping_the_heartbeat_ends_the_watch() {
     assert!(watched.is_empty());
 }
 
-/// Runs itself as the process that stalls.
+/// The test runs its own binary again, as the child process whose shard stalls.
 #[test]
 fn a_stalled_shard_ends_its_process_with_its_name() {
     if std::env::var_os(CHILD_MARK).is_some() {

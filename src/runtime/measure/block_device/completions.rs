@@ -12,18 +12,19 @@ use crate::runtime::measure::mounts::{MOUNTS, mount_of};
 /// writes and discards, each with its sectors, and flushes. Older kernels lack the last three.
 const COMPLETION_FIELDS: [usize; 7] = [0, 2, 4, 6, 11, 13, 15];
 
-/// The devices at the bottom of a file system's stack.
+/// The completion counters of the lowest devices under a file system.
 ///
-/// Whole devices are counted, since another partition's requests can be the reason for a long
-/// wait. The md and dm layers above them are not, because some kernels count a request there when
-/// it begins.
+/// Whole devices are counted, since another partition's requests can be the reason for a long wait.
+/// The md and dm layers above them are not, because some kernels count a request there when it
+/// begins.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CompletionCounters {
     devices: BTreeSet<PathBuf>,
 }
 
 impl CompletionCounters {
-    /// Returns `None` if no block device is found, as for tmpfs, NFS and most FUSE file systems.
+    /// Finds the devices under `directory`. Returns `None` if there is no block device, as for
+    /// tmpfs, NFS and most FUSE file systems.
     pub(crate) fn of(directory: &Path) -> Option<CompletionCounters> {
         let mounts = read(MOUNTS).unwrap_or_default();
         CompletionCounters::find(Sysfs::mounted(), &mounts, directory)
@@ -39,7 +40,7 @@ impl CompletionCounters {
     /// statistics. It reads only sysfs, so it does not wait for the devices.
     pub(crate) fn read(&self) -> Option<u64> {
         let counts = self.devices.iter().map(|device| completions(device));
-        // Mounting reads a device, so a driver that reports only zeros counts nothing.
+        // Mounting a device reads from it, so a sum of zero means that its driver keeps no counts.
         counts.sum::<Option<u64>>().filter(|sum| *sum > 0)
     }
 }

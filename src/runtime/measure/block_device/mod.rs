@@ -6,7 +6,8 @@ pub(crate) mod stack;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Its directory, with links resolved. Podman masks `dev/block`, but not the devices themselves.
+/// Returns the sysfs directory of the device `major:minor`, with links resolved. If `dev/block` is
+/// masked, as Podman does, all devices are searched instead.
 pub(crate) fn by_number(sysfs: &Path, major: u32, minor: u32) -> Option<PathBuf> {
     let number = format!("{major}:{minor}");
     if let Ok(node) = sysfs.join("dev/block").join(&number).canonicalize() {

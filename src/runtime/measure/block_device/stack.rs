@@ -15,7 +15,8 @@ pub(crate) struct Pool {
     pub(crate) redundancy: Redundancy,
 }
 
-/// Of every `stored` bytes that the devices of a pool write, `data` are not mirrors or parity.
+/// The redundancy of a pool: of every `stored` bytes that its devices write, `data` bytes are
+/// payload rather than mirror copies or parity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Redundancy {
     data: u64,
@@ -25,7 +26,8 @@ pub(crate) struct Redundancy {
 impl Redundancy {
     pub(crate) const NONE: Redundancy = Redundancy { data: 1, stored: 1 };
 
-    /// Returns that of a btrfs `profile` on this many `devices`, if it spreads copies over them.
+    /// Returns the redundancy of a btrfs `profile` on `devices` devices, or `None` if the profile
+    /// does not spread copies over them.
     fn of_btrfs(profile: &str, devices: u64) -> Option<Redundancy> {
         let (data, stored) = match profile {
             "raid1" | "raid10" => (1, 2),
@@ -84,7 +86,8 @@ impl Sysfs<'_> {
         paths.filter(|paths| !paths.is_empty()).unwrap_or_else(|| vec![whole.to_owned()])
     }
 
-    /// The bottom of the stack that begins at `whole`, each device once. `None` if one is missing.
+    /// Returns the lowest devices under `whole`, each once. Returns `None` if a member cannot be
+    /// found in sysfs.
     pub(crate) fn drives(self, whole: &Path) -> Option<BTreeSet<PathBuf>> {
         let members = members(whole);
         if members.is_empty() {
@@ -112,7 +115,8 @@ impl Sysfs<'_> {
         let whole = |name: &String| Some(whole_device(&self.by_name(name)?).0);
         let devices: BTreeSet<PathBuf> = names.iter().map(whole).collect::<Option<_>>()?;
         let profiles = entries(&own.join("allocation/data"));
-        // Copies on two partitions of one disk all take that disk's bandwidth.
+        // Redundancy is discounted only across several disks. Copies on two partitions of one disk
+        // all use that disk's bandwidth.
         let redundancy = profiles
             .iter()
             .find_map(|profile| Redundancy::of_btrfs(profile, names.len() as u64))
@@ -128,7 +132,7 @@ impl Sysfs<'_> {
         pool.devices.iter().flat_map(|whole| self.paths(whole)).collect()
     }
 
-    /// Returns the drives below `pool`, as [`Sysfs::drives`] does.
+    /// Returns the lowest devices under `pool`, as [`Sysfs::drives`] does.
     pub(crate) fn pool_drives(self, pool: &Pool) -> Option<BTreeSet<PathBuf>> {
         let mut drives = BTreeSet::new();
         for whole in &pool.devices {
@@ -149,7 +153,8 @@ impl Sysfs<'_> {
         below.chain([whole.to_owned()]).collect()
     }
 
-    /// Descends from `whole` to the drives, or to a layer that may multiply what it is sent.
+    /// Descends from `whole` through the layers that pass each byte on exactly once. Returns the
+    /// devices where that ends: the disks, or a layer that may multiply writes, such as a mirror.
     pub(crate) fn lowest_volumes(self, whole: &Path) -> Vec<PathBuf> {
         if !passes_writes_on(whole) {
             return self.paths(whole);
@@ -170,8 +175,11 @@ impl Sysfs<'_> {
     }
 }
 
-/// Whether each byte that `whole` is sent reaches exactly one member. Only root can read a mapped
-/// device's table, but LVM builds its mirrors, pools and caches of several mapped devices.
+/// Returns whether each byte written to `whole` reaches exactly one member.
+///
+/// Only root can read a mapped device's table, so the answer is inferred. LVM builds its mirrors,
+/// pools and caches from several mapped devices, so a volume whose members are not mapped devices
+/// is none of those.
 fn passes_writes_on(whole: &Path) -> bool {
     if let Some(level) = read(whole.join("md/level")) {
         return level == "raid0" || level == "linear";
@@ -179,7 +187,7 @@ fn passes_writes_on(whole: &Path) -> bool {
     let Some(uuid) = read(whole.join("dm/uuid")) else { return false };
     let members = members(whole);
     if members.len() == 1 {
-        // These two are dm-integrity, which has a journal.
+        // These two UUID prefixes mark dm-integrity, whose journal adds writes.
         return !uuid.starts_with("CRYPT-INTEGRITY") && !uuid.starts_with("CRYPT-SUBDEV");
     }
     let [chunk, stripe] = ["queue/minimum_io_size", "queue/optimal_io_size"]

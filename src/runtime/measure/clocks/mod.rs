@@ -10,9 +10,11 @@ use std::time::Duration;
 
 use crate::kafka::types::{BrokerStamps, ClockId, MonotonicTime};
 
-/// An offset is assumed to age by 100 ppm, the tolerance of a common oscillator.
+/// The nanoseconds in which a clock is assumed to drift by one nanosecond. That is 100 ppm, the
+/// tolerance of a common oscillator.
 const NS_PER_DRIFTED_NS: u128 = 10_000;
-/// Two clocks that are being slewed agree on a duration to within one part in this many.
+/// The tolerance when two clocks measure the same duration: even while being slewed, they agree to
+/// one part in 1,000.
 const RATES_AGREE_TO: u64 = 1_000;
 
 /// One reading of a remote clock.
@@ -20,7 +22,7 @@ const RATES_AGREE_TO: u64 = 1_000;
 pub struct Sighting {
     /// The clock that was read.
     pub clock: ClockId,
-    /// The clock's offset from this host's; positive if it is ahead.
+    /// The clock's offset from this host's clock in nanoseconds; positive if it is ahead.
     pub ahead_ns: i64,
     /// The round-trip time of the reading.
     pub round_trip_ns: u64,
@@ -39,13 +41,14 @@ impl Sighting {
         Sighting { clock, ahead_ns: shown.0.wrapping_sub(middle).cast_signed(), round_trip_ns }
     }
 
-    /// The most that `ahead_ns` can be off.
+    /// Returns the largest possible error of `ahead_ns`, which is half of the round trip.
     pub fn uncertainty_ns(&self) -> u64 {
         self.round_trip_ns.div_ceil(2)
     }
 
-    /// Whether `next`, taken `age` later, is the better estimate: it is no less certain than this
-    /// one has become, or contradicts it.
+    /// Returns whether `next`, taken `age` later, should replace this sighting. It should if it is
+    /// at least as precise as this one after allowing for drift, or if the two contradict each
+    /// other.
     pub(crate) fn is_superseded_by(&self, next: &Sighting, age: Duration) -> bool {
         let drifted_ns = (age.as_nanos() / NS_PER_DRIFTED_NS) as u64;
         next.uncertainty_ns() <= self.uncertainty_ns() + drifted_ns
@@ -96,13 +99,17 @@ impl Clocks {
         Some(set_back(at, self.ahead_ns(clock)?))
     }
 
-    /// `stamps` on this host's clock, `own`; unchanged if the leader's clock is unknown. The
-    /// follower's are left out if its clock is unknown, or they do not fit the leader's view of it.
+    /// Converts `stamps` to this host's clock, `own`. They are returned unchanged if the leader's
+    /// clock is unknown.
+    ///
+    /// The follower's timestamps are zeroed if its clock is unknown, or if they do not fit between
+    /// the leader's times of serving that follower and receiving its acknowledgement.
     pub fn told(&self, own: ClockId, stamps: BrokerStamps) -> BrokerStamps {
         self.aligned(own, stamps, (MonotonicTime::ZERO, MonotonicTime(u64::MAX)))
     }
 
-    /// As [`Clocks::told`], for a request that was `sent` and `acked` at these local times.
+    /// Converts `stamps` like [`Clocks::told`], for a request that was `sent` and `acked` at these
+    /// local times.
     ///
     /// Where an offset would put an effect before its cause, all timestamps of that host move by
     /// the least amount that restores the order. Stages on one clock keep their lengths.
@@ -154,7 +161,8 @@ impl Clocks {
     }
 }
 
-/// A remote timestamp on this host's clock. Zero stands for an event that did not happen.
+/// Converts the timestamp `at` of a clock that is `ahead_ns` ahead to this host's clock. Zero
+/// stands for an event that did not happen, and stays zero.
 pub(crate) fn set_back(at: MonotonicTime, ahead_ns: i64) -> MonotonicTime {
     match at {
         MonotonicTime::ZERO => at,
@@ -166,7 +174,8 @@ pub(crate) fn set_back(at: MonotonicTime, ahead_ns: i64) -> MonotonicTime {
 #[derive(Clone, Copy)]
 struct Conversion {
     ahead_ns: i64,
-    /// Cuts off the excess of a clock that runs faster.
+    /// The latest local time that a converted timestamp may have. It cuts off the excess of a
+    /// remote clock that runs faster.
     latest: MonotonicTime,
 }
 
@@ -175,8 +184,9 @@ impl Conversion {
         Conversion { ahead_ns, latest: MonotonicTime(u64::MAX) }
     }
 
-    /// The one nearest to `ahead_ns` that puts the remote span within the local bounds; `None` if
-    /// the span is incomplete or too long for them.
+    /// Returns the conversion closest to `ahead_ns` that puts the remote span `first` to `last`
+    /// within the local bounds `earliest` to `latest`. Returns `None` if the span is incomplete or
+    /// too long to fit.
     fn within(
         ahead_ns: i64,
         (first, last): (MonotonicTime, MonotonicTime),
@@ -196,21 +206,22 @@ impl Conversion {
     }
 }
 
-/// Every offset that was in force, by clock and by the time on that clock from which it was.
-/// Clones share it.
+/// The history of all offsets that were in use, keyed by the clock and by the time on that clock
+/// from which the offset applied. Clones share the history.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClockHistory(Arc<Mutex<BTreeMap<(u64, u64), Sighting>>>);
 
 impl ClockHistory {
-    /// `sighting` is in force from the local time `now` on. Returns that time on its clock.
+    /// Records that `sighting` applies from the local time `now` on. Returns that time on the
+    /// sighted clock.
     pub(crate) fn add(&self, now: MonotonicTime, sighting: Sighting) -> MonotonicTime {
         let from = now.0.wrapping_add_signed(sighting.ahead_ns);
         self.entries().insert((sighting.clock.0, from), sighting);
         MonotonicTime(from)
     }
 
-    /// Those in force for `length` after `clock` showed `from`, in order. The first one also stands
-    /// for earlier times.
+    /// Returns the sightings of `clock` that applied during the `length` after it showed `from`, in
+    /// order. A clock's first sighting also covers all earlier times.
     pub(crate) fn during(
         &self,
         clock: ClockId,

@@ -26,7 +26,7 @@ fn step(n: u64) -> MonotonicTime {
     MonotonicTime(5_000_000 + 10_000 * n)
 }
 
-/// Sent at step 0 and acknowledged at step 12.
+/// Returns the timestamps of a batch that was sent at step 0 and acknowledged at step 12.
 fn stamps() -> BrokerStamps {
     let leaders = |n| set_back(step(n), -LEADER_AHEAD_NS);
     let followers = |n| set_back(step(n), -FOLLOWER_AHEAD_NS);

@@ -1,4 +1,4 @@
-//! Histograms of how long frames were held, within 0.4 %.
+//! Histograms of how long frames were held back, with a precision of 0.4 %.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use super::Setting;
 
-/// A setting and the round trip that it asks for.
+/// A setting and the round trip that it is configured to.
 type Asked = (Setting, Duration);
 
-/// Buckets per power of two, as a power of two.
+/// The base-2 logarithm of the number of buckets for each doubling of the value.
 const FRACTION_BITS: u32 = 7;
-/// Enough for `u32::MAX` nanoseconds.
+/// The number of buckets, enough for values up to `u32::MAX` nanoseconds.
 const BUCKETS: usize = (33 - FRACTION_BITS as usize) << FRACTION_BITS;
 
 fn bucket(ns: u64) -> usize {
@@ -26,7 +26,7 @@ fn middle_ns(bucket: usize) -> u64 {
     (((bucket - (shift << FRACTION_BITS)) as u64) << shift) + (1 << shift) / 2
 }
 
-/// One link's frames by bucket.
+/// The number of one link's frames in each bucket of hold time.
 #[derive(Debug)]
 pub(super) struct Counters(Box<[AtomicU64]>);
 
@@ -42,8 +42,8 @@ impl Counters {
     }
 }
 
-/// Frames by the round trip that was asked for and by bucket. As text, words of the form
-/// `ROUND_TRIP_NS:BUCKET:FRAMES[/controller]`.
+/// The number of frames for each configured round trip and bucket of hold time. The text form is a
+/// list of words, each `ROUND_TRIP_NS:BUCKET:FRAMES[/controller]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Holds(BTreeMap<(Asked, usize), u64>);
 
@@ -55,7 +55,7 @@ impl Holds {
         }
     }
 
-    /// `None` if `text` is malformed.
+    /// Parses the text form. Returns `None` if `text` is malformed.
     pub(crate) fn parse(text: &str) -> Option<Holds> {
         let entry = |word: &str| {
             let (word, setting) = Setting::split_off(word);
@@ -74,7 +74,8 @@ impl Holds {
         }
     }
 
-    /// The frames after `earlier`, or all of them if their process has restarted since.
+    /// Returns the frames counted since the snapshot `earlier`, or all of them if their process has
+    /// restarted since.
     pub(crate) fn since(mut self, earlier: &Holds) -> Holds {
         if earlier.0.iter().all(|(key, frames)| self.0.get(key) >= Some(frames)) {
             self.0.iter_mut().for_each(|(key, frames)| *frames -= earlier.0.get(key).unwrap_or(&0));
@@ -82,7 +83,8 @@ impl Holds {
         self
     }
 
-    /// Twice the median hold on the links with the round trip `asked`, given `frames_min` of them.
+    /// Returns the achieved round trip, which is twice the median hold time, on the links
+    /// configured as `asked`. Returns `None` if they held fewer than `frames_min` frames.
     pub(crate) fn round_trip(&self, asked: Asked, frames_min: u64) -> Option<Duration> {
         let mut buckets = self.0.range((asked, 0)..(asked, BUCKETS));
         let frames: u64 = buckets.clone().map(|(_, frames)| frames).sum();
@@ -94,7 +96,7 @@ impl Holds {
         (frames >= frames_min.max(1)).then(|| Duration::from_nanos(2 * middle_ns(*median)))
     }
 
-    /// `frames` that were each held for half of `achieved`.
+    /// Returns a histogram of `frames` frames that were each held for half of `achieved`.
     #[cfg(test)]
     pub(crate) fn of(asked: Asked, achieved: Duration, frames: u64) -> Holds {
         Holds([((asked, bucket(achieved.as_nanos() as u64 / 2)), frames)].into())

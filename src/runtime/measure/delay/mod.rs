@@ -1,11 +1,12 @@
-//! Injected network delay: how long a frame is held, and how long it really was.
+//! Injected network delay: decides how long each frame is held back, and records how long it really
+//! was.
 //!
 //! A process has one table of [`Link`]s by peer address, as a host has one set of queueing
-//! disciplines. Whoever carries frames holds them: `engine::delayed` in the event loops, and a
-//! [`Timer`] on the runtimes of the controller, the object store and the relay.
+//! disciplines. The code that transports frames also holds them back: `engine::delayed` in the
+//! event loops, and a [`Timer`] on the runtimes of the controller, the object store and the relay.
 //!
-//! A sleeping thread wakes tens of microseconds late. A link learns the median of that lateness and
-//! sets its timers earlier by as much, so nothing has to spin.
+//! A sleeping thread wakes tens of microseconds late. A link learns the median of that lateness
+//! (its *lead*) and sets its timers earlier by that much, so nothing has to spin.
 
 mod holds;
 mod timer;
@@ -26,17 +27,21 @@ use crate::kafka::types::MonotonicTime;
 
 /// The key of a broker's [`Holds`] in its status.
 pub(crate) const STATUS_KEY: &str = "link_delay.holds";
-/// Stands in the table for the buckets outside a broker's zone, which have no address.
+/// The placeholder address under which the table holds the link to the buckets outside a broker's
+/// zone, which have no real address.
 pub(crate) const OTHER_BUCKETS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
-/// Lateness beyond this is a busy thread's, not a timer's.
+/// The most nanoseconds by which a link sets its timers early. Lateness beyond this comes from a
+/// busy thread rather than from the timer.
 const LEAD_MAX_NS: u64 = 100_000;
-/// The n-th frame moves the lead by at most this over n, and later ones by [`STEP_LAST_NS`].
+/// The most nanoseconds by which the first frame adjusts a link's lead. The n-th frame adjusts it
+/// by at most this divided by n, until that limit has fallen to [`STEP_LAST_NS`].
 const STEP_FIRST_NS: u64 = 32_000;
 const STEP_LAST_NS: u64 = 250;
 
 static LINKS: Mutex<BTreeMap<SocketAddr, Arc<Link>>> = Mutex::new(BTreeMap::new());
 
-/// The key that sets a link's round trip. Each is judged by its own links.
+/// The workload key that sets a link's round trip. The achieved delay is checked separately for
+/// each key, on its own links.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Setting {
     #[default]
@@ -45,7 +50,8 @@ pub(crate) enum Setting {
 }
 
 impl Setting {
-    /// What follows a route or a count of frames in their text.
+    /// Returns the suffix that marks this setting in the text form of a route or of a count of
+    /// frames.
     fn suffix(self) -> &'static str {
         match self {
             Setting::ZoneRtt => "",
@@ -63,12 +69,13 @@ impl Setting {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Delay {
     pub(crate) round_trip: Duration,
-    /// Each direction varies by up to half of this, either way.
+    /// The jitter of the round trip. Each direction's delay varies by up to half of this, up or
+    /// down.
     pub(crate) jitter: Duration,
     pub(crate) setting: Setting,
 }
 
-/// The delay to one peer. As text `ADDRESS,ROUND_TRIP_NS,JITTER_NS[/controller]`.
+/// The delay to one peer. Its text form is `ADDRESS,ROUND_TRIP_NS,JITTER_NS[/controller]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Route {
     pub(crate) address: SocketAddr,
@@ -106,7 +113,7 @@ impl FromStr for Route {
     }
 }
 
-/// One frame on its way.
+/// The delay of one frame that is being held back.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Hold {
     since: MonotonicTime,
@@ -115,16 +122,16 @@ pub(crate) struct Hold {
     pub(crate) until: MonotonicTime,
 }
 
-/// Both directions of a delayed path. Threads share it without locking; a lost update costs one
-/// step of the lead.
+/// Both directions of a delayed path. Threads share a link without locking, because a lost update
+/// costs only one adjustment of the lead.
 #[derive(Debug, Default)]
 pub(crate) struct Link {
     delay: Delay,
-    /// Seeds the jitter, anew whenever a frame finds the link empty.
+    /// The seed of the jitter, which is renewed whenever a frame finds the link empty.
     seed: AtomicU64,
-    /// When the last frame on its way is due.
+    /// When the last frame that is being held back is due, in nanoseconds of the monotonic clock.
     busy_until_ns: AtomicU64,
-    /// How much earlier than due timers are set.
+    /// The lead: how many nanoseconds before a frame is due its timer is set.
     lead_ns: AtomicU64,
     arrivals: AtomicU64,
     held: Counters,
@@ -144,7 +151,7 @@ impl Link {
         self.delay.round_trip.is_zero()
     }
 
-    /// A frame enters at `now`, for half the round trip and `extra`.
+    /// Starts holding back a frame at `now`, for half the round trip with jitter, plus `extra`.
     pub(crate) fn depart(&self, now: MonotonicTime, extra: Duration) -> Hold {
         let Delay { round_trip, jitter, .. } = self.delay;
         let length_ns = ((round_trip - jitter) / 2 + extra).as_nanos() as u64 + self.jitter_ns(now);
@@ -154,15 +161,18 @@ impl Link {
         Hold { since: now, length_ns, until }
     }
 
-    /// Between 0 and the jitter. A connection keeps its order, so with a draw per frame each would
-    /// wait for the slowest before it, and load would lengthen the round trip. Instead the delay
-    /// drifts from one draw to the next, never falling faster than time passes.
+    /// Returns the random part of the delay at `now`, between 0 and the jitter.
+    ///
+    /// A connection keeps its frames in order. With an independent draw per frame, each would wait
+    /// for the slowest before it, and load would lengthen the round trip. Instead the delay drifts
+    /// from one draw to the next, and never falls faster than time passes.
     fn jitter_ns(&self, now: MonotonicTime) -> u64 {
         let span = self.delay.jitter.as_nanos() as u64;
         let Some(period) = now.0.checked_div(span) else { return 0 };
         let mut seed = self.seed.load(Relaxed);
         if now.0 >= self.busy_until_ns.load(Relaxed) {
-            // Otherwise a peer that waits for each response would send most while the delay is low.
+            // Reseed when the link is empty. Otherwise a peer that waits for each response would
+            // send most of its frames while the delay is low.
             seed = mix(seed ^ now.0);
             self.seed.store(seed, Relaxed);
         }
@@ -171,7 +181,8 @@ impl Link {
         (draw(period) * (span - passed) + draw(period + 1) * passed) / span
     }
 
-    /// The frame was passed on at `now`.
+    /// Records that the frame of `hold` was passed on at `now`, and adjusts the lead by its
+    /// lateness.
     pub(crate) fn arrive(&self, hold: Hold, now: MonotonicTime) {
         if hold.length_ns == 0 {
             return;
@@ -189,7 +200,7 @@ impl Link {
         self.lead_ns.store(lead_ns, Relaxed);
     }
 
-    /// Adds how long its frames were held so far.
+    /// Adds this link's histogram of hold times to `holds`.
     pub(crate) fn add_to(&self, holds: &mut Holds) {
         holds.add((self.delay.setting, self.delay.round_trip), &self.held);
     }
@@ -206,7 +217,7 @@ fn mix(seed: u64) -> u64 {
     mixed ^ (mixed >> 31)
 }
 
-/// Routes that are in this process's table until this is dropped.
+/// A guard for routes in this process's table, which are removed when it is dropped.
 #[derive(Debug, Default)]
 pub(crate) struct Installed(Vec<(SocketAddr, Arc<Link>)>);
 
@@ -257,7 +268,8 @@ pub(crate) fn status() -> (&'static str, String) {
     (STATUS_KEY, holds.to_string())
 }
 
-/// Waits while one frame travels to or from `peer`. Returns at once if that is not delayed.
+/// Waits for the one-way delay of a frame to or from `peer`. Returns at once if the link to `peer`
+/// has no delay.
 pub(crate) async fn cross(peer: SocketAddr) -> io::Result<()> {
     let Some(link) = link_to(peer) else { return Ok(()) };
     let hold = link.depart(clock::now(), Duration::ZERO);

@@ -5,7 +5,8 @@ fn micros(round_trip: u64, jitter: u64) -> Delay {
     Delay { round_trip, jitter, setting: Setting::ZoneRtt }
 }
 
-/// The round trip in microseconds over 1,000 frames whose timers fire `late_us(frame)` late.
+/// Returns the achieved round trip in microseconds over 1,000 frames, whose timers each fire
+/// `late_us(frame)` microseconds late.
 fn achieved_us(delay: Delay, late_us: impl Fn(u64) -> u64) -> u128 {
     let link = Link::new(delay);
     for frame in 0..1_000 {

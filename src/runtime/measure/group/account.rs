@@ -1,5 +1,5 @@
-//! Accounts for a whole repeat: each event's cost, the delivery guarantees, and the cost of the
-//! rebalance rounds.
+//! Summarises the rebalances of a whole repeat: each event's cost, whether the delivery guarantees
+//! held, and the cost of the rebalance rounds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,8 @@ use super::observed::{Exchange, GroupApi, Observed, Sight, Trouble};
 use super::reading::Reading;
 use super::window::{PartitionPause, Window, stopped_world_ns};
 
-/// How long after the last change of the group its effects are looked for.
+/// The time in nanoseconds after the group's last change during which effects are still attributed
+/// to an event.
 const SETTLED_NS: u64 = 1_000_000_000;
 
 /// An event injected into the group or its coordinator.
@@ -15,10 +16,11 @@ const SETTLED_NS: u64 = 1_000_000_000;
 pub struct Happening {
     /// The event's machine-readable name.
     pub kind: String,
-    /// When it began.
+    /// When the event began, in nanoseconds of the monotonic clock.
     pub at_ns: u64,
-    /// For how long in all members were away by it, and with how many partitions each: the least
-    /// that such an event costs.
+    /// The members that the event took out of the group, each as its number and its total time away
+    /// in nanoseconds. That time, multiplied by the member's partitions, is the least that the
+    /// event can cost.
     pub away: Vec<(u32, u64)>,
 }
 
@@ -31,23 +33,28 @@ pub struct Cost {
     pub window: Window,
     /// Each partition's pause, by partition index.
     pub felt: Vec<PartitionPause>,
-    /// The same measure for a time of the same length before it, if nothing happened then.
+    /// Each partition's longest pause in a quiet period just before the event, as a baseline. The
+    /// period is as long as the window, but begins no earlier than the end of the previous event's
+    /// window.
     pub quiet_ns: Vec<u64>,
     /// The number of generations whose assignments were applied.
     pub rounds: u64,
-    /// The number of members that applied the last of them.
+    /// The number of members that applied the assignment of the last of those generations.
     pub members: u64,
-    /// Partitions that went from a member that stayed to another.
+    /// The number of times that a partition moved from a member that stayed in the group to another
+    /// member.
     pub transfers: u64,
     /// The number of partitions revoked from members.
     pub revocations: u64,
     /// The time during which all partitions were paused.
     pub stopped_world_ns: u64,
-    /// Bytes of JoinGroup and SyncGroup, or of heartbeats that name partitions, both ways.
+    /// The bytes of the JoinGroup and SyncGroup requests and responses, or under KIP-848 of the
+    /// heartbeats that name partitions.
     pub round_bytes: u64,
-    /// The part of those bytes that is subscriptions and assignments.
+    /// The part of `round_bytes` that consists of subscriptions and assignments.
     pub embedded_bytes: u64,
-    /// Sum over the members that were away of the time and the partitions they had.
+    /// The sum, over the members that were away, of their time away in nanoseconds multiplied by
+    /// the number of partitions that they owned.
     pub away_partition_ns: u64,
 }
 
@@ -58,15 +65,16 @@ pub struct Account {
     pub costs: Vec<Cost>,
     /// Records processed more than once.
     pub duplicates: u64,
-    /// Records processed by a member after another had begun their partition.
+    /// The number of records that a member processed after another member had taken over their
+    /// partition.
     pub double_processed: u64,
     /// Committed records that no member processed.
     pub skipped: u64,
-    /// Owned partitions that an assignment did not name.
+    /// The number of times that a member owned a partition that its new assignment did not name.
     pub violations: u64,
-    /// Members that could not be in the group, by number, and why.
+    /// The members that could not take part in the group, each as its number and the reason.
     pub failed: BTreeSet<(u32, Trouble)>,
-    /// How long the coordinator's answers took, by kind; sorted.
+    /// The coordinator's response times in nanoseconds for each API, in ascending order.
     pub answers_ns: BTreeMap<GroupApi, Vec<u64>>,
 }
 
@@ -197,7 +205,7 @@ mod tests {
 
     const MS: u64 = 1_000_000;
 
-    /// Two members with a partition each; the second goes for half a second and is back.
+    /// Two members own one partition each, and the second leaves for half a second and returns.
     #[test]
     fn a_bounce_costs_what_its_member_had() {
         let seen = |member, at_ms: u64, what| Observed { member, at_ns: at_ms * MS, what };

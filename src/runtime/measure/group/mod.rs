@@ -11,5 +11,6 @@ pub mod observed;
 pub mod reading;
 pub mod window;
 
-/// A shorter pause is a reader's ordinary rhythm: fetches, timers, other processes.
+/// The length in nanoseconds above which a pause in reading a partition counts. Shorter pauses
+/// occur in normal operation, from fetches, timers and other processes.
 pub const PAUSE_NOTED_NS: u64 = 10_000_000;

@@ -18,7 +18,7 @@ pub struct Observed {
 pub enum Sight {
     /// A batch was processed.
     Processed(Batch),
-    /// It began to read a partition.
+    /// The member began to read a partition.
     Started {
         /// The partition index.
         partition: u32,
@@ -37,21 +37,21 @@ pub enum Sight {
     Applied {
         /// The assignment's generation.
         generation: i32,
-        /// Whether it computed it.
+        /// Whether this member computed the assignment, as the group's leader.
         is_leader: bool,
-        /// Owned partitions that the assignment did not name.
+        /// The number of partitions that the member owned and that the assignment did not name.
         violations: u32,
     },
     /// The coordinator answered.
     Answered(Exchange),
-    /// Offsets below this were acknowledged as committed.
+    /// The coordinator acknowledged the member's commit of an offset.
     Committed {
         /// The partition index.
         partition: u32,
-        /// The offset.
+        /// The committed offset, below which all records count as processed.
         offset: i64,
     },
-    /// It cannot be in the group, and gives up.
+    /// The member cannot take part in the group, and gives up.
     Failed(Trouble),
     /// The member left, was killed or failed, and owns no partitions now.
     Gone,
@@ -60,11 +60,11 @@ pub enum Sight {
 /// Why a member cannot be in its group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Trouble {
-    /// The coordinator refuses it with this error code of Kafka's.
+    /// The coordinator refuses the member with this Kafka error code.
     Refused(i16),
-    /// It leads the group, whose members do not all read the same topics.
+    /// The member leads a group whose members do not all subscribe to the same topics.
     Subscriptions,
-    /// Its message cannot be encoded in Kafka's protocol.
+    /// The member's request cannot be encoded in Kafka's protocol.
     Unsayable,
 }
 
@@ -73,9 +73,9 @@ pub enum Trouble {
 pub struct Batch {
     /// The partition index.
     pub partition: u32,
-    /// First offset.
+    /// The offset of the first record.
     pub from: i64,
-    /// Last offset + 1.
+    /// The offset after the last record.
     pub to: i64,
     /// The member's generation.
     pub generation: i32,
@@ -92,9 +92,9 @@ pub struct Exchange {
     pub api: GroupApi,
     /// The time from request to response.
     pub took_ns: u64,
-    /// Bytes of both frames.
+    /// The combined size in bytes of the request and the response.
     pub frame_bytes: u32,
-    /// The part of those bytes that is subscriptions and assignments.
+    /// The part of `frame_bytes` that consists of subscriptions and assignments.
     pub embedded_bytes: u32,
 }
 

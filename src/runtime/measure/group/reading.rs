@@ -3,12 +3,12 @@
 
 use super::observed::{Observed, Sight};
 
-/// A time in which one member had the partition.
+/// A period in which one member owned the partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tenure {
     /// The member's number.
     pub member: u32,
-    /// The generation that gave it the partition.
+    /// The generation that assigned the partition to the member.
     pub generation: i32,
     /// When the member started reading.
     pub from_ns: u64,
@@ -18,22 +18,23 @@ pub struct Tenure {
     pub is_revoked: bool,
 }
 
-/// A time in which a committed record waited and none was processed.
+/// A period in which a committed record was waiting and no record of the partition was processed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gap {
-    /// When the record could be read, or the one before it was processed if that was later.
+    /// When the record became readable, or when the previous record was processed if that was
+    /// later.
     pub from_ns: u64,
-    /// When it was processed.
+    /// When the record was processed.
     pub until_ns: u64,
 }
 
 impl Gap {
-    /// Its length.
+    /// Returns the gap's length in nanoseconds.
     pub fn length_ns(&self) -> u64 {
         self.until_ns.saturating_sub(self.from_ns)
     }
 
-    /// How much of it lies between two instants.
+    /// Returns how many nanoseconds of the gap lie between `from_ns` and `until_ns`.
     pub fn within_ns(&self, from_ns: u64, until_ns: u64) -> u64 {
         self.until_ns.min(until_ns).saturating_sub(self.from_ns.max(from_ns))
     }
@@ -46,9 +47,11 @@ pub struct Reading {
     pub tenures: Vec<Tenure>,
     /// The gaps of non-zero length, in order.
     pub gaps: Vec<Gap>,
-    /// The delays from commit to processing, ordered by processing time.
+    /// For each batch, the time at which it was processed and its delay since it became readable,
+    /// in order of processing.
     pub delays_ns: Vec<(u64, u64)>,
-    /// Records that were processed more than once, counted each further time.
+    /// The number of repeated processings of records. A record that was processed three times
+    /// counts twice.
     pub duplicates: u64,
     /// Records that a member processed after another had begun the partition under a later
     /// generation.
@@ -120,7 +123,8 @@ impl Reading {
                     self.double_processed += (batch.to - batch.from).unsigned_abs();
                 }
                 if new {
-                    // A record is not committed before it was due.
+                    // If the time of the commit is unknown, the intended send time is its lower
+                    // bound.
                     let visible_ns = batch.visible_ns.unwrap_or(batch.due_ns);
                     let from_ns = visible_ns.max(self.last_read_ns);
                     if at_ns > from_ns {
@@ -200,9 +204,11 @@ mod tests {
         let reading = of(&[
             started(1, 0, 1),
             read(1, 10, 1, 0, 1, 8),
-            // Committed long after the last one was read: no more than its own wait.
+            // This record was committed long after the previous one was read, so the gap is only
+            // its own wait.
             read(1, 100, 1, 1, 2, 97),
-            // Committed before: the wait began when the last one was read.
+            // This record was committed before the previous one was read, so the gap begins at that
+            // read.
             read(1, 150, 1, 2, 5, 60),
         ]);
         let lengths: Vec<u64> = reading.gaps.iter().map(Gap::length_ns).collect();

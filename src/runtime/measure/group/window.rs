@@ -6,13 +6,13 @@ use super::reading::{Gap, Reading};
 /// How a partition's ownership changed in a window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Class {
-    /// Its member never stopped.
+    /// The partition's owner never stopped reading it.
     Untouched,
-    /// Its member had to stop and got it back.
+    /// The partition's owner had to stop reading it, and then got it back.
     Returned,
-    /// It moved from a member that stayed in the group to another member.
+    /// The partition moved from a member that stayed in the group to another member.
     Transferred,
-    /// Its member was gone.
+    /// The partition's owner left the group or failed, or the partition had no owner.
     Lost,
 }
 
@@ -32,12 +32,12 @@ impl Class {
     }
 }
 
-/// From an event until the group had settled.
+/// The period from an event until the group had settled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Window {
     /// The time of the event.
     pub from_ns: u64,
-    /// A little after the group had settled.
+    /// The end of the window, a little after the group had settled.
     pub until_ns: u64,
 }
 
@@ -46,9 +46,9 @@ pub struct Window {
 pub struct PartitionPause {
     /// How the partition's ownership changed.
     pub class: Class,
-    /// Its longest pause.
+    /// The partition's longest pause, in nanoseconds.
     pub pause_ns: u64,
-    /// All its pauses above [`PAUSE_NOTED_NS`].
+    /// The total length in nanoseconds of the partition's pauses that exceed [`PAUSE_NOTED_NS`].
     pub lost_ns: u64,
     /// The time without an owner.
     pub unowned_ns: u64,

@@ -1,13 +1,14 @@
-//! The buckets of a histogram: laid out for recording, or packed for keeping.
+//! The buckets of a histogram, either as a dense array for recording or packed to save memory.
 //!
-//! They are HdrHistogram's buckets. They are counted here because the library takes a call for each
-//! sample, and the driver records several for each record.
+//! The buckets are HdrHistogram's. They are counted here rather than by the library, because the
+//! library costs a function call per sample and the load generator records several samples per
+//! record.
 
 use hdrhistogram::Histogram;
 
 use super::{LatencyHistogram, SIGNIFICANT_DIGITS};
 
-/// Each doubling has two to the power of this many buckets.
+/// The base-2 logarithm of the number of buckets for each doubling of the value.
 const DOUBLING_BITS: u32 = 10_u32.pow(SIGNIFICANT_DIGITS as u32).next_power_of_two().ilog2();
 const BUCKETS: usize = index_of(LatencyHistogram::TRACKED_MAX_NS) + 1;
 
@@ -24,11 +25,12 @@ fn largest_of(index: usize) -> u64 {
 
 #[derive(Clone, Debug)]
 pub(super) struct Counts {
-    /// A quarter of a megabyte, whatever it holds; empty while the counts are packed.
+    /// The count of every bucket, which takes about 270 KiB regardless of the samples. Empty while
+    /// the counts are packed.
     all: Vec<u64>,
-    /// The buckets of `all` from here on are empty.
+    /// The index from which all buckets of `all` are empty.
     end: usize,
-    /// Value and count of each bucket with samples.
+    /// The value and the count of each bucket that has samples, while the counts are packed.
     packed: Vec<(u64, u64)>,
     total: u64,
 }
@@ -46,7 +48,8 @@ impl Counts {
         hdr
     }
 
-    /// The counts by [`index_of`]. Whoever adds to them calls [`Counts::added`].
+    /// Returns the dense counts, indexed by [`index_of`], unpacking them first if necessary. A
+    /// caller that adds to them must then call [`Counts::added`].
     #[inline]
     pub(super) fn laid_out(&mut self) -> &mut [u64] {
         if self.all.is_empty() {
@@ -55,7 +58,7 @@ impl Counts {
         &mut self.all
     }
 
-    /// Takes in that `count` samples of at most `max_ns` were added.
+    /// Updates the totals after `count` samples of at most `max_ns` were added.
     #[inline]
     pub(super) fn added(&mut self, count: u64, max_ns: u64) {
         self.total += count;

@@ -1,14 +1,14 @@
-//! HdrHistogram's `.hgrm` text.
+//! Writes a histogram in HdrHistogram's `.hgrm` text format.
 
 use std::io;
 
 use super::{HGRM_TICKS_PER_HALF_DISTANCE, LatencyHistogram};
 
 impl LatencyHistogram {
-    /// Writes the percentile distribution as HdrHistogram's `.hgrm` text (spec/measurement.md
-    /// 2.3), values in microseconds. Without samples it has no rows and says so.
+    /// Writes the percentile distribution as HdrHistogram's `.hgrm` text (spec/measurement.md 2.3),
+    /// with values in microseconds. Without samples, it writes a note instead of rows.
     ///
-    /// Errors: those of `out`.
+    /// Fails if writing to `out` fails.
     pub fn write_hgrm(&self, out: &mut dyn io::Write) -> io::Result<()> {
         writeln!(
             out,

@@ -1,12 +1,12 @@
-//! Latency samples in nanoseconds: counted, merged, written out, and read back.
+//! Histograms of latency samples in nanoseconds: recording, merging, storing and reading them back.
 //!
-//! Leaves to others what a sample is. The counts are an HdrHistogram's; the extremes and the sum
-//! are kept beside it, exact, so that no bucket bound is ever reported as a measured value
-//! (spec/measurement.md M15, M18 to M20).
+//! The buckets are those of an HdrHistogram. The exact minimum, maximum and sum are kept beside
+//! them, so that no bucket bound is ever reported as a measured value (spec/measurement.md M15, M18
+//! to M20).
 //!
-//! Hot path: [`LatencyHistogram::record_ns`] does not allocate. The whole range is laid out at
-//! creation (about 270 KiB, touched only where samples fall) instead of grown by the one slow
-//! sample that most needs an undisturbed measurement.
+//! [`LatencyHistogram::record_ns`] is on the hot path and does not allocate. The buckets of the
+//! whole range are allocated at creation (about 270 KiB, touched only where samples fall). Growing
+//! them on demand would disturb the measurement at exactly the slow sample that matters most.
 
 mod counts;
 mod hgrm;
@@ -25,7 +25,8 @@ use hdrhistogram::serialization::{
 use self::counts::{Counts, index_of};
 use crate::kafka::types::MonotonicTime;
 
-/// Decimal digits a bucket resolves: values within 0.1 % of each other may share one.
+/// The number of significant decimal digits that the buckets resolve. Values within 0.1 % of each
+/// other may share a bucket.
 const SIGNIFICANT_DIGITS: u8 = 3;
 
 /// The most samples in a stored histogram, low enough to merge thousands without overflow.
@@ -37,7 +38,8 @@ const COMPRESSED_COOKIE: [u8; 4] = 0x1c84_9314_u32.to_be_bytes();
 /// The size of a V2 header: the cookie, the payload length and four more fields.
 const HEADER_BYTES: usize = 40;
 
-/// An upper bound on the encoded counts of any histogram.
+/// An upper bound on the size in bytes of any histogram's encoded counts, which limits
+/// decompression.
 const COUNTS_BYTES_MAX: u64 = 1 << 20;
 
 /// Ticks per halving of the distance to 100 % in an `.hgrm`, as HdrHistogram's own tools use.
@@ -50,7 +52,8 @@ pub struct Percentile {
     pub name: &'static str,
     /// The same as a fraction: 0.999.
     pub quantile: f64,
-    /// Fewest independent events to print it: ten lie beyond it (spec/measurement.md M15).
+    /// The fewest independent events for which this percentile is reported, chosen so that ten of
+    /// them lie above it (spec/measurement.md M15).
     pub samples_min: u64,
 }
 
@@ -64,13 +67,14 @@ impl Percentile {
         PERCENTILES.iter().find(|percentile| percentile.name == name)
     }
 
-    /// Fewest independent events to judge by it: a hundred lie beyond it (spec/measurement.md M15).
+    /// Returns the fewest independent events for which a verdict or the regression gate may rely on
+    /// this percentile, chosen so that a hundred lie above it (spec/measurement.md M15).
     pub const fn samples_min_to_gate(&self) -> u64 {
         self.samples_min * 10
     }
 }
 
-/// The percentiles reports name, shallow to deep.
+/// The percentiles that reports show, in ascending order.
 pub const PERCENTILES: [Percentile; 7] = [
     Percentile::new("p50", 0.5, 20),
     Percentile::new("p90", 0.9, 100),
@@ -89,16 +93,16 @@ pub fn supported_percentiles(count: u64) -> impl Iterator<Item = &'static Percen
 /// Why a stored histogram cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum HistogramError {
-    /// Not base64 in the standard alphabet.
+    /// The text is not base64 in the standard alphabet.
     #[error("histogram is not base64")]
     Base64(#[from] base64::DecodeError),
-    /// Not HdrHistogram's V2 format.
+    /// The bytes are not in HdrHistogram's V2 format.
     #[error("histogram is not in HdrHistogram's V2 format")]
     Format(#[from] hdrhistogram::serialization::DeserializeError),
     /// The sample count is implausibly large.
     #[error("histogram holds more than {COUNT_MAX} samples")]
     Counts,
-    /// Holds values this product never records.
+    /// The histogram holds this value in nanoseconds, which is above the range that ackmark tracks.
     #[error("histogram holds {0} ns, above the tracked {max} ns", max = LatencyHistogram::TRACKED_MAX_NS)]
     AboveRange(u64),
 }
@@ -123,7 +127,7 @@ impl LatencyHistogram {
     /// [`LatencyHistogram::overflow_count`] and still move the maximum and the mean.
     pub const TRACKED_MAX_NS: u64 = 3_600 * 1_000_000_000;
 
-    /// An empty histogram with its whole range laid out.
+    /// Creates an empty histogram with the buckets of its whole range allocated.
     pub fn new() -> LatencyHistogram {
         LatencyHistogram {
             counts: Counts::new(),
@@ -142,7 +146,7 @@ impl LatencyHistogram {
         self.record_n_ns(value_ns, 1);
     }
 
-    /// Counts `n` samples of one value, each an event of its own; nothing if `n` is 0.
+    /// Counts `n` samples of one value, each as an independent event. Does nothing if `n` is 0.
     pub fn record_n_ns(&mut self, value_ns: u64, n: u64) {
         self.event_count += n;
         self.add(std::iter::once((value_ns, n)));
@@ -155,8 +159,8 @@ impl LatencyHistogram {
         self.event_count += u64::from(count > 0);
     }
 
-    /// Counts the time from when each record of a batch was due to `to`, as one event. Where the
-    /// clock went back between them there is no sample; the anomalies are counted instead
+    /// Counts the time from when each record of a batch was due until `to`, as one event. A record
+    /// that was due after `to` yields no sample, and is counted as a clock anomaly instead
     /// (spec/measurement.md M7).
     pub fn record_batch(
         &mut self,
@@ -174,7 +178,8 @@ impl LatencyHistogram {
         self.clock_anomaly_count += anomalies;
     }
 
-    /// Returns the number of samples. The totals are kept in registers until the last one.
+    /// Adds `samples`, which are pairs of value and count, and returns their number. The totals are
+    /// kept in local variables until the last sample, so that they stay in registers.
     #[inline]
     fn add(&mut self, samples: impl Iterator<Item = (u64, u64)>) -> u64 {
         let buckets = self.counts.laid_out();
@@ -252,15 +257,15 @@ impl LatencyHistogram {
         (!self.is_empty()).then(|| self.sum_ns as f64 / self.count() as f64)
     }
 
-    /// The smallest value that at least the fraction `quantile` (0 to 1) of the samples do not
-    /// exceed, to three digits; `None` without samples. Says nothing about whether the sample
-    /// supports it: see [`LatencyHistogram::percentile_ns`].
+    /// Returns the smallest value that at least the fraction `quantile` (0 to 1) of the samples do
+    /// not exceed, to three digits, or `None` without samples. This does not check that there are
+    /// enough samples for the quantile; [`LatencyHistogram::percentile_ns`] does.
     pub fn value_at_quantile(&self, quantile: f64) -> Option<u64> {
         self.values_at_quantiles(&[quantile]).first().copied()
     }
 
-    /// [`LatencyHistogram::value_at_quantile`] of each of `quantiles`, which ascend, in one pass;
-    /// empty without samples.
+    /// Returns [`LatencyHistogram::value_at_quantile`] for each of `quantiles`, which must be in
+    /// ascending order, in one pass. The result is empty if there are no samples.
     pub fn values_at_quantiles(&self, quantiles: &[f64]) -> Vec<u64> {
         let mut values = Vec::with_capacity(quantiles.len());
         if self.is_empty() {
@@ -278,28 +283,29 @@ impl LatencyHistogram {
         values
     }
 
-    /// How many samples, in ascending order, reach up to the quantile.
+    /// Returns the rank, in ascending order, of the sample at `quantile`.
     fn rank(&self, quantile: f64) -> u64 {
         // The factor keeps 0.9999 * 100_000 from being rounded up past its rank.
         (quantile.clamp(0.0, 1.0) * self.count() as f64 * (1.0 - 1e-12)).ceil() as u64
     }
 
-    /// Every bucket with samples, lowest first: the largest value it stands for, and how many. Samples
-    /// above the tracked range come last, at [`LatencyHistogram::TRACKED_MAX_NS`].
+    /// Returns the largest value and the count of every bucket that has samples, lowest first.
+    /// Samples above the tracked range come last, at [`LatencyHistogram::TRACKED_MAX_NS`].
     pub fn buckets(&self) -> Vec<(u64, u64)> {
         let above =
             (self.overflow_count > 0).then_some((Self::TRACKED_MAX_NS, self.overflow_count));
         self.counts.iter().chain(above).collect()
     }
 
-    /// The share of the samples that exceed `limit`. It allocates nothing.
+    /// Returns the fraction of the samples that exceed `limit`, without allocating.
     pub(crate) fn share_above(&self, limit: Duration) -> f64 {
         let last = index_of(limit.as_nanos() as u64);
         let above = self.counts.iter().filter(|(value_ns, _)| index_of(*value_ns) > last);
         above.map(|(_, count)| count).sum::<u64>() as f64 / self.counts.len().max(1) as f64
     }
 
-    /// The percentile's value, or `None` where the sample is too small for it.
+    /// Returns the percentile's value, or `None` if there are too few independent events to support
+    /// it.
     pub fn percentile_ns(&self, percentile: &Percentile) -> Option<u64> {
         if self.event_count < percentile.samples_min {
             return None;
@@ -346,8 +352,9 @@ impl LatencyHistogram {
         self.sum_ns = 0;
     }
 
-    /// The bucket counts in HdrHistogram's compressed V2 format, as padded base64 in the standard
-    /// alphabet. Overflow, anomalies and the exact extremes are not in it: store them beside it.
+    /// Encodes the bucket counts in HdrHistogram's compressed V2 format, as padded base64 in the
+    /// standard alphabet. The overflow count, the anomaly count and the exact extremes are not
+    /// included, and must be stored separately.
     pub fn to_base64(&self) -> String {
         let mut bytes = Vec::new();
         let outcome: Result<usize, V2DeflateSerializeError> =
@@ -356,10 +363,11 @@ impl LatencyHistogram {
         BASE64.encode(bytes)
     }
 
-    /// Reads what [`LatencyHistogram::to_base64`] wrote. The extremes and the mean are then those
+    /// Decodes what [`LatencyHistogram::to_base64`] wrote. The extremes and the mean are then those
     /// of the buckets, within 0.1 %.
     ///
-    /// Errors: [`HistogramError`] for anything else than V2 within the tracked range.
+    /// Fails with [`HistogramError`] for anything other than a V2 histogram within the tracked
+    /// range.
     pub fn from_base64(text: &str) -> Result<LatencyHistogram, HistogramError> {
         let bytes = inflated(&BASE64.decode(text)?)?;
         let stored: Histogram<u64> = Deserializer::new().deserialize(&mut bytes.as_slice())?;
@@ -394,7 +402,8 @@ fn inflated(bytes: &[u8]) -> Result<Vec<u8>, DeserializeError> {
     ZlibDecoder::new(compressed).take(COUNTS_BYTES_MAX).read_to_end(&mut plain)?;
     let field = |at: usize| plain.get(at..)?.first_chunk().map(|field| u32::from_be_bytes(*field));
     let counts = plain.get(HEADER_BYTES..).ok_or(DeserializeError::InvalidParameters)?;
-    // A varint this long is no plausible count, and the decoder cannot negate the largest value.
+    // Refuse a varint that has nine continuation bits. It is no plausible count, and the decoder
+    // cannot negate the largest value.
     let is_endless = |number: &[u8]| number.iter().all(|byte| byte & 0x80 != 0);
     if field(4) != u32::try_from(counts.len()).ok()
         || field(12) != Some(SIGNIFICANT_DIGITS.into())

@@ -110,7 +110,8 @@ fn what_is_not_a_histogram_is_refused() {
     assert!(matches!(refused, Err(HistogramError::AboveRange(_))));
 }
 
-/// A claim of 4 GiB in 60 bytes, more digits than are ever kept, counts that cannot be added up.
+/// A stored histogram is refused if it declares 4 GiB of counts in 60 bytes, more digits than are
+/// ever kept, or counts whose sum overflows.
 #[test]
 fn what_a_histogram_claims_is_not_believed() {
     let stored = |change: &dyn Fn(&mut Vec<u8>)| {
@@ -234,7 +235,8 @@ mod published_format {
 
     use super::*;
 
-    /// For three digits: the first power of two that resolves 2 * 10^3.
+    /// The number of sub-buckets for three significant digits: the first power of two that is at
+    /// least 2 * 10^3.
     const SUB_BUCKETS: u64 = 2_048;
 
     fn u32_at(bytes: &[u8], at: usize) -> u32 {

@@ -17,7 +17,7 @@ struct Line<'a> {
 
 #[derive(Deserialize)]
 struct Version {
-    /// Absent in version 0, which has the same fields otherwise.
+    /// The line's format version. Version 0 lacks this field and is otherwise the same.
     #[serde(default)]
     version: u64,
 }

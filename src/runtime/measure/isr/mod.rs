@@ -12,22 +12,23 @@ use serde::{Deserialize, Serialize};
 
 use super::histogram::LatencyHistogram;
 
-/// One event of one partition. Instants are nanoseconds of `CLOCK_MONOTONIC`.
+/// One ISR or high watermark event of one partition. Timestamps are nanoseconds of
+/// `CLOCK_MONOTONIC`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct IsrEvent {
     /// The topic's name.
     pub topic: String,
-    /// Which partition of it.
+    /// The partition's index.
     pub partition: i32,
-    /// The broker that led it and tells this.
+    /// The id of the broker that led the partition and recorded the event.
     pub broker: i32,
     /// The leader epoch.
     pub leader_epoch: i32,
-    /// Events of this shard lost just before this one, because they came faster than they could be
-    /// stored.
+    /// The number of events that the broker's shard lost just before this one, because they came
+    /// faster than they could be stored.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub lost_before: u64,
-    /// What happened.
+    /// The kind of event, with its timestamps.
     #[serde(flatten)]
     pub kind: IsrEventKind,
 }
@@ -37,69 +38,76 @@ fn is_zero(count: &u64) -> bool {
     *count == 0
 }
 
-/// What happened.
+/// The kind of an ISR event, with its timestamps.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum IsrEventKind {
-    /// The broker leads, and its high watermark moved for the first time; or it never did.
+    /// The broker became the leader. The event is recorded when its high watermark first advances,
+    /// or when its leadership ends without that.
     Led {
-        /// It learned that it leads.
+        /// When the broker learned that it leads.
         known_ns: u64,
-        /// First append in this leader epoch.
+        /// When the first record was appended in this leader epoch; absent if none was.
         first_append_ns: Option<u64>,
-        /// First move of the high watermark in it.
+        /// When the high watermark first advanced in this leader epoch; absent if it never did.
         first_commit_ns: Option<u64>,
     },
     /// A change of the ISR that this leader proposed.
     Change {
-        /// Which way.
+        /// Whether the ISR expands or shrinks.
         change: IsrChange,
-        /// Who joined or left.
+        /// The ids of the brokers that join or leave the ISR.
         members: Vec<i32>,
-        /// Members before.
+        /// The size of the ISR before the change.
         isr_before: usize,
-        /// Members after.
+        /// The size of the ISR after the change.
         isr_after: usize,
-        /// Effective min ISR then.
+        /// The effective min ISR at the time of the proposal.
         min_isr: usize,
-        /// The fetch with which the joining follower first met the join rule; of a shrink, when
-        /// the one that is behind the longest was last caught up. Absent if it never was.
+        /// For an expansion, the time of the fetch with which the follower first qualified to join.
+        /// For a shrink, when the follower that has lagged longest was last caught up; absent if it
+        /// never was.
         detected_ns: Option<u64>,
-        /// Handed to the broker's queue of AlterPartition requests.
+        /// When the proposal was put into the broker's queue of AlterPartition requests.
         submitted_ns: u64,
-        /// The AlterPartition request that was answered had left; absent if none was.
+        /// When the AlterPartition request that got a response was sent; absent if none got one.
         sent_ns: Option<u64>,
-        /// The leader acted on the answer, or on the metadata record that came before it.
+        /// When the leader learned the outcome, from the response or from a metadata record that
+        /// arrived before it.
         settled_ns: Option<u64>,
-        /// How it ended.
+        /// How the proposal ended.
         outcome: IsrOutcome,
-        /// First move of the high watermark after the proposal.
+        /// When the high watermark first advanced after the proposal.
         high_watermark_moved_ns: Option<u64>,
     },
-    /// The high watermark stood still with records waiting, for a reason that has to do with the
-    /// ISR. Ordinary waits for a sync or a fetch are no stalls.
+    /// Records waited while the high watermark did not advance, for a reason that involves the ISR.
+    /// Ordinary waits for a sync or a fetch are not stalls.
     Stall {
-        /// Why.
+        /// Why the high watermark did not advance.
         reason: StallReason,
         /// When records began to wait for this reason.
         since_ns: u64,
-        /// When the high watermark moved, or the gate closed and began a stall of its own.
+        /// When the high watermark advanced, or when the min-ISR gate closed and so began a stall
+        /// of its own.
         until_ns: u64,
-        /// The records that it then passed, or that were waiting.
+        /// The number of records that the high watermark then passed, or that were waiting when the
+        /// min-ISR gate closed.
         records: u64,
-        /// Sum over records of the time each was invisible during the stall.
+        /// The time for which records were invisible to consumers during the stall, in nanoseconds
+        /// summed over the records.
         held_record_ns: u64,
     },
     /// The committed ISR was under min ISR.
     UnderMinIsr {
-        /// The leader learned of the commit that dropped it below.
+        /// When the leader learned that the ISR had fallen below min ISR.
         since_ns: u64,
-        /// The leader learned of the commit that restored it; absent if its leadership ended.
+        /// When the leader learned that the ISR had reached min ISR again; absent if its leadership
+        /// ended first.
         until_ns: Option<u64>,
     },
 }
 
-/// Which way the ISR changes.
+/// Whether an ISR change adds or removes members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum IsrChange {
@@ -113,11 +121,11 @@ pub enum IsrChange {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum IsrOutcome {
-    /// As proposed.
+    /// The controller committed the change as proposed.
     Committed,
-    /// Refused, or overtaken by another change.
+    /// The change was refused, or overtaken by another change.
     Dropped,
-    /// The leadership ended first.
+    /// The broker's leadership ended before the outcome was known.
     Open,
 }
 
@@ -127,9 +135,9 @@ pub enum IsrOutcome {
 )]
 #[serde(rename_all = "snake_case")]
 pub enum StallReason {
-    /// The gate was closed.
+    /// The min-ISR gate was closed: the high watermark is held while the ISR is below min ISR.
     UnderMinIsr,
-    /// A member of the ISR did not acknowledge, and was proposed to leave.
+    /// A member of the ISR did not acknowledge records, and the leader proposed to remove it.
     LaggingMember,
     /// A new leader waited for its followers.
     NewLeader,
@@ -155,7 +163,7 @@ macro_rules! intervals {
         }
 
         impl IsrInterval {
-            /// All of them.
+            /// All intervals.
             pub const ALL: [IsrInterval; [$($name,)*].len()] = [$(IsrInterval::$variant,)*];
 
             /// The name in results and reports.
@@ -183,47 +191,52 @@ macro_rules! intervals {
 }
 
 intervals! {
-    /// detected → submitted, of committed expansions.
+    /// From the fetch that catches up until the leader proposes the expansion. Committed expansions
+    /// only.
     ExpandDetect = "expand_detect", "xD",
         "from the fetch that catches up until the leader proposes the larger ISR";
-    /// submitted → sent, of committed changes.
+    /// From a proposal until its AlterPartition request is sent. Committed changes only.
     AlterQueue = "alter_queue", "xQ",
         "from a proposal until its AlterPartition request is sent";
-    /// sent → settled, of committed changes.
+    /// From the AlterPartition request until the leader learns the outcome. Committed changes only.
     AlterCommit = "alter_commit", "xC",
         "from that request until the leader learns of the commit";
-    /// detected → settled, of committed expansions.
+    /// From the fetch that catches up until the leader learns the outcome. Committed expansions
+    /// only.
     ExpandWait = "expand_wait", "X",
         "from the fetch that catches up until the controller commits the larger ISR";
-    /// detected → high watermark moved, of committed expansions that reached min ISR.
+    /// From the fetch that catches up until the high watermark advances. Only committed expansions
+    /// that brought the ISR up to min ISR count.
     ExpandStall = "expand_stall", "",
         "from the fetch that catches up until the high watermark moves, if the expansion \
          reached min ISR";
-    /// detected → submitted, of committed shrinks.
+    /// From when the follower was last caught up until the leader proposes the shrink. Committed
+    /// shrinks only.
     ShrinkDetect = "shrink_detect", "sD",
         "from when a follower was last caught up until the leader proposes to remove it";
-    /// A fault that parts a broker from the controller → the leader hears of the smaller ISR.
+    /// From a fault that cuts a broker off from the controller until the leader learns of the
+    /// smaller ISR.
     ShrinkByFencing = "shrink_by_fencing", "sF",
         "from the fault until the leader learns that fencing left it under min ISR";
-    /// since → until, of stalls behind a lagging member.
+    /// The length of a stall caused by a lagging member of the ISR.
     LaggingStall = "lagging_member_stall", "S",
         "records wait for a lagging follower, until it is removed";
-    /// since → until, of the time under min ISR.
+    /// The length of a period in which the ISR was below min ISR.
     UnderMinIsr = "under_min_isr", "U",
         "the ISR is smaller than min ISR";
-    /// since → until, of stalls behind the closed gate.
+    /// The length of a stall caused by the closed min-ISR gate.
     GateStall = "gate_stall", "",
         "records wait at the closed gate";
-    /// known → first append.
+    /// From when a broker learns that it leads until its first append.
     FirstAppend = "leader_first_append", "",
         "from becoming leader until the first append";
-    /// known → first move of the high watermark.
+    /// From when a broker learns that it leads until its high watermark first advances.
     FirstCommit = "leader_first_commit", "",
         "from becoming leader until the high watermark first moves";
 }
 
 impl IsrEvent {
-    /// Its earliest instant except for the detection that led to a change.
+    /// Returns the event's earliest timestamp, not counting the detection that led to a change.
     pub fn began_ns(&self) -> u64 {
         match self.kind {
             IsrEventKind::Led { known_ns, .. } => known_ns,
@@ -234,7 +247,8 @@ impl IsrEvent {
         }
     }
 
-    /// Its latest instant except for the move of the high watermark that follows a change.
+    /// Returns the event's latest timestamp, not counting the advance of the high watermark that
+    /// follows a change.
     pub fn ended_ns(&self) -> u64 {
         let instants = match self.kind {
             IsrEventKind::Led { known_ns, first_append_ns, first_commit_ns } => {
@@ -347,46 +361,46 @@ impl IsrEvent {
     }
 }
 
-/// Committed changes of one partition.
+/// The counts of one partition's ISR changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PartitionChanges {
-    /// Expansions.
+    /// The number of committed expansions.
     pub expands: u64,
-    /// Shrinks.
+    /// The number of committed shrinks.
     pub shrinks: u64,
-    /// Changes that were dropped.
+    /// The number of proposals that were refused or overtaken.
     pub dropped: u64,
     /// How often a replica left the ISR after having joined it.
     pub flaps: u64,
 }
 
-/// All stalls of one reason.
+/// The totals of all stalls that have the same reason.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StallTotal {
     /// The number of stalls.
     pub count: u64,
-    /// Records held up in them.
+    /// The number of records that these stalls delayed.
     pub records: u64,
-    /// Sum over those records of the time each was invisible meanwhile: the stalls weighted by the
-    /// records they held up.
+    /// The time for which those records were invisible to consumers during the stalls, in
+    /// nanoseconds summed over the records.
     pub held_record_ns: u64,
 }
 
 /// Totals over a list of ISR events.
 #[derive(Debug, Default)]
 pub struct IsrTotals {
-    /// Samples by interval; those without any are missing.
+    /// The distribution of each interval. Intervals without samples have no entry.
     pub intervals: BTreeMap<IsrInterval, LatencyHistogram>,
     /// The ISR changes of each partition.
     pub partitions: BTreeMap<i32, PartitionChanges>,
     /// The stall totals for each reason.
     pub stalls: BTreeMap<StallReason, StallTotal>,
-    /// Events that were lost.
+    /// The number of events that brokers lost before they could be stored.
     pub lost: u64,
 }
 
 impl IsrTotals {
-    /// Adds another time line's.
+    /// Adds the totals of `other`, which come from another list of events.
     pub fn merge(&mut self, other: IsrTotals) {
         for (interval, samples) in other.intervals {
             self.intervals.entry(interval).or_default().merge(&samples);
@@ -407,7 +421,7 @@ impl IsrTotals {
         self.lost += other.lost;
     }
 
-    /// Adds events up, in the order of their partition's time line.
+    /// Computes the totals of `events`, in which each partition's events must be in time order.
     pub fn of<'a>(events: impl IntoIterator<Item = &'a IsrEvent>) -> IsrTotals {
         let mut totals = IsrTotals::default();
         let mut joined: Vec<(i32, i32)> = Vec::new();

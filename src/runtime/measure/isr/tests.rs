@@ -74,7 +74,8 @@ fn a_flap_is_a_member_that_left_after_it_had_joined() {
         change(IsrChange::Shrink, committed, (2, 1)),
     );
     let dropped = change(IsrChange::Expand, IsrOutcome::Dropped, (1, 2));
-    // A member leaves that was there from the start, then joins and leaves, twice.
+    // A member that was in the ISR from the start leaves, and then joins and leaves twice, which
+    // makes two flaps.
     let events = [&leave, &join, &leave, &dropped, &join, &leave, &leave];
     let totals = IsrTotals::of(events);
     let expected = PartitionChanges { expands: 2, shrinks: 4, dropped: 1, flaps: 2 };

@@ -1,20 +1,22 @@
-//! Which stages the time of slow batches, or of middling ones, went to.
+//! Breaks down the latency of slow records, or of typical ones, by stage.
 //!
-//! Percentiles of stages do not add up to the percentile of the whole: the batch with the slowest
-//! sync is not the one with the slowest transfer. So records are counted by latency, and each count
-//! keeps the sum of its records' gaps: means over a band of latencies do add up.
+//! The percentiles of the stages do not add up to the percentile of the total, because the batch
+//! with the slowest sync is not the one with the slowest transfer. So records are put into buckets
+//! by total latency, and each bucket keeps the sum of each stage over its records. The stages'
+//! means over a band of latencies then do add up.
 //!
-//! Hot path: [`Composition::record`] does not allocate.
+//! [`Composition::record`] is on the hot path and does not allocate.
 
 use super::{Gaps, Stage};
 
-/// Buckets per doubling of the latency: a bucket is at most 1/16 wide.
+/// The number of buckets for each doubling of the latency, so that a bucket is at most 1/16 of its
+/// value wide.
 const BUCKETS_PER_DOUBLING: usize = 16;
 
 /// `log2` of [`BUCKETS_PER_DOUBLING`].
 const SUB_BITS: u32 = BUCKETS_PER_DOUBLING.ilog2();
 
-/// For every `u64`.
+/// The number of buckets, enough for every `u64` value.
 const BUCKET_COUNT: usize = (u64::BITS - SUB_BITS + 1) as usize * BUCKETS_PER_DOUBLING;
 
 /// Records by latency, with what they spent in each stage.
@@ -29,7 +31,7 @@ struct Bucket {
     stage_ns: [u64; Stage::COUNT],
 }
 
-/// The sums over consecutive records of a batch.
+/// The sums over consecutive records of a batch that fall into the same bucket.
 #[derive(Clone, Copy, Default)]
 struct Neighbours {
     records: u64,
@@ -40,18 +42,18 @@ struct Neighbours {
 /// The records of a band of latencies.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Band {
-    /// Least latency in it.
+    /// The lowest latency that the band covers, in nanoseconds.
     pub from_ns: u64,
-    /// First latency above it.
+    /// The latency at which the band ends (exclusive), in nanoseconds.
     pub to_ns: u64,
-    /// Records, at least 1.
+    /// The number of records in the band, at least 1.
     pub count: u64,
     /// Mean of each stage that took any time, in path order; they add up to the mean latency.
     pub mean_ns: Vec<(Stage, f64)>,
 }
 
 impl Composition {
-    /// An empty one.
+    /// Creates an empty composition.
     pub fn new() -> Composition {
         Composition { buckets: vec![Bucket::default(); BUCKET_COUNT] }
     }
@@ -62,7 +64,8 @@ impl Composition {
         self.record_lingered(gaps, lags, u64::MAX);
     }
 
-    /// As [`Composition::record`]. What a lag has beyond `late_ns` is [`Stage::Linger`].
+    /// Counts a batch like [`Composition::record`]. The part of each lag that exceeds `late_ns`
+    /// counts as [`Stage::Linger`].
     pub(super) fn record_lingered(
         &mut self,
         gaps: &Gaps,
@@ -70,7 +73,8 @@ impl Composition {
         late_ns: u64,
     ) {
         let shared_ns = gaps.after_lag_ns();
-        // Neighbours mostly fall into one bucket, and are added to it together.
+        // Consecutive records mostly fall into one bucket, so they are summed first and added to it
+        // together.
         let (mut index, mut range, mut sums) = (0, 0..0, Neighbours::default());
         for (lag_ns, n) in lags {
             if !range.contains(&(lag_ns + shared_ns)) {
@@ -103,7 +107,7 @@ impl Composition {
         stage_ns[to as usize] += total_ns;
     }
 
-    /// Records counted.
+    /// Returns the number of records counted.
     pub fn count(&self) -> u64 {
         self.buckets.iter().map(|bucket| bucket.count).sum()
     }
@@ -162,7 +166,8 @@ impl Bucket {
     }
 }
 
-/// The first 16 buckets hold one value each; then each doubling has 16.
+/// Returns the index of the bucket for `latency_ns`. The first 16 buckets hold one value each, and
+/// after that each doubling has 16 buckets.
 fn index_of(latency_ns: u64) -> usize {
     if latency_ns < BUCKETS_PER_DOUBLING as u64 {
         return latency_ns as usize;
@@ -189,7 +194,8 @@ mod tests {
 
     use super::*;
 
-    /// A batch that waited `lag_ns` in the driver, then took `sync_ns` on the leader's disk.
+    /// Returns the stages of a batch that waited `lag_ns` in the load generator and then took
+    /// `sync_ns` on the leader's disk.
     fn batch(lag_ns: u64, sync_ns: u64) -> Gaps {
         let at = |ns: u64| MonotonicTime(1_000 + ns);
         let (sent, durable) = (at(lag_ns), at(lag_ns + sync_ns));

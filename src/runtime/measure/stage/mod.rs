@@ -1,8 +1,9 @@
-//! The named gaps between the instants of one acknowledged batch.
+//! The stages of an acknowledged batch's latency: the named intervals (*gaps*) between its
+//! consecutive timestamps.
 //!
-//! Owns which gaps there are, what each means, and that they telescope: along one path their sum
-//! is the batch's latency, to the nanosecond (spec/measurement.md M43). Does not know how the
-//! instants were learned.
+//! This module defines the stages and their meanings. Along one batch's path, the stages add up to
+//! its latency to the nanosecond (spec/measurement.md M43). How the timestamps were taken is not
+//! its concern.
 
 pub mod composition;
 mod stalled;
@@ -15,16 +16,17 @@ use crate::runtime::measure::stage::stalled::Transfers;
 
 macro_rules! stages {
     ($($(#[$doc:meta])* $variant:ident = $name:literal, $meaning:literal;)*) => {
-        /// A gap between two instants on a batch's way.
+        /// An interval between two timestamps on a batch's path.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Stage {
             $($(#[$doc])* $variant,)*
         }
 
         impl Stage {
-            /// All stages: those of a [`Gaps::path`] in its order, then those split off them.
+            /// All stages: first those of a [`Gaps::path`], in its order, and then those that are
+            /// split off them afterwards.
             pub const ALL: [Stage; Stage::COUNT] = [$(Stage::$variant,)*];
-            /// How many there are.
+            /// The number of stages.
             pub const COUNT: usize = [$($name,)*].len();
 
             /// The name in results and reports.
@@ -45,55 +47,61 @@ macro_rules! stages {
 }
 
 stages! {
-    /// intended → sent.
+    /// From the record's intended send time until the batch was sent.
     ScheduleLag = "schedule_lag",
         "the record was due; the driver lingered for a batch, was late, or had a full window";
-    /// sent → received.
+    /// From the send until the leader read the request.
     Send = "send", "the produce request crossed to the leader and was read there";
-    /// received → append_started.
+    /// From when the leader read the request until it began to append the batch.
     Validate = "validate", "the leader parsed the request and checked the batch";
-    /// append_started → appended.
+    /// From the start of the append until the batch was in the leader's log.
     Append = "append", "the batch was copied into the leader's log";
-    /// appended → durable, under `acks=1` and without followers. Under `acks=all` it runs beside
-    /// the follower's stages, so it is not on the path: see [`Gaps::leader_sync_ns`].
+    /// From the append until the batch was durable on the leader. This stage is on the path under
+    /// `acks=1` and without followers. Under `acks=all` it overlaps the follower's stages, so it is
+    /// reported separately in [`Gaps::leader_sync_ns`].
     LeaderSync = "leader_sync", "the leader's durability mode was waited for";
-    /// appended → follower_served.
+    /// From the append until the leader sent the batch to the follower.
     FetchWait = "follower_fetch_wait", "the batch waited for the follower's fetch";
-    /// follower_served → follower_received.
+    /// From when the leader sent the batch until the follower read it.
     FetchTransfer = "follower_fetch_transfer", "the fetch answer crossed to the follower";
-    /// follower_received → follower_appended.
+    /// From when the follower read the batch until it was in the follower's log.
     FollowerAppend = "follower_append", "the batch was copied into the follower's log";
-    /// follower_appended → follower_durable.
+    /// From the follower's append until the batch was durable on the follower.
     FollowerSync = "follower_sync", "the follower's durability mode was waited for";
-    /// follower_durable → follower_acknowledged.
+    /// From when the batch was durable on the follower until the leader read its acknowledgement.
     AcknowledgeTransfer = "acknowledge_transfer",
         "the follower's next fetch, its acknowledgement, crossed to the leader";
-    /// follower_served → follower_acknowledged, instead of the five above but the first, where the
-    /// follower's own instants are not known (another host's clock).
+    /// From when the leader sent the batch to the follower until it read the acknowledgement. This
+    /// replaces the four stages above if the follower's own timestamps are unknown, as when it has
+    /// another host's clock.
     FollowerRound = "follower_round", "the follower had the batch and acknowledged it";
-    /// follower_acknowledged → committed, or durable → committed without followers.
+    /// From the follower's acknowledgement, or without followers from the leader's sync, until the
+    /// high watermark passed the batch.
     HighWatermarkWait = "high_watermark_wait",
         "the high watermark waited for the leader's own sync or for another replica";
-    /// committed (`acks=all`) or durable (`acks=1`) → answered.
+    /// From the commit (`acks=all`) or the leader's sync (`acks=1`) until the leader sent the
+    /// response.
     Response = "response", "the request's other partitions were waited for, and the leader answered";
-    /// answered → acked.
+    /// From when the leader sent the response until the load generator read it.
     Return = "return", "the answer crossed back and was read by the driver";
     /// The part of the transfers to brokers during which the receiving event loop was stalled.
     EventLoopStall = "event_loop_stall",
         "a request or response waited unread while a broker's event loop was stalled";
-    /// intended → batch closed, where the load lingers; the schedule lag then begins at its end.
+    /// From the record's intended send time until its batch was closed, if the load lingers. The
+    /// schedule lag then begins when the batch is closed.
     Linger = "linger", "the record waited for its batch to fill (linger.ms)";
 }
 
 impl Stage {
-    /// All stages as reports list them.
+    /// Returns all stages in the order in which reports list them, with the linger first.
     pub(crate) fn in_path_order() -> [Stage; Stage::COUNT] {
         let mut stages = Stage::ALL;
         stages.sort_by_key(|stage| *stage != Stage::Linger);
         stages
     }
 
-    /// How many clocks of other hosts its instants may have been read on, where nodes have their own.
+    /// Returns how many of the stage's two timestamps can come from a remote host's clock offset.
+    /// That many offsets make the stage uncertain when nodes run on separate hosts.
     pub fn clocks_set(self) -> usize {
         match self {
             Stage::Send | Stage::Return => 1,
@@ -103,48 +111,49 @@ impl Stage {
     }
 }
 
-/// Everything known about one acknowledged batch. The driver's instants are its own readings; the
-/// broker's are as it reported them.
+/// All timestamps of one acknowledged batch: the load generator's own, and those that the leader
+/// reported.
 #[derive(Clone, Copy, Debug)]
 pub struct Trace {
-    /// The clock of the driver's instants.
+    /// The clock of the load generator's timestamps.
     pub clock: ClockId,
-    /// When its oldest record should have been sent.
+    /// When the batch's oldest record should have been sent.
     pub intended: MonotonicTime,
-    /// When it was handed to the socket.
+    /// When the batch was handed to the socket.
     pub sent: MonotonicTime,
-    /// What the leader reported.
+    /// The timestamps that the leader reported.
     pub broker: BrokerStamps,
-    /// When its acknowledgement was read.
+    /// When the batch's acknowledgement was read.
     pub acked: MonotonicTime,
 }
 
-/// Why a batch has no gaps.
+/// Why a batch's latency cannot be split into stages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoGaps {
-    /// Under `acks=0` nothing comes back.
+    /// Under `acks=0` there is no response, and so no timestamps.
     NoAnswer,
-    /// The leader's instants are on another host's clock: they cannot be compared.
+    /// The leader's timestamps are on another host's clock, so they cannot be compared.
     OtherClock,
-    /// An instant the path needs was not reported.
+    /// The timestamp that ends this stage was not reported.
     Missing(Stage),
     /// The stage ended before it began; the batch is counted as an anomaly, not wrapped or clamped.
     OutOfOrder(Stage),
 }
 
-/// The gaps of one batch, in path order.
+/// The lengths of one batch's stages, in path order.
 ///
 /// Invariant: they sum to `acked - intended`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gaps {
     path: [(Stage, u64); Stage::COUNT],
     path_len: usize,
-    /// appended → durable at the leader, where that ran beside the followers (`acks=all`).
+    /// The nanoseconds from the append until the batch was durable on the leader, if that
+    /// overlapped the follower's stages (`acks=all`).
     pub leader_sync_ns: Option<u64>,
 }
 
 impl Gaps {
-    /// The gaps and their nanoseconds.
+    /// Returns each stage on the batch's path, with its length in nanoseconds.
     pub fn path(&self) -> &[(Stage, u64)] {
         &self.path[..self.path_len]
     }
@@ -154,12 +163,12 @@ impl Gaps {
         self.path().iter().map(|(_, gap_ns)| gap_ns).sum()
     }
 
-    /// The gaps but the first: those that all records of the batch share.
+    /// Returns the stages after the schedule lag, which are the same for all records of the batch.
     fn after_lag(&self) -> &[(Stage, u64)] {
         &self.path[1..self.path_len]
     }
 
-    /// The sum of what the records share.
+    /// Returns the total length in nanoseconds of the stages after the schedule lag.
     fn after_lag_ns(&self) -> u64 {
         self.after_lag().iter().map(|(_, gap_ns)| gap_ns).sum()
     }
@@ -177,7 +186,7 @@ impl Gaps {
 
 /// Splits a batch's latency into its stages.
 ///
-/// Errors: [`NoGaps`] where the trace does not hold an unbroken path.
+/// Fails with [`NoGaps`] if the trace does not hold an unbroken path.
 pub fn gaps(trace: &Trace, acks: Acks) -> Result<Gaps, NoGaps> {
     if acks == Acks::None {
         return Err(NoGaps::NoAnswer);
@@ -206,7 +215,8 @@ fn push_leader_sync(gaps: &mut Gaps, broker: &BrokerStamps) -> Result<MonotonicT
     Ok(broker.durable)
 }
 
-/// appended → committed, by way of the follower that moved the high watermark if there was one.
+/// Pushes the stages from the append to the commit, and returns the time of the commit. If a
+/// follower moved the high watermark, the path goes through that follower.
 fn push_commit(gaps: &mut Gaps, broker: &BrokerStamps) -> Result<MonotonicTime, NoGaps> {
     let before = if broker.follower_served == MonotonicTime::ZERO {
         push_leader_sync(gaps, broker)?
@@ -232,24 +242,25 @@ fn push_follower(gaps: &mut Gaps, broker: &BrokerStamps) -> Result<MonotonicTime
     Ok(acknowledged)
 }
 
-/// One histogram per stage, and how many batches had no gaps.
+/// One latency histogram per stage, and counts of the batches that could not be split into stages.
 #[derive(Clone, Debug)]
 pub struct StageHistograms {
     stages: Vec<LatencyHistogram>,
-    /// Per record, the sum of its gaps: must agree with the acknowledgement latency of the same
-    /// records, which is computed without the broker's instants.
+    /// The sum of each record's stages. It must agree with the acknowledgement latency of the same
+    /// records, which is computed without the broker's timestamps.
     pub sum: LatencyHistogram,
     /// What records of about the same latency spent in each stage.
     pub composition: Composition,
-    /// Batches whose instants were out of order.
+    /// The number of batches whose timestamps were out of order.
     pub anomaly_count: u64,
-    /// Batches without instants to compare: not reported, or on another host's clock.
+    /// The number of batches without usable timestamps, because those were not reported or are on
+    /// another host's clock.
     pub untraced_count: u64,
     transfers: Transfers,
 }
 
 impl StageHistograms {
-    /// Empty ones.
+    /// Creates empty histograms.
     pub fn new() -> StageHistograms {
         StageHistograms {
             stages: vec![LatencyHistogram::new(); Stage::COUNT],
@@ -261,7 +272,7 @@ impl StageHistograms {
         }
     }
 
-    /// As [`LatencyHistogram::pack`].
+    /// Frees the memory of the empty buckets. See [`LatencyHistogram::pack`].
     pub(crate) fn pack(&mut self) {
         self.stages.iter_mut().chain([&mut self.sum]).for_each(LatencyHistogram::pack);
     }
@@ -272,8 +283,8 @@ impl StageHistograms {
         self.record_batch(gaps, dues, None, sent);
     }
 
-    /// As [`StageHistograms::record`] for a batch that was open until `closed`: the wait until then
-    /// is [`Stage::Linger`].
+    /// Counts a batch like [`StageHistograms::record`], if it was open until `closed`. The wait
+    /// until then counts as [`Stage::Linger`].
     pub(crate) fn record_lingered(
         &mut self,
         gaps: Result<Gaps, NoGaps>,
@@ -320,7 +331,7 @@ impl StageHistograms {
         }
     }
 
-    /// Adds the batches of another thread, before stalls are split off.
+    /// Adds the batches of another thread. Call it before event loop stalls are split off.
     pub(crate) fn merge(&mut self, other: StageHistograms) {
         self.stages.iter_mut().zip(&other.stages).for_each(|(own, other)| own.merge(other));
         self.sum.merge(&other.sum);

@@ -1,6 +1,8 @@
-//! Splits [`Stage::EventLoopStall`] off the transfers to brokers.
+//! Splits [`Stage::EventLoopStall`] off the stages in which a frame travels to a broker (the
+//! *transfers*).
 //!
-//! Brokers report their stalls after the cell, so batches with a slow transfer are kept until then.
+//! Brokers report their event loop stalls only after the cell, so the batches with a slow transfer
+//! are kept until then.
 
 use std::iter::once;
 
@@ -13,15 +15,18 @@ use crate::runtime::measure::storage::stalls::StalledRead;
 
 /// The stages that end when a broker reads a frame.
 const TRANSFERS: [Stage; 3] = [Stage::Send, Stage::FetchTransfer, Stage::AcknowledgeTransfer];
-/// Shorter transfers are not examined.
+/// The initial length in nanoseconds from which a transfer is examined for stalls.
 const SLOW_MIN_NS: u64 = 250_000;
-/// That threshold doubles whenever this many bytes have been kept, which bounds the memory.
+/// The number of bytes of kept batches after which the threshold for a slow transfer doubles, again
+/// and again. This bounds the memory.
 const DOUBLING_BYTES: usize = 8 << 20;
 
-/// See the module.
+/// The transfer times of all batches, with the slow batches kept individually until the brokers'
+/// stalls are known.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Transfers {
-    /// [`TRANSFERS`] and the stall, of the batches that are not kept. Empty once stalls are split off.
+    /// One histogram for each of [`TRANSFERS`] and one for the stall, over the batches that are not
+    /// kept. Empty once stalls have been split off.
     histograms: Vec<LatencyHistogram>,
     slow: Chunked<SlowBatch>,
     kept_bytes: usize,
@@ -45,7 +50,8 @@ impl Transfers {
     pub(super) fn merge(&mut self, other: Transfers) {
         self.histograms.iter_mut().zip(&other.histograms).for_each(|(own, other)| own.merge(other));
         self.slow.append(other.slow);
-        // Both have kept everything from the higher threshold on.
+        // Use the higher of the two thresholds, since only above it have both sides kept every
+        // batch.
         self.kept_bytes = self.kept_bytes.max(other.kept_bytes);
     }
 
@@ -90,9 +96,10 @@ impl Transfers {
 }
 
 impl StageHistograms {
-    /// Once, after the last batch: moves the time that transfers spent in the stalls of `reads`,
-    /// on the driver's clock, to [`Stage::EventLoopStall`]. Returns the length from which all
-    /// transfers were examined.
+    /// Moves the time that transfers spent in event loop stalls to [`Stage::EventLoopStall`]. Call
+    /// it once, after the last batch, with `reads` converted to the load generator's clock.
+    ///
+    /// Returns the length in nanoseconds from which all transfers were examined.
     pub(crate) fn split_off_stalls(&mut self, mut reads: Vec<StalledRead>) -> u64 {
         reads.sort_unstable();
         reads.dedup();
@@ -121,7 +128,8 @@ impl StageHistograms {
     }
 }
 
-/// How much of a transfer overlaps stalls of the event loop that read it at `until_ns`.
+/// Returns how many nanoseconds of a transfer overlap stalls of the event loop that read it at
+/// `until_ns`.
 fn stalled_ns(reads: &[StalledRead], (from_ns, until_ns): (u64, u64)) -> u64 {
     let first = reads.partition_point(|read| read.read_ns < until_ns);
     let own = reads[first..].iter().take_while(|read| read.read_ns == until_ns);

@@ -4,7 +4,8 @@ use super::*;
 
 const CLOCK: ClockId = ClockId(7);
 
-/// Instants on the path, in order, for `acks=all` with a follower on the same host.
+/// Builds the trace of an `acks=all` batch with a follower on the same host, from its timestamps in
+/// path order.
 fn trace(times: [u64; 14]) -> Trace {
     let at = |index: usize| MonotonicTime(times[index]);
     Trace {
@@ -180,9 +181,9 @@ fn only_a_stall_of_the_reading_loop_is_split_off_a_transfer() {
         };
     histograms.split_off_stalls(vec![
         stall(trace.broker.follower_received.0, 4),
-        // It began before the request was sent.
+        // This stall began before the request was sent.
         stall(trace.broker.received.0, 15),
-        // Another loop's.
+        // This stall belongs to another event loop, since its read time matches no frame.
         stall(trace.broker.follower_acknowledged.0 + 1, 5),
     ]);
     let band = histograms.composition.band(0.0, 1.0).unwrap();

@@ -1,18 +1,20 @@
-//! The causes of a stall, with their names and what to try against each.
+//! The causes of a stall, each with its name and a remedy to try.
 //!
-//! The table is in order of precedence: a cause stands above those whose signs it also produces. A
-//! disk limit fills the memory with dirty pages, and a neighbour makes the drive look slow.
+//! The table is in order of precedence: a cause is listed above those whose symptoms it also
+//! produces. For example, a cgroup's disk limit fills the memory with dirty pages, and another
+//! process's writes make the disk look slow.
 
 macro_rules! causes {
     ($($variant:ident = $name:literal, $label:literal, $advice:literal;)*) => {
-        /// Why records were late. Of two causes that explain a wait, the lesser is named.
+        /// Why records were late. If two causes explain a wait, the one that sorts first is named.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub(crate) enum Cause {
             $($variant,)*
         }
 
         impl Cause {
-            /// A name from a later release is [`Cause::Unknown`].
+            /// Returns the cause with this name in results. A name from a later release gives
+            /// [`Cause::Unknown`].
             pub(crate) fn named(name: &str) -> Cause {
                 match name {
                     $($name => Cause::$variant,)*
@@ -20,17 +22,17 @@ macro_rules! causes {
                 }
             }
 
-            /// Its name in results.
+            /// Returns the cause's name in results.
             pub(crate) const fn name(self) -> &'static str {
                 [$($name,)*][self as usize]
             }
 
-            /// Its name in reports.
+            /// Returns the cause's name in reports.
             pub(crate) fn label(self) -> &'static str {
                 [$($label,)*][self as usize]
             }
 
-            /// What to try, without a full stop.
+            /// Returns the remedy to try, as a phrase without a full stop.
             pub(crate) fn advice(self) -> &'static str {
                 [$($advice,)*][self as usize]
             }
@@ -84,7 +86,8 @@ impl Cause {
         )
     }
 
-    /// The first in the table of those that are shown.
+    /// Returns the cause of highest precedence among those whose flag in `shown` is true, or
+    /// `Unknown` if there is none.
     pub(super) fn first(shown: &[(Cause, bool)]) -> Cause {
         let causes = shown.iter().filter(|(_, is_shown)| *is_shown).map(|(cause, _)| *cause);
         causes.min().unwrap_or(Cause::Unknown)

@@ -1,10 +1,10 @@
-//! Groups late batches into stalls, and tells the sampler when one is under way.
+//! Groups late batches into stalls, and tells the sampler when a stall is under way.
 //!
-//! A batch is late if it exceeds a [threshold](threshold_ns) that follows the median. That median is
-//! of the time from the actual send, so a backlog in the driver does not raise it. Late batches
-//! whose waits overlap are one stall.
+//! A batch is late if its latency exceeds a [threshold](threshold_ns) that follows the median. That
+//! median is measured from the actual send, so a backlog in the load generator does not raise it.
+//! Late batches whose waits overlap form one stall.
 //!
-//! Hot path: a counter and a comparison per batch, with no lock or allocation.
+//! The hot path costs a counter and a comparison per batch, with no lock or allocation.
 
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -18,17 +18,22 @@ use crate::kafka::types::{BrokerId, MonotonicTime};
 use crate::runtime::measure::dues::Dues;
 use crate::runtime::measure::stage::{Gaps, Stage};
 
-/// The worst stalls of a repeat, whose causes are sought. Of the rest, at most as many are a sample.
+/// The number of worst stalls of a repeat that are kept to find their causes. Of the other stalls,
+/// a sample of at most the same size is kept.
 const KEPT: usize = 2_000;
-/// Shorter delays end before they can be sampled.
+/// The shortest delay, in nanoseconds, for which the sampler is called. Shorter delays end before a
+/// sample can be taken.
 pub(crate) const SAMPLED_MIN_NS: u64 = 10_000_000;
-/// Without a limit, a batch is late from this delay or this multiple of the median on. Both are
-/// conventions.
+/// The delay beyond the median, in nanoseconds, from which a batch is late if the load has no
+/// latency limit. A batch that takes `NOTABLE_MEDIANS` times the median is late too. Both values
+/// are conventions.
 const NOTABLE_DELAY_NS: u64 = 1_000_000;
 const NOTABLE_MEDIANS: u64 = 10;
-/// Derived: a batch may wait for the sync before its own, so twice the median is still usual.
+/// The lowest threshold for a late batch, as a multiple of the median. A batch may have to wait for
+/// the sync before its own, so twice the median is still normal.
 const MEDIANS_MIN: u64 = 3;
-/// Batches between two updates of the median, once there are that many.
+/// The number of batches between two updates of the median. Until that many have been seen, the
+/// median is updated at every power of two.
 const MEDIAN_EVERY: u64 = 256;
 const BUCKETS_PER_OCTAVE: usize = 8;
 
@@ -41,18 +46,20 @@ fn threshold_ns(median_ns: u64, limit_ns: Option<u64>) -> u64 {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Episode {
     pub(crate) span_ns: Range<u64>,
-    /// The wait of its slowest record, without linger.
+    /// The wait of the stall's slowest record, not counting its linger.
     pub(crate) worst_ns: Range<u64>,
     pub(crate) records: u64,
     pub(crate) hold: Hold,
-    /// The longest time that the driver took to send one of its batches, or to read a response.
+    /// The longest time that the load generator took to send one of the stall's batches, or to read
+    /// its response.
     pub(crate) driver_ns: u64,
 }
 
 /// The longest time that a batch spent in one stage after it was sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Hold {
-    /// `None` without stage timestamps; the hold is then the whole request.
+    /// The stage, or `None` if the batch has no stage timestamps. The length is then that of the
+    /// whole request.
     pub(crate) stage: Option<Stage>,
     pub(crate) length_ns: u64,
     pub(crate) leader: Option<BrokerId>,
@@ -63,7 +70,8 @@ impl Hold {
         matches!(self.stage, Some(Stage::LeaderSync | Stage::FollowerSync))
     }
 
-    /// Batches behind a slow sync wait about as long in other stages, so a sync counts for more.
+    /// Returns the length by which holds are ranked. A sync counts one and a half times, because
+    /// the batches behind a slow sync wait about as long in other stages.
     fn weight(&self) -> u64 {
         self.length_ns + if self.is_sync() { self.length_ns / 2 } else { 0 }
     }
@@ -91,11 +99,12 @@ impl Episode {
 /// The stalls of one thread, or of all.
 #[derive(Debug, Default)]
 pub(crate) struct Episodes {
-    /// The worst ones, in order of time.
+    /// The worst stalls, in order of time.
     pub(crate) kept: Vec<Episode>,
     pub(crate) dropped: u64,
     dropped_records: u64,
-    /// An even sample of the dropped ones. In the end each has the records that it stands for.
+    /// An evenly spaced sample of the stalls that were dropped from `kept`. Once the thread has
+    /// finished, each one's record count is scaled up to the records that it stands for.
     pub(crate) lesser: Vec<Episode>,
     thinning: Thinning,
     pub(crate) median_ns: u64,
@@ -105,7 +114,8 @@ pub(crate) struct Episodes {
 }
 
 impl Episodes {
-    /// Episodes must be added in the order of their ends.
+    /// Adds `episode`, merging it with the stalls that it overlaps. Episodes must be added in the
+    /// order of their ends.
     fn add(&mut self, mut episode: Episode) {
         while let Some(last) = self.kept.pop_if(|last| last.span_ns.end >= episode.span_ns.start) {
             episode.merge(last);
@@ -113,7 +123,8 @@ impl Episodes {
         self.kept.push(episode);
     }
 
-    /// Shares `records` among the sample, in proportion to its own.
+    /// Distributes `records` over the sampled stalls in `lesser`, in proportion to their own record
+    /// counts.
     fn weigh_lesser(&mut self, mut records: u64) {
         let mut sampled: u64 = self.lesser.iter().map(|episode| episode.records).sum();
         for episode in &mut self.lesser {
@@ -139,11 +150,12 @@ fn sort_by_end(episodes: &mut [Episode]) {
     episodes.sort_unstable_by_key(|episode| episode.span_ns.end);
 }
 
-/// What one finder tells the sampler. It has a cache line to itself.
+/// The flags through which one finder calls the sampler. The alignment gives them a cache line to
+/// themselves.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 struct Signal {
-    /// When the oldest request in flight is overdue; zero if there is none.
+    /// When the oldest request in flight becomes overdue, or zero if none is in flight.
     overdue_ns: AtomicU64,
     had_late_batch: AtomicBool,
 }
@@ -151,19 +163,19 @@ struct Signal {
 /// The finders of one cell. Each takes the locks only when it starts and when it finishes.
 #[derive(Debug, Default)]
 pub(crate) struct Finders {
-    /// Each with the id of its thread.
+    /// Each finder's signal, with the id of its thread.
     signals: Mutex<Vec<(Option<u32>, Arc<Signal>)>>,
     finished: Mutex<Vec<Episodes>>,
     limit_ns: Option<u64>,
 }
 
 impl Finders {
-    /// `limit` is the longest wait that the user accepts.
+    /// Creates the set for one cell. `limit` is the highest latency that the user accepts, if any.
     pub(crate) fn new(limit: Option<Duration>) -> Finders {
         Finders { limit_ns: limit.map(|limit| limit.as_nanos() as u64), ..Finders::default() }
     }
 
-    /// A finder for the calling thread.
+    /// Registers and returns a finder for the calling thread.
     pub(crate) fn register(self: &Arc<Self>) -> Finder {
         let finder = Finder { all: Arc::clone(self), ..Finder::default() };
         let link = std::fs::read_link("/proc/thread-self").ok();
@@ -186,7 +198,8 @@ impl Finders {
         is_stalled
     }
 
-    /// The stalls of all finished threads. One that several of them saw counts once.
+    /// Removes and merges the stalls of all finished threads. A stall that several threads saw
+    /// counts once.
     pub(crate) fn take(&self) -> Episodes {
         let (mut all, mut episodes, mut lesser) = (Episodes::default(), Vec::new(), Vec::new());
         for thread in lock(&self.finished).drain(..) {
@@ -212,12 +225,12 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Finds the stalls of one driver thread.
+/// Finds the stalls of one thread of the load generator.
 #[derive(Debug)]
 pub(crate) struct Finder {
     /// The broker whose response is being recorded.
     pub(crate) leader: Option<BrokerId>,
-    /// Batches by the logarithm of their service time.
+    /// A logarithmic histogram of the batches' service times, from send to acknowledgement.
     service_times: Vec<u64>,
     batches: u64,
     episodes: Episodes,
@@ -252,8 +265,8 @@ impl Finder {
         threshold_ns(self.episodes.median_ns, Some(u64::MAX))
     }
 
-    /// Tells the sampler when the oldest request in flight was sent. It is overdue early, so that
-    /// a sample can fall within its wait.
+    /// Tells the sampler when the oldest request in flight was sent. The request counts as overdue
+    /// after two thirds of the sampling threshold, so that a sample can still fall within its wait.
     pub(crate) fn awaits(&self, oldest: Option<MonotonicTime>) {
         let overdue_ns = oldest.map_or(0, |sent| sent.0 + self.sampled_ns() / 3 * 2);
         self.signal.overdue_ns.store(overdue_ns, Ordering::Relaxed);
@@ -280,8 +293,11 @@ impl Finder {
         }
     }
 
-    /// The wait of a measured batch is over. It lingered until `closed`, and `request` runs from
-    /// its first attempt to its acknowledgement, its failure or the end of the cell.
+    /// Records that the wait of a measured batch has ended, and adds it to the stalls if it was
+    /// late.
+    ///
+    /// The batch lingered until `closed`. `request` runs from its first attempt to its
+    /// acknowledgement, its failure or the end of the cell.
     pub(crate) fn ended(
         &mut self,
         dues: &Dues,
@@ -346,7 +362,8 @@ mod tests {
         MonotonicTime(ms * MS)
     }
 
-    /// A finder that has seen many batches of `median_ms`, and then these waits of two records.
+    /// Returns a finder that has seen many batches of `median_ms`, and then one batch of two
+    /// records for each of `waits`.
     fn finder(all: &Arc<Finders>, median_ms: u64, waits: &[(u64, u64)]) -> Finder {
         let mut finder = all.register();
         (0..1000).for_each(|_| finder.served(at(0), at(median_ms)));

@@ -1,4 +1,5 @@
-//! Names the stalls in which a log held its writes back.
+//! Explains the stalls in which a log held its writes back, while it waited for a segment or for
+//! journal space.
 //!
 //! No thread is blocked meanwhile, and the event loop may be busy with other logs, so samples do
 //! not show these waits. The brokers report them instead.
@@ -12,10 +13,11 @@ use super::spans::Spans;
 use crate::kafka::types::{Acks, BrokerId};
 use crate::runtime::measure::storage::{Awaited, LogWait};
 
-/// Each broker's waits, on the driver's clock.
+/// Each broker's log waits, converted to the load generator's clock.
 pub(crate) type LogWaits = BTreeMap<BrokerId, Vec<LogWait>>;
 
-/// The cause and the broker, if that broker's waits cover half of the slowest record's.
+/// Returns the cause and the broker, if that broker's log waits cover at least half of the wait of
+/// the stall's slowest record.
 pub(crate) fn explain(
     episode: &Episode,
     acks: Acks,
@@ -32,8 +34,8 @@ pub(crate) fn explain(
     (time_ns >= episode.latency_ns() / 2).then_some((cause, broker))
 }
 
-/// The part of a record's wait in which some log waited too. A wait that ended after the
-/// acknowledgement did not hold the record up.
+/// Returns the nanoseconds of a record's wait during which some log waited for `awaited`. A log
+/// wait that ended after the acknowledgement is ignored, because it did not delay the record.
 fn covered_ns(record_ns: &Range<u64>, waits: &[LogWait], awaited: Awaited) -> u64 {
     let inside =
         waits.iter().filter(|wait| wait.awaited == awaited && record_ns.contains(&wait.until_ns));

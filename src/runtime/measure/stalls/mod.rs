@@ -1,9 +1,11 @@
-//! Stalls: periods in which records are acknowledged much later than usual, and their causes.
+//! Finds stalls, which are periods in which records are acknowledged much later than usual, and
+//! names their causes.
 //!
-//! Each driver thread has a [`finder`], which groups its late batches and signals when a response
-//! is overdue. Meanwhile `machine::stall_sampler` takes [`sample`]s of the brokers' threads and
-//! devices, and notes the machine's pauses. After the cell, [`attribution`] names each stall's
-//! [`cause`] from those and from the [`log_waits`] that the brokers report.
+//! Each thread of the load generator has a [`finder`], which groups its late batches and signals
+//! when a response is overdue. Meanwhile `machine::stall_sampler` takes [`sample`]s of the brokers'
+//! threads and devices, and notes when the whole machine pauses. After the cell, [`attribution`]
+//! names each stall's [`cause`] from those samples and from the [`log_waits`] that the brokers
+//! report.
 
 pub(crate) mod attribution;
 pub(crate) mod cause;

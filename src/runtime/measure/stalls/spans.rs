@@ -1,4 +1,4 @@
-//! Sets of periods on the driver's clock.
+//! Sets of periods on the load generator's clock.
 
 use std::ops::Range;
 
@@ -7,7 +7,7 @@ use std::ops::Range;
 pub(crate) struct Spans(Vec<Range<u64>>);
 
 impl FromIterator<Range<u64>> for Spans {
-    /// Takes the union.
+    /// Builds the union of `spans`.
     fn from_iter<I: IntoIterator<Item = Range<u64>>>(spans: I) -> Spans {
         Spans::merged(spans.into_iter().collect())
     }
@@ -31,7 +31,7 @@ impl Spans {
         self.0.iter().cloned()
     }
 
-    /// The spans that reach into `period`, uncut.
+    /// Returns the spans that overlap `period`, without clipping them to it.
     pub(crate) fn touching(&self, period: &Range<u64>) -> &[Range<u64>] {
         let later = &self.0[self.0.partition_point(|span| span.end <= period.start)..];
         &later[..later.partition_point(|span| span.start < period.end)]

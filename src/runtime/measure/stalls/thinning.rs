@@ -1,4 +1,4 @@
-//! Keeps an even sample of a sequence of unknown length.
+//! Keeps a bounded, evenly spaced sample of a sequence of unknown length.
 
 #[derive(Debug, Default)]
 pub(crate) struct Thinning {
@@ -7,7 +7,8 @@ pub(crate) struct Thinning {
 }
 
 impl Thinning {
-    /// Adds `item` to `kept` if it is its turn. With `most` items, every other one is dropped.
+    /// Adds `item` to `kept` if it falls on the current sampling step. Once `kept` holds `most`
+    /// items, every other one is dropped and the step doubles.
     pub(crate) fn offer<T>(&mut self, item: T, kept: &mut Vec<T>, most: usize) {
         if self.offered.trailing_zeros() >= self.halvings {
             kept.push(item);

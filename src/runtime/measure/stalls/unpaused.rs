@@ -1,9 +1,9 @@
-//! The latency of the records that no pause of the machine delayed.
+//! Computes the latency of the records that no pause of the machine delayed.
 //!
-//! Pauses are known only afterwards, so each driver thread keeps the times of an even sample of its
-//! records.
+//! Pauses are known only afterwards, so each thread of the load generator keeps the times of an
+//! evenly spread sample of its records.
 //!
-//! Hot path: a subtraction per batch, with no lock or allocation.
+//! The hot path costs a subtraction per batch, with no lock or allocation.
 
 use std::ops::Range;
 
@@ -12,19 +12,22 @@ use crate::kafka::types::MonotonicTime;
 use crate::runtime::measure::dues::Dues;
 use crate::runtime::measure::histogram::LatencyHistogram;
 
-/// Derived: half as many leave 160 records above the p99.
+/// The most records in one thread's sample. The sample is halved when it is full, and half of this
+/// number still leaves 160 records above the p99.
 const RECORDS_MAX: usize = 1 << 15;
-/// Derived: latencies are rounded by less than 1 %, which keeps the stored histogram small.
+/// The number of significant bits kept of each latency. That rounds by less than 1 % and keeps the
+/// stored histogram small.
 const SIGNIFICANT_BITS: u32 = 8;
-/// Multiples of this, the golden ratio's share of 2^64, are spread evenly.
+/// 2^64 divided by the golden ratio. Its multiples are spread evenly over the range of `u64`.
 const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// The waits of one record in `stride`, from its intended send.
+/// A sample of one record in `stride`, on average. Each entry runs from the record's intended send
+/// time to the end of its wait.
 #[derive(Debug)]
 pub(crate) struct RecordSample {
     waits_ns: Vec<Range<u64>>,
     stride: u64,
-    /// The records to pass over before the next is taken.
+    /// The number of records to skip before the next one is sampled.
     skip: u64,
 }
 
@@ -66,15 +69,18 @@ impl RecordSample {
     }
 }
 
-/// A number below `limit`. A fixed step would always meet the same place in batches of one size.
+/// Returns a number below `limit` that varies evenly with `index`. A fixed step would always sample
+/// the same position in batches of equal size.
 fn scattered(index: usize, limit: u64) -> u64 {
     (((index as u64).wrapping_mul(GOLDEN) >> 32) * limit) >> 32
 }
 
-/// Leaves out the records that were due in a pause, in as long again for its backlog, or in one of
-/// the `stalls` that pauses caused, and those that spent over a quarter of their wait in pauses.
+/// Returns the latencies of the sampled records that pauses did not delay.
 ///
-/// Nearly every long wait meets some short pause. Leaving those out too would hide a slow drive.
+/// A record is left out if it was due during a pause, during an equal time after it (while the
+/// backlog is worked off), or in one of the `stalls` that pauses caused. It is also left out if it
+/// spent over a quarter of its wait in pauses. Nearly every long wait overlaps some short pause, so
+/// leaving out all of those would hide a slow disk.
 pub(crate) fn latencies(
     samples: &[RecordSample],
     pauses: &Spans,
@@ -116,7 +122,7 @@ mod tests {
 
     #[test]
     fn pauses_leave_the_tail_but_do_not_take_the_drives_stalls_with_them() {
-        // In each second the machine pauses from 180 to 200 ms, and the drive from 0 to `drive_ms`.
+        // In each second the machine pauses from 180 to 200 ms, and the disk from 0 to `drive_ms`.
         let p99_ms = |drive_ms: u64| {
             let mut sample = RecordSample::default();
             for due_ms in 0..10_000 {

@@ -1,4 +1,4 @@
-//! What the logs of a process have done to the disk, and how often its event loops stalled.
+//! Counts the disk work of a process's logs, and how often its event loops stalled.
 
 pub(crate) mod stalls;
 
@@ -12,14 +12,17 @@ use self::stalls::StalledRead;
 use super::clock;
 use crate::kafka::types::{LogLayout, MonotonicTime, Preparation};
 
-/// Older marks and waits are dropped; their counters remain.
+/// The most marks (timed rolls, checkpoints and deletions), waits and flushes that are kept, of
+/// each kind. Older ones are dropped, but stay in the counters.
 const MARKS_MAX: usize = 1 << 14;
-/// The same for reads after stalls.
+/// The most reads after event loop stalls that are kept. Older ones are dropped.
 const STALLED_READS_MAX: usize = 1 << 16;
-/// Derived: even a drive of 13 GB/s takes this long to flush a segment of 64 MiB.
+/// The shortest background job, in nanoseconds, that is recorded as a flush. Even a disk of 13 GB/s
+/// takes this long to flush a segment of 64 MiB.
 const FLUSH_MIN_NS: u64 = 5_000_000;
 
-/// Begins the log line with which a broker declares its disk hung. A run searches the logs for it.
+/// The start of the log line with which a broker declares its disk hung. The harness searches the
+/// brokers' logs for this text.
 pub(crate) const DISK_HUNG: &str = "drive: hung";
 
 macro_rules! counters {
@@ -33,12 +36,12 @@ macro_rules! counters {
         impl Counter {
             pub(crate) const ALL: &[Counter] = &[$(Counter::$variant,)*];
 
-            /// Its name in results and metrics.
+            /// Returns the counter's name in results and metrics.
             pub(crate) fn name(self) -> &'static str {
                 [$($name,)*][self as usize]
             }
 
-            /// What it counts, without a full stop.
+            /// Returns a description of what the counter counts, without a full stop.
             pub(crate) fn help(self) -> &'static str {
                 [$($help,)*][self as usize].trim_matches([' ', '.'])
             }
@@ -87,7 +90,7 @@ counters! {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Awaited {
-    /// The next segment's file, or the seals of earlier ones.
+    /// The next segment's file, or the sealing of earlier segments.
     Segment,
     /// Space in a full journal.
     Journal,
@@ -104,12 +107,12 @@ pub(crate) struct LogWait {
 /// A broker's counters as it reports them. Times are on its own clock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StorageReport {
-    /// Differs after a restart, which resets the counters.
+    /// The broker's process id. A change shows a restart, which resets the counters.
     pub(crate) process: u32,
     pub(crate) at_ns: u64,
     pub(crate) layout: String,
     pub(crate) preparation: String,
-    /// By [`Counter::name`], since the process started.
+    /// The value of each counter since the process started, by [`Counter::name`].
     pub(crate) counts: BTreeMap<String, u64>,
     /// When the last of [`Counter::AllocatingWrites`] was issued.
     #[serde(default)]
@@ -141,7 +144,7 @@ pub(crate) struct StorageCounters {
 }
 
 impl StorageCounters {
-    /// Those of this process.
+    /// Returns the counters of this process.
     pub(crate) fn global() -> &'static StorageCounters {
         static GLOBAL: LazyLock<StorageCounters> = LazyLock::new(StorageCounters::default);
         &GLOBAL
@@ -178,7 +181,7 @@ impl StorageCounters {
         push_bounded(&self.waits, wait, MARKS_MAX);
     }
 
-    /// Runs a background job, and notes its start and end if it took long.
+    /// Runs a background job, and records its start and end if it took at least `FLUSH_MIN_NS`.
     pub(crate) fn time_flush(&self, job: impl FnOnce()) {
         let from_ns = clock::now().0;
         job();

@@ -13,14 +13,17 @@ use serde::{Deserialize, Serialize};
 use super::{Counter, StorageCounters};
 use crate::kafka::types::MonotonicTime;
 
-/// An iteration that takes this long is a stall, whether it blocked, computed or was preempted.
+/// The length from which an iteration of an event loop counts as a stall, whether it blocked,
+/// computed or was preempted.
 const STALL_MIN: Duration = Duration::from_millis(1);
-/// Reads that it may take to work off what arrived during a stall.
+/// The number of reads after a stall that are recorded, since it may take that many to work off
+/// what arrived during it.
 const READS_AFTER_STALL: u8 = 8;
-/// Stalls that one read can be attributed to.
+/// The most recent stalls that are remembered, and so the most that one read can be attributed to.
 const RECENT_STALLS: usize = 4;
 
-/// A read that followed a stall of the same event loop.
+/// A read at `read_ns` that followed a stall of the same event loop, which lasted from `from_ns` to
+/// `until_ns`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct StalledRead {
     pub(crate) read_ns: u64,
@@ -35,7 +38,7 @@ struct Stall {
     reads_left: u8,
 }
 
-/// One per event loop.
+/// Detects the stalls of one event loop.
 pub(crate) struct StallDetector<'a> {
     counters: &'a StorageCounters,
     iteration_began: Option<MonotonicTime>,
@@ -53,12 +56,13 @@ impl<'a> StallDetector<'a> {
         }
     }
 
-    /// The loop is working; the first call begins an iteration.
+    /// Notes that the loop is working. The first call after an iteration has ended begins the next
+    /// one.
     pub(crate) fn working(&mut self, now: impl FnOnce() -> MonotonicTime) {
         self.iteration_began.get_or_insert_with(now);
     }
 
-    /// A frame was read at `at`.
+    /// Notes that a frame was read at `at`, and records the read if it closely follows a stall.
     pub(crate) fn read(&mut self, at: MonotonicTime) {
         if std::mem::replace(&mut self.last_read, at) == at {
             return;
@@ -70,7 +74,8 @@ impl<'a> StallDetector<'a> {
         }
     }
 
-    /// The loop returns to polling.
+    /// Ends the iteration, as the loop returns to polling, and counts it as a stall if it took too
+    /// long.
     pub(crate) fn iteration_ended(&mut self, now: MonotonicTime) {
         if let Some(began) = self.iteration_began.take()
             && now.since(began) >= STALL_MIN

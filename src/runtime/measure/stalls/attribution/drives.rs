@@ -1,38 +1,46 @@
-//! Why I/O was slow, given that a record waited for it.
+//! Finds out why I/O was slow, once it is known that a record waited for it.
 //!
-//! A drive that worked hard is not slow: the cause is then whoever gave it the work. The fitted
-//! thresholds are checked by `make stall-check`.
+//! A disk that was working hard is not slow: the cause is then whoever gave it the work. `make
+//! stall-check` tests the fitted thresholds.
 
 use super::Suspect;
 use crate::runtime::measure::stalls::cause::Cause;
 use crate::runtime::measure::stalls::sample::{Drives, Process};
 use crate::runtime::measure::stalls::spans::Spans;
 
-/// Fitted: smaller discards that take long have waited for a slow drive themselves.
+/// The fewest discarded bytes for which discards are blamed. Smaller discards that take long were
+/// themselves waiting for a slow disk. The value is fitted.
 pub(super) const DISCARD_BYTES_MIN: u64 = 32 << 20;
-/// Derived: a drive of 800 MB/s writes this much during the shortest stall that is sampled.
+/// The fewest bytes beyond the usual that count as a burst of writes. A disk of 800 MB/s writes
+/// about this amount during the shortest stall that is sampled.
 const BURST_BYTES_MIN: u64 = 8 << 20;
-/// Fitted: a drive works hard from this share of its best speed on.
+/// The fraction of its best observed speed from which a disk counts as working hard. The value is
+/// fitted.
 const WORKING_SHARE: f64 = 1.0 / 3.0;
-/// Fitted: less is no work for any drive, and may be the file system's own.
+/// The fewest bytes that count as work for a disk. Less is trivial for any disk, and may be the
+/// file system's own metadata. The value is fitted, as is the number of requests below.
 pub(super) const WORK_BYTES_MIN: u64 = 1 << 20;
 const WORK_REQUESTS_MIN: u64 = 32;
-/// Fitted: requests of this mean size take their time for their bytes.
+/// The mean request size in bytes from which a request's duration is explained by its size. The
+/// value is fitted.
 const LARGE_REQUEST_BYTES: u64 = 64 << 10;
-/// Derived: with time for so many requests, a working drive completes over a third of them.
+/// The number of requests that a wait must have had time for before the disk's speed in it is
+/// judged. Given time for four, a working disk completes more than a third of them.
 const REQUESTS_TO_JUDGE: u64 = 4;
-/// Fitted: the few samples of a shorter wait may all meet a request by chance. The drive is then
-/// slow only if it completed next to nothing.
+/// The shortest wait, in nanoseconds, that has enough samples to show a busy disk. The few samples
+/// of a shorter wait may all meet a request by chance, so the disk then counts as slow only if it
+/// completed almost nothing. The value is fitted.
 pub(super) const WELL_SAMPLED_NS: u64 = 50_000_000;
-/// Fitted: a limit is reached from this share of it on.
+/// The fraction of a limit from which the limit counts as reached. The value is fitted.
 pub(super) const LIMIT_SHARE: f64 = 0.8;
-/// Fitted: a drive that needs so long for nothing but commits does not carry the load.
+/// The length of a wait, in nanoseconds, from which a disk that only wrote the brokers' commits is
+/// blamed for not sustaining the load. The value is fitted.
 const OVERLOAD_NS: u64 = 500_000_000;
 
-/// Derived: a mirror or RAID 6 writes a byte up to so many times.
+/// The most copies of a byte that the disks are assumed to write, as a mirror or RAID 6 does.
 const COPIES_MAX: u64 = 3;
 
-/// What the drives completed between two samples.
+/// The I/O that the disks completed between two samples.
 pub(super) struct Work {
     time_ns: u64,
     bytes: u64,
@@ -40,9 +48,10 @@ pub(super) struct Work {
     pub(super) read_bytes: u64,
     pub(super) own_bytes: u64,
     pub(super) other_bytes: u64,
-    /// What no volume accounts for, such as a neighbour's writes beside a mirror, or its resync.
+    /// The written bytes that no volume accounts for, such as another process's writes beside a
+    /// mirror, or the mirror's resync.
     pub(super) stray_bytes: u64,
-    /// What the brokers handed to the kernel meanwhile.
+    /// The bytes that the brokers dirtied or wrote directly in that time.
     charged_bytes: u64,
 }
 
@@ -53,7 +62,8 @@ impl Work {
 }
 
 impl Suspect<'_> {
-    /// `None` if the drives had nothing to do and no limit kept it from them.
+    /// Returns the cause of a wait for the disks. Returns `None` if the disks were mostly idle and
+    /// no cgroup limit held requests back.
     pub(super) fn drives(&self) -> Option<Cause> {
         let window = self.window;
         let increase = |of: fn(Drives) -> u64| self.increase(&|process| process.drives.map(of));
@@ -71,21 +81,23 @@ impl Suspect<'_> {
         if !window.is_most(busy_ns) {
             return None;
         }
-        // The usual bytes say nothing here: discards of free space are huge and take no time.
+        // Only the usual discard time is deducted, not the usual bytes, because discards of free
+        // space are huge and take no time.
         let (discard_ns, usual_ns) = increase(|drives| drives.discard_ns);
         if window.is_most(discard_ns.saturating_sub(usual_ns))
             && increase(|drives| drives.discarded_bytes).0 >= DISCARD_BYTES_MIN
         {
             return Some(Cause::Discard);
         }
-        // A drive's cache takes a burst at once, and the flush that follows pays for it.
+        // Look at the work from before the wait too: a disk's cache absorbs a burst at once, and
+        // the flush that follows pays for it.
         let began_ns = self.own_flush_began().filter(|_| is_flushing).unwrap_or(u64::MAX);
         let lead = self.work(window.last_before(began_ns.min(window.wait.start)), last)?;
         let usual_bytes = cell.per_ns(cell.bytes) * (lead.time_ns + window.length_ns) as f64;
         let after = (window.last_before(window.wait.end) + 1).min(window.all.len() - 1);
         let around = self.work(window.last_before(window.wait.start), after)?;
-        // A capped volume serves a light load in no time, which overstates its best speed. But a drive
-        // that writes more than usual has not slowed down.
+        // A volume with a throughput cap serves a light load in no time, which overstates its best
+        // speed. So a disk that writes more than usual also counts as working hard.
         let writes_more = during.per_ns(during.bytes) >= cell.per_ns(cell.bytes)
             && self.owner(&during) != Cause::Unknown;
         Some(if self.is_hard(&during) || writes_more {
@@ -130,8 +142,9 @@ impl Suspect<'_> {
             || reaches(work.requests, WORK_REQUESTS_MIN, best.requests_per_ns)
     }
 
-    /// Whether even the drives' best speed would not show `during` the wait. Bytes are counted only
-    /// when a request ends, and those `around` it were large.
+    /// Returns whether the wait is too short to judge the disks: even at their best speed, little
+    /// would have completed `during` it. Bytes are counted only when a request ends, and the
+    /// requests `around` the wait were large.
     fn is_too_short(&self, during: &Work, around: &Work) -> bool {
         let request_bytes = around.bytes / around.requests.max(1);
         let most_bytes = self.rules.ledgers[self.index].bytes_per_ns * during.time_ns as f64;
@@ -140,7 +153,8 @@ impl Suspect<'_> {
             && (most_bytes as u64) < REQUESTS_TO_JUDGE * request_bytes.max(WORK_BYTES_MIN)
     }
 
-    /// Where pauses may have been missed, unusual stolen time stands in for them.
+    /// Returns the nanoseconds of the wait in which the machine was paused. If pauses may have been
+    /// missed, stolen time beyond the usual stands in for them.
     fn paused_ns(&self) -> u64 {
         let (window, evidence) = (self.window, self.rules.evidence);
         let is_unsure = evidence.misses_short_pauses || evidence.pauses.is_none();
@@ -148,8 +162,8 @@ impl Suspect<'_> {
         window.paused_ns.max(stolen.map_or(0, |(ns, usual_ns)| ns.saturating_sub(usual_ns)))
     }
 
-    /// Names whoever gave the drives two thirds of `work`. A bare majority would not do, because
-    /// some file systems write the brokers' bytes twice.
+    /// Returns the cause for whoever gave the disks at least two thirds of `work`. A bare majority
+    /// would not do, because some file systems write the brokers' bytes twice.
     pub(super) fn owner(&self, work: &Work) -> Cause {
         let all = work.own_bytes + work.other_bytes + work.read_bytes + work.stray_bytes;
         let prevails = |bytes: u64, least: u64| bytes >= least && 3 * bytes >= 2 * all;
@@ -168,7 +182,8 @@ impl Suspect<'_> {
         ])
     }
 
-    /// Whether nothing else held the drives up, and they had time to spare from the wait on.
+    /// Returns whether the disks had time to spare from the start of the wait on, and nothing else
+    /// slowed them down.
     pub(super) fn drives_keep_up(&self) -> bool {
         let all = self.window.all;
         let busy = |index: usize| {
@@ -182,7 +197,8 @@ impl Suspect<'_> {
             && !matches!(self.drives(), Some(Cause::OtherWriter | Cause::Discard | Cause::Device))
     }
 
-    /// When the brokers on these drives began to flush segments, if they did for most of the wait.
+    /// Returns when the brokers on these disks began to flush segments, if they were flushing for
+    /// most of the wait.
     pub(super) fn own_flush_began(&self) -> Option<u64> {
         let (wait, evidence) = (&self.window.wait, self.rules.evidence);
         let sharing = evidence.drive_sharers.get(self.index)?.iter();
@@ -193,8 +209,9 @@ impl Suspect<'_> {
     }
 }
 
-/// A control group holds requests back before the drive counts them. Its limit is the cause if the
-/// drive has no write to work on, or if the brokers write as much as it allows.
+/// Returns whether a control group's I/O limit is holding the process back. The limit delays
+/// requests before the disk counts them, so it is the cause if the disk has no write to work on, or
+/// if the brokers write nearly as much as it allows.
 fn is_limited(process: &Process, own_bytes_per_ns: f64, is_flushing: bool) -> bool {
     process.write_limit.is_some_and(|limit| {
         (limit.writes_in_flight == 0 && !is_flushing)

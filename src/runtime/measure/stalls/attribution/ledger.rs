@@ -1,17 +1,18 @@
-//! Whose bytes a broker's drives wrote, and how much the drives have shown that they can do.
+//! Tracks whose bytes a broker's disks wrote, and the highest speed that those disks have shown.
 
 use crate::runtime::measure::authorship::Written;
 use crate::runtime::measure::stalls::sample::{Drives, Sample};
 
-/// Derived: a drive's speed is taken over this much busy time, in which one of 40 MB/s completes
-/// several of the largest requests.
+/// The busy time, in nanoseconds, over which a disk's speed is measured. In this time, a disk of 40
+/// MB/s completes several of the largest requests.
 const SPEED_OVER_NS: u64 = 250_000_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
-    /// The totals up to each sample.
+    /// For each sample, the total bytes written for the brokers and for others up to then.
     pub(super) written: Vec<Written>,
-    /// The highest rates of the cell, per nanosecond of busy time.
+    /// The highest throughput of the cell, in bytes per nanosecond of busy time. `requests_per_ns`
+    /// is the same for requests.
     pub(super) bytes_per_ns: f64,
     pub(super) requests_per_ns: f64,
 }
@@ -29,7 +30,8 @@ impl Ledger {
                 total.own += own;
                 total.others += others;
                 credit -= own;
-                // A large folio is charged whole although only a part of it may be written.
+                // Cap the credit at the machine's dirty bytes, because a large folio is charged
+                // whole although only a part of it may be written.
                 if now.in_flight == 0 || last.is_none() {
                     credit = credit.min(sample.dirty_bytes.unwrap_or(credit));
                 }

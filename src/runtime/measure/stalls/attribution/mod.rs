@@ -1,14 +1,15 @@
 //! Names the cause of a stall from what was observed while its slowest record waited.
 //!
-//! Coincidence is no cause. The stage selects the threads that the record can have waited for, and
-//! one of them must have been stopped, blocked or runnable for at least half of the wait. Only then
-//! are the counters of its [`drives`] or CPUs asked why. A pause of the machine and a lack of memory
-//! hold the sampler up too, so each has a control that needs no sample from within the wait.
+//! Something that merely happened at the same time does not count as a cause. The stage in which
+//! the record waited selects the threads that it can have waited for, and one of them must have
+//! been stopped, blocked or runnable for at least half of the wait. Only then are the counters of
+//! that thread's disks ([`drives`]) or CPUs used to find out why. A pause of the machine and a lack
+//! of memory delay the sampler too, so each has a check that needs no sample from within the wait.
 //!
 //! A [`short`] stall ends before it is sampled, and is judged by its stages. The rules only say
-//! which causes are shown; the table of [`Cause`] decides between them.
+//! which causes have evidence; the order of [`Cause`] decides between them.
 //!
-//! `make stall-check` compares the rules and their fitted thresholds with known causes.
+//! `make stall-check` tests the rules and their fitted thresholds against stalls with known causes.
 
 mod drives;
 mod ledger;
@@ -29,17 +30,21 @@ use super::spans::Spans;
 use crate::kafka::types::{Acks, BrokerId};
 use crate::runtime::measure::stage::Stage;
 
-/// Fitted: memory pressure explains a wait from this share of it on. The kernel averages pressure
-/// over the busy CPUs, so one waiting thread counts for less than its time.
+/// The fraction of a wait that memory pressure must cover to explain it. The value is fitted, and
+/// is below a half because the kernel averages pressure over the busy CPUs, so one waiting thread
+/// counts for less than its time.
 const PRESSURE_SHARE: f64 = 0.25;
-/// Fitted: write-back is put down to reclaim that happened at most so long before.
+/// How long before a wait, in nanoseconds, memory reclaim may have happened and still be blamed for
+/// the write-back during it. The value is fitted.
 const RECLAIM_LEAD_NS: u64 = 1_000_000_000;
-/// Derived: the kernel throttles reclaim for 100 ms when it meets pages under write-back, and
-/// [`PRESSURE_SHARE`] of that is counted.
+/// The least memory pressure, in nanoseconds, that shows a reclaim. The kernel throttles reclaim
+/// for 100 ms when it meets pages under write-back, and [`PRESSURE_SHARE`] of that is counted.
 const RECLAIM_WAIT_NS_MIN: u64 = 25_000_000;
-/// Throttling lasts if it takes this share of the time around a wait. The value is a convention.
+/// The fraction of the time around a wait that CPU throttling must take to count as lasting. The
+/// value is a convention.
 const LASTING_SHARE: f64 = 2.0 / 3.0;
-/// Derived: the kernel reports stolen time in ticks of twice this length.
+/// The rounding error of stolen time, in nanoseconds: half of the 10 ms tick in which the kernel
+/// reports it.
 const STEAL_ROUNDING_NS: u64 = 5_000_000;
 
 // Parts of the names of kernel functions in which a thread waits.
@@ -52,20 +57,22 @@ const PAGE_WAITS: &[&str] = &["folio_wait", "wait_on_page"];
 const OTHER_IO_WAITS: &[&str] =
     &["rq_qos", "iomap", "wb_wait_for", "bio", "blk", "buffer", "io_schedule"];
 
-/// What was observed during one repeat of a cell, on the driver's clock.
+/// What was observed during one repeat of a cell, on the load generator's clock.
 #[derive(Debug, Default)]
 pub(crate) struct Evidence {
-    /// They are in order of time.
+    /// The samples, in order of time.
     pub(crate) samples: Vec<Sample>,
-    /// For each sampled process, the brokers that write to its drives.
+    /// For each sampled process, the brokers that write to its disks.
     pub(crate) drive_sharers: Vec<Vec<BrokerId>>,
-    /// `None` if they could not be watched.
+    /// The periods in which the whole machine was paused, or `None` if pauses could not be
+    /// observed.
     pub(crate) pauses: Option<Spans>,
     /// When the load generator's process was stopped or throttled while the machine ran.
     pub(crate) stops: Spans,
-    /// When a thread that only sleeps waited for a CPU.
+    /// The periods in which a probe thread that only sleeps had to wait for a CPU.
     pub(crate) crowded: Spans,
-    /// Whether only long pauses were watched for, to spare a cluster at full speed.
+    /// Whether only long pauses were watched for, to avoid disturbing a cluster that runs at
+    /// maximum throughput.
     pub(crate) misses_short_pauses: bool,
     /// Whether the brokers are known to acknowledge from the page cache.
     pub(crate) is_unsynced: bool,
@@ -88,7 +95,7 @@ pub(crate) struct Rules<'a> {
     evidence: &'a Evidence,
     acks: Acks,
     median_ns: u64,
-    /// One for each sampled process.
+    /// The disk ledger of each sampled process.
     ledgers: Vec<Ledger>,
     pattern: Pattern,
 }
@@ -136,7 +143,8 @@ impl<'a> Rules<'a> {
         }
     }
 
-    /// The driver, and the brokers that an acknowledgement needs.
+    /// Returns the processes that the stall can have waited for: the load generator, and the
+    /// brokers that an acknowledgement needs.
     fn suspects(&'a self, episode: &Episode, window: &'a Window<'a>) -> Vec<Suspect<'a>> {
         let hold = episode.hold;
         let processes = window.all.iter().take(1).flat_map(|sample| &sample.processes);
@@ -156,10 +164,11 @@ impl<'a> Rules<'a> {
     }
 }
 
-/// What the states of the suspects' threads show.
+/// Attributes a stall from the sampled states of the suspects' threads.
 fn sampled(episode: &Episode, window: &Window<'_>, suspects: &[Suspect<'_>]) -> Attribution {
     let hold = episode.hold;
-    // Otherwise a backlog built up in the driver, over many requests or without any.
+    // The stage counts only if one request spent a quarter of the wait in it. Otherwise a backlog
+    // built up in the load generator, over many requests or without any.
     let is_one_hold = hold.length_ns >= window.length_ns / 4;
     let stage = if is_one_hold { hold.stage } else { Some(Stage::ScheduleLag) };
     let place = Place::of(stage);
@@ -176,8 +185,8 @@ fn sampled(episode: &Episode, window: &Window<'_>, suspects: &[Suspect<'_>]) -> 
         let found = suspect.stopped().or_else(|| suspect.blocked()).or_else(|| suspect.cpu());
         found.or_else(|| is_own_sync.then(|| suspect.asynchronous_io())?)
     });
-    // A thread that is runnable in every sample may still have served the record between them. A
-    // stopped one cannot have.
+    // A stopped broker ranks first. A thread that is runnable in every sample may still have served
+    // the record between the samples, but a stopped one cannot have.
     let rank = |found: &Finding| {
         (found.cause == Cause::BrokerStopped, found.seen_ns, Reverse(found.cause))
     };
@@ -216,7 +225,8 @@ impl Place {
 
 struct Finding {
     cause: Cause,
-    /// For how much of the wait a thread was seen in the state that shows it.
+    /// The nanoseconds of the wait for which a thread was seen in the state that indicates the
+    /// cause.
     seen_ns: u64,
     broker: Option<BrokerId>,
     kernel_wait: Option<String>,
@@ -262,8 +272,8 @@ impl Suspect<'_> {
         Finding { cause, seen_ns, broker: self.broker, kernel_wait: None }
     }
 
-    /// Whether a state that lasted from before the wait until after it shows that records were
-    /// acknowledged without this broker: it is not in the ISR.
+    /// Returns whether a thread was in the state `holds` both before and after the wait. The record
+    /// was then acknowledged without this broker, which therefore is not in the ISR.
     fn is_bystander(&self, holds: &dyn Fn(&Thread) -> bool) -> bool {
         let shows = |sample: &Sample| self.threads(&sample.processes[self.index]).any(holds);
         self.window.before.is_some_and(shows) && self.window.after.is_some_and(shows)
@@ -297,7 +307,8 @@ impl Suspect<'_> {
         let awaits_drives =
             is_broker && (is_io || is_throttled || self.is_syncing) && !is(wait, MEMORY_WAITS);
         let of_drives = match self.drives() {
-            // A flush lowers the number of dirty pages.
+            // A segment flush lowers the number of dirty pages, so it cannot be why the kernel
+            // throttled a writer.
             Some(Cause::RollFlush) if is_throttled => None,
             cause => cause,
         };
@@ -313,8 +324,9 @@ impl Suspect<'_> {
         Some(Finding { kernel_wait, ..self.finding(cause, seen_ns) })
     }
 
-    /// No thread waits for an asynchronous write, so only the stage shows that the record did, and
-    /// followers cannot be told apart.
+    /// Attributes a wait for an asynchronous write to the disks. No thread blocks on such a write,
+    /// so only the stage shows the wait, and the finding names no broker because followers cannot
+    /// be told apart.
     fn asynchronous_io(&self) -> Option<Finding> {
         let is_idle =
             |process: &Process| self.threads(process).all(|thread| thread.state == State::Sleeping);
@@ -322,8 +334,8 @@ impl Suspect<'_> {
         Some(Finding { broker: None, ..self.finding(cause, 0) })
     }
 
-    /// Whether its control groups or the machine ran out of memory around the wait. That alone is
-    /// harmless, since the page cache fills any limit.
+    /// Returns whether the process's control groups or the machine ran out of memory around the
+    /// wait. That alone is harmless, since the page cache fills any limit.
     fn is_memory_full(&self) -> bool {
         let hits = |sample: &Sample| sample.processes[self.index].memory_limit_hits;
         let around = self.window.before.zip(self.window.after);
@@ -336,8 +348,8 @@ impl Suspect<'_> {
             && self.increase(&|process| process.memory_wait_ns).0 as f64 >= least_ns
     }
 
-    /// Whether it waited for memory at a limit shortly before. Reclaim that meets dirty pages starts
-    /// their write-back, which goes on after the pressure has ended.
+    /// Returns whether the process waited for memory at a limit shortly before the stall. Reclaim
+    /// that meets dirty pages starts their write-back, which goes on after the pressure has ended.
     fn has_just_reclaimed(&self) -> bool {
         let Window { all, wait, after, .. } = self.window;
         let from = all.partition_point(|sample| sample.at_ns + RECLAIM_LEAD_NS < wait.start);
@@ -349,9 +361,13 @@ impl Suspect<'_> {
         })
     }
 
-    /// Where pressure is not counted, a thread that waits for a page's write-back without syncing is
-    /// taken to reclaim it. A group's allowance of dirty pages is a share of its limit, but a larger
-    /// one helps only if the drives keep up.
+    /// Returns whether a thread blocked in the kernel function `wait` is waiting because of a lack
+    /// of memory.
+    ///
+    /// Besides waits in reclaim itself, two cases count if memory is full. If the kernel does not
+    /// report memory pressure, a thread that waits for a page's write-back without syncing is
+    /// assumed to be reclaiming it. And a thread throttled for dirty pages counts if the disks keep
+    /// up, because a control group's allowance of dirty pages is a fraction of its memory limit.
     fn waits_for_memory(&self, wait: &str) -> bool {
         let is_uncounted = self.mostly(&|process| process.memory_wait_ns.is_none());
         let reclaims = is_uncounted && self.rules.evidence.is_unsynced && is(wait, PAGE_WAITS);
@@ -359,8 +375,11 @@ impl Suspect<'_> {
         is(wait, MEMORY_WAITS) || self.is_memory_full() && (reclaims || lacks_allowance)
     }
 
-    /// Nothing usual is deducted, because all throttling comes in stalls. A sampler under the same
-    /// quota reads the counter too late, so lasting throttling is judged by one more sample on each side.
+    /// Returns whether a CPU quota throttled the process during the wait.
+    ///
+    /// No usual rate of throttling is deducted, because all throttling causes stalls. A sampler
+    /// under the same quota reads the counter too late, so lasting throttling is also judged over
+    /// one more sample on each side.
     fn was_throttled(&self) -> bool {
         let Window { all, wait, base, after, .. } = self.window;
         let total_ns = |sample: &Sample| sample.processes[self.index].throttled_ns;
@@ -375,6 +394,8 @@ impl Suspect<'_> {
             || between(earlier, later).is_some_and(|ns| ns as f64 > lasting_ns)
     }
 
+    /// Returns the finding if the process lacked CPU time or was busy on the CPU.
+    ///
     /// A lack of CPU time often stops the sampler too. Time without samples therefore counts as
     /// possibly runnable, and the counters must confirm it.
     fn cpu(&self) -> Option<Finding> {
@@ -397,7 +418,8 @@ impl Suspect<'_> {
         let (ran_ns, queued_ns) = threads.map(times).max_by_key(|(ran, queued)| ran + queued)?;
         let (stolen_ns, usual_ns) = window.increase(&|sample| sample.stolen_ns).unwrap_or((0, 0));
         let was_held = window.is_most(seen_ns + window.late_ns) && !window.is_most(ran_ns);
-        // The clock of a run queue goes on during a pause, so pauses count on neither side.
+        // Run queue time keeps counting during a pause of the machine, so pauses are deducted from
+        // both sides of the comparison.
         let is_accounted_for = ran_ns + queued_ns.saturating_sub(window.paused_ns)
             >= (window.length_ns - window.paused_ns) / 2;
         let ignored_ns =

@@ -1,9 +1,10 @@
-//! Names the stalls that end before a sample can show what the threads wait for.
+//! Names the causes of stalls that end before a sample can show what the threads wait for.
 //!
-//! A record's stages are exact, and say whether it waited for a sync. That alone does not accuse the
-//! drive, since a sync needs CPUs too. But whatever withholds a CPU strikes every stage, so the run's
-//! other stalls of that length are a control. The counters of the samples before and after must
-//! account for all the stalls between them.
+//! A record's stages are exact, and say whether it waited for a sync. That alone does not show that
+//! the disk is at fault, since a sync needs CPU time too. But a lack of CPU time delays every
+//! stage, so the run's other stalls of similar length serve as a control. In addition, a counter is
+//! blamed only if its increase between the samples before and after the wait accounts for the
+//! stalls between those samples.
 
 use super::drives::{DISCARD_BYTES_MIN, LIMIT_SHARE, WELL_SAMPLED_NS, WORK_BYTES_MIN};
 use super::{Evidence, Suspect};
@@ -14,19 +15,21 @@ use crate::runtime::measure::stalls::finder::{Episode, Episodes, SAMPLED_MIN_NS}
 use crate::runtime::measure::stalls::sample::{Drives, Sample};
 use crate::runtime::measure::stalls::spans::Spans;
 
-/// Stalls are peculiar to syncs if those have so many times as many as all other stages. The value
-/// is a convention.
+/// The factor by which stalls in syncs must outnumber those in all other stages to count as
+/// specific to syncs. The value is a convention.
 const SYNC_ODDS: usize = 3;
-/// Derived: so many are added to the other stages', since six in a row come by even chance once in 64.
+/// The number of stalls added to the count of the other stages, to guard against chance. At least
+/// six stalls in syncs are then needed, which at even odds happens once in 64 times.
 const CHANCE_STALLS: usize = 2;
 
-/// Whether the stall has two samples at most, or a few that showed nothing.
+/// Returns whether a stall is too short for its samples to decide: it has at most two, or only a
+/// few that showed no cause.
 pub(super) fn is_short(episode: &Episode, sampled: Cause) -> bool {
     episode.latency_ns()
         < if sampled == Cause::Unknown { WELL_SAMPLED_NS } else { 2 * SAMPLED_MIN_NS }
 }
 
-/// Whether a sync took most of the wait, while the driver ran on time.
+/// Returns whether a sync took most of the wait, while the load generator ran on time.
 fn is_in_sync(episode: &Episode) -> bool {
     let half_ns = episode.latency_ns() / 2;
     episode.hold.is_sync() && episode.hold.length_ns >= half_ns && episode.driver_ns < half_ns / 2
@@ -35,7 +38,7 @@ fn is_in_sync(episode: &Episode) -> bool {
 /// All stalls of a repeat that no pause touched.
 pub(super) struct Pattern {
     waits: Spans,
-    /// The sorted lengths of those in a sync, and of the others.
+    /// The sorted lengths of the stalls that were in a sync, and those of the other stalls.
     lengths_ns: [Vec<u64>; 2],
 }
 
@@ -63,7 +66,8 @@ impl Pattern {
 }
 
 impl Suspect<'_> {
-    /// The cause, and the broker if the stage shows it: followers cannot be told apart.
+    /// Returns the cause of a short stall, and the broker if the stage identifies it. Only the
+    /// leader can be identified, since followers cannot be told apart.
     pub(super) fn short(&self, episode: &Episode, delay_ns: u64) -> (Cause, Option<BrokerId>) {
         let is_leader = self.broker == episode.hold.leader;
         let is_own_sync =
@@ -115,7 +119,8 @@ impl Suspect<'_> {
         both.map_or(0, |(then, now)| now.saturating_sub(then))
     }
 
-    /// Whether `time_ns` is half of the time that records stalled between those samples.
+    /// Returns whether `time_ns` exceeds half of the time for which records stalled between the
+    /// samples before and after the wait.
     fn accounts_for_stalls(&self, time_ns: u64) -> bool {
         self.window.before.zip(self.window.after).is_some_and(|(before, after)| {
             let stalled_ns = self.rules.pattern.waits.covered_ns(&(before.at_ns..after.at_ns));

@@ -7,12 +7,12 @@ const DRIVER: usize = 0;
 const LEADER: usize = 1;
 const FOLLOWER: usize = 2;
 
-/// What is true during a wait from 1,000 to 1,100 ms.
+/// A condition that holds during a wait from 1,000 to 1,100 ms.
 #[derive(Clone, Copy, Debug)]
 enum Fact {
     Stopped(usize),
     AlwaysStopped(usize),
-    /// For the first so many milliseconds.
+    /// The process is stopped for the given number of milliseconds at the start of the wait.
     StoppedFor(usize, u64),
     Blocked(usize, Role, &'static str),
     Running(usize),
@@ -25,11 +25,11 @@ enum Fact {
     /// The brokers may write 1 GB/s.
     Limit,
     DriveBusy,
-    /// The drive writes 100 MiB that the brokers dirtied earlier.
+    /// The disk writes 100 MiB that the brokers dirtied earlier.
     Writes,
     /// From the start of the cell on, another process writes 40 MB/s.
     Neighbour,
-    /// The same, but nothing is completed during the wait.
+    /// Another process writes as for `Neighbour`, but no write completes during the wait.
     StuckNeighbour,
     /// The brokers' bytes are written at 10 MB/s, in requests that take as long as the wait.
     LargeWrites,
@@ -39,12 +39,12 @@ enum Fact {
     /// The brokers' own bytes are not known.
     Restarted,
     Seals(usize),
-    /// For the first so many milliseconds.
+    /// The machine is paused for the given number of milliseconds at the start of the wait.
     Paused(u64),
     MemoryFull,
-    /// For so many hundredths of the time.
+    /// Memory pressure covers the given percentage of the time.
     Pressure(u64),
-    /// Discards of this many MiB take the whole time.
+    /// Discards of the given number of MiB take the whole time.
     Discards(u64),
     SamplerLate,
 }
@@ -373,7 +373,7 @@ fn a_page_cache_that_fills_its_limit_does_not_hide_why_writers_are_throttled() {
     }
 }
 
-/// A second with a stall of 4 ms in every 50, and no sample but at its ends.
+/// A run of one second with a 4 ms stall every 50 ms, and samples only at its start and end.
 struct ShortStalls {
     stalls: Vec<Episode>,
     evidence: Evidence,

@@ -11,10 +11,10 @@ pub(super) struct Window<'a> {
     pub(super) length_ns: u64,
     pub(super) all: &'a [Sample],
     pub(super) before: Option<&'a Sample>,
-    /// Each with the time that it stands for.
+    /// The samples taken during the wait, each with the nanoseconds of the wait that it stands for.
     pub(super) inside: Vec<(&'a Sample, u64)>,
     pub(super) after: Option<&'a Sample>,
-    /// The sample from which counters are compared.
+    /// The sample whose counters are subtracted from those of `after`.
     pub(super) base: Option<&'a Sample>,
     /// The part of the wait in which the sampler could not run either.
     pub(super) late_ns: u64,
@@ -42,7 +42,8 @@ impl<'a> Window<'a> {
         }
         let length_ns = wait.end - wait.start;
         let early = all.get(first).filter(|sample| sample.at_ns < wait.start + length_ns / 3);
-        // A sampler that was held up in the middle of a sample read the counters much later.
+        // If the next sample is very late, the sampler may have been held up in the middle of this
+        // one and read its counters much later, so it is no usable base.
         let is_whole = all.get(first + 1).is_none_or(|next| next.late_ns < length_ns / 4);
         let base = early.filter(|_| is_whole).or(before);
         Window {
@@ -67,8 +68,8 @@ impl<'a> Window<'a> {
         self.all.partition_point(|sample| sample.at_ns < at_ns).saturating_sub(1)
     }
 
-    /// The indices of two samples that show what happened during the wait. If possible they lie
-    /// within it, because a backlog is worked off right afterwards.
+    /// Returns the indexes of two samples whose counters show what happened during the wait. If
+    /// possible both lie within it, because a backlog is worked off right afterwards.
     pub(super) fn core(&self) -> Option<(usize, usize)> {
         let [(first, _), (last, _)] = [self.inside.first()?, self.inside.last()?];
         let [from, to] = [first, last].map(|sample| self.last_before(sample.at_ns + 1));
@@ -76,8 +77,9 @@ impl<'a> Window<'a> {
         Some((from, if is_enough { to } else { to + 1 }))
     }
 
-    /// The increase of a counter during the wait, and what its mean rate would have added.
-    /// Samples lie outside the wait; the time between them and it is taken at the mean rate.
+    /// Returns the increase of a counter during the wait, and the increase that its usual rate
+    /// would have given. The two samples compared may lie outside the wait, and the time outside is
+    /// deducted at the usual rate.
     pub(super) fn increase(&self, counter: &dyn Fn(&Sample) -> Option<u64>) -> Option<(u64, u64)> {
         let read = |sample: &Sample| Some((sample.at_ns, counter(sample)?));
         let since = |a: (u64, u64), b: (u64, u64)| Some((b.0 - a.0, b.1.checked_sub(a.1)?));
