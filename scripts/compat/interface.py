@@ -35,16 +35,9 @@ INVALID_COMMANDS = ["absent", "run absent.toml", "report absent", "broker --conf
 UNAVAILABLE = " unavailable"
 # Names that be93aa37 withdrew. It serves API key 93, but no longer lists it in ApiVersions.
 WITHDRAWN = {release: {"api 93 v0"} for release in ("1722c1f", "e2c5aed", "ce0d03a")}
-# `drive -h` used to repeat the survey's default, although drive's has always been page-cache.
-MISSTATED = {"flag drive --durability default fsync": "flag drive --durability default page-cache"}
 # The values that a default in words can name: quantities, flags, client libraries and modes.
 VALUE_IN_WORDS = re.compile(r"\d[\w%]*|--[\w-]+|\b(?:java|librdkafka|page-cache|fsync)\b")
 NUMERALS = {"one": "1", "two": "2", "three": "3"}
-
-
-def possible_values(text: str) -> list[str]:
-    lists = re.findall(r"\[possible values: ([^]]*)", text)
-    return [value for values in lists for value in values.split(", ")]
 
 
 def command_line(program: Program) -> Iterator[str]:
@@ -57,11 +50,8 @@ def command_line(program: Program) -> Iterator[str]:
             yield from (f"flag {command} {flag}" for flag in flags)
             for default in re.findall(r"\[default: ([^]]*)", option):
                 yield f"flag {command} {flags[0]} default {default}"
-            values = possible_values(option)
-            if not values and re.match(r"--[\w-]+ <", option):
-                # The error lists values that the help hides. With -h, the command never runs.
-                values = possible_values(program.run(command, f"{flags[0]}=absent", "-h").stderr)
-            yield from (f"flag {command} {flags[0]}={value}" for value in values)
+            for values in re.findall(r"\[possible values: ([^]]*)", option):
+                yield from (f"flag {command} {flags[0]}={value}" for value in values.split(", "))
     for command in INVALID_COMMANDS:
         yield f"exit {program.run(*command.split()).returncode} {command}"
 
@@ -236,7 +226,7 @@ def without_wording(names: Iterable[str]) -> set[str]:
 
 
 def released_names(snapshot: Path) -> set[str]:
-    return without_wording(MISSTATED.get(name, name) for name in snapshot.read_text().splitlines())
+    return without_wording(snapshot.read_text().splitlines())
 
 
 def check(offered: set[str]) -> None:

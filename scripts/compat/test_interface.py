@@ -48,8 +48,3 @@ class Wording(unittest.TestCase):
         ]:
             with self.subTest(old=old, new=new), self.assertRaisesRegex(SystemExit, "missing"):
                 check_with(old, new)
-
-    def test_a_misstated_default_is_checked_as_the_real_one(self) -> None:
-        check_with("flag drive --durability default fsync", None)
-        with self.assertRaisesRegex(SystemExit, "e33e8d28: missing: .* default page-cache"):
-            check_with("flag drive --durability default page-cache", None)
