@@ -198,12 +198,12 @@ impl Shard {
         }
         let supported = supported_features()
             .into_iter()
-            .filter(|it| it.min > 0 || version >= LEVEL_ZERO_FROM)
-            .map(|it| {
+            .filter(|feature| feature.min > 0 || version >= LEVEL_ZERO_FROM)
+            .map(|feature| {
                 SupportedFeatureKey::default()
-                    .with_name(it.name.into())
-                    .with_min_version(it.min)
-                    .with_max_version(it.max)
+                    .with_name(feature.name.into())
+                    .with_min_version(feature.min)
+                    .with_max_version(feature.max)
             });
         let finalized =
             self.metadata.features().filter(|(_, level)| *level > 0).map(|(name, level)| {

@@ -89,7 +89,7 @@ impl Shard {
         });
         let is_default_of_all = topic.is_none() && resource.resource_name.is_empty();
         Ok(described
-            .filter(|it| !is_default_of_all || it.config_source == SET_FOR_CLUSTER)
+            .filter(|config| !is_default_of_all || config.config_source == SET_FOR_CLUSTER)
             .collect())
     }
 

@@ -11,7 +11,7 @@ use crate::kafka::types::{BrokerEpoch, ErrorCode, Offset};
 #[derive(Debug, thiserror::Error)]
 pub enum HostError {
     /// The listener cannot be bound.
-    #[error("listen on {address}: {source}")]
+    #[error("cannot listen on {address}: {source}")]
     Listen {
         /// The configured address.
         address: SocketAddr,

@@ -77,7 +77,7 @@ impl<P: ShardEnv> Host<P> {
             Message::Abandoned(part) => self.groups.abandoned(cx!(self, io), part),
             Message::Objects(event) => self.on_store_event(io, event),
             Message::Forwarded(part, response) => {
-                self.on_controller_response(io, part, response.map(|it| *it));
+                self.on_controller_response(io, part, response.map(|boxed| *boxed));
             }
             Message::Decided { id, proposal, decision, sent } => {
                 self.replicas.decided(

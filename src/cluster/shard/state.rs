@@ -179,7 +179,7 @@ impl Shard {
         {
             let own = Some(self.config.node_id);
             *error = match topic.partitions.get(&id.partition) {
-                Some(it) if it.leader == own && *error == ErrorCode::UnknownTopicId => return,
+                Some(known) if known.leader == own && *error == ErrorCode::UnknownTopicId => return,
                 Some(_) => ErrorCode::NotLeaderOrFollower,
                 None => ErrorCode::UnknownTopicOrPartition,
             };

@@ -71,7 +71,7 @@ impl Timers {
 
     fn sift_down(&mut self, mut at: usize) {
         while let Some(child) =
-            (2 * at + 1..self.heap.len()).take(2).min_by_key(|it| self.heap[*it])
+            (2 * at + 1..self.heap.len()).take(2).min_by_key(|index| self.heap[*index])
             && self.heap[child] < self.heap[at]
         {
             self.swap(at, child);
@@ -111,7 +111,7 @@ mod tests {
             } else {
                 let due = MonotonicTime(now + random.random_range(0..200));
                 timers.set(*slot, due);
-                model.entry(*slot).and_modify(|it| *it = due.min(*it)).or_insert(due);
+                model.entry(*slot).and_modify(|earliest| *earliest = due.min(*earliest)).or_insert(due);
             }
             let first = model.iter().map(|(slot, due)| (*due, *slot)).min();
             assert_eq!(timers.next(), first.map(|(due, _)| due));

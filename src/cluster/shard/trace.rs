@@ -61,7 +61,7 @@ impl FollowerTrace {
     pub(super) fn durable(&mut self, offset: Offset, at: MonotonicTime) {
         while self.appended.front().is_some_and(|&(end, _)| end <= offset) {
             let next = self.appended.pop_front().map(|(_, stamps)| stamps);
-            self.durable = self.durable.or(next).map(|it| FollowerStamps { durable: at, ..it });
+            self.durable = self.durable.or(next).map(|stamps| FollowerStamps { durable: at, ..stamps });
         }
     }
 
@@ -171,8 +171,8 @@ impl Trace {
         let previous_ns = std::mem::replace(&mut follower.transfer_ns, reported_ns);
         let transfer_ns = reported_ns.into_iter().chain(previous_ns).min().unwrap_or(0);
         let sync_ns = i128::from(theirs.durable.0.saturating_sub(theirs.appended.0));
-        let first = self.batches.partition_point(|it| it.end_offset <= follower.acknowledged);
-        let newly = self.batches.range_mut(first..).take_while(|it| it.end_offset <= offset);
+        let first = self.batches.partition_point(|batch| batch.end_offset <= follower.acknowledged);
+        let newly = self.batches.range_mut(first..).take_while(|batch| batch.end_offset <= offset);
         for Batch { end_offset, stamps, .. } in newly {
             let response = follower.served.partition_point(|&(until, _)| until < *end_offset);
             if let Some(&(_, served)) = follower.served.get(response)
@@ -304,7 +304,7 @@ mod tests {
                 leader.acknowledged(FOLLOWER, end, follower.take().unwrap(), at);
             }
             let stamps = [1, 2, 3, 4].map(|number| leader.take(RequestId(number), None).unwrap());
-            assert_eq!(stamps.map(|it| it.follower_received.0), arrivals);
+            assert_eq!(stamps.map(|batch| batch.follower_received.0), arrivals);
         }
     }
 

@@ -237,7 +237,7 @@ impl Interval {
     pub fn meaning(self) -> &'static str {
         match self {
             Interval::Detection => {
-                "the leader was lost → the controller wrote down that it is fenced or replaced (to \
+                "the leader was lost → the controller recorded that it is fenced or replaced (to \
                  the millisecond)"
             }
             Interval::Election => "→ the next leader was committed and an observer had read it",
@@ -253,8 +253,8 @@ impl Interval {
                 "E3: the leader was lost → a consumer saw the high watermark move under the next"
             }
             Interval::AllElected => {
-                "the controller wrote down that the leader is fenced → no partition of the cluster is \
-                 led by it any more"
+                "the controller recorded that the leader is fenced → that broker leads no \
+                 partition of the cluster any more"
             }
         }
     }

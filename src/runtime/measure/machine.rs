@@ -107,7 +107,7 @@ fn stable(key: &str, value: &str) -> Option<String> {
 /// Returns a device's kernel name without the part that depends on probing order: `nvme` for
 /// `nvme3n1`, and `sd` for `sdb`.
 pub(crate) fn device_kind(name: &str) -> &str {
-    let lettered = ["sd", "vd", "xvd", "hd", "dasd"].into_iter().find(|it| name.starts_with(*it));
+    let lettered = ["sd", "vd", "xvd", "hd", "dasd"].into_iter().find(|prefix| name.starts_with(*prefix));
     lettered.or_else(|| name.split(|c: char| !c.is_ascii_alphabetic()).next()).unwrap_or(name)
 }
 
@@ -123,7 +123,7 @@ fn stable_options(options: &str) -> String {
     // A quoted value is an SELinux label, which can contain commas.
     let unquoted: String = options.split('"').step_by(2).collect();
     let stable = unquoted.split(',').map(|option| match option.split_once('=') {
-        Some((name, _)) if PER_MOUNT_OPTIONS.split(' ').any(|it| it == name) => name,
+        Some((name, _)) if PER_MOUNT_OPTIONS.split(' ').any(|option| option == name) => name,
         _ => option,
     });
     Vec::from_iter(stable.collect::<BTreeSet<_>>()).join(",")

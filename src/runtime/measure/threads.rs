@@ -95,8 +95,8 @@ impl Drop for Periodic {
 
 fn refused(name: &str, error: &io::Error) -> io::Error {
     let text = format!(
-        "cannot start the thread \"{name}\": {error}; the limits are the processes of a user \
-         (RLIMIT_NPROC: `ulimit -u`, LimitNPROC) and of a control group (pids.max)"
+        "cannot start the thread \"{name}\": {error}; check the limits on the processes of a \
+         user (RLIMIT_NPROC: `ulimit -u`, LimitNPROC) and of a control group (pids.max)"
     );
     io::Error::new(error.kind(), text)
 }

@@ -29,7 +29,7 @@ impl Counter {
     }
 
     fn volume(&self) -> Volume {
-        let [messages, bytes] = [&self.messages, &self.bytes].map(|it| it.load(Ordering::Relaxed));
+        let [messages, bytes] = [&self.messages, &self.bytes].map(|counter| counter.load(Ordering::Relaxed));
         Volume { messages, bytes }
     }
 }

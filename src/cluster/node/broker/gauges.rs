@@ -83,13 +83,13 @@ impl Publisher {
 
 /// The broker's traffic counters.
 #[derive(Clone, Debug)]
-pub(super) struct Exchanged {
+pub(super) struct ZoneTraffic {
     /// This broker's zone.
     pub(super) zone: Option<String>,
     pub(super) traffic: Arc<Traffic>,
 }
 
-impl Exchanged {
+impl ZoneTraffic {
     /// Returns the bytes exchanged, labelled by purpose, direction, zone and peer zone. An unknown
     /// zone gets an empty label, which Prometheus treats as absent.
     fn family(&self) -> Family<[(&'static str, String); 4], Counter> {
@@ -121,32 +121,32 @@ impl Exchanged {
 pub(super) fn serve(
     address: SocketAddr,
     shards: Vec<Arc<Gauges>>,
-    exchanged: Exchanged,
+    exchanged: ZoneTraffic,
 ) -> Result<SocketAddr, BrokerError> {
     let serving = exporter::spawn(address, move || render(&shards, &exchanged));
     serving.map_err(|source| BrokerError::Listen { address, source })
 }
 
-fn render(shards: &[Arc<Gauges>], exchanged: &Exchanged) -> Result<String, fmt::Error> {
+fn render(shards: &[Arc<Gauges>], exchanged: &ZoneTraffic) -> Result<String, fmt::Error> {
     type Of = fn(&Gauges) -> &AtomicU64;
     let sum = |of: Of| shards.iter().map(|shard| of(shard).load(Ordering::Relaxed)).sum::<u64>();
     let mut registry = Registry::default();
     let gauges: [(&str, &str, Of); 5] = [
-        ("replicas", "Replicas here", |g| &g.replicas),
-        ("leaders", "Replicas here that lead", |g| &g.leaders),
-        ("under_min_isr", "Partitions led here under min ISR", |g| &g.under_min_isr),
-        ("isr_changes_pending", "Partitions led here with a pending ISR change", |g| {
+        ("replicas", "Replicas on this broker", |g| &g.replicas),
+        ("leaders", "Partitions that this broker leads", |g| &g.leaders),
+        ("under_min_isr", "Partitions that this broker leads whose ISR is below min ISR", |g| &g.under_min_isr),
+        ("isr_changes_pending", "Partitions that this broker leads with a pending ISR change", |g| {
             &g.isr_pending
         }),
-        ("hwm_stalled", "Partitions led here whose records wait for min ISR", |g| &g.stalled),
+        ("hwm_stalled", "Partitions that this broker leads whose high watermark is stalled by min ISR", |g| &g.stalled),
     ];
     for (name, help, of) in gauges {
         let gauge = ConstGauge::new(i64::try_from(sum(of)).unwrap_or(i64::MAX));
         registry.register(format!("ackmark_broker_{name}"), help, gauge);
     }
     let counters: [(&str, &str, Of); 3] = [
-        ("isr_expands", "Committed ISR expansions proposed here", |g| &g.isr_expands),
-        ("isr_shrinks", "Committed ISR shrinks proposed here", |g| &g.isr_shrinks),
+        ("isr_expands", "Committed ISR expansions that this broker proposed", |g| &g.isr_expands),
+        ("isr_shrinks", "Committed ISR shrinks that this broker proposed", |g| &g.isr_shrinks),
         ("isr_failed_updates", "ISR proposals that failed", |g| &g.isr_failed_updates),
     ];
     for (name, help, of) in counters {
@@ -154,18 +154,20 @@ fn render(shards: &[Arc<Gauges>], exchanged: &Exchanged) -> Result<String, fmt::
     }
     registry.register_with_unit(
         "ackmark_broker_hwm_stall",
-        "Time that led partitions' records waited for min ISR, added over partitions",
+        "Time for which min ISR stalled the high watermark, summed over the partitions that this \
+         broker leads",
         Unit::Seconds,
         ConstCounter::new(sum(|g| &g.stall_us) as f64 / 1e6),
     );
     registry.register(
         "ackmark_broker_damaged_slices",
-        "Slices of stored objects read here that were not what the leader stored",
+        "Slices that this broker read from the object store and that differed from what the \
+         leader stored",
         ConstCounter::new(exchanged.damaged_slices()),
     );
     registry.register_with_unit(
         "ackmark_broker_network",
-        "Frames exchanged with other processes",
+        "Size of the frames exchanged with other processes",
         Unit::Bytes,
         exchanged.family(),
     );

@@ -33,7 +33,7 @@ use uuid::Uuid;
 use self::disk_monitor::DiskMonitor;
 use self::events::{EventSink, EventWriter};
 use self::fault_control::Switches;
-use self::gauges::{Exchanged, Gauges, Publisher};
+use self::gauges::{ZoneTraffic, Gauges, Publisher};
 use self::heartbeats::HeartbeatRepeater;
 use self::mailbox::Mailbox;
 use self::process::Process;
@@ -80,7 +80,7 @@ pub enum BrokerError {
     #[error(transparent)]
     NotOwned(#[from] DataDirectoryError),
     /// The listen address cannot be bound.
-    #[error("listen on {address}: {source}")]
+    #[error("cannot listen on {address}: {source}")]
     Listen {
         /// The configured address.
         address: SocketAddr,
@@ -154,7 +154,7 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
     }
     let gauges: Vec<Arc<Gauges>> = (0..config.shards).map(|_| Arc::default()).collect();
     let traffic: Arc<Traffic> = Arc::default();
-    let exchanged = Exchanged { zone: config.rack.clone(), traffic: traffic.clone() };
+    let exchanged = ZoneTraffic { zone: config.rack.clone(), traffic: traffic.clone() };
     let metrics = config
         .metrics_listen
         .map(|address| gauges::serve(address, gauges.clone(), exchanged.clone()));

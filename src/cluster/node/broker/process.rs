@@ -333,8 +333,8 @@ impl ShardEnv for Process {
     fn refused(&mut self, most: u64) {
         if !std::mem::replace(&mut self.has_refused, true) {
             warn(format_args!(
-                "refuses connections: {most} are open already, and the limit on open files \
-                 (`ulimit -n` or LimitNOFILE) leaves no more beside the replicas'"
+                "refusing connections: {most} are open already, and the limit on open files \
+                 (`ulimit -n` or LimitNOFILE) allows no more beside the replicas' files"
             ));
         }
     }

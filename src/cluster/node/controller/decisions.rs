@@ -15,8 +15,8 @@ pub(super) fn lines(metadata: &ClusterMetadata, records: &[Record]) -> Vec<Strin
     let (mut lines, mut leader_changes) = (Vec::new(), 0);
     for record in records {
         match record {
-            Record::RegisterBroker(it) => {
-                lines.push(format!("broker {} registered with epoch {}", it.broker, it.epoch));
+            Record::RegisterBroker(record) => {
+                lines.push(format!("broker {} registered with epoch {}", record.broker, record.epoch));
             }
             Record::BrokerRegistrationChange(change) => {
                 let state = match change.fenced {
@@ -74,7 +74,7 @@ pub(super) fn warnings(controller: &Controller, records: &[Record]) -> Vec<Strin
         let others = if count > 1 { format!(" and {} more", count - 1) } else { String::new() };
         Some(format!("{topic}-{}{others}: unclean election, records may be lost", id.partition))
     });
-    resources.iter().filter_map(|it| strategy_warning(controller, it)).chain(elections).collect()
+    resources.iter().filter_map(|resource| strategy_warning(controller, resource)).chain(elections).collect()
 }
 
 fn strategy_warning(controller: &Controller, resource: &ConfigResource) -> Option<String> {

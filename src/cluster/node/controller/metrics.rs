@@ -154,14 +154,14 @@ impl Metrics {
             ("active_controller", "Whether this voter is the active controller", active),
             ("event_queue_length", "Requests waiting for the controller", now.queue_length as i64),
             ("metadata_leader_epoch", "Term of the metadata log's leader", i64::from(now.term)),
-            ("metadata_log_end_offset", "End of this voter's metadata log", now.log_end),
-            ("metadata_committed_offset", "End of what this voter has applied", now.committed),
+            ("metadata_log_end_offset", "End offset of this voter's metadata log", now.log_end),
+            ("metadata_committed_offset", "Offset up to which this voter has applied the metadata log", now.committed),
         ] {
             registry.register(format!("ackmark_controller_{name}"), help, ConstGauge::new(value));
         }
         for (name, help, value) in [
-            ("isr_shrinks", "Committed changes to a smaller ISR", &self.isr_shrinks),
-            ("isr_expands", "Committed changes to a larger ISR", &self.isr_expands),
+            ("isr_shrinks", "Committed ISR shrinks", &self.isr_shrinks),
+            ("isr_expands", "Committed ISR expansions", &self.isr_expands),
         ] {
             let counter = ConstCounter::new(value.get());
             registry.register(format!("ackmark_controller_{name}"), help, counter);

@@ -73,7 +73,7 @@ pub enum ControllerError {
         source: io::Error,
     },
     /// The address cannot be listened on.
-    #[error("listen on {address}: {source}")]
+    #[error("cannot listen on {address}: {source}")]
     Listen {
         /// The configured address.
         address: SocketAddr,

@@ -144,7 +144,7 @@ impl FullFetches {
 
     /// Ends the wait of a closed connection's requests.
     pub(super) fn abandon(&mut self, shard: &mut Shard, connection: ConnectionId) {
-        let own = self.pending.iter_mut().filter(|(_, it)| it.request.connection == connection);
+        let own = self.pending.iter_mut().filter(|(_, full)| full.request.connection == connection);
         let mut own: Vec<_> = own.collect();
         own.sort_unstable_by_key(|(ticket, _)| **ticket);
         own.into_iter().for_each(|(&ticket, full)| full.finish(shard, ticket));

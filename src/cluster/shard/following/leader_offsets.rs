@@ -34,10 +34,10 @@ pub(super) struct OffsetLookup {
 pub(super) fn wanted<L: Log>(replicas: &mut Replicas<L>, leader: BrokerId) -> Option<OffsetLookup> {
     let slot = loop {
         let slot = replicas.followed.of(leader).asking.pop()?;
-        let take_request = |it: &mut Replica<L>| {
+        let take_request = |replica: &mut Replica<L>| {
             // A stale entry in an earlier leader's list must not consume the request that is meant
             // for the current leader.
-            it.machine.leader() == Some(leader) && std::mem::take(&mut it.wants_leader_offsets)
+            replica.machine.leader() == Some(leader) && std::mem::take(&mut replica.wants_leader_offsets)
         };
         if replicas.get_mut(slot).is_some_and(take_request) {
             break slot;

@@ -86,7 +86,7 @@ impl Following {
     /// The leader at the other end of a connection.
     pub(super) fn leader_of(&self, connection: ConnectionId) -> Option<BrokerId> {
         let mut fetchers = self.by_leader.iter();
-        fetchers.find(|(_, it)| it.connection() == Some(connection)).map(|(leader, _)| *leader)
+        fetchers.find(|(_, fetcher)| fetcher.connection() == Some(connection)).map(|(leader, _)| *leader)
     }
 
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
@@ -197,7 +197,7 @@ impl Fetcher {
             return None;
         }
         let is_looking_up = !replicas.followed.of(leader).asking.is_empty()
-            || self.in_flight.iter().any(|it| matches!(it, InFlight::ListOffsets(_)));
+            || self.in_flight.iter().any(|request| matches!(request, InFlight::ListOffsets(_)));
         let config = &cx.shard.config;
         // Stop fetching ahead while too many bytes are not yet durable, so that a disk slower than
         // the leader's cannot fill the memory. This is checked again after each completed write.
@@ -237,7 +237,7 @@ impl Fetcher {
         let limits = FetchLimits::ACKNOWLEDGEMENT;
         while let Some(slot) = replicas.followed.of(leader).acknowledging.pop() {
             if let Some(replica) = replicas.get_mut(slot)
-                && let Some(fetch) = replica.next_acknowledgement.take_if(|it| it.leader == leader)
+                && let Some(fetch) = replica.next_acknowledgement.take_if(|fetch| fetch.leader == leader)
                 && matches!(self.link, Link::Up(_))
             {
                 self.writer.add(cx.shard, replica, &fetch, &limits);

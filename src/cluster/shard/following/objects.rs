@@ -54,7 +54,7 @@ impl ObjectReads {
     /// Plans one GET per object. Each GET takes its number by incrementing `next_number`.
     pub(super) fn of(answered: Vec<FetchedPartition>, next_number: &mut u64) -> ObjectReads {
         let mut objects: BTreeMap<_, Read> = BTreeMap::new();
-        for location in answered.iter().flat_map(|it| &it.answer.objects) {
+        for location in answered.iter().flat_map(|partition| &partition.answer.objects) {
             let slice = range(location);
             let read = objects.entry(name(location)).or_insert_with(|| {
                 *next_number += 1;

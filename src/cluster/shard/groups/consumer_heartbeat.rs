@@ -37,9 +37,9 @@ pub(in crate::cluster::shard) fn reconcile(
     };
     // Partitions of deleted topics are not owned any more.
     let owned = request.topic_partitions.as_ref().map(|owned| {
-        let known = owned.iter().filter_map(|it| {
-            let topic = shard.metadata.topic(TopicId(it.topic_id.into_bytes()))?;
-            Some(named(&topic.name, &it.partitions))
+        let known = owned.iter().filter_map(|claimed| {
+            let topic = shard.metadata.topic(TopicId(claimed.topic_id.into_bytes()))?;
+            Some(named(&topic.name, &claimed.partitions))
         });
         known.flatten().collect()
     });

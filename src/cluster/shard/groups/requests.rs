@@ -136,7 +136,7 @@ pub(in crate::cluster::shard) fn join(
         session_timeout: millis(request.session_timeout_ms),
         rebalance_timeout: millis(rebalance_timeout_ms),
         protocol_type: request.protocol_type.to_string(),
-        protocols: protocols.map(|it| (it.name.to_string(), it.metadata)).collect(),
+        protocols: protocols.map(|protocol| (protocol.name.to_string(), protocol.metadata)).collect(),
         returns_with_id: version >= RETURNS_WITH_ID_FROM,
         may_skip_assignment: version >= SKIPS_ASSIGNMENT_FROM,
     });
@@ -156,7 +156,7 @@ pub(in crate::cluster::shard) fn sync(
         protocol_type: request.protocol_type.map(text),
         protocol: request.protocol_name.map(text),
         assignments: assignments
-            .map(|it| (MemberId(it.member_id.as_str().into()), it.assignment))
+            .map(|assigned| (MemberId(assigned.member_id.as_str().into()), assigned.assignment))
             .collect(),
     });
     split(shard, version, Response::SyncGroup(Default::default()), [(request.group_id, sync)])
@@ -180,7 +180,7 @@ pub(in crate::cluster::shard) fn leave(
     let several = request.members.iter();
     let leaving = match version < SEVERAL_LEAVE_FROM {
         true => vec![identity(&request.member_id, None)],
-        false => several.map(|it| identity(&it.member_id, it.group_instance_id.as_ref())).collect(),
+        false => several.map(|member| identity(&member.member_id, member.group_instance_id.as_ref())).collect(),
     };
     let response = Response::LeaveGroup(Default::default());
     split(shard, version, response, [(request.group_id, Request::Leave(leaving))])
@@ -231,7 +231,7 @@ pub(in crate::cluster::shard) fn fetch(
 ) -> SplitRequest {
     if version < SEVERAL_FETCH_FROM {
         let topics: Option<Vec<GroupPartition>> = request.topics.map(|topics| {
-            let named = topics.iter().flat_map(|it| named(&it.name, &it.partition_indexes));
+            let named = topics.iter().flat_map(|topic| named(&topic.name, &topic.partition_indexes));
             named.collect()
         });
         let response =
@@ -240,7 +240,7 @@ pub(in crate::cluster::shard) fn fetch(
     }
     let requests = request.groups.iter().map(|group| {
         let topics = group.topics.as_ref().map(|topics| {
-            let named = topics.iter().flat_map(|it| named(&it.name, &it.partition_indexes));
+            let named = topics.iter().flat_map(|topic| named(&topic.name, &topic.partition_indexes));
             named.collect()
         });
         let is_member = group.member_id.is_some() || group.member_epoch >= 0;
@@ -261,7 +261,7 @@ pub(in crate::cluster::shard) fn delete_offsets(
     request: OffsetDeleteRequest,
 ) -> SplitRequest {
     let partitions = request.topics.iter().flat_map(|topic| {
-        topic.partitions.iter().map(|it| partition_named(&topic.name, it.partition_index))
+        topic.partitions.iter().map(|partition| partition_named(&topic.name, partition.partition_index))
     });
     let delete = Request::DeleteOffsets(partitions.collect());
     let details =

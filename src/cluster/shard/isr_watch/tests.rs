@@ -270,7 +270,7 @@ fn a_refused_proposal_that_is_made_again_is_a_change_of_its_own() {
     let mut scene = Scene::new(&[1]);
     scene.fetch(20, 0);
     let Some(Output::ProposeIsr(proposal)) =
-        scene.out.iter().find(|it| matches!(it, Output::ProposeIsr(_))).cloned()
+        scene.out.iter().find(|output| matches!(output, Output::ProposeIsr(_))).cloned()
     else {
         panic!("{:?}", scene.out);
     };
@@ -322,5 +322,5 @@ fn a_gate_that_held_no_record_is_not_charged_with_the_next_wait() {
     scene.fetch(50, 1);
     let told = scene.told();
     assert_eq!(scene.machine.high_watermark(), Offset(1));
-    assert!(!told.iter().any(|it| matches!(it, IsrEventKind::Stall { .. })), "{told:?}");
+    assert!(!told.iter().any(|event| matches!(event, IsrEventKind::Stall { .. })), "{told:?}");
 }

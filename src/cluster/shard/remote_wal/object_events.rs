@@ -105,7 +105,7 @@ impl ObjectEvents {
             let age_ms = i64::try_from(now.since(stored.since).as_millis()).unwrap_or(i64::MAX);
             let first_append_ms = event_ms.saturating_sub(age_ms);
             let added = added(cx.shard, (broker, epoch), stored);
-            events.extend(added.map(|it| Event::Add(Added { event_ms, first_append_ms, ..it })));
+            events.extend(added.map(|object| Event::Add(Added { event_ms, first_append_ms, ..object })));
         }
         events.extend(notices(&self.notices, broker, event_ms));
         if events.is_empty() {
@@ -156,12 +156,12 @@ impl ObjectEvents {
         is_committed: bool,
         uploads: &mut Uploads<Bytes, Location>,
     ) {
-        if is_committed && self.in_flight.as_ref().is_some_and(|it| !it.left.is_empty()) {
+        if is_committed && self.in_flight.as_ref().is_some_and(|announcement| !announcement.left.is_empty()) {
             return self.append(cx, uploads);
         }
         let (in_flight, now) = (self.in_flight.take(), cx.io.now());
         match is_committed {
-            true => drop(self.notices.drain(..in_flight.map_or(0, |it| it.notices))),
+            true => drop(self.notices.drain(..in_flight.map_or(0, |announcement| announcement.notices))),
             false => self.retry_at = Some(now.plus(RETRY_PAUSE)),
         }
         uploads.told(now, is_committed);
@@ -233,9 +233,9 @@ fn notices(notices: &[Notice], broker: BrokerId, event_ms: i64) -> Vec<Event> {
     let (mut voided, mut released, mut tiered) = (Vec::new(), Vec::new(), Vec::new());
     for notice in notices {
         match notice {
-            Notice::Voided(it) => voided.push(*it),
-            Notice::Released(it) => released.push(*it),
-            Notice::Tiered(it) => tiered.push(it.clone()),
+            Notice::Voided(range) => voided.push(*range),
+            Notice::Released(range) => released.push(*range),
+            Notice::Tiered(range) => tiered.push(range.clone()),
         }
     }
     let origin = (broker, event_ms);
@@ -248,7 +248,7 @@ fn notices(notices: &[Notice], broker: BrokerId, event_ms: i64) -> Vec<Event> {
 fn led(shard: &Shard) -> Option<TopicPartition> {
     let topic = shard.metadata.topic(shard.metadata.topic_id(METADATA_TOPIC)?)?;
     let own = Some(shard.config.node_id);
-    let (partition, _) = topic.partitions.iter().find(|(_, it)| it.leader == own)?;
+    let (partition, _) = topic.partitions.iter().find(|(_, known)| known.leader == own)?;
     Some(TopicPartition { topic: topic.id, partition: *partition })
 }
 
@@ -264,7 +264,7 @@ fn acquire_partition<P: ShardEnv>(cx: &mut Context<'_, P>) {
         None => (CREATE_TOPICS_VERSION, Request::CreateTopics(creation(cx.shard))),
         Some(topic) => {
             let mut partitions = topic.partitions.iter();
-            match partitions.find(|(_, it)| it.replicas.first() == Some(&own)) {
+            match partitions.find(|(_, known)| known.replicas.first() == Some(&own)) {
                 Some((&partition, _)) => {
                     let topic = ElectLeadersTopic {
                         name: StrBytes::from_static_str(METADATA_TOPIC),

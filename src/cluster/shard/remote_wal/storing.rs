@@ -84,7 +84,7 @@ impl<L: Log> RemoteWal<L> {
         }
         let located = match found {
             Found::Stored(locations, end) => {
-                let theirs = |it: &Location| Location { end_offset: end, ..it.clone() };
+                let theirs = |location: &Location| Location { end_offset: end, ..location.clone() };
                 Located::Objects(locations.into_iter().map(theirs).collect(), end)
             }
             Found::Never => Located::Records,

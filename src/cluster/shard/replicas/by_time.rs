@@ -56,13 +56,13 @@ impl Search {
                 self.low = header.end_offset();
             }
             Moment::Since(time) => {
-                match timestamps(batch, &header, self.low).find(|it| it.1 >= time) {
+                match timestamps(batch, &header, self.low).find(|record| record.1 >= time) {
                     Some(found) => (self.high, self.found) = (header.base_offset, Some(found)),
                     None => self.low = header.end_offset(),
                 }
             }
             Moment::Newest => {
-                self.found = timestamps(batch, &header, self.low).min_by_key(|it| Reverse(it.1));
+                self.found = timestamps(batch, &header, self.low).min_by_key(|record| Reverse(record.1));
                 self.high = self.low;
             }
         }
@@ -161,7 +161,7 @@ fn run_search<L: Log, P: ShardEnv<Log = L>>(
             Some(LogRead::Done(_)) => break,
         }
     }
-    let epochs = replicas.get(search.slot).map(|it| it.machine.leader_epochs());
+    let epochs = replicas.get(search.slot).map(|replica| replica.machine.leader_epochs());
     let found = match search.found {
         Some((offset, timestamp_ms)) => {
             let leader_epoch = epochs.and_then(|epochs| epochs.of_last_record(offset.plus(1)));

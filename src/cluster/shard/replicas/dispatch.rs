@@ -90,7 +90,7 @@ impl<L: Log> Replicas<L> {
                 PartitionResponse::LogInfo(info)
             }
             PartitionRequest::StoredBytes(id) => {
-                PartitionResponse::StoredBytes(self.find(id).map(|it| it.log.stored_bytes()))
+                PartitionResponse::StoredBytes(self.find(id).map(|replica| replica.log.stored_bytes()))
             }
             PartitionRequest::Group(..) | PartitionRequest::Groups(_) => {
                 return cx.shard.fail_invariant("a group request reached a replica");

@@ -20,7 +20,7 @@ mod writing;
 use std::time::Duration;
 
 use self::followed::Followed;
-use self::overview::{Overview, Share};
+use self::overview::{Contribution, Overview};
 pub(super) use self::reading::Located;
 use self::retention::Retention;
 pub(super) use self::serving::Priority;
@@ -72,10 +72,10 @@ pub(super) struct Replica<L> {
     /// log start offset.
     sends_offsets_at: Option<MonotonicTime>,
     retention: Retention,
-    share: Share,
+    contribution: Contribution,
     is_dirty: bool,
     /// Whether the replica has been deleted and is kept only until its writes in flight complete.
-    is_doomed: bool,
+    is_deleted: bool,
 }
 
 impl<L> Replica<L> {
@@ -102,9 +102,9 @@ impl<L> Replica<L> {
             next_operation: 0,
             sends_offsets_at: None,
             retention: Retention::default(),
-            share: Share::default(),
+            contribution: Contribution::default(),
             is_dirty: false,
-            is_doomed: false,
+            is_deleted: false,
         }
     }
 
@@ -158,11 +158,11 @@ impl<L: Log> Replicas<L> {
     }
 
     pub(super) fn get(&self, slot: Slot) -> Option<&Replica<L>> {
-        self.slots.get(slot).filter(|replica| !replica.is_doomed)
+        self.slots.get(slot).filter(|replica| !replica.is_deleted)
     }
 
     pub(super) fn get_mut(&mut self, slot: Slot) -> Option<&mut Replica<L>> {
-        self.slots.get_mut(slot).filter(|replica| !replica.is_doomed)
+        self.slots.get_mut(slot).filter(|replica| !replica.is_deleted)
     }
 
     pub(super) fn slots(&self) -> Vec<Slot> {
@@ -184,12 +184,12 @@ impl<L: Log> Replicas<L> {
 
     /// The replicas that are not deleted.
     pub(super) fn live(&self) -> impl Iterator<Item = &Replica<L>> {
-        self.slots.values().filter(|replica| !replica.is_doomed)
+        self.slots.values().filter(|replica| !replica.is_deleted)
     }
 
     /// The logs of the replicas that are not deleted.
     pub(super) fn into_logs(self) -> impl Iterator<Item = (TopicPartition, L)> {
-        let live = self.slots.into_values().filter(|replica| !replica.is_doomed);
+        let live = self.slots.into_values().filter(|replica| !replica.is_deleted);
         live.map(|replica| (replica.id, replica.log))
     }
 
@@ -232,7 +232,7 @@ impl<L: Log> Replicas<L> {
     }
 
     fn follow(&mut self, slot: Slot, leader: Option<BrokerId>) {
-        let Some(replica) = self.slots.get_mut(slot).filter(|it| it.follows != leader) else {
+        let Some(replica) = self.slots.get_mut(slot).filter(|replica| replica.follows != leader) else {
             return;
         };
         let before = std::mem::replace(&mut replica.follows, leader);

@@ -13,7 +13,7 @@ use crate::kafka::types::MonotonicTime;
 /// The number of replicas that may fail to free memory before eviction gives up until the next
 /// batch of events. A replica fails if its batches are still waiting for the disk or if it holds
 /// almost no memory.
-const REFUSALS_MAX: usize = 4;
+const FAILED_EVICTIONS_MAX: usize = 4;
 
 /// The totals and timers of all of a shard's replicas.
 #[derive(Default)]
@@ -35,7 +35,7 @@ pub(in crate::cluster::shard) struct Overview {
 
 /// One replica's contribution to the totals, and which of the overview's lists the replica is in.
 #[derive(Default)]
-pub(super) struct Share {
+pub(super) struct Contribution {
     undurable_bytes: usize,
     memory_bytes: usize,
     tally: Tally,
@@ -48,9 +48,9 @@ impl Overview {
     /// Notes that a replica may have changed.
     pub(super) fn touch<L: Log>(&mut self, slot: Slot, replica: &mut Replica<L>) {
         let undurable_bytes = replica.log.undurable_bytes();
-        let before = std::mem::replace(&mut replica.share.undurable_bytes, undurable_bytes);
+        let before = std::mem::replace(&mut replica.contribution.undurable_bytes, undurable_bytes);
         self.undurable_bytes = self.undurable_bytes - before + undurable_bytes;
-        if !std::mem::replace(&mut replica.share.is_stale, true) {
+        if !std::mem::replace(&mut replica.contribution.is_stale, true) {
             self.stale.push(slot);
         }
     }
@@ -64,9 +64,9 @@ impl Overview {
         while let Some(slot) = self.stale.pop() {
             let Some(replica) = replicas.get_mut(slot) else { continue };
             self.update_memory(slot, replica);
-            let share = &mut replica.share;
-            share.is_stale = false;
-            if !std::mem::replace(&mut share.is_untallied, true) {
+            let contribution = &mut replica.contribution;
+            contribution.is_stale = false;
+            if !std::mem::replace(&mut contribution.is_untallied, true) {
                 self.untallied.push(slot);
             }
             let deadline = MonotonicTime::earliest([
@@ -75,26 +75,26 @@ impl Overview {
                 replica.sends_offsets_at,
                 replica.retention.deadline(),
             ]);
-            if let Some(deadline) = deadline.filter(|_| !replica.is_doomed) {
+            if let Some(deadline) = deadline.filter(|_| !replica.is_deleted) {
                 self.timers.set(slot, deadline);
             }
         }
     }
 
     fn update_memory<L: Log>(&mut self, slot: Slot, replica: &mut Replica<L>) {
-        let (share, memory_bytes) = (&mut replica.share, replica.log.memory_bytes());
-        let before = std::mem::replace(&mut share.memory_bytes, memory_bytes);
+        let (contribution, memory_bytes) = (&mut replica.contribution, replica.log.memory_bytes());
+        let before = std::mem::replace(&mut contribution.memory_bytes, memory_bytes);
         self.memory_bytes = self.memory_bytes - before + memory_bytes;
-        if memory_bytes > 0 && !std::mem::replace(&mut share.is_evictable, true) {
+        if memory_bytes > 0 && !std::mem::replace(&mut contribution.is_evictable, true) {
             self.evictable.push_back(slot);
         }
     }
 
     /// Subtracts a deleted replica.
     pub(super) fn remove<L>(&mut self, slot: Slot, replica: &Replica<L>) {
-        self.undurable_bytes -= replica.share.undurable_bytes;
-        self.memory_bytes -= replica.share.memory_bytes;
-        self.tally -= replica.share.tally.gauges();
+        self.undurable_bytes -= replica.contribution.undurable_bytes;
+        self.memory_bytes -= replica.contribution.memory_bytes;
+        self.tally -= replica.contribution.tally.gauges();
         self.timers.cancel(slot);
     }
 
@@ -103,12 +103,12 @@ impl Overview {
         for slot in self.untallied.drain(..) {
             // A deleted replica keeps its last contribution until its writes have completed and it
             // is removed.
-            let replica = replicas.get_mut(slot).filter(|replica| !replica.is_doomed);
+            let replica = replicas.get_mut(slot).filter(|replica| !replica.is_deleted);
             let Some(replica) = replica else { continue };
             let now = Tally::of(&replica.machine);
             self.tally += now;
-            self.tally -= std::mem::replace(&mut replica.share.tally, now);
-            replica.share.is_untallied = false;
+            self.tally -= std::mem::replace(&mut replica.contribution.tally, now);
+            replica.contribution.is_untallied = false;
         }
         self.tally
     }
@@ -121,14 +121,14 @@ impl Overview {
         bytes_max: usize,
     ) {
         self.refresh(replicas);
-        let mut refusals = 0;
+        let mut failed_evictions = 0;
         while self.memory_bytes > bytes_max
-            && refusals < REFUSALS_MAX
+            && failed_evictions < FAILED_EVICTIONS_MAX
             && let Some(slot) = self.evictable.pop_front()
         {
             let Some(replica) = replicas.get_mut(slot) else { continue };
-            replica.share.is_evictable = false;
-            refusals += usize::from(!replica.log.forget_oldest());
+            replica.contribution.is_evictable = false;
+            failed_evictions += usize::from(!replica.log.forget_oldest());
             self.update_memory(slot, replica);
             self.touch(slot, replica);
         }

@@ -45,7 +45,7 @@ struct Deletion {
 
 impl Retention {
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
-        self.deletions.iter().map(|it| it.deadline).chain(self.schedule.deadline()).min()
+        self.deletions.iter().map(|deletion| deletion.deadline).chain(self.schedule.deadline()).min()
     }
 
     /// Returns the size in bytes of the largest batch that a producer may append: the lower of the
@@ -92,11 +92,11 @@ impl<L: Log> Replica<L> {
     /// The segments that have records above the log start.
     fn segments(&self) -> Vec<Segment> {
         let (all, start) = (self.log.segments(), self.machine.log_start_offset());
-        let kept = all.iter().filter(|it| it.end_offset > it.base_offset.max(start));
-        kept.map(|it| Segment {
-            end_offset: it.end_offset,
-            bytes: it.bytes,
-            largest_timestamp_ms: it.largest_timestamp_ms,
+        let kept = all.iter().filter(|segment| segment.end_offset > segment.base_offset.max(start));
+        kept.map(|segment| Segment {
+            end_offset: segment.end_offset,
+            bytes: segment.bytes,
+            largest_timestamp_ms: segment.largest_timestamp_ms,
         })
         .collect()
     }

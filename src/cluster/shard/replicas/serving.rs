@@ -140,7 +140,7 @@ impl<L: Log> Replicas<L> {
         request: RequestId,
     ) -> bool {
         let read = self.serving.active.get(&request).filter(|_| self.get(slot).is_some());
-        let Some((fetch, deadline)) = read.map(|it| (it.fetch.fetch, it.fetch.deadline)) else {
+        let Some((fetch, deadline)) = read.map(|read| (read.fetch.fetch, read.fetch.deadline)) else {
             self.finish_fetch(cx, request.into());
             return false;
         };
@@ -161,7 +161,7 @@ impl<L: Log> Replicas<L> {
     ) {
         let request = RequestId::from(part);
         let read = self.serving.active.get(&request);
-        let Some(read) = read.filter(|it| !it.waits_for_disk && it.deferred.is_none()) else {
+        let Some(read) = read.filter(|read| !read.waits_for_disk && read.deferred.is_none()) else {
             return;
         };
         let offset = read.fetch.fetch.offset;
@@ -203,7 +203,7 @@ impl<L: Log> Replicas<L> {
             // after the blocking write.
             return self.locate_and_serve(cx, slot, request, answer);
         }
-        let is_awaited = || self.slots.get(slot).is_some_and(|it| it.machine.awaits_followers());
+        let is_awaited = || self.slots.get(slot).is_some_and(|replica| replica.machine.awaits_followers());
         let priority = match overtakes_write || is_follower && is_awaited() {
             true => Priority::BeforeWrites,
             false => Priority::AfterWrites,

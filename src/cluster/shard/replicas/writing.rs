@@ -126,9 +126,9 @@ impl<L: Log> Replicas<L> {
         let Some(slot) = self.slots.at(index) else { return };
         let Some(replica) = self.slots.get_mut(slot) else { return };
         let written = replica.log.written(operation, result);
-        let is_doomed = replica.is_doomed;
+        let is_deleted = replica.is_deleted;
         self.overview.touch(slot, replica);
-        if is_doomed {
+        if is_deleted {
             return self.remove_if_idle(cx, slot);
         }
         if let Some(Some(offset)) = check(cx.shard, written) {
@@ -195,7 +195,7 @@ impl<L: Log> Replicas<L> {
         let Some(slot) = self.by_partition.remove(&id) else { return };
         self.follow(slot, None);
         if let Some(replica) = self.slots.get_mut(slot) {
-            replica.is_doomed = true;
+            replica.is_deleted = true;
             check(cx.shard, cx.env.begin_delete(id, &mut replica.log, cx.io));
             replica.isr_watch.end(cx.env.events());
         }

@@ -54,8 +54,9 @@ impl<L: Log> Replica<L> {
         }
         if cx.shard.damaged.found(self.id) {
             cx.env.log(format_args!(
-                "{}: damaged: {error}; a replica with all records leads if there is one, and this log \
-                 is rebuilt once min.insync.replicas others, at least 2, are in sync",
+                "{}: damaged: {error}; leadership moves to a replica with all records if there \
+                 is one, and this log is rebuilt once min.insync.replicas other replicas (at \
+                 least 2) are in sync",
                 self.log.name()
             ));
         }

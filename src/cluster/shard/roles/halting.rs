@@ -49,7 +49,7 @@ pub(super) fn halt_if_ahead<P: ShardEnv>(
     log: &P::Log,
 ) {
     if let Some(&(written, _)) = log.contents().epochs.last()
-        && cx.shard.metadata.partition(id).is_some_and(|it| written > it.leader_epoch)
+        && cx.shard.metadata.partition(id).is_some_and(|partition| written > partition.leader_epoch)
         && may_take_roles(&cx.shard.metadata, cx.shard.config.node_id, cx.shard.epoch)
     {
         halt_outdated(cx, format_args!("leader epoch {written} in {} shows that", log.name()));

@@ -22,7 +22,7 @@ fn one_response_takes_all_appends_of_a_batch_to_a_follower() {
     let responses = leader.answers(REPLICA);
     let [response] = &responses[..] else { panic!("{responses:?}") };
     let partitions = response.topics[0].partitions.iter();
-    let batches = partitions.map(|it| record::batches(&it.records[0]).count());
+    let batches = partitions.map(|partition| record::batches(&partition.records[0]).count());
     assert_eq!(batches.collect::<Vec<_>>(), [3, 1]);
 }
 

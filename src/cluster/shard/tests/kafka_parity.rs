@@ -73,7 +73,7 @@ fn only_the_first_batch_may_exceed_the_limits() {
     commit(leader, 0, 1);
     commit(leader, 1, 1);
     let mut fetch = request(CONSUMER, NO_SESSION, &[(0, 0), (1, 0)]);
-    fetch.topics[0].partitions.iter_mut().for_each(|it| it.partition_max_bytes = 1);
+    fetch.topics[0].partitions.iter_mut().for_each(|partition| partition.partition_max_bytes = 1);
     assert_eq!(batches(&leader.fetch(CONSUMER, &fetch)), [(0, 0)]);
 }
 
@@ -173,7 +173,7 @@ fn api_versions_lists_features() {
     else {
         panic!()
     };
-    assert!(response.supported_features.iter().any(|it| it.name.as_str() == ELR_FEATURE));
+    assert!(response.supported_features.iter().any(|feature| feature.name.as_str() == ELR_FEATURE));
 }
 
 #[test]

@@ -79,7 +79,7 @@ impl Io for Frames {
         if self.not_reading != Some(connection) {
             return 0;
         }
-        self.sent.iter().filter(|(to, _)| *to == connection).map(|(_, it)| 4 + it.len()).sum()
+        self.sent.iter().filter(|(to, _)| *to == connection).map(|(_, frame)| 4 + frame.len()).sum()
     }
     fn pause_reading(&mut self, _: ConnectionId, _: bool) {}
     fn close(&mut self, connection: ConnectionId) {
@@ -500,10 +500,10 @@ fn request(
 fn told(answer: &FetchResponse) -> Vec<(i32, i64, bool)> {
     assert_eq!(answer.error, ErrorCode::None);
     let partitions = answer.topics.iter().flat_map(|topic| &topic.partitions);
-    let told = partitions.map(|it| {
-        assert_eq!(it.error, ErrorCode::None);
-        let high_watermark = it.high_watermark.map_or(-1, |offset| offset.0);
-        (it.partition.0, high_watermark, !it.records.is_empty())
+    let told = partitions.map(|partition| {
+        assert_eq!(partition.error, ErrorCode::None);
+        let high_watermark = partition.high_watermark.map_or(-1, |offset| offset.0);
+        (partition.partition.0, high_watermark, !partition.records.is_empty())
     });
     told.collect()
 }
@@ -704,7 +704,7 @@ fn a_fetch_just_ahead_of_its_topic_s_metadata_gets_unknown_topic_id() {
     leader.host.on_message(&mut leader.io, Message::Metadata(Arc::new(records)));
     leader.wait(WAIT);
     let answers = leader.answers(REPLICA);
-    let topic = answers[0].topics.iter().find(|it| it.topic.id == new.topic).expect("the topic");
+    let topic = answers[0].topics.iter().find(|topic| topic.topic.id == new.topic).expect("the topic");
     assert_eq!(topic.partitions[0].error, ErrorCode::UnknownTopicId);
 }
 

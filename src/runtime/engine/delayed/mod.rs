@@ -165,7 +165,7 @@ impl Network {
             let (hold, mut event) = path.inbound.pop_front()?;
             path.link.arrive(hold, now);
             let is_closed =
-                |id: &ConnectionId| self.connections.get(id).is_none_or(|it| it.is_closed);
+                |id: &ConnectionId| self.connections.get(id).is_none_or(|known| known.is_closed);
             match &mut event {
                 Event::Frame { connection, .. } | Event::Connected { connection }
                     if is_closed(connection) =>
@@ -274,7 +274,7 @@ impl Io for DelayedIo<'_> {
     }
 
     fn unsent_bytes(&self, connection: ConnectionId) -> usize {
-        let outbound = self.network.connections.get(&connection).map_or(0, |it| it.outbound_bytes);
+        let outbound = self.network.connections.get(&connection).map_or(0, |known| known.outbound_bytes);
         outbound.saturating_sub(WINDOW_BYTES) + self.io.unsent_bytes(connection)
     }
 

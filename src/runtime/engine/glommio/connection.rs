@@ -119,8 +119,8 @@ impl Connection {
     }
 
     /// Returns whether a TLS handshake is in progress.
-    fn is_greeting(&self) -> bool {
-        self.tls.borrow().as_ref().is_some_and(|session| session.is_greeting())
+    fn is_handshaking(&self) -> bool {
+        self.tls.borrow().as_ref().is_some_and(|session| session.is_handshaking())
     }
 
     pub(super) fn limit_send_buffer(&self, bytes: usize) -> io::Result<()> {
@@ -172,7 +172,7 @@ impl Connection {
         let buffered = stream.buffered_with(Preallocated::new(READ_BYTES_MAX));
         *self.stream.borrow_mut() = Some(buffered);
         self.socket.get_or_init(|| socket);
-        if !self.is_greeting() {
+        if !self.is_handshaking() {
             shard.push(event);
         }
         shard.spawn(read(Rc::clone(shard), Rc::clone(self)));
@@ -239,7 +239,7 @@ impl Connection {
                 })
             }
             Poll::Ready(Err(error)) => Poll::Ready(Progress::from(error)),
-            Poll::Pending if reader.is_mid_frame() || self.is_greeting() => idle.poll(context),
+            Poll::Pending if reader.is_mid_frame() || self.is_handshaking() => idle.poll(context),
             Poll::Pending => Poll::Pending,
         }
     }
@@ -379,10 +379,10 @@ async fn read(shard: Rc<Shard>, connection: Rc<Connection>) {
     let mut reader = FrameReader::new(connection.frame_bytes_max);
     let is_encrypted = connection.tls.borrow().is_some();
     loop {
-        let was_greeting = connection.is_greeting();
+        let was_handshaking = connection.is_handshaking();
         let progress = connection.fill(&mut reader, shard.limits.half_frame_idle_max).await;
         if is_encrypted {
-            if was_greeting && !connection.is_greeting() {
+            if was_handshaking && !connection.is_handshaking() {
                 shard.push(Event::Connected { connection: connection.id });
             }
             // Send whatever TLS has queued in reply, including an alert that explains a failure.

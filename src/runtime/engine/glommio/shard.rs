@@ -358,7 +358,7 @@ impl Io for Rc<Shard> {
     }
 
     fn unsent_bytes(&self, connection: ConnectionId) -> usize {
-        self.connections.borrow().get(&connection).map_or(0, |it| it.unsent_bytes())
+        self.connections.borrow().get(&connection).map_or(0, |open| open.unsent_bytes())
     }
 
     fn pause_reading(&mut self, connection: ConnectionId, paused: bool) {

@@ -107,8 +107,8 @@ impl Connection {
     }
 
     /// Returns whether a TLS handshake is in progress.
-    fn is_greeting(&self) -> bool {
-        self.tls.as_ref().is_some_and(|session| session.is_greeting())
+    fn is_handshaking(&self) -> bool {
+        self.tls.as_ref().is_some_and(|session| session.is_handshaking())
     }
 
     /// Sends as much of the first `PIECES` queued pieces as the socket accepts. Returns the number
@@ -124,7 +124,7 @@ impl Connection {
 /// other part of the reactor.
 #[inline]
 fn open_in(connections: &mut [Option<Connection>], id: ConnectionId) -> Option<&mut Connection> {
-    connections.get_mut(slot_of(id))?.as_mut().filter(|it| it.id == id && !it.is_closed)
+    connections.get_mut(slot_of(id))?.as_mut().filter(|open| open.id == id && !open.is_closed)
 }
 
 impl<B: Backend> Reactor<B> {
@@ -336,11 +336,11 @@ impl<B: Backend> Reactor<B> {
         if !connection.closes_when_sent {
             connection.last_progress = now;
         }
-        let was_greeting = connection.is_greeting();
+        let was_handshaking = connection.is_handshaking();
         // SAFETY: the kernel has written `length` bytes into the spare room it was given.
         let taken_in = unsafe { connection.received(length) };
         if connection.tls.is_some() {
-            if was_greeting && !connection.is_greeting() {
+            if was_handshaking && !connection.is_handshaking() {
                 self.tell(Event::Connected { connection: id });
             }
             // Send whatever TLS has queued in reply, including an alert that explains a failure.
@@ -465,7 +465,7 @@ impl<B: Backend> Reactor<B> {
     pub(super) fn close_idle(&mut self, now: MonotonicTime) {
         for slot in 0..self.connections.len() {
             let Some(connection) = &self.connections[slot] else { continue };
-            let owes_bytes = connection.reader.is_mid_frame() || connection.is_greeting();
+            let owes_bytes = connection.reader.is_mid_frame() || connection.is_handshaking();
             let is_stuck = connection.closes_when_sent || (owes_bytes && !connection.is_paused);
             if connection.is_closed || !is_stuck {
                 continue;

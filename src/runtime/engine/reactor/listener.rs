@@ -46,7 +46,7 @@ impl Listener {
 
 impl Drop for Listener {
     fn drop(&mut self) {
-        queue().retain(|it| it.socket != self.socket.as_raw_fd());
+        queue().retain(|member| member.socket != self.socket.as_raw_fd());
     }
 }
 
@@ -54,8 +54,8 @@ impl Drop for Listener {
 /// Returns the connection if the caller should serve it itself.
 pub(super) fn deal(listener: RawFd, connection: OwnedFd) -> Option<OwnedFd> {
     let mut queue = queue();
-    let address = queue.iter().find(|it| it.socket == listener).map(|it| it.address);
-    let Some(first) = queue.iter().position(|it| Some(it.address) == address) else {
+    let address = queue.iter().find(|member| member.socket == listener).map(|member| member.address);
+    let Some(first) = queue.iter().position(|member| Some(member.address) == address) else {
         return Some(connection);
     };
     queue[first..].rotate_left(1);
@@ -65,7 +65,7 @@ pub(super) fn deal(listener: RawFd, connection: OwnedFd) -> Option<OwnedFd> {
     }
     let refused = member.sender.send(connection).err();
     member.waker.wake();
-    refused.map(|it| it.0)
+    refused.map(|error| error.0)
 }
 
 #[cfg(test)]
@@ -82,7 +82,7 @@ mod tests {
         let kept = |count| {
             (0..count).filter_map(|_| deal(accepting.socket.as_raw_fd(), descriptor())).count()
         };
-        let dealt = |it: &Listener| std::iter::from_fn(|| it.take_dealt()).count();
+        let dealt = |listener: &Listener| std::iter::from_fn(|| listener.take_dealt()).count();
         assert_eq!([kept(6), dealt(&second), dealt(&third), dealt(&other_port)], [2, 2, 2, 0]);
         assert!(waker.end_sleep());
         drop(third);

@@ -293,7 +293,7 @@ pub(super) fn finishes_what_is_in_flight_when_the_app_ends(engine: Run) {
     let host = Host::start(engine);
     let file = register(&host, open(&path, 0).unwrap(), false);
     let direct_path = directory.path().join("direct");
-    let direct = open_direct(&direct_path).map(|it| register(&host, it, true));
+    let direct = open_direct(&direct_path).map(|opened| register(&host, opened, true));
     host.call(move |remote, io| {
         submit_lasting_writes(io, file);
         if let Some(direct) = direct {

@@ -72,7 +72,7 @@ impl Tls {
         identity: Option<Identity>,
         verifies_names: bool,
     ) -> Result<Tls, rustls::Error> {
-        #[expect(deprecated, reason = "what has more algorithms takes much longer to build")]
+        #[expect(deprecated, reason = "providers with more algorithms take much longer to build")]
         let provider = ring::default_provider();
         let keys = provider.key_provider;
         let algorithms = provider.signature_verification_algorithms;
@@ -286,7 +286,7 @@ impl Session {
     }
 
     /// Whether the handshake is still in progress.
-    pub(super) fn is_greeting(&self) -> bool {
+    pub(super) fn is_handshaking(&self) -> bool {
         self.connection.is_handshaking()
     }
 

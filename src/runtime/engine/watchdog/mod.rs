@@ -22,7 +22,7 @@ pub const STALL_EXIT_CODE: i32 = 86;
 
 /// The number of one-second ticks without an iteration after which a loop counts as stuck. A disk
 /// under write-back can stall a blocking call for seconds, but not for half a minute.
-const STILL_TICKS_MAX: u32 = 30;
+const STUCK_TICKS_MAX: u32 = 30;
 
 /// The handle through which a watched loop reports its iterations. Dropping it ends the watch.
 #[derive(Debug)]
@@ -47,7 +47,7 @@ pub fn watch(name: String) -> io::Result<Heartbeat> {
     let mut watchdog = WATCHDOG.lock().unwrap_or_else(PoisonError::into_inner);
     let running = match watchdog.take() {
         Some(running) => running,
-        None => Watchdog::start(TURN_INTERVAL_MAX, STILL_TICKS_MAX)?,
+        None => Watchdog::start(TURN_INTERVAL_MAX, STUCK_TICKS_MAX)?,
     };
     Ok(watchdog.insert(running).watch(name))
 }
@@ -60,19 +60,19 @@ struct Watched {
     name: String,
     turns: Arc<AtomicU64>,
     turns_seen: u64,
-    still_ticks: u32,
+    stuck_ticks: u32,
 }
 
 impl Watchdog {
-    fn start(tick: Duration, still_ticks_max: u32) -> io::Result<Watchdog> {
+    fn start(tick: Duration, stuck_ticks_max: u32) -> io::Result<Watchdog> {
         let watched = Arc::new(Mutex::new(Vec::new()));
         let shared = Arc::clone(&watched);
         threads::start("watchdog", move || {
             loop {
                 thread::sleep(tick);
                 let mut watched = shared.lock().unwrap_or_else(PoisonError::into_inner);
-                if let Some(name) = first_stalled(&mut watched, still_ticks_max) {
-                    end_process(&name, tick * still_ticks_max);
+                if let Some(name) = first_stalled(&mut watched, stuck_ticks_max) {
+                    end_process(&name, tick * stuck_ticks_max);
                 }
             }
         })?;
@@ -82,7 +82,7 @@ impl Watchdog {
     fn watch(&self, name: String) -> Heartbeat {
         let turns = Arc::new(AtomicU64::new(0));
         let heartbeat = Heartbeat { turns: Arc::clone(&turns) };
-        let watched = Watched { name, turns, turns_seen: 0, still_ticks: 0 };
+        let watched = Watched { name, turns, turns_seen: 0, stuck_ticks: 0 };
         self.watched.lock().unwrap_or_else(PoisonError::into_inner).push(watched);
         heartbeat
     }
@@ -90,24 +90,24 @@ impl Watchdog {
 
 /// Advances all watched loops by one tick, and returns the name of the first that is stuck. Forgets
 /// the loops whose [`Heartbeat`] was dropped.
-fn first_stalled(watched: &mut Vec<Watched>, still_ticks_max: u32) -> Option<String> {
+fn first_stalled(watched: &mut Vec<Watched>, stuck_ticks_max: u32) -> Option<String> {
     watched.retain(|watched| Arc::strong_count(&watched.turns) > 1);
     watched.iter_mut().for_each(Watched::tick);
-    watched.iter().find(|watched| watched.still_ticks >= still_ticks_max).map(|it| it.name.clone())
+    watched.iter().find(|watched| watched.stuck_ticks >= stuck_ticks_max).map(|stalled| stalled.name.clone())
 }
 
 impl Watched {
     fn tick(&mut self) {
         let turns = self.turns.load(Ordering::Relaxed);
-        self.still_ticks = if turns == self.turns_seen { self.still_ticks + 1 } else { 0 };
+        self.stuck_ticks = if turns == self.turns_seen { self.stuck_ticks + 1 } else { 0 };
         self.turns_seen = turns;
     }
 }
 
 fn end_process(name: &str, stalled: Duration) -> ! {
     let message = format!(
-        "ackmark: shard \"{name}\" has not turned for {stalled:?}: its event loop is stuck; \
-         ending this process with status {STALL_EXIT_CODE}\n"
+        "ackmark: shard \"{name}\" has made no progress for {stalled:?}: its event loop is \
+         stuck; ending this process with status {STALL_EXIT_CODE}\n"
     );
     // std's stderr is bypassed, because the stuck thread may hold its lock.
     //

@@ -50,5 +50,5 @@ fn a_stalled_shard_ends_its_process_with_its_name() {
         .unwrap();
     assert_eq!(child.status.code(), Some(STALL_EXIT_CODE));
     let said = String::from_utf8_lossy(&child.stderr);
-    assert!(said.contains("shard \"shard 7\" has not turned for 20ms"), "{said}");
+    assert!(said.contains("shard \"shard 7\" has made no progress for 20ms"), "{said}");
 }

@@ -62,7 +62,7 @@ impl Sysfs<'_> {
     /// The device that a mount names. A container may lack the device file.
     pub(crate) fn by_source(self, source: &str) -> Option<PathBuf> {
         let name = source.strip_prefix("/dev/")?;
-        let file = std::fs::metadata(source).ok().filter(|it| it.file_type().is_block_device());
+        let file = std::fs::metadata(source).ok().filter(|metadata| metadata.file_type().is_block_device());
         let by_file = file
             .and_then(|file| self.by_number(libc::major(file.rdev()), libc::minor(file.rdev())));
         by_file.or_else(|| match name.strip_prefix("mapper/") {

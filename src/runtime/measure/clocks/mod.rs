@@ -15,7 +15,7 @@ use crate::kafka::types::{BrokerStamps, ClockId, MonotonicTime};
 const NS_PER_DRIFTED_NS: u128 = 10_000;
 /// The tolerance when two clocks measure the same duration: even while being slewed, they agree to
 /// one part in 1,000.
-const RATES_AGREE_TO: u64 = 1_000;
+const RATE_TOLERANCE_ONE_IN: u64 = 1_000;
 
 /// One reading of a remote clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,7 +75,7 @@ impl Clocks {
         let mut known: Vec<Sighting> = sightings.into_iter().collect();
         known.sort_by_key(|one| (one.clock.0, one.round_trip_ns));
         known.dedup_by_key(|one| one.clock);
-        Clocks(known.iter().map(|it| (it.clock, Arc::new(AtomicI64::new(it.ahead_ns)))).collect())
+        Clocks(known.iter().map(|sighting| (sighting.clock, Arc::new(AtomicI64::new(sighting.ahead_ns)))).collect())
     }
 
     /// Renews the offset of a known clock, also in every clone.
@@ -140,9 +140,9 @@ impl Clocks {
                 is_within.then_some(leader)
             }
             clock if clock == own => Conversion::within(0, span, round),
-            clock => self.ahead_ns(clock).and_then(|it| Conversion::within(it, span, round)),
+            clock => self.ahead_ns(clock).and_then(|ahead_ns| Conversion::within(ahead_ns, span, round)),
         };
-        let followers = |at| follower.map_or(MonotonicTime::ZERO, |it| it.apply(at));
+        let followers = |at| follower.map_or(MonotonicTime::ZERO, |conversion| conversion.apply(at));
         BrokerStamps {
             clock: own,
             received: leader.apply(stamps.received),
@@ -193,7 +193,7 @@ impl Conversion {
         (earliest, latest): (MonotonicTime, MonotonicTime),
     ) -> Option<Conversion> {
         let (length, room) = (last.0.checked_sub(first.0)?, latest.0.checked_sub(earliest.0)?);
-        if first == MonotonicTime::ZERO || length - length / RATES_AGREE_TO > room {
+        if first == MonotonicTime::ZERO || length - length / RATE_TOLERANCE_ONE_IN > room {
             return None;
         }
         let start = first.0.saturating_add_signed(ahead_ns.saturating_neg());
@@ -238,7 +238,7 @@ impl ClockHistory {
 
     /// The offset when `clock` showed `at`; `None` for this host's clock and unknown ones.
     pub(crate) fn ahead_ns(&self, clock: ClockId, at: MonotonicTime) -> Option<i64> {
-        self.during(clock, at, Duration::ZERO).first().map(|it| it.ahead_ns)
+        self.during(clock, at, Duration::ZERO).first().map(|sighting| sighting.ahead_ns)
     }
 
     fn entries(&self) -> MutexGuard<'_, BTreeMap<(u64, u64), Sighting>> {

@@ -87,11 +87,11 @@ fn timestamps_of_three_clocks_are_moved_to_one() {
 fn no_error_of_an_offset_changes_a_stage_on_one_clock() {
     let exact = path(&clocks(0, 0), stamps()).unwrap();
     let errors = [-9_000_000, -10_001, -4_000, 0, 4_000, 10_001, 9_000_000];
-    for (leader, follower) in errors.into_iter().flat_map(|it| errors.map(|other| (it, other))) {
+    for (leader, follower) in errors.into_iter().flat_map(|error| errors.map(|other| (error, other))) {
         let path = path(&clocks(leader, follower), stamps()).unwrap();
         assert_eq!(path.len(), exact.len(), "{leader} {follower}");
         assert_eq!(path.iter().map(|(_, ns)| ns).sum::<u64>(), 120_000);
-        for (got, expected) in path.iter().zip(&exact).filter(|(it, _)| it.0.clocks_set() == 0) {
+        for (got, expected) in path.iter().zip(&exact).filter(|(gap, _)| gap.0.clocks_set() == 0) {
             assert_eq!(got, expected, "{leader} {follower}");
         }
     }
@@ -145,5 +145,5 @@ fn the_history_gives_the_offset_of_each_time() {
     let ahead = |at| history.ahead_ns(LEADERS, MonotonicTime(at));
     assert_eq!([5, 1_209, 1_210, 9_000].map(ahead), [1_000, 1_000, 1_010, 1_020].map(Some));
     assert_eq!(history.during(LEADERS, MonotonicTime(1_150), Duration::from_nanos(100)).len(), 2);
-    assert_eq!([OWN, FOLLOWERS].map(|it| history.ahead_ns(it, MonotonicTime(1_200))), [None; 2]);
+    assert_eq!([OWN, FOLLOWERS].map(|clock| history.ahead_ns(clock, MonotonicTime(1_200))), [None; 2]);
 }

@@ -226,7 +226,7 @@ intervals! {
         "the ISR is smaller than min ISR";
     /// The length of a stall caused by the closed min-ISR gate.
     GateStall = "gate_stall", "",
-        "records wait at the closed gate";
+        "records wait at the closed min-ISR gate";
     /// From when a broker learns that it leads until its first append.
     FirstAppend = "leader_first_append", "",
         "from becoming leader until the first append";

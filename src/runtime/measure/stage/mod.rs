@@ -49,7 +49,8 @@ macro_rules! stages {
 stages! {
     /// From the record's intended send time until the batch was sent.
     ScheduleLag = "schedule_lag",
-        "the record was due; the driver lingered for a batch, was late, or had a full window";
+        "the record was due; the load generator lingered for a batch, was late, or had reached \
+         its in-flight limit";
     /// From the send until the leader read the request.
     Send = "send", "the produce request crossed to the leader and was read there";
     /// From when the leader read the request until it began to append the batch.
@@ -59,15 +60,15 @@ stages! {
     /// From the append until the batch was durable on the leader. This stage is on the path under
     /// `acks=1` and without followers. Under `acks=all` it overlaps the follower's stages, so it is
     /// reported separately in [`Gaps::leader_sync_ns`].
-    LeaderSync = "leader_sync", "the leader's durability mode was waited for";
+    LeaderSync = "leader_sync", "the batch waited to become durable on the leader";
     /// From the append until the leader sent the batch to the follower.
     FetchWait = "follower_fetch_wait", "the batch waited for the follower's fetch";
     /// From when the leader sent the batch until the follower read it.
-    FetchTransfer = "follower_fetch_transfer", "the fetch answer crossed to the follower";
+    FetchTransfer = "follower_fetch_transfer", "the fetch response crossed to the follower";
     /// From when the follower read the batch until it was in the follower's log.
     FollowerAppend = "follower_append", "the batch was copied into the follower's log";
     /// From the follower's append until the batch was durable on the follower.
-    FollowerSync = "follower_sync", "the follower's durability mode was waited for";
+    FollowerSync = "follower_sync", "the batch waited to become durable on the follower";
     /// From when the batch was durable on the follower until the leader read its acknowledgement.
     AcknowledgeTransfer = "acknowledge_transfer",
         "the follower's next fetch, its acknowledgement, crossed to the leader";
@@ -81,9 +82,9 @@ stages! {
         "the high watermark waited for the leader's own sync or for another replica";
     /// From the commit (`acks=all`) or the leader's sync (`acks=1`) until the leader sent the
     /// response.
-    Response = "response", "the request's other partitions were waited for, and the leader answered";
+    Response = "response", "the leader waited for the request's other partitions, and responded";
     /// From when the leader sent the response until the load generator read it.
-    Return = "return", "the answer crossed back and was read by the driver";
+    Return = "return", "the response crossed back and was read by the load generator";
     /// The part of the transfers to brokers during which the receiving event loop was stalled.
     EventLoopStall = "event_loop_stall",
         "a request or response waited unread while a broker's event loop was stalled";

@@ -19,7 +19,7 @@ const TRANSFERS: [Stage; 3] = [Stage::Send, Stage::FetchTransfer, Stage::Acknowl
 const SLOW_MIN_NS: u64 = 250_000;
 /// The number of bytes of kept batches after which the threshold for a slow transfer doubles, again
 /// and again. This bounds the memory.
-const DOUBLING_BYTES: usize = 8 << 20;
+const KEPT_BYTES_PER_DOUBLING: usize = 8 << 20;
 
 /// The transfer times of all batches, with the slow batches kept individually until the brokers'
 /// stalls are known.
@@ -56,7 +56,7 @@ impl Transfers {
     }
 
     fn threshold_ns(&self) -> u64 {
-        SLOW_MIN_NS << (self.kept_bytes / DOUBLING_BYTES).min(32)
+        SLOW_MIN_NS << (self.kept_bytes / KEPT_BYTES_PER_DOUBLING).min(32)
     }
 
     pub(super) fn record(&mut self, gaps: &Gaps, dues: &Dues, sent: MonotonicTime) {

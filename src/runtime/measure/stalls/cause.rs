@@ -60,7 +60,7 @@ causes! {
     CpuStolen = "cpu_stolen", "stolen CPU", "compare modes, since the load itself can provoke it";
     CpuContention = "cpu_contention", "wait for a CPU", "add CPUs, or stop other processes";
     BrokerBusy = "broker_busy", "busy broker", "add shards and partitions, or lower the rate";
-    Driver = "driver", "late driver", "give the driver more threads, or its own host";
+    Driver = "driver", "late load generator", "give the load generator more threads, or its own host";
     IsrChange = "isr_change", "ISR change", "find out why a replica fell behind";
     Failover = "failover", "leader failover", "lower session_timeout";
     Unknown = "unknown", "unknown", "see in which stage the records waited";

@@ -125,7 +125,7 @@ impl Episodes {
 
     /// Distributes `records` over the sampled stalls in `lesser`, in proportion to their own record
     /// counts.
-    fn weigh_lesser(&mut self, mut records: u64) {
+    fn scale_sampled_stalls(&mut self, mut records: u64) {
         let mut sampled: u64 = self.lesser.iter().map(|episode| episode.records).sum();
         for episode in &mut self.lesser {
             let share =
@@ -215,7 +215,7 @@ impl Finders {
         episodes.into_iter().for_each(|episode| all.add(episode));
         let earlier_records = all.dropped_records;
         all.keep_worst();
-        all.weigh_lesser(all.dropped_records - earlier_records);
+        all.scale_sampled_stalls(all.dropped_records - earlier_records);
         all.lesser.extend(lesser);
         all
     }
@@ -346,7 +346,7 @@ impl Finder {
 
     pub(crate) fn finish(mut self) {
         self.awaits(None);
-        self.episodes.weigh_lesser(self.episodes.dropped_records);
+        self.episodes.scale_sampled_stalls(self.episodes.dropped_records);
         self.episodes.records.push(self.records);
         lock(&self.all.finished).push(self.episodes);
     }
@@ -376,8 +376,8 @@ mod tests {
 
     /// The start, end, worst latency and records of each stall.
     fn found(all: &Finders) -> Vec<[u64; 4]> {
-        let row = |it: &Episode| {
-            [it.span_ns.start / MS, it.span_ns.end / MS, it.latency_ns() / MS, it.records]
+        let row = |stall: &Episode| {
+            [stall.span_ns.start / MS, stall.span_ns.end / MS, stall.latency_ns() / MS, stall.records]
         };
         all.take().kept.iter().map(row).collect()
     }

@@ -63,7 +63,7 @@ impl Segment {
             let header = match whole_batch(&bytes[at..]) {
                 Ok(header) => header,
                 Err(source) => {
-                    if !is_last || holds_whole_batch(&bytes[at + 1..]) {
+                    if !is_last || contains_valid_batch(&bytes[at + 1..]) {
                         let (path, position) = (self.path.clone(), at as u64);
                         return Err(MetadataLogError::Damaged { path, position, source });
                     }
@@ -126,6 +126,6 @@ fn whole_batch(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
 /// No valid batch can follow a torn write of one batch. A torn write of several batches may leave a
 /// later one intact, but that cannot be told apart from corruption of committed records, so it is
 /// not truncated either.
-fn holds_whole_batch(bytes: &[u8]) -> bool {
+fn contains_valid_batch(bytes: &[u8]) -> bool {
     (0..bytes.len()).any(|at| whole_batch(&bytes[at..]).is_ok())
 }

@@ -41,7 +41,7 @@ pub(super) struct Network {
     pub(super) addresses: Rc<BTreeMap<NodeId, SocketAddr>>,
     /// Half of the heartbeat interval. Within this time after a voter accepted an append, a request
     /// that would only advance its commit index is not sent.
-    pub(super) quiet_for: Duration,
+    pub(super) commit_notice_delay_max: Duration,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -54,7 +54,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             target,
             address: self.addresses.get(&target).copied(),
             connection: None,
-            quiet_for: self.quiet_for,
+            commit_notice_delay_max: self.commit_notice_delay_max,
             accepted: None,
         }
     }
@@ -68,7 +68,7 @@ pub(super) struct Caller {
     target: NodeId,
     address: Option<SocketAddr>,
     connection: Option<Connection>,
-    quiet_for: Duration,
+    commit_notice_delay_max: Duration,
     /// The last append that the target accepted.
     accepted: Option<AcceptedAppend>,
 }
@@ -116,7 +116,7 @@ impl Caller {
             && self.accepted.as_ref().is_some_and(|accepted| {
                 accepted.vote == request.vote
                     && accepted.matching == request.prev_log_id
-                    && clock::now().since(accepted.answered) < self.quiet_for
+                    && clock::now().since(accepted.answered) < self.commit_notice_delay_max
             })
     }
 

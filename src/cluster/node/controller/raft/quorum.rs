@@ -36,7 +36,7 @@ const SNAPSHOT_CHUNK_BYTES: u64 = 256 << 10;
 const SNAPSHOT_CHUNK_TIMEOUT_MS: u64 = 30_000;
 /// The number of times that the leader's flush task yields to other tasks before its blocking sync,
 /// so that new entries are sent to the followers first.
-const TURNS_BEFORE_FLUSH: usize = 3;
+const YIELDS_BEFORE_FLUSH: usize = 3;
 
 /// Why a voter cannot take part in the quorum.
 #[derive(Debug, thiserror::Error)]
@@ -148,7 +148,7 @@ impl Quorum {
             voter: voter.clone(),
             cluster,
             addresses: addresses.clone(),
-            quiet_for: timing.heartbeat_interval() / 2,
+            commit_notice_delay_max: timing.heartbeat_interval() / 2,
         };
         let started = Raft::new(
             node,
@@ -381,7 +381,7 @@ impl Voter {
 async fn flush_after_sending(voter: Rc<Voter>) {
     loop {
         voter.flush_wanted.notified().await;
-        for _ in 0..TURNS_BEFORE_FLUSH {
+        for _ in 0..YIELDS_BEFORE_FLUSH {
             tokio::task::yield_now().await;
         }
         if let Err(error) = voter.flush() {

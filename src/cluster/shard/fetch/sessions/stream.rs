@@ -106,7 +106,8 @@ impl FetchSessions {
             return cx.shard.fail_invariant("a cached fetch session has no state");
         };
         let Session { stream: Some(stream), partitions, budget, .. } = session else {
-            cx.env.on_protocol_error(format_args!("a stream's request within a fetch session"));
+            cx.env.on_protocol_error(format_args!("a fetch stream's request arrived on a connection that has an ordinary fetch \
+                 session"));
             return clients.close(cx.io, connection);
         };
         (stream.params, stream.received) = (fetch.params, received);
@@ -120,7 +121,7 @@ impl FetchSessions {
                 // not count as an acknowledgement. An explicit durable offset is always set
                 // instead.
                 let end = listed.fetch_offset;
-                let durable_offset = Some(listed.durable_offset.map_or(end, |it| it.min(end)));
+                let durable_offset = Some(listed.durable_offset.map_or(end, |durable| durable.min(end)));
                 let asked = &FetchPartition { durable_offset, ..*listed };
                 if asked.partition_max_bytes > 0 {
                     cancel(cx.shard, id, partitions.update(id, *asked));
@@ -203,7 +204,7 @@ impl FetchSessions {
     pub(in crate::cluster::shard) fn unblock_streams(&mut self, io: &dyn Io) {
         self.blocked.retain(|&slot| {
             let Some(session) = self.sessions.get_mut(slot) else { return false };
-            let is_full = session.stream.as_ref().is_some_and(|it| it.is_socket_full(io));
+            let is_full = session.stream.as_ref().is_some_and(|stream| stream.is_socket_full(io));
             if !is_full {
                 session.mark_changed(slot, &mut self.changed);
             }

@@ -16,7 +16,7 @@ pub(super) const DISCARD_BYTES_MIN: u64 = 32 << 20;
 const BURST_BYTES_MIN: u64 = 8 << 20;
 /// The fraction of its best observed speed from which a disk counts as working hard. The value is
 /// fitted.
-const WORKING_SHARE: f64 = 1.0 / 3.0;
+const WORKING_HARD_FRACTION: f64 = 1.0 / 3.0;
 /// The fewest bytes that count as work for a disk. Less is trivial for any disk, and may be the
 /// file system's own metadata. The value is fitted, as is the number of requests below.
 pub(super) const WORK_BYTES_MIN: u64 = 1 << 20;
@@ -32,7 +32,7 @@ const REQUESTS_TO_JUDGE: u64 = 4;
 /// completed almost nothing. The value is fitted.
 pub(super) const WELL_SAMPLED_NS: u64 = 50_000_000;
 /// The fraction of a limit from which the limit counts as reached. The value is fitted.
-pub(super) const LIMIT_SHARE: f64 = 0.8;
+pub(super) const LIMIT_REACHED_FRACTION: f64 = 0.8;
 /// The length of a wait, in nanoseconds, from which a disk that only wrote the brokers' commits is
 /// blamed for not sustaining the load. The value is fitted.
 const OVERLOAD_NS: u64 = 500_000_000;
@@ -136,7 +136,7 @@ impl Suspect<'_> {
     fn is_hard(&self, work: &Work) -> bool {
         let best = &self.rules.ledgers[self.index];
         let reaches = |amount, least, best_per_ns: f64| {
-            amount >= least && work.per_ns(amount) >= WORKING_SHARE * best_per_ns
+            amount >= least && work.per_ns(amount) >= WORKING_HARD_FRACTION * best_per_ns
         };
         reaches(work.bytes, WORK_BYTES_MIN, best.bytes_per_ns)
             || reaches(work.requests, WORK_REQUESTS_MIN, best.requests_per_ns)
@@ -191,7 +191,7 @@ impl Suspect<'_> {
         };
         let both = busy(self.window.last_before(self.window.wait.start)).zip(busy(all.len() - 1));
         let is_saturated = both.is_some_and(|(then, now)| {
-            now.1.saturating_sub(then.1) as f64 >= LIMIT_SHARE * (now.0 - then.0) as f64
+            now.1.saturating_sub(then.1) as f64 >= LIMIT_REACHED_FRACTION * (now.0 - then.0) as f64
         });
         !is_saturated
             && !matches!(self.drives(), Some(Cause::OtherWriter | Cause::Discard | Cause::Device))
@@ -215,6 +215,6 @@ impl Suspect<'_> {
 fn is_limited(process: &Process, own_bytes_per_ns: f64, is_flushing: bool) -> bool {
     process.write_limit.is_some_and(|limit| {
         (limit.writes_in_flight == 0 && !is_flushing)
-            || 1e9 * own_bytes_per_ns >= LIMIT_SHARE * limit.bytes_per_s as f64
+            || 1e9 * own_bytes_per_ns >= LIMIT_REACHED_FRACTION * limit.bytes_per_s as f64
     })
 }

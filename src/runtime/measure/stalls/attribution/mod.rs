@@ -33,16 +33,16 @@ use crate::runtime::measure::stage::Stage;
 /// The fraction of a wait that memory pressure must cover to explain it. The value is fitted, and
 /// is below a half because the kernel averages pressure over the busy CPUs, so one waiting thread
 /// counts for less than its time.
-const PRESSURE_SHARE: f64 = 0.25;
+const PRESSURE_FRACTION: f64 = 0.25;
 /// How long before a wait, in nanoseconds, memory reclaim may have happened and still be blamed for
 /// the write-back during it. The value is fitted.
 const RECLAIM_LEAD_NS: u64 = 1_000_000_000;
 /// The least memory pressure, in nanoseconds, that shows a reclaim. The kernel throttles reclaim
-/// for 100 ms when it meets pages under write-back, and [`PRESSURE_SHARE`] of that is counted.
+/// for 100 ms when it meets pages under write-back, and [`PRESSURE_FRACTION`] of that is counted.
 const RECLAIM_WAIT_NS_MIN: u64 = 25_000_000;
 /// The fraction of the time around a wait that CPU throttling must take to count as lasting. The
 /// value is a convention.
-const LASTING_SHARE: f64 = 2.0 / 3.0;
+const LASTING_THROTTLE_FRACTION: f64 = 2.0 / 3.0;
 /// The rounding error of stolen time, in nanoseconds: half of the 10 ms tick in which the kernel
 /// reports it.
 const STEAL_ROUNDING_NS: u64 = 5_000_000;
@@ -343,7 +343,7 @@ impl Suspect<'_> {
     }
 
     fn is_under_pressure(&self) -> bool {
-        let least_ns = PRESSURE_SHARE * self.window.length_ns as f64;
+        let least_ns = PRESSURE_FRACTION * self.window.length_ns as f64;
         self.is_memory_full()
             && self.increase(&|process| process.memory_wait_ns).0 as f64 >= least_ns
     }
@@ -387,7 +387,7 @@ impl Suspect<'_> {
             |then: &Sample, now: &Sample| Some(total_ns(now)?.saturating_sub(total_ns(then)?));
         let earlier = &all[self.window.last_before(wait.start).saturating_sub(1)];
         let later = &all[(self.window.last_before(wait.end) + 2).min(all.len() - 1)];
-        let lasting_ns = LASTING_SHARE * (later.at_ns - earlier.at_ns) as f64;
+        let lasting_ns = LASTING_THROTTLE_FRACTION * (later.at_ns - earlier.at_ns) as f64;
         base.zip(*after)
             .and_then(|(then, now)| between(then, now))
             .is_some_and(|ns| self.window.is_most(ns))

@@ -6,7 +6,7 @@
 //! blamed only if its increase between the samples before and after the wait accounts for the
 //! stalls between those samples.
 
-use super::drives::{DISCARD_BYTES_MIN, LIMIT_SHARE, WELL_SAMPLED_NS, WORK_BYTES_MIN};
+use super::drives::{DISCARD_BYTES_MIN, LIMIT_REACHED_FRACTION, WELL_SAMPLED_NS, WORK_BYTES_MIN};
 use super::{Evidence, Suspect};
 use crate::kafka::types::BrokerId;
 use crate::runtime::measure::stage::Stage;
@@ -17,7 +17,7 @@ use crate::runtime::measure::stalls::spans::Spans;
 
 /// The factor by which stalls in syncs must outnumber those in all other stages to count as
 /// specific to syncs. The value is a convention.
-const SYNC_ODDS: usize = 3;
+const SYNC_STALLS_RATIO_MIN: usize = 3;
 /// The number of stalls added to the count of the other stages, to guard against chance. At least
 /// six stalls in syncs are then needed, which at even odds happens once in 64 times.
 const CHANCE_STALLS: usize = 2;
@@ -56,12 +56,12 @@ impl Pattern {
         Pattern { waits: unpaused.map(|episode| episode.worst_ns.clone()).collect(), lengths_ns }
     }
 
-    fn is_peculiar_to_syncs(&self, length_ns: u64) -> bool {
+    fn is_specific_to_syncs(&self, length_ns: u64) -> bool {
         let [in_sync, others] = self.lengths_ns.each_ref().map(|sorted| {
             let below = |ns: u64| sorted.partition_point(|other| *other < ns);
             below(2 * length_ns) - below(length_ns / 3 * 2)
         });
-        in_sync >= SYNC_ODDS * (others + CHANCE_STALLS)
+        in_sync >= SYNC_STALLS_RATIO_MIN * (others + CHANCE_STALLS)
     }
 }
 
@@ -90,14 +90,14 @@ impl Suspect<'_> {
         let growth = |of: fn(Drives) -> u64| {
             self.growth(&|sample| sample.processes[self.index].drives.map(of))
         };
-        let is_peculiar = self.rules.pattern.is_peculiar_to_syncs(window.length_ns);
+        let is_specific = self.rules.pattern.is_specific_to_syncs(window.length_ns);
         let is_in_drive =
             self.accounts_for_stalls(growth(|drives| drives.write_ns.max(drives.flush_ns)));
         let whole =
             &window.all[after..].iter().find(|sample| !sample.is_baseline)?.processes[self.index];
         let is_limited = whole.write_limit.is_some_and(|limit| {
-            is_peculiar && !is_in_drive
-                || 1e9 * work.per_ns(work.own_bytes) >= LIMIT_SHARE * limit.bytes_per_s as f64
+            is_specific && !is_in_drive
+                || 1e9 * work.per_ns(work.own_bytes) >= LIMIT_REACHED_FRACTION * limit.bytes_per_s as f64
         });
         let has_discarded = growth(|drives| drives.discarded_bytes) >= DISCARD_BYTES_MIN
             && self.accounts_for_stalls(growth(|drives| drives.discard_ns));
@@ -109,7 +109,7 @@ impl Suspect<'_> {
             (Cause::Discard, has_discarded),
             (self.owner(&work), is_in_drive),
             (Cause::RollFlush, is_in_drive && self.own_flush_began().is_some()),
-            (Cause::Device, is_in_drive && is_peculiar && is_alone),
+            (Cause::Device, is_in_drive && is_specific && is_alone),
         ]))
     }
 

@@ -314,7 +314,7 @@ fn a_lasting_quota_is_named_although_the_sampler_read_its_counter_too_late() {
     let mut evidence = evidence(&[Fact::Queued(LEADER)]);
     for sample in &mut evidence.samples {
         let read_ns = if sample.at_ns > 0 { sample.at_ns.max(1100 * MS) } else { 0 };
-        sample.processes.iter_mut().for_each(|it| it.throttled_ns = Some(read_ns / 10 * 9));
+        sample.processes.iter_mut().for_each(|process| process.throttled_ns = Some(read_ns / 10 * 9));
     }
     let found = attribute(&episode(Some(Stage::Send), 98), Acks::All, &evidence);
     assert_eq!(found.cause, Cause::CpuQuota);
