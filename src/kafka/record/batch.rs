@@ -1,4 +1,5 @@
-//! One batch: header, checks, stamps. Positions are those of Kafka's record batch version 2.
+//! Parses and validates a record batch's header, and writes the fields that the leader assigns.
+//! Byte positions are those of Kafka's record batch version 2.
 
 use crate::kafka::types::{LeaderEpoch, Offset, crc};
 
@@ -7,13 +8,14 @@ use super::BatchError;
 /// Size of a batch header, and so of the smallest batch.
 pub const HEADER_BYTES: usize = 61;
 
-/// Bytes in front of the part that the batch length counts.
+/// The number of bytes that the batch length field does not count: the base offset and the length
+/// field itself.
 pub(super) const LENGTH_PREFIX_BYTES: usize = 12;
 pub(super) const BATCH_LENGTH_AT: usize = 8;
 pub(super) const LEADER_EPOCH_AT: usize = 12;
 pub(super) const MAGIC_AT: usize = 16;
 pub(super) const CRC_AT: usize = 17;
-/// The checksum covers everything from here on.
+/// The byte position of the attributes field. The CRC covers everything from here on.
 pub(super) const ATTRIBUTES_AT: usize = 21;
 pub(super) const LAST_OFFSET_DELTA_AT: usize = 23;
 pub(super) const BASE_TIMESTAMP_AT: usize = 27;
@@ -23,10 +25,11 @@ pub(super) const PRODUCER_EPOCH_AT: usize = 51;
 pub(super) const BASE_SEQUENCE_AT: usize = 53;
 pub(super) const RECORD_COUNT_AT: usize = 57;
 
-/// The one message format this product reads and writes.
+/// The only message format version that ackmark reads and writes.
 pub(super) const MAGIC: i8 = 2;
 
-/// An uncompressed record without key, value and headers: seven fields of a byte each.
+/// The size in bytes of an uncompressed record without key, value and headers: seven fields of one
+/// byte each.
 const RECORD_BYTES_MIN: usize = 7;
 
 const COMPRESSION_BITS: i16 = 0b111;
@@ -54,11 +57,12 @@ pub enum Compression {
 pub struct BatchHeader {
     /// Offset of the first record.
     pub base_offset: Offset,
-    /// Whole size with header; at least [`HEADER_BYTES`], at most the bytes it was read from.
+    /// The batch's size in bytes, including the header. It is at least [`HEADER_BYTES`], and at
+    /// most the length of the buffer it was parsed from.
     pub size_bytes: usize,
-    /// Epoch of the leader that appended it.
+    /// The epoch of the leader that appended the batch.
     pub leader_epoch: LeaderEpoch,
-    /// Message format; 2.
+    /// The message format version, which is always 2.
     pub magic: i8,
     /// Stored CRC-32C over everything from the attributes on.
     pub crc: u32,
@@ -71,9 +75,9 @@ pub struct BatchHeader {
     pub base_timestamp_ms: i64,
     /// Largest record timestamp, milliseconds of the Unix epoch.
     pub max_timestamp_ms: i64,
-    /// Idempotent producer, or -1.
+    /// The id of the idempotent producer, or -1.
     pub producer_id: i64,
-    /// Its epoch, or -1.
+    /// The producer's epoch, or -1.
     pub producer_epoch: i16,
     /// Sequence number of the first record, or -1.
     pub base_sequence: i32,
@@ -100,17 +104,19 @@ impl BatchHeader {
         }
     }
 
-    /// Whether it holds control records (transaction markers, quorum changes) and no data.
+    /// Returns whether the batch holds control records (transaction markers, quorum changes)
+    /// instead of data.
     pub fn is_control(&self) -> bool {
         self.attributes & CONTROL_BIT != 0
     }
 
-    /// Whether the broker has set its timestamps.
+    /// Returns whether the batch's timestamp type is `LogAppendTime`, so that the broker has set
+    /// its timestamps.
     pub(crate) fn has_log_append_time(&self) -> bool {
         self.attributes & LOG_APPEND_TIME_BIT != 0
     }
 
-    /// Whether it belongs to a transaction.
+    /// Returns whether the batch belongs to a transaction.
     pub fn is_transactional(&self) -> bool {
         self.attributes & TRANSACTIONAL_BIT != 0
     }
@@ -148,12 +154,15 @@ pub fn parse_batch(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     })
 }
 
-/// Checks one produced partition's bytes as Kafka 4.1 does: exactly one whole batch of magic 2, not
-/// above `batch_bytes_max` (`max.message.bytes`), with a good CRC and consistent counts, from a
-/// client. Records are not walked (see `validate_records`), nor is anything decompressed: of a
-/// compressed batch the first bytes must be its codec's.
+/// Validates the bytes that a producer sent for one partition, as Kafka 4.1 does, and returns the
+/// header.
 ///
-/// Errors: [`BatchError`], whose code answers the partition.
+/// They must be exactly one whole client batch of magic 2, of at most `batch_bytes_max` bytes
+/// (`max.message.bytes`), with a correct CRC and consistent counts. Individual records are not
+/// checked (see `validate_records`). Nothing is decompressed, but a compressed batch must start
+/// with its codec's magic bytes.
+///
+/// Errors: a [`BatchError`], whose error code is the partition's produce response.
 pub fn validate_produced(bytes: &[u8], batch_bytes_max: usize) -> Result<BatchHeader, BatchError> {
     if bytes.is_empty() {
         return Err(BatchError::NoBatch);
@@ -190,7 +199,8 @@ pub(crate) fn split_at_crc(batch: &[u8]) -> Option<(&[u8], u32, u32)> {
     Some((uncovered, header.crc, u32::try_from(covered.len()).ok()?))
 }
 
-/// Gives a whole `batch` another place in its producer's sequence.
+/// Overwrites the producer epoch and base sequence of `batch`, which must be exactly one batch, and
+/// recomputes its CRC.
 pub(crate) fn renumber(batch: &mut [u8], producer_epoch: i16, base_sequence: i32) {
     batch[PRODUCER_EPOCH_AT..BASE_SEQUENCE_AT].copy_from_slice(&producer_epoch.to_be_bytes());
     batch[BASE_SEQUENCE_AT..RECORD_COUNT_AT].copy_from_slice(&base_sequence.to_be_bytes());
@@ -198,8 +208,8 @@ pub(crate) fn renumber(batch: &mut [u8], producer_epoch: i16, base_sequence: i32
     batch[CRC_AT..ATTRIBUTES_AT].copy_from_slice(&crc.to_be_bytes());
 }
 
-/// Writes what the leader decides into the batch at the start of `bytes`. The CRC does not cover
-/// these fields and stays right.
+/// Writes the base offset and the leader epoch into the batch at the start of `bytes`. The CRC does
+/// not cover these fields and stays valid.
 ///
 /// # Panics
 /// If `bytes` is shorter than a header.
@@ -209,8 +219,8 @@ pub fn stamp(bytes: &mut [u8], base_offset: Offset, leader_epoch: LeaderEpoch) {
     bytes[LEADER_EPOCH_AT..MAGIC_AT].copy_from_slice(&leader_epoch.0.to_be_bytes());
 }
 
-/// Whole size by the length field; negative for a negative length. `bytes` holds at least the
-/// length prefix.
+/// Returns the batch's total size in bytes according to its length field, which a malformed batch
+/// can make negative. `bytes` must hold at least the base offset and the length field.
 pub fn declared_bytes(bytes: &[u8]) -> i64 {
     let length = i32::from_be_bytes(array(bytes, BATCH_LENGTH_AT));
     i64::from(length) + LENGTH_PREFIX_BYTES as i64
@@ -223,7 +233,8 @@ fn array<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
     out
 }
 
-/// Old formats are shorter than a header, so the magic comes before the size.
+/// Rejects message formats other than version 2. This runs before the size check, because messages
+/// of the old formats can be shorter than a batch header.
 fn check_magic(bytes: &[u8]) -> Result<(), BatchError> {
     match bytes.get(MAGIC_AT).map(|byte| byte.cast_signed()) {
         Some(magic) if magic != MAGIC => Err(BatchError::Magic { magic }),
@@ -231,7 +242,7 @@ fn check_magic(bytes: &[u8]) -> Result<(), BatchError> {
     }
 }
 
-/// Bytes after the batch are a second batch, or the length lies.
+/// Rejects bytes after the batch, which mean either a second batch or a wrong length field.
 fn check_alone(bytes: &[u8], header: &BatchHeader) -> Result<(), BatchError> {
     let rest = &bytes[header.size_bytes..];
     if rest.is_empty() {

@@ -1,4 +1,4 @@
-//! Walks the batches of a log read or a fetch answer.
+//! Iterates over the batches in a log read or a fetch response.
 
 use std::ops::Range;
 
@@ -6,8 +6,10 @@ use super::batch::{LENGTH_PREFIX_BYTES, declared_bytes};
 use super::error::OFFSET_MAX;
 use super::{BatchError, BatchHeader, parse_batch};
 
-/// The batches in `bytes`, each with its byte range. Ends cleanly where the last batch is cut off,
-/// as fetch answers may be; ends after the first error. CRCs are not checked: see `check_crc`.
+/// Returns an iterator over the batches in `bytes`, each with its byte range.
+///
+/// It ends without an error at a truncated last batch, which fetch responses may contain, and it
+/// ends after the first error. CRCs are not checked: see `check_crc`.
 pub fn batches(bytes: &[u8]) -> Batches<'_> {
     Batches { bytes, at: 0 }
 }
@@ -48,7 +50,8 @@ fn is_cut_off(rest: &[u8]) -> bool {
     rest.len() < LENGTH_PREFIX_BYTES || declared_bytes(rest) > rest.len() as i64
 }
 
-/// A reader that trusts a negative delta would step back and fetch the same batch for ever.
+/// Rejects a batch with an impossible base offset, or a negative offset delta or record count. A
+/// reader that trusted a negative delta would step back and fetch the same batch forever.
 fn check_progress(header: BatchHeader) -> Result<BatchHeader, BatchError> {
     let base_offset = header.base_offset.0;
     if !(0..=OFFSET_MAX).contains(&base_offset) {

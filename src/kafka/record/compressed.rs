@@ -1,5 +1,5 @@
-//! Records under any of Kafka's codecs. The first identifies the whole batch to the measuring
-//! consumer, so the rest is not decompressed for that.
+//! Decompresses records under any of Kafka's codecs. The measuring consumer identifies a batch by
+//! its first record, so `first_value` decompresses no more than it needs for that.
 
 use std::borrow::Cow;
 use std::io::{self, Read};
@@ -7,9 +7,10 @@ use std::io::{self, Read};
 use super::records::first_record;
 use super::{BatchError, Compression, HEADER_BYTES, parse_batch, varint};
 
-/// Above the largest record that a workload may produce.
+/// The limit on decompressed bytes, which is above the largest record that a workload may produce.
 const PLAIN_BYTES_MAX: usize = 65 << 20;
-/// The longest encoding of a record's length; every record is longer.
+/// The longest encoding of a record's length, in bytes. Every record is longer than this, so this
+/// many bytes can always be read.
 const LENGTH_BYTES_MAX: usize = 5;
 /// The stream format of snappy-java: this magic, two version numbers, length-prefixed blocks.
 pub(super) const XERIAL_MAGIC: &[u8] = b"\x82SNAPPY\0";
@@ -31,7 +32,8 @@ pub(crate) fn first_value(batch: &[u8]) -> Result<Option<Cow<'_, [u8]>>, BatchEr
     Ok(first_record(&plain)?.value.map(|value| Cow::Owned(value.to_vec())))
 }
 
-/// The records in `body`, as far as [`PLAIN_BYTES_MAX`].
+/// Returns the decompressed records in `body`, cut off at [`PLAIN_BYTES_MAX`], or `None` if they
+/// cannot be decompressed.
 pub(super) fn decompress(body: &[u8], compression: Compression) -> Option<Vec<u8>> {
     decode(body, compression, |decoder| {
         let mut plain = Vec::new();
@@ -50,7 +52,8 @@ pub(crate) fn decompressed(batch: &[u8]) -> bytes::Bytes {
     builder.finish_with_body(&plain, header.record_count, &compressor, None)
 }
 
-/// What `read` takes from the front of `body`, or more.
+/// Passes a decoder of `body` to `read` and returns its result. An unframed snappy block is instead
+/// decompressed and returned whole.
 fn decode(
     mut body: &[u8],
     compression: Compression,

@@ -10,7 +10,8 @@ use lz4_flex::frame::{BlockSize, FrameEncoder, FrameInfo};
 use super::Compression;
 use super::compressed::XERIAL_MAGIC;
 
-/// Deflate, without a name or a time, from an unknown system.
+/// A gzip header for deflate, with no file name, no modification time and an unknown operating
+/// system.
 const GZIP_HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
 const XERIAL_VERSIONS: [u8; 8] = [0, 0, 0, 1, 0, 0, 0, 1];
 const XERIAL_BLOCK_BYTES: usize = 32 << 10;
@@ -30,7 +31,9 @@ pub(crate) struct Compressor {
 }
 
 impl Compressor {
-    /// If the records `are_random`, gzip stores them without the search that would end the same.
+    /// Creates a compressor for the codec. If `are_random` says that the records are
+    /// incompressible, gzip stores them as they are, which skips a search for matches that would
+    /// find none.
     pub(crate) fn new(compression: Compression, are_random: bool) -> Compressor {
         let gzip_level =
             if are_random { flate2::Compression::none() } else { flate2::Compression::default() };
@@ -52,7 +55,7 @@ impl Compressor {
         self.compression as i16
     }
 
-    /// `None` without a codec.
+    /// Returns the compressed bytes, or `None` if the codec is `Compression::None`.
     pub(super) fn compress(&mut self, plain: &[u8]) -> Option<&[u8]> {
         if self.compression == Compression::None {
             return None;

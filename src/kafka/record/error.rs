@@ -1,11 +1,12 @@
-//! What can be wrong with a batch, and the Kafka error code each fault is answered with.
+//! The faults that a record batch can have, and the Kafka error code of each.
 
 use thiserror::Error;
 
 use super::Compression;
 use crate::kafka::types::ErrorCode;
 
-/// Half the range of an `i64`, so that offset arithmetic stays far from overflow.
+/// The largest base offset that is accepted: half the range of an `i64`, so that offset arithmetic
+/// stays far from overflow.
 pub(super) const OFFSET_MAX: i64 = i64::MAX / 2;
 
 /// A fault in a record batch (spec/kafka-wire.md 1.4 item 10 and "Bad input").
@@ -28,7 +29,7 @@ pub enum BatchError {
         /// The number of bytes available.
         available_bytes: usize,
     },
-    /// Another message format.
+    /// The batch has a message format other than version 2.
     #[error("batch magic {magic}: only 2 is supported")]
     Magic {
         /// The batch's magic byte.
@@ -37,10 +38,10 @@ pub enum BatchError {
     /// A second batch follows where one is allowed.
     #[error("more than one record batch")]
     SecondBatch,
-    /// Larger than the topic allows.
+    /// The batch is larger than the topic allows.
     #[error("batch of {batch_bytes} bytes: at most {batch_bytes_max} are allowed")]
     TooLarge {
-        /// Its size, header included.
+        /// The batch's size in bytes, including the header.
         batch_bytes: usize,
         /// The limit (`max.message.bytes`).
         batch_bytes_max: usize,
@@ -99,15 +100,15 @@ pub enum BatchError {
     /// A record's bytes break the format.
     #[error("record {index} of the batch: {problem}")]
     Record {
-        /// Its position in the batch, from 0.
+        /// The record's position in the batch, from 0.
         index: usize,
-        /// What is wrong with it.
+        /// What is wrong with the record.
         problem: &'static str,
     },
 }
 
 impl BatchError {
-    /// The code a produce request is answered with.
+    /// Returns the error code for the produce response.
     pub fn error_code(&self) -> ErrorCode {
         match self {
             BatchError::TooShort { .. }

@@ -14,7 +14,7 @@ use crate::kafka::types::{
 /// calls that is one day, as with Kafka's `producer.id.expiration.ms`.
 const AGE_MAX: u8 = 24;
 
-/// As `forgotten_below`: any producer may have been forgotten.
+/// The value of `forgotten_below` that means that any producer may have been forgotten.
 const UNBOUNDED: ProducerId = ProducerId(i64::MAX);
 
 /// The producers of one log.
@@ -57,17 +57,20 @@ impl Producers {
         self.end_offset
     }
 
-    /// A producer with a smaller id that is not known may have been forgotten.
+    /// Returns the id below which an unknown producer may have been forgotten, rather than being
+    /// new.
     pub fn forgotten_below(&self) -> ProducerId {
         self.forgotten_below
     }
 
-    /// Whether every unknown producer counts as forgotten, also one whose id is yet to be issued.
+    /// Returns whether every unknown producer counts as forgotten, even one whose id has not been
+    /// issued yet.
     pub(crate) fn lacks_bound(&self) -> bool {
         self.forgotten_below == UNBOUNDED
     }
 
-    /// No id from `first_unissued` on has been issued yet, so none of those was forgotten.
+    /// Lowers `forgotten_below` to `first_unissued`. Ids from there on have not been issued yet, so
+    /// none of them can have been forgotten.
     pub(crate) fn bound_forgotten(&mut self, first_unissued: ProducerId) {
         self.forgotten_below = self.forgotten_below.min(first_unissued);
     }
@@ -108,7 +111,7 @@ impl Producers {
         producer.age = 0;
     }
 
-    /// The log was cut and ends at `end`.
+    /// Forgets the batches from offset `end` on, after the log was truncated there.
     pub fn truncate(&mut self, end: Offset) {
         if end < self.end_offset {
             self.known.retain(|_, producer| producer.last.truncate(end));

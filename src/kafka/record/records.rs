@@ -22,9 +22,9 @@ pub struct Record<'a> {
 /// One record header. Keys may repeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header<'a> {
-    /// Its key (UTF-8 by convention, not checked).
+    /// The header's key (UTF-8 by convention, not checked).
     pub key: &'a [u8],
-    /// Its value.
+    /// The header's value.
     pub value: Option<&'a [u8]>,
 }
 
@@ -35,10 +35,12 @@ pub struct Headers<'a> {
     left: usize,
 }
 
-/// The records of the batch at the start of `batch`, in order. Ends after the first error:
-/// [`BatchError::Record`] for bytes that break the format, a record that reaches beyond the batch,
-/// fewer records than claimed, or bytes left after them; [`BatchError::Compressed`] for a
-/// compressed batch. The CRC is not checked.
+/// Returns an iterator over the records of the batch at the start of `batch`. The CRC is not
+/// checked.
+///
+/// A compressed batch gives [`BatchError::Compressed`]. The iterator ends after the first
+/// [`BatchError::Record`]: a malformed record, one that extends beyond the batch, fewer records
+/// than the header claims, or bytes left after the last.
 pub fn records(batch: &[u8]) -> Result<Records<'_>, BatchError> {
     let header = parse_batch(batch)?;
     if header.compression()? != Compression::None {
@@ -112,7 +114,7 @@ impl<'a> Iterator for Headers<'a> {
 
     fn next(&mut self) -> Option<Header<'a>> {
         self.left = self.left.checked_sub(1)?;
-        // The record was walked when it was read, so this does not fail.
+        // The headers were validated when the record was read, so this cannot fail.
         self.cursor.header().ok()
     }
 }

@@ -186,7 +186,7 @@ fn a_built_batch_equals_the_schema_crates() {
     RecordBatchEncoder::encode(&mut expected, &records, &options).unwrap();
 
     let mut builder = BatchBuilder::with_capacity(16);
-    // The crate takes the smallest timestamp as base.
+    // The reference encoder takes the smallest timestamp as the base timestamp.
     builder.start(900);
     builder.push(100, Some(b"key"), b"value");
     builder.push(600, None, b"");
@@ -376,7 +376,7 @@ fn varints_have_a_length_limit() {
     assert_eq!(varint::read_i64(&beyond), Err(VarintError::TooLong));
 }
 
-/// Everything that reads a batch, on anything: none of it may panic.
+/// Runs every function that reads a batch on arbitrary `bytes`. None of them may panic.
 fn read_everything(bytes: &[u8]) {
     if let Ok(header) = validate_produced(bytes, NO_LIMIT) {
         let _ = validate_records(bytes, &header);

@@ -1,4 +1,4 @@
-//! The timestamps that a batch claims.
+//! Finds the largest timestamp in a record batch, and limits how far ahead it may be.
 
 use super::compressed::decompress;
 use super::records::Records;

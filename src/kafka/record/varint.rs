@@ -6,28 +6,28 @@ use bytes::BufMut;
 /// Why no integer could be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum VarintError {
-    /// The bytes end inside it.
+    /// The bytes end inside the integer.
     #[error("the bytes end inside a variable-length integer")]
     Truncated,
-    /// It does not end within its limit, or has bits beyond it.
+    /// The integer has more bytes or bits than its type allows.
     #[error("a variable-length integer is longer than its type allows")]
     TooLong,
 }
 
-/// Reads an unsigned 32-bit integer; gives it and the bytes it took (at most 5).
+/// Reads an unsigned 32-bit integer. Returns it and the number of bytes read (at most 5).
 pub fn read_u32(bytes: &[u8]) -> Result<(u32, usize), VarintError> {
     let (value, used) = read(bytes, 5)?;
     let value = u32::try_from(value).map_err(|_| VarintError::TooLong)?;
     Ok((value, used))
 }
 
-/// Reads a zigzag 32-bit integer; gives it and the bytes it took (at most 5).
+/// Reads a zigzag 32-bit integer. Returns it and the number of bytes read (at most 5).
 pub fn read_i32(bytes: &[u8]) -> Result<(i32, usize), VarintError> {
     let (value, used) = read_u32(bytes)?;
     Ok(((value >> 1).cast_signed() ^ -(value & 1).cast_signed(), used))
 }
 
-/// Reads a zigzag 64-bit integer; gives it and the bytes it took (at most 10).
+/// Reads a zigzag 64-bit integer. Returns it and the number of bytes read (at most 10).
 pub fn read_i64(bytes: &[u8]) -> Result<(i64, usize), VarintError> {
     let (value, used) = read(bytes, 10)?;
     Ok(((value >> 1).cast_signed() ^ -(value & 1).cast_signed(), used))
@@ -62,7 +62,7 @@ pub fn write_i64(out: &mut impl BufMut, value: i64) {
     write_u64(out, zigzag(value));
 }
 
-/// As [`write_i64`] at the front of `out`. Returns the rest.
+/// Writes `value` like [`write_i64`] at the front of `out`, and returns the part of `out` after it.
 #[inline]
 pub(super) fn put_i64(out: &mut [u8], value: i64) -> &mut [u8] {
     let (mut value, mut at) = (zigzag(value), 0);

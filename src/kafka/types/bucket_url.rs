@@ -10,9 +10,9 @@ const ZONE: &str = "{zone}";
 /// Where a cluster's buckets are.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StorePlace {
-    /// A folder for each zone, in this one.
+    /// A local folder, which holds one subfolder per zone.
     Folder(PathBuf),
-    /// At an S3-compatible service.
+    /// Buckets of an S3-compatible service.
     S3(BucketUrl),
 }
 
@@ -22,13 +22,13 @@ pub enum StorePlace {
 /// The URL holds no secrets: clients take credentials from the environment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BucketUrl {
-    /// Its name.
+    /// The bucket's name.
     pub bucket: String,
     /// The prefix of all object keys; may be empty.
     pub prefix: String,
-    /// The service, if it is not that of the environment or AWS' own.
+    /// The service's URL. If `None`, the environment's endpoint or AWS itself is used.
     pub endpoint: Option<String>,
-    /// The region, if it is not that of the environment.
+    /// The region. If `None`, the environment's region is used.
     pub region: Option<String>,
 }
 
@@ -37,15 +37,16 @@ impl BucketUrl {
     pub const ALLOWED: &str = "must be s3://BUCKET/PREFIX?endpoint=URL&region=NAME, of which all but \
                                the bucket may be left out; credentials come from the environment";
 
-    /// Whether `text` is meant as one.
+    /// Returns whether `text` starts with `s3://`, and so is meant as a bucket URL rather than a
+    /// folder.
     pub fn is_meant(text: &str) -> bool {
         text.starts_with(SCHEME)
     }
 
-    /// Reads one.
+    /// Parses a bucket URL.
     ///
     /// # Errors
-    /// [`BucketUrl::ALLOWED`].
+    /// The message [`BucketUrl::ALLOWED`], if `text` is not a valid bucket URL.
     pub fn read(text: &str) -> Result<BucketUrl, String> {
         BucketUrl::read_strictly(text).ok_or_else(|| BucketUrl::ALLOWED.to_owned())
     }
@@ -65,7 +66,8 @@ impl BucketUrl {
         };
         for option in options.split('&').filter(|option| !option.is_empty()) {
             let (place, value) = match option.split_once('=')? {
-                // A name and a password before the host would end up in results.
+                // `is_endpoint` rejects a user name and password before the host, which would end
+                // up in result files.
                 ("endpoint", url_of) if is_endpoint(url_of) => (&mut url.endpoint, url_of),
                 ("region", name) if is_name(name, "-") => (&mut url.region, name),
                 _ => return None,

@@ -15,13 +15,14 @@ static STAMPED: OnceLock<String> = OnceLock::new();
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Head {
     commit: [u8; DIGITS],
-    /// A reset can move HEAD and leave the files as they are.
+    /// Whether the entry is a `git reset`, which can move HEAD without changing the files.
     is_reset: bool,
 }
 
 impl Head {
-    /// Parses lines of the form `OLD NEW AUTHOR TIME<tab>MESSAGE`. Evaluated in a constant, it
-    /// keeps the reflog's names and messages out of the program.
+    /// Parses the last line of a reflog, whose lines have the form `OLD NEW AUTHOR
+    /// TIME<tab>MESSAGE`. Evaluating this in a constant keeps the reflog's author names and
+    /// messages out of the binary.
     pub const fn from_reflog(reflog: &[u8]) -> Option<Head> {
         let reflog = reflog.trim_ascii_end();
         let mut start = reflog.len();
@@ -42,7 +43,11 @@ impl Head {
         }
     }
 
-    /// A commit may have left some of the changes out, so a dirty library stays dirty.
+    /// Returns this commit's abbreviated hash, with `-dirty` if the compiled library may differ
+    /// from it. `library` is the commit at which the library was compiled.
+    ///
+    /// A library that was dirty stays dirty, because the new commit may have left some of the
+    /// changes out.
     fn describe(self, library: &str) -> String {
         let commit = String::from_utf8_lossy(&self.commit);
         let is_dirty = library.ends_with(DIRTY) || self.is_reset && !library.starts_with(&*commit);

@@ -1,6 +1,6 @@
 //! Lists of CPUs as the kernel and `taskset` write them: `0-3,8`.
 
-/// Skips what is neither a number nor a range.
+/// Parses a CPU list. Items that are neither a number nor a range are skipped.
 pub(crate) fn parse(list: &str) -> Vec<usize> {
     let range = |text: &str| {
         let (first, last) = text.split_once('-').unwrap_or((text, text));

@@ -6,8 +6,8 @@ use crc_fast::{CrcAlgorithm, Digest};
 const POLYNOMIAL: u32 = 0x82f6_3b78;
 const ONE: u32 = 1 << 31;
 
-/// `SHIFTS[place][digit]` is x^(8 * digit * 256^place): what appending so many bytes multiplies a
-/// checksum by.
+/// `SHIFTS[place][digit]` is x^(8 * digit * 256^place), the factor by which appending `digit *
+/// 256^place` bytes multiplies a checksum.
 static SHIFTS: [[u32; 256]; 4] = {
     let mut shifts = [[ONE; 256]; 4];
     let (mut place, mut step) = (0, ONE >> 8);
@@ -40,14 +40,15 @@ pub(crate) fn crc32c(bytes: &[u8]) -> u32 {
     crc_fast::crc32_iscsi(bytes)
 }
 
-/// The checksum of some bytes whose checksum is `crc`, followed by `bytes`.
+/// Extends the checksum `crc` of earlier bytes to cover `bytes` as well.
 pub(crate) fn append(crc: u32, bytes: &[u8]) -> u32 {
     let mut digest = Digest::new_with_init_state(CrcAlgorithm::Crc32Iscsi, u64::from(!crc));
     digest.update(bytes);
     digest.finalize() as u32
 }
 
-/// As [`append`] for `length` bytes whose checksum is `next`, in constant time.
+/// Extends `crc` like [`append`], in constant time, given only the checksum `next` and the `length`
+/// of the appended bytes.
 pub(crate) fn combine(crc: u32, next: u32, length: u32) -> u32 {
     let digits = length.to_le_bytes().into_iter().zip(&SHIFTS).filter(|(digit, _)| *digit != 0);
     digits.fold(crc, |crc, (digit, shifts)| multiply(shifts[usize::from(digit)], crc)) ^ next

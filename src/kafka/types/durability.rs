@@ -1,4 +1,5 @@
-//! What an acknowledgement promises about the disk, and how the promise is kept.
+//! Durability modes, which say what an acknowledgement guarantees about the disk, and the I/O
+//! settings that implement them.
 
 use std::fmt;
 use std::time::Duration;
@@ -6,8 +7,8 @@ use std::time::Duration;
 /// Which event loop hosts a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum EngineKind {
-    /// One io_uring per shard for disk, sockets, wake-ups and timers. It also stands for the
-    /// `epoll` engine, which a file selects and a result names.
+    /// One io_uring per shard for disk, sockets, wake-ups and timers. This variant also stands for
+    /// the `epoll` engine, which only configuration files and results distinguish from it.
     Uring,
     /// A glommio executor per shard.
     Glommio,
@@ -16,10 +17,11 @@ pub enum EngineKind {
 /// What an event loop does once it has nothing to do.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Idle {
-    /// It sleeps until something happens.
+    /// The event loop sleeps until something happens.
     #[default]
     Sleep,
-    /// It polls briefly before it sleeps, which saves the wake-up but needs a spare CPU.
+    /// The event loop polls briefly before it sleeps, which saves the wake-up but needs a spare
+    /// CPU.
     Spin,
 }
 
@@ -32,7 +34,7 @@ pub struct Flush {
     pub interval: Duration,
 }
 
-/// A named durability mode: what holds for a record once the broker calls it durable.
+/// A durability mode: what is guaranteed for a record once the broker counts it as durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum DurabilityMode {
     /// `page-cache`: written with pwrite(2). Survives a killed process; a lost page cache loses it.
@@ -98,7 +100,7 @@ impl DurabilityMode {
         }
     }
 
-    /// The guarantee in words a report can print beside the name.
+    /// Returns a short description of the mode's guarantee, which reports print next to its name.
     pub fn guarantee(self) -> &'static str {
         match self {
             DurabilityMode::PageCache => "survives a killed process, not a lost page cache",
@@ -162,10 +164,10 @@ impl CommitRoute {
 }
 
 impl Idle {
-    /// All of them, by name.
+    /// Every variant with its name.
     pub const ALL: [(&str, Idle); 2] = [("sleep", Idle::Sleep), ("spin", Idle::Spin)];
 
-    /// As written in configuration.
+    /// Returns the name used in configuration files.
     pub fn name(self) -> &'static str {
         Idle::ALL[self as usize].0
     }

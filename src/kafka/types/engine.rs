@@ -1,4 +1,5 @@
-//! Every engine. [`EngineKind`] is released as an exhaustive enum and cannot gain a variant.
+//! The complete list of event-loop engines. The public [`EngineKind`] lacks `epoll`, because it was
+//! released as an exhaustive enum and cannot gain a variant.
 
 use super::EngineKind;
 
@@ -19,7 +20,8 @@ impl Engine {
         Engine::ALL[self as usize].0
     }
 
-    /// What the released fields hold: `epoll` counts as `uring`, whose event loop it shares.
+    /// Returns the engine as a public `EngineKind`, in which `epoll` counts as `uring`, whose event
+    /// loop it shares.
     pub(crate) fn kind(self) -> EngineKind {
         match self {
             Engine::Uring | Engine::Epoll => EngineKind::Uring,
@@ -27,8 +29,8 @@ impl Engine {
         }
     }
 
-    /// The engine that was `named`, unless a program has since set the released field to another
-    /// `kind`.
+    /// Returns the engine to use, given the public `kind` field and the engine that the
+    /// configuration `named`. `kind` wins if a library user has since changed it.
     pub(crate) fn of(kind: EngineKind, named: Option<Engine>) -> Engine {
         match (kind, named) {
             (EngineKind::Glommio, _) => Engine::Glommio,

@@ -1,4 +1,4 @@
-//! Kafka error codes, the subset this product answers or understands.
+//! The Kafka error codes that ackmark returns or understands.
 
 use kafka_protocol::error::ResponseError;
 
@@ -8,7 +8,7 @@ macro_rules! error_codes {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum ErrorCode {
             $($(#[$doc])* $variant,)*
-            /// A code this product has no name for.
+            /// A code that has no variant of its own.
             Other(i16),
         }
 
@@ -73,7 +73,7 @@ error_codes! {
     InvalidTopic = 17, "INVALID_TOPIC_EXCEPTION";
     /// The committed ISR is under min ISR; nothing was appended.
     NotEnoughReplicas = 19, "NOT_ENOUGH_REPLICAS";
-    /// Appended, but the ISR fell under min ISR before the answer.
+    /// The batch was appended, but the ISR fell under min ISR before it was committed.
     NotEnoughReplicasAfterAppend = 20, "NOT_ENOUGH_REPLICAS_AFTER_APPEND";
     /// `acks` is none of -1, 0, 1.
     InvalidRequiredAcks = 21, "INVALID_REQUIRED_ACKS";
@@ -87,7 +87,7 @@ error_codes! {
     UnknownMemberId = 25, "UNKNOWN_MEMBER_ID";
     /// The session timeout is outside what the coordinator allows.
     InvalidSessionTimeout = 26, "INVALID_SESSION_TIMEOUT";
-    /// The group is in a round: join again.
+    /// The group is rebalancing, and the member must rejoin.
     RebalanceInProgress = 27, "REBALANCE_IN_PROGRESS";
     /// The committed offsets do not fit into a batch.
     InvalidCommitOffsetSize = 28, "INVALID_COMMIT_OFFSET_SIZE";
@@ -109,9 +109,9 @@ error_codes! {
     InvalidReplicaAssignment = 39, "INVALID_REPLICA_ASSIGNMENT";
     /// A configuration value is not allowed.
     InvalidConfig = 40, "INVALID_CONFIG";
-    /// This controller is not the active one, or knows less than the sender.
+    /// This controller is not the active one, or its metadata is older than the sender's.
     NotController = 41, "NOT_CONTROLLER";
-    /// The request makes no sense.
+    /// The request is malformed or inconsistent.
     InvalidRequest = 42, "INVALID_REQUEST";
     /// The request violates a cluster policy, for example because the brokers could not hold the
     /// replicas.
@@ -144,7 +144,7 @@ error_codes! {
     MemberIdRequired = 79, "MEMBER_ID_REQUIRED";
     /// The preferred leader cannot lead now.
     PreferredLeaderNotAvailable = 80, "PREFERRED_LEADER_NOT_AVAILABLE";
-    /// The group has as many members as it may.
+    /// The group has reached its maximum number of members.
     GroupMaxSizeReached = 81, "GROUP_MAX_SIZE_REACHED";
     /// Another member has taken this static member's place.
     FencedInstanceId = 82, "FENCED_INSTANCE_ID";
@@ -154,7 +154,7 @@ error_codes! {
     ElectionNotNeeded = 84, "ELECTION_NOT_NEEDED";
     /// The partition's replicas are not being moved.
     NoReassignmentInProgress = 85, "NO_REASSIGNMENT_IN_PROGRESS";
-    /// A record or batch breaks a rule.
+    /// A record or batch failed validation.
     InvalidRecord = 87, "INVALID_RECORD";
     /// The partition epoch in the request is stale.
     InvalidUpdateVersion = 95, "INVALID_UPDATE_VERSION";
@@ -174,9 +174,9 @@ error_codes! {
     NewLeaderElected = 108, "NEW_LEADER_ELECTED";
     /// The request asked a controller for broker endpoints, or a broker for controller endpoints.
     MismatchedEndpointType = 114, "MISMATCHED_ENDPOINT_TYPE";
-    /// The member speaks of another epoch than the coordinator has given it.
+    /// The member's epoch is not the one that the coordinator gave it, so it must rejoin.
     FencedMemberEpoch = 110, "FENCED_MEMBER_EPOCH";
-    /// The member commits as of another epoch than it has.
+    /// The member epoch in an offset commit or fetch is not the member's current one.
     StaleMemberEpoch = 113, "STALE_MEMBER_EPOCH";
     /// The registration is not valid.
     InvalidRegistration = 119, "INVALID_REGISTRATION";

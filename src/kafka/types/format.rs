@@ -5,7 +5,7 @@ use std::{error, fmt, io};
 /// A stored format. This build reads every version up to `newest`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Format {
-    /// As shown in messages.
+    /// The format's name, as shown in error messages.
     pub(crate) name: &'static str,
     /// The version this build writes.
     pub(crate) newest: u32,

@@ -7,7 +7,7 @@ use std::hash::{BuildHasherDefault, Hasher};
 #[allow(clippy::disallowed_types, reason = "the hasher is deterministic")]
 pub(crate) type IdMap<K, V> = std::collections::HashMap<K, V, BuildHasherDefault<IdHasher>>;
 
-/// One folded multiplication per word.
+/// A fast, deterministic hasher that does one folded multiplication per 64-bit word.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct IdHasher(u64);
 
@@ -40,7 +40,8 @@ mod tests {
 
     use super::*;
 
-    /// The table picks a bucket by the low bits, and ids keep their counters anywhere.
+    /// The hash table picks a bucket by the low bits, but an id's counter may be in any of its
+    /// bits.
     #[test]
     fn counters_in_any_bits_spread_over_the_buckets() {
         let hasher = BuildHasherDefault::<IdHasher>::default();

@@ -21,11 +21,13 @@ number!(
     Offset(i64)
 );
 number!(
-    /// Grows when leadership changes; stamped into each batch; fences old leaders.
+    /// A partition's leader epoch. It grows when leadership changes, is stamped into each batch,
+    /// and fences old leaders.
     LeaderEpoch(i32)
 );
 number!(
-    /// Grows with every committed change of the partition; compare-and-set token of AlterPartition.
+    /// A partition epoch. It grows with every committed change of the partition, and is
+    /// AlterPartition's compare-and-set token.
     PartitionEpoch(i32)
 );
 number!(
@@ -42,11 +44,12 @@ number!(
 );
 
 number!(
-    /// An idempotent producer, unique in its cluster; not negative.
+    /// The id of an idempotent producer, unique in its cluster; not negative.
     ProducerId(i64)
 );
 number!(
-    /// Grows when a producer begins its sequences anew; fences what it sent before.
+    /// A producer epoch. It grows when a producer restarts its sequence numbers, and fences the
+    /// batches that it sent before.
     ProducerEpoch(i16)
 );
 

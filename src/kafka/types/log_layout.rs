@@ -18,7 +18,7 @@ impl LogLayout {
     pub const ALL: [(&str, LogLayout); 2] =
         [("segments", LogLayout::Segments), ("journal", LogLayout::Journal)];
 
-    /// As written in configuration and reports.
+    /// Returns the name used in configuration files and reports.
     pub fn name(self) -> &'static str {
         LogLayout::ALL[self as usize].0
     }
@@ -52,7 +52,7 @@ impl Preparation {
         ("recycle", Preparation::Recycle),
     ];
 
-    /// As written in configuration and reports.
+    /// Returns the name used in configuration files and reports.
     pub fn name(self) -> &'static str {
         Preparation::ALL[self as usize].0
     }
@@ -79,9 +79,9 @@ impl From<FilePreparation> for Preparation {
 /// How much of a log's backlog one commit group takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum GroupCommit {
-    /// One write, of about 1 MiB at most.
+    /// A commit group is one write, of at most about 1 MiB.
     Bounded,
-    /// All of it, in several writes if need be.
+    /// A commit group takes the whole backlog, in several writes if necessary.
     Whole,
 }
 

@@ -58,7 +58,8 @@ pub use traffic::{Exchange, Purpose, ToldTraffic, Volume};
 /// How a broker's ISR proposals become AlterPartition requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct AlterPartitionPolicy {
-    /// At most one request is in flight; off: a proposal leaves at once, whatever is unanswered.
+    /// Whether at most one request is in flight. If false, a proposal is sent at once, even while
+    /// earlier requests are unanswered.
     pub single_flight: bool,
     /// Whether queued proposals share one request, instead of having one each.
     pub batched: bool,
@@ -74,16 +75,17 @@ impl Default for AlterPartitionPolicy {
 /// What a producer waits for before it calls a record acknowledged (Kafka `acks`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Acks {
-    /// `acks=0`: no answer is sent at all.
+    /// `acks=0`: no response is sent.
     None,
-    /// `acks=1`: the leader's durability mode holds for the record.
+    /// `acks=1`: the record is durable on the leader, as far as its durability mode requires.
     Leader,
     /// `acks=all` (-1): the high watermark passed the record.
     All,
 }
 
 impl Acks {
-    /// The wire value (-1, 0, 1); anything else is refused with `INVALID_REQUIRED_ACKS`.
+    /// Parses the wire value (-1, 0 or 1). Returns `None` for any other, which a broker rejects
+    /// with `INVALID_REQUIRED_ACKS`.
     pub fn from_wire(value: i16) -> Option<Acks> {
         match value {
             0 => Some(Acks::None),

@@ -2,20 +2,21 @@
 
 use super::{Offset, ProducerEpoch};
 
-/// Batches of a producer that are remembered, one more than it may have unanswered (five, as in
-/// Kafka), so that the batch before them is known also when all of them are cut off the log.
+/// The number of a producer's batches that are remembered. This is one more than a producer may
+/// have in flight (five, as in Kafka), so that the batch before those is still known if all five
+/// are truncated.
 const BATCHES_KEPT: usize = 6;
 
-/// A batch of an idempotent producer, where it was appended.
+/// An idempotent producer's batch, with its position in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct SequencedBatch {
-    /// Offset of its first record.
+    /// The offset of the batch's first record.
     pub base_offset: Offset,
-    /// Sequence number of its first record.
+    /// The sequence number of the batch's first record.
     pub base_sequence: i32,
-    /// Its records; at least 1.
+    /// The number of records in the batch; at least 1.
     pub record_count: i32,
-    /// Epoch of the producer that sent it.
+    /// The epoch of the producer that sent the batch.
     pub epoch: ProducerEpoch,
 }
 
@@ -83,7 +84,8 @@ impl LastBatches {
         self.batches[usize::from(self.count) - 1] = batch;
     }
 
-    /// The log now ends at `end`; whether it still has batches of the producer.
+    /// Forgets the batches past offset `end` after a truncation. Returns whether the log still has
+    /// batches of this producer.
     pub fn truncate(&mut self, end: Offset) -> bool {
         let kept = self.batches().partition_point(|batch| batch.end_offset() <= end);
         self.batches[kept..].fill(NO_BATCH);
@@ -97,7 +99,7 @@ impl LastBatches {
 pub enum KnownProducer {
     /// The log never had a batch from this producer.
     New,
-    /// The log may have had batches from it that were deleted or have expired.
+    /// The log may have had batches from this producer that were deleted or have expired.
     Forgotten,
     /// The producer's latest batches.
     Known(LastBatches),

@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-/// Whose behaviour the controller has where shipped Kafka departs from KIP-966 (`compat`).
+/// Which behaviour to follow where released Kafka departs from KIP-966 (`compat`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Compat {
     /// `kip`: the KIP's text.
@@ -13,10 +13,10 @@ pub enum Compat {
 }
 
 impl Compat {
-    /// Both, by name.
+    /// Every variant with its name.
     pub const ALL: [(&str, Compat); 2] = [("kip", Compat::Kip), ("kafka-4.2", Compat::Kafka42)];
 
-    /// As written in configuration.
+    /// Returns the name used in configuration files.
     pub fn name(self) -> &'static str {
         match self {
             Compat::Kip => "kip",
@@ -29,18 +29,19 @@ impl Compat {
 /// acknowledged record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum UncleanRecovery {
-    /// Availability: logs are inspected as soon as there is no leader, and the best one of those
-    /// found within a few seconds leads. What `unclean.leader.election.enable = true` maps to.
+    /// Prefer availability: compare the logs as soon as there is no leader, and elect the best one
+    /// found within a few seconds. `unclean.leader.election.enable = true` maps to this.
     Proactive,
-    /// Data: only with ISR and ELR empty, and only once every last known ELR member's log was seen.
-    /// What `unclean.leader.election.enable = false` maps to.
+    /// Prefer durability: elect only if the ISR and the ELR are empty, and only once every member
+    /// of the last known ELR has reported its log. `unclean.leader.election.enable = false` maps to
+    /// this.
     Balanced,
-    /// An operator decides.
+    /// Never elect automatically; an operator decides.
     Manual,
 }
 
 impl UncleanRecovery {
-    /// All of them, by name.
+    /// Every variant with its name.
     pub const ALL: [(&str, UncleanRecovery); 3] = [
         ("Proactive", UncleanRecovery::Proactive),
         ("Balanced", UncleanRecovery::Balanced),
@@ -51,7 +52,7 @@ impl UncleanRecovery {
     pub(crate) const ACCEPTED: [(&str, UncleanRecovery); 4] =
         [Self::ALL[0], ("Aggressive", UncleanRecovery::Proactive), Self::ALL[1], Self::ALL[2]];
 
-    /// As written in configuration.
+    /// Returns the name used in configuration files.
     pub fn name(self) -> &'static str {
         match self {
             UncleanRecovery::Proactive => "Proactive",
@@ -60,8 +61,8 @@ impl UncleanRecovery {
         }
     }
 
-    /// Says why the controller does not follow this strategy, and what it does instead; `None` if
-    /// it follows it.
+    /// Returns a warning that says why this strategy has no effect and what the controller does
+    /// instead, or `None` if the controller follows the strategy.
     pub(crate) fn warning(
         self,
         elr_level: i16,

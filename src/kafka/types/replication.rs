@@ -17,15 +17,16 @@
 /// for everything, pending removals and the admission of `acks=all` included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum HwmGate {
-    /// Only while the controller-committed ISR has at least effective min ISR members (KIP-966).
+    /// The high watermark advances only while the ISR that the controller has committed has at
+    /// least effective min ISR members (KIP-966).
     Kip966,
-    /// No min ISR condition, as before the KIP.
+    /// The high watermark advances regardless of min ISR, as before KIP-966.
     Legacy,
-    /// As `Kip966`, but a pending addition to the ISR opens the gate before the controller has
-    /// committed it. Unsafe; isolates what the wait for that commit costs.
+    /// As `Kip966`, but a pending addition to the ISR counts towards min ISR before the controller
+    /// has committed it. This is unsafe, and exists to measure what waiting for that commit costs.
     MaximalIsr,
-    /// As `Kip966`, and the leader never proposes an ISR below effective min ISR: a lagging member
-    /// that is needed for it stays. The controller still takes fenced members out.
+    /// As `Kip966`, but the leader never proposes an ISR below effective min ISR, and keeps a
+    /// lagging member instead. The controller still removes fenced members.
     Soft,
 }
 
@@ -41,19 +42,23 @@ pub enum IsrWait {
 /// Which followers may rejoin the ISR (`isr.expand`, spec/kip966.md 1.5).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum IsrExpand {
-    /// log end offset >= high watermark and >= start offset of the leader epoch, as Kafka ships.
+    /// A follower may join once its log end offset has reached both the high watermark and the
+    /// start offset of the leader epoch, as in released Kafka.
     Kafka,
-    /// As `Kafka`, and caught up while the partition is under min ISR (KAFKA-19996).
+    /// As `Kafka`, but while the partition is under min ISR, the follower must also be caught up
+    /// within the lag limit (KAFKA-19996).
     CaughtUp,
 }
 
-/// What becomes of `acks=all` produces that wait when the committed ISR falls under min ISR
-/// (spec/kip966.md 1.8, departure 7): the high watermark cannot pass them until the ISR has grown again.
+/// What happens to waiting `acks=all` requests when the committed ISR falls under min ISR
+/// (spec/kip966.md 1.8, departure 7). The high watermark cannot pass their records until the ISR
+/// has grown again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ProduceUnderMinIsr {
-    /// They fail at once with NOT_ENOUGH_REPLICAS_AFTER_APPEND: ackmark's correction of KIP-966.
+    /// The requests fail at once with NOT_ENOUGH_REPLICAS_AFTER_APPEND. This is ackmark's
+    /// correction of KIP-966.
     Fail,
-    /// They go on waiting until the producer's timeout, as Kafka ships.
+    /// The requests keep waiting until the producer's timeout, as in released Kafka.
     Wait,
 }
 
@@ -63,28 +68,29 @@ pub enum FetchPipeline {
     /// The follower fetches again once the last response is durable, so the fetch offset is its
     /// durable end.
     Classic,
-    /// At once: the log grows while the last batches sync. The durable end travels in a field of
-    /// its own, and each advance of it is reported to the leader, so that an acknowledgement
-    /// promises no less than under `Classic`.
+    /// The follower fetches again at once, while its last batches are still being synced. It
+    /// reports its durable offset in a separate field whenever that advances, so an acknowledgement
+    /// guarantees as much as under `Classic`.
     Pipelined,
 }
 
 /// When an append becomes available to followers (`replica.serve.followers`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ServeFollowers {
-    /// As soon as it is in the leader's log: its own sync and the followers' run side by side.
+    /// Followers may fetch a batch as soon as it is in the leader's log, so the leader's sync and
+    /// the followers' syncs run in parallel.
     BeforeSync,
-    /// Once the leader's own durability mode holds for it.
+    /// Followers may fetch a batch only once it is durable on the leader.
     AfterSync,
 }
 
 macro_rules! named {
     ($name:ident: $($variant:ident = $text:literal),+ $(,)?) => {
         impl $name {
-            /// All of them, by name.
+            /// Every variant with its name.
             pub const ALL: [(&str, $name); [$($text),+].len()] = [$(($text, $name::$variant)),+];
 
-            /// As written in configuration.
+            /// Returns the name used in configuration files.
             pub fn name(self) -> &'static str {
                 match self {
                     $($name::$variant => $text,)+

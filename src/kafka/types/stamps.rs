@@ -1,34 +1,35 @@
-//! Instants a broker reports about one produced batch, on the monotonic clocks of its host and of its
-//! follower's.
+//! The timestamps that a broker reports for one produced batch, on the monotonic clocks of its own
+//! host and of its follower's.
 
 use super::{MonotonicTime, Offset};
 
-/// Which clock stamps are on: a hash of the host's boot id. Stamps of different clocks are never
-/// subtracted from each other.
+/// Identifies the clock that timestamps were taken on: a hash of the host's boot id. Timestamps of
+/// different clocks are never subtracted from each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ClockId(pub u64);
 
-/// What the leader saw of one batch. [`MonotonicTime::ZERO`] marks an instant that had not happened
-/// when the answer was sent (the follower's part under `acks=1`).
+/// The timestamps of one batch's stages, as the leader reports them. [`MonotonicTime::ZERO`] marks
+/// a stage that had not been reached when the response was sent (the follower's stages under
+/// `acks=1`).
 ///
-/// In path order for `acks=all`; under `acks=1` the path is `received`, `append_started`,
-/// `appended`, `durable`, `answered`.
+/// The fields are in the order of the `acks=all` path. Under `acks=1` the path is `received`,
+/// `append_started`, `appended`, `durable`, `answered`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BrokerStamps {
-    /// The clock the instants are on, except for the follower's own.
+    /// The clock of all timestamps except the follower's own.
     pub clock: ClockId,
     /// When the read that completed the produce request's frame returned.
     pub received: MonotonicTime,
-    /// Validation is done and the copy into the log's memory begins.
+    /// When validation was done and the copy into the log's memory began.
     pub append_started: MonotonicTime,
-    /// The batch is in the log's memory and served to followers from now on.
+    /// When the batch was in the log's memory.
     pub appended: MonotonicTime,
-    /// The leader's own durability mode holds for it.
+    /// When the batch met the leader's durability mode.
     pub durable: MonotonicTime,
-    /// The fetch answer that carried it was handed to the socket of the follower whose
-    /// acknowledgement moved the high watermark.
+    /// When the fetch response with the batch was handed to the socket of the follower whose
+    /// acknowledgement later moved the high watermark.
     pub follower_served: MonotonicTime,
-    /// The clock of the follower's own instants, which are the next three.
+    /// The clock of the follower's own timestamps, which are the next three fields.
     pub follower_clock: ClockId,
     /// When that follower had read the fetch response.
     pub follower_received: MonotonicTime,
@@ -38,22 +39,22 @@ pub struct BrokerStamps {
     pub follower_durable: MonotonicTime,
     /// When the leader had read that follower's next fetch, which acknowledges the batch.
     pub follower_acknowledged: MonotonicTime,
-    /// The high watermark passed it.
+    /// When the high watermark passed the batch.
     pub committed: MonotonicTime,
-    /// The produce answer was handed to the socket.
+    /// When the produce response was handed to the socket.
     pub answered: MonotonicTime,
 }
 
 /// The timestamps that a follower sends in its next fetch, for the batches that it acknowledges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FollowerStamps {
-    /// The clock the instants are on.
+    /// The clock of these timestamps.
     pub clock: ClockId,
-    /// The fetch answer had been read.
+    /// When the follower had read the fetch response.
     pub received: MonotonicTime,
-    /// Its batches were in the log's memory.
+    /// When the response's batches were in the follower's log memory.
     pub appended: MonotonicTime,
-    /// The follower's durability mode held for them.
+    /// When the batches met the follower's durability mode.
     pub durable: MonotonicTime,
 }
 
@@ -62,6 +63,6 @@ pub struct FollowerStamps {
 pub struct HighWatermarkStep {
     /// The new high watermark.
     pub high_watermark: Offset,
-    /// When it moved there.
+    /// When the high watermark moved to that offset.
     pub at: MonotonicTime,
 }

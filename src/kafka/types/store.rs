@@ -3,9 +3,9 @@
 /// How a partition's records get to its followers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Replication {
-    /// Followers fetch them from the leader.
+    /// Followers fetch the records from the leader.
     Direct,
-    /// The leader stores them as objects, and followers read those.
+    /// The leader stores the records as objects, and followers read those.
     RemoteWal,
     /// As `RemoteWal`, and a topic announces every object to all brokers, so that the next leader
     /// knows them.
@@ -44,7 +44,7 @@ pub enum Republish {
     Optimized,
     /// Only the records that followers lack.
     Minimal,
-    /// Nothing: they fetch it from the leader.
+    /// No records: followers fetch them from the leader.
     None,
 }
 

@@ -7,9 +7,9 @@ use std::ops::Range;
 pub struct StoredFile {
     /// The file's name in its log's directory.
     pub name: String,
-    /// Its length.
+    /// The file's length in bytes.
     pub bytes: u64,
-    /// The bytes that the check sum covers.
+    /// The byte range that `tail_crc` covers.
     pub tail: Range<u64>,
     /// CRC-32C of `tail`, as far as the file reaches.
     pub tail_crc: u32,

@@ -1,4 +1,5 @@
-//! Divides a topic's partitions among a broker's shards, the driver's threads, or several drivers.
+//! Divides a topic's partitions among a broker's shards, the load generator's threads, or several
+//! load generators.
 
 /// The items whose number is `index` modulo `count`. The default has all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,17 +19,20 @@ impl Stripe {
         item % self.count == self.index
     }
 
-    /// How many of `total` items it has. The parts of all stripes add up to `total`.
+    /// Returns how many of `total` items belong to this stripe. The counts of all stripes add up to
+    /// `total`.
     #[inline]
     pub(crate) fn part_of(self, total: usize) -> usize {
         total / self.count + usize::from(self.index < total % self.count)
     }
 }
 
-/// Which of `threads` serves `partition`, if leaders are placed round robin on `brokers`.
+/// Returns which of `threads` threads serves `partition`, given that leaders are placed round-robin
+/// on `brokers` brokers.
 ///
-/// Threads take turns too. If both counts had a common factor, each thread would meet only some of
-/// the brokers, so the turn skips a thread whenever the pairs would begin to repeat.
+/// Partitions are assigned to threads round-robin too. If the two counts had a common factor, each
+/// thread would then see only some of the brokers, so the rotation skips a thread whenever the
+/// pairs of thread and broker would begin to repeat.
 pub(crate) fn thread_of(partition: usize, threads: usize, brokers: usize) -> usize {
     let common = greatest_common_divisor(threads, brokers);
     let period = threads * brokers / common;
@@ -53,7 +57,8 @@ mod tests {
         }
     }
 
-    /// A broker follows what its neighbours lead, so its followers are spread as well.
+    /// A broker follows the partitions that its neighbours lead, so spreading each leader's
+    /// partitions also spreads the follower replicas.
     #[test]
     fn all_partitions_and_those_of_each_leader_are_spread_evenly_for_any_counts() {
         let is_even = |it: &[u32]| it.iter().max().unwrap() - it.iter().min().unwrap() <= 1;

@@ -10,7 +10,7 @@ pub enum SystemKind {
 }
 
 impl SystemKind {
-    /// All of them, with the name as typed.
+    /// Every variant with its name on the command line.
     pub const ALL: [(&'static str, SystemKind); 2] =
         [("ackmark", SystemKind::Ackmark), ("kafka", SystemKind::Kafka)];
 

@@ -1,4 +1,4 @@
-//! Points on the one monotonic clock.
+//! The type of a point in time on the host's monotonic clock.
 
 use std::time::Duration;
 

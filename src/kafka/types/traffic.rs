@@ -24,7 +24,7 @@ pub enum Purpose {
 }
 
 impl Purpose {
-    /// All, in the order of reports.
+    /// Every variant, in the order in which reports list them.
     pub const ALL: [Purpose; 8] = [
         Purpose::Produce,
         Purpose::Replication,
@@ -56,7 +56,7 @@ impl Purpose {
 pub struct Volume {
     /// The number of requests or responses.
     pub messages: u64,
-    /// The total size of the messages.
+    /// The total size of the messages, in bytes.
     pub bytes: u64,
 }
 

@@ -14,7 +14,7 @@ pub struct VersionRange {
 }
 
 impl VersionRange {
-    /// Whether `version` lies in it.
+    /// Returns whether `version` lies in this range.
     pub fn contains(self, version: i16) -> bool {
         self.min <= version && version <= self.max
     }
@@ -23,9 +23,9 @@ impl VersionRange {
 /// The two kinds of port a cluster listens on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Listener {
-    /// Clients and followers.
+    /// A broker's port, to which clients and followers connect.
     Broker,
-    /// Brokers, and the tools that create topics.
+    /// A controller's port, to which brokers and the tools that create topics connect.
     Controller,
 }
 
@@ -35,7 +35,7 @@ pub(super) enum Served {
     Broker,
     Controller,
     Both,
-    /// A broker every version, the controller from this one on.
+    /// Brokers serve every version, and the controller serves this version and later ones.
     ControllerFrom(i16),
 }
 
@@ -46,7 +46,7 @@ pub(super) struct Spec {
     codec: VersionRange,
     flexible_from: i16,
     served: Served,
-    /// `None` if it is not listed in ApiVersions.
+    /// The lowest version that ApiVersions lists, or `None` if the API is not listed.
     advertised_from: Option<i16>,
     has_plain_response_header: bool,
 }
@@ -76,17 +76,18 @@ impl Spec {
         }
     }
 
-    /// Listed in ApiVersions from this version on, though older ones are refused.
+    /// Lists the API in ApiVersions from this version on, even though versions below the codec's
+    /// range are rejected.
     pub(super) const fn advertised_from(self, advertised_from: i16) -> Spec {
         Spec { advertised_from: Some(advertised_from), ..self }
     }
 
-    /// Served, but not listed in ApiVersions.
+    /// Omits the API from ApiVersions, although it is served.
     pub(super) const fn unlisted(self) -> Spec {
         Spec { advertised_from: None, ..self }
     }
 
-    /// Its response header never has tagged fields.
+    /// Marks the API as one whose response header never has tagged fields.
     pub(super) const fn with_plain_response_header(self) -> Spec {
         Spec { has_plain_response_header: true, ..self }
     }

@@ -1,4 +1,5 @@
-//! Bodies: the common part of reading and writing one, by this module's codecs or the schema crate's.
+//! The common code for reading and writing a message body, whether with this module's own codecs or
+//! with those of the schema crate (`kafka_protocol`).
 
 use kafka_protocol::protocol::{Decodable, Encodable};
 
@@ -10,10 +11,10 @@ use super::writer::Writer;
 
 /// The body of one API's requests or responses.
 pub(super) trait Message: Sized {
-    /// Reads it to its end.
+    /// Decodes the whole body.
     fn read(body: &mut Body<'_>) -> Result<Self, WireError>;
 
-    /// Writes it.
+    /// Encodes the body.
     ///
     /// Errors: [`WireError::Unencodable`] if a field is set that the version lacks.
     fn write(&self, out: &mut Encoder) -> Result<(), WireError>;
@@ -54,8 +55,8 @@ impl<'a> Body<'a> {
         })
     }
 
-    /// Kafka ignores bytes after the end of a request, and librdkafka relies on it: its Metadata request
-    /// for all topics has three.
+    /// Checks that a response has no trailing bytes. A request may have some: Kafka ignores them,
+    /// and librdkafka's Metadata request for all topics has three.
     fn finish(&self) -> Result<(), Problem> {
         match self.direction {
             Direction::Request => Ok(()),
@@ -67,7 +68,8 @@ impl<'a> Body<'a> {
         self.reader.rest().starts_with(bytes)
     }
 
-    /// A server that does not know the version of an ApiVersions request answers in version 0.
+    /// Switches to decoding version 0, in which a server responds if it does not know the version
+    /// of an ApiVersions request.
     pub(super) fn fall_back_to_version_0(&mut self) {
         self.version = 0;
         self.reader.set_flexible(false);
@@ -93,7 +95,8 @@ pub(super) struct Encoder {
 }
 
 impl Encoder {
-    /// Writes with a codec of this module, if every field that is set exists in the version.
+    /// Writes the body with `codec`. Fails instead if `fits` is false, which means that a field is
+    /// set that the version lacks.
     pub(super) fn write(
         &mut self,
         fits: bool,

@@ -1,8 +1,8 @@
-//! Walks a message by its shape before the schema crate decodes it.
+//! Checks a message's lengths and counts against its shape before the schema crate decodes it.
 //!
-//! The crate's decoders allocate by whatever count they find; a frame of five bytes can end the
-//! process (spec/kafka-wire.md MUST 1). After this walk every length and count is known to lie
-//! within the bytes, and the number of elements within a fixed limit. Values are not looked at.
+//! The crate's decoders allocate whatever count they find, so a frame of five bytes could abort the
+//! process (spec/kafka-wire.md MUST 1). After this check, every length and count is known to lie
+//! within the frame, and the number of elements within a fixed limit. Values are not checked.
 
 use super::error::{Direction, Problem};
 use super::reader::Reader;
@@ -13,18 +13,19 @@ pub(super) const NEWEST: i16 = i16::MAX;
 /// The largest response that a node sends, except for a controller's snapshot.
 pub(crate) const RESPONSE_BYTES_MAX: usize = 256 << 20;
 
-/// Above the length of a legal topic name.
+/// A name length in bytes that no legal topic name reaches. Each such length in a name adds one to
+/// `name_weight`.
 const NAME_BYTES: usize = 256;
 
-/// The shape of a value. Null is let through wherever the encoding has one: the decoder knows
-/// better where it is allowed.
+/// The wire layout of a value. Null is accepted wherever the encoding allows it, and the decoder
+/// later rejects it where the schema does not.
 #[derive(Debug)]
 pub(super) enum Shape {
     /// A field of this fixed size in bytes.
     Fixed(usize),
     /// A string.
     String,
-    /// An array of these.
+    /// An array of elements of this shape.
     Array(&'static Shape),
     /// Fields in order, then tagged fields.
     Struct(&'static [Field], &'static [Tag]),
@@ -40,8 +41,9 @@ pub(super) struct Field(pub(super) i16, pub(super) i16, pub(super) Shape);
 #[derive(Debug)]
 pub(super) struct Tag(pub(super) u32, pub(super) i16, pub(super) Shape);
 
-/// Handlers copy a topic's or group's name for each element that a request lists under it. Under a
-/// name of this length, each element therefore counts this many times more.
+/// Returns the extra weight that each element listed under a name of `name_bytes` bytes counts
+/// towards the element limit. Handlers copy a topic's or group's name for each such element, so
+/// long names multiply memory use.
 pub(super) fn name_weight(name_bytes: usize) -> usize {
     name_bytes / NAME_BYTES
 }
@@ -61,7 +63,7 @@ pub(super) fn walk(
 struct Walk {
     version: i16,
     is_request: bool,
-    /// What an element counts towards the limit.
+    /// The number of elements that each array element counts as towards the element limit.
     weight: usize,
 }
 

@@ -3,13 +3,14 @@
 use super::TopicRef;
 use crate::kafka::types::TopicId;
 
-/// Larger lists are freed, so that one huge request does not hold memory for good.
+/// The largest capacity, in elements, that a cleared list keeps. Larger lists are freed, so that
+/// one huge request does not hold memory forever.
 const KEPT_ELEMENTS_MAX: usize = 4096;
 
 /// Topics `T`, each with its partitions `P`, in wire order.
 #[derive(Debug)]
 pub(crate) struct ByTopic<T, P> {
-    /// Each with its number of partitions.
+    /// The topics, each with its number of partitions.
     topics: Vec<(T, usize)>,
     partitions: Vec<P>,
 }

@@ -1,5 +1,5 @@
-//! DescribeClientQuotas (48), in version 0 and from the client's side only. No node serves it, and the
-//! released `ApiKey` cannot grow, so it stands outside the table of APIs.
+//! The client's side of DescribeClientQuotas (48), version 0. It is not in the table of APIs,
+//! because no ackmark node serves it and the released `ApiKey` enum cannot gain a variant.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +31,7 @@ pub(crate) fn request(correlation_id: i32, client_id: &str) -> Bytes {
     writer.into_bytes()
 }
 
-/// `None` if the response is an error or malformed.
+/// Decodes the quotas in a response frame. Returns `None` if the response is an error or malformed.
 pub(crate) fn entries(frame: &Bytes) -> Option<Vec<QuotaEntry>> {
     let mut reader = Reader::new(frame);
     // These are the correlation id and the throttle time.

@@ -2,7 +2,7 @@
 
 /// Resource type: a topic.
 pub const TOPIC: i8 = 2;
-/// Resource type: a broker; with an empty name, what holds for all.
+/// Resource type: a broker or, with an empty name, the defaults of all brokers.
 pub const BROKER: i8 = 4;
 
 /// Source of a value: set for the topic.

@@ -14,12 +14,14 @@ use crate::kafka::protocol::group::subscription::{Assignment, EmbeddedProtocol, 
 use crate::kafka::protocol::group::{Generation, GroupPartition};
 use crate::kafka::types::PartitionId;
 
-/// Newest version of this product's messages, and of Kafka's consumer protocol.
+/// The newest version of ackmark's own subscription and assignment format. `KAFKA_NEWEST` is that
+/// of Kafka's consumer protocol.
 const OWN_NEWEST: i16 = 2;
 const KAFKA_NEWEST: i16 = 3;
-/// A topic's name and its count of partitions.
+/// The smallest encoded size of a topic entry, in bytes: the length of its name and its partition
+/// count.
 const TOPIC_BYTES_MIN: usize = 6;
-/// A string's length.
+/// The smallest encoded size of a string, in bytes: its length field.
 const STRING_BYTES_MIN: usize = 2;
 
 fn is_kafkas(protocol: EmbeddedProtocol) -> bool {
@@ -69,14 +71,15 @@ pub fn encode_subscription(protocol: EmbeddedProtocol, subscription: &Subscripti
     }
     match (version, is_kafkas(protocol)) {
         (OWN_NEWEST, false) => out.i32(subscription.remaining_delay.map_or(-1, millis)),
-        // No rack.
+        // The member has no rack.
         (KAFKA_NEWEST, true) => out.nullable_string(None),
         _ => {}
     }
     out.into_bytes()
 }
 
-/// The subscription in `bytes` of the protocol called `protocol`; `None` if they are none.
+/// Decodes a subscription of the protocol named `protocol`. Returns `None` if the protocol is
+/// unknown or the bytes are malformed.
 pub fn read_subscription(protocol: &str, bytes: &Bytes) -> Option<Subscription> {
     let protocol = EmbeddedProtocol::from_name(protocol)?;
     subscription(protocol, &mut Reader::new(bytes)).ok()
@@ -113,7 +116,7 @@ fn subscription(
     }
     if let Some(data) = data {
         let mut data = Reader::new(&data);
-        // Another assignor's data means nothing here.
+        // User data that does not parse belongs to another assignor, and is ignored.
         if let (Ok(Some(owned)), Ok(generation)) = (partitions(&mut data), data.i32()) {
             (read.owned, read.generation) = (owned, not_negative(generation).map(Generation));
         }
@@ -141,7 +144,7 @@ pub fn encode_assignment(protocol: EmbeddedProtocol, assignment: &Assignment) ->
     out.into_bytes()
 }
 
-/// The assignment in `bytes`; empty bytes are an empty one. `None` if they are none.
+/// Decodes an assignment. Empty bytes are an empty assignment, and malformed bytes give `None`.
 pub fn read_assignment(protocol: EmbeddedProtocol, bytes: &Bytes) -> Option<Assignment> {
     if bytes.is_empty() {
         return Some(Assignment::default());
@@ -166,7 +169,8 @@ fn assignment(protocol: EmbeddedProtocol, reader: &mut Reader<'_>) -> Result<Ass
     Ok(read)
 }
 
-/// A newer version begins like the newest one that is known.
+/// Reads the version, capped at the newest known one. A newer version starts with the same fields,
+/// so it can be read as that one.
 fn known_version(reader: &mut Reader<'_>, protocol: EmbeddedProtocol) -> Result<i16, Problem> {
     let newest = if is_kafkas(protocol) { KAFKA_NEWEST } else { OWN_NEWEST };
     match reader.i16()? {

@@ -49,7 +49,7 @@ pub enum Problem {
     /// A value that the schema does not know.
     #[error("{field} is {value}")]
     Value {
-        /// Its name.
+        /// The field's name.
         field: &'static str,
         /// The invalid value.
         value: i64,
@@ -114,21 +114,21 @@ pub enum WireError {
         api: ApiKey,
         /// Request or response.
         direction: Direction,
-        /// Its version.
+        /// The API version of the message.
         version: i16,
         /// The byte position in the frame.
         at: usize,
         /// The decoding problem.
         problem: Problem,
     },
-    /// The schema crate refused a body whose bounds are right.
+    /// The schema crate could not decode a body whose lengths and counts are valid.
     #[error("{api} {direction} version {version}: {source}")]
     Undecodable {
         /// The API.
         api: ApiKey,
         /// Request or response.
         direction: Direction,
-        /// Its version.
+        /// The API version of the message.
         version: i16,
         /// The crate's reason.
         source: Box<dyn StdError + Send + Sync>,

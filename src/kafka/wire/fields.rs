@@ -1,4 +1,4 @@
-//! Fields that more than one hand-written codec has.
+//! Reads and writes the fields that several of the hand-written codecs share.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use super::writer::Writer;
 pub struct CurrentLeader {
     /// The leader; `None` if there is none.
     pub id: Option<BrokerId>,
-    /// Its epoch.
+    /// The current leader epoch.
     pub epoch: LeaderEpoch,
 }
 
@@ -42,7 +42,7 @@ pub fn millis(duration: Duration) -> i32 {
     i32::try_from(duration.as_millis()).unwrap_or(i32::MAX)
 }
 
-/// -1 on the wire is no offset.
+/// Converts a wire offset, in which a negative value means no offset.
 pub(super) fn some_offset(offset: i64) -> Option<Offset> {
     (offset >= 0).then_some(Offset(offset))
 }

@@ -1,6 +1,7 @@
 //! Finds where the first records lie in a frame of which only the first bytes have arrived.
 //!
-//! The answer only decides where in memory the frame goes. It is decoded in full like any other.
+//! The result only decides where in memory the frame is placed. The frame is later decoded in full
+//! like any other.
 
 use std::ops::Range;
 
@@ -11,12 +12,14 @@ use super::head::{self, Preamble};
 use super::reader::Reader;
 use super::{ApiKey, Listener};
 
-/// The throttle time, error code and session id of a fetch response.
+/// The size in bytes of a fetch response's throttle time, error code and session id.
 const STATUS_BYTES: usize = 10;
-/// A fetched partition's index, error code, high watermark, last stable offset and log start.
+/// The size in bytes of a fetched partition's index, error code, high watermark, last stable offset
+/// and log start offset.
 const OFFSETS_BYTES: usize = 30;
 
-/// The place of the first partition's records, if `head` begins a Produce request.
+/// Returns the byte range of the first partition's records, if `head` is the beginning of a Produce
+/// request.
 pub(crate) fn produced_records_at(head: &Bytes) -> Option<Range<usize>> {
     let mut reader = Reader::new(head);
     match head::read_preamble(&mut reader, Listener::Broker).ok()? {
@@ -40,7 +43,8 @@ fn skip_to_produced(reader: &mut Reader<'_>) -> Result<Range<usize>, Problem> {
     Ok(reader.position()..reader.position() + length)
 }
 
-/// The place of the first records, if `head` begins a Fetch response with topic ids.
+/// Returns the byte range of the first records, if `head` is the beginning of a Fetch response with
+/// topic ids.
 pub(crate) fn fetched_records_at(head: &Bytes) -> Option<Range<usize>> {
     skip_to_fetched(&mut Reader::new(head)).ok()
 }

@@ -27,8 +27,9 @@ pub(crate) enum Decoded<'a> {
 }
 
 impl RequestDecoder {
-    /// As [`super::parse_request`]. The head of a Produce or Fetch has no client id, which would keep
-    /// the frame's read buffer from being reused while the request waits.
+    /// Decodes a request frame like [`super::parse_request`]. The client id of a Produce or Fetch
+    /// is dropped, because it would keep the frame's read buffer from being reused while the
+    /// request waits.
     pub(crate) fn decode(
         &mut self,
         frame: &Bytes,

@@ -1,4 +1,4 @@
-//! Frames (without their length) to messages and back.
+//! Converts between frames, without their length prefix, and requests and responses.
 
 use bytes::Bytes;
 

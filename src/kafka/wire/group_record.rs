@@ -1,9 +1,12 @@
-//! Records of the offsets topic, as Kafka writes them, so that its tools read them.
+//! Encodes the records of the offsets topic as Kafka does, so that Kafka's tools can read them.
 //!
-//! Keys and values start with their version (int16) and are not flexible. Offsets: key 1, value 3.
-//! Groups: key 2, value 3 (spec/rebalancing.md 4.2). Groups without rounds have a key of this product:
-//! 10 000, value 0. Brokers write two newer values: offset value 4, which is flexible and has the
-//! topic id, and value 1 of key 10 000, which ends with the members' subscriptions.
+//! Keys and values start with their version (int16) and are not flexible. A committed offset has
+//! key version 1 and value version 3, and a classic group has key version 2 and value version 3
+//! (spec/rebalancing.md 4.2). A KIP-848 group has ackmark's own key version 10 000 and value
+//! version 0.
+//!
+//! Brokers write two newer value versions. Version 4 of an offset is flexible and has the topic id,
+//! and version 1 of a KIP-848 group ends with the members' subscriptions.
 
 use std::time::Duration;
 
@@ -34,10 +37,10 @@ const SUBSCRIPTIONS_VALUE: i16 = 1;
 /// Why a record of the offsets topic could not be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum GroupRecordError {
-    /// Neither an offset nor a group.
+    /// The key's version is that of neither an offset nor a group.
     #[error("a key of version {0}: {OFFSET_KEY}, {GROUP_KEY} and {RECONCILED_KEY} are known")]
     Key(i16),
-    /// Written by another version of Kafka, or of this program.
+    /// The value has an unknown version, so another release of Kafka or ackmark wrote it.
     #[error("a value of version {0}: offsets have 3 or 4, classic groups 3, KIP-848 groups 0 or 1")]
     Value(i16),
     /// The bytes break the format.
@@ -245,7 +248,8 @@ fn read_group(value: &mut Reader<'_>) -> Result<StoredGroup, Problem> {
     Ok(StoredGroup { protocol_type, generation, protocol, leader, members })
 }
 
-/// Four strings, two numbers, two lengths.
+/// The smallest encoded size of a classic group's member, in bytes: four string lengths, two
+/// timeouts and two byte-array lengths.
 const MEMBER_BYTES_MIN: usize = 4 * 2 + 2 * 4 + 2 * 4;
 
 fn duration(millis: i32) -> Duration {
@@ -269,9 +273,11 @@ fn read_member(value: &mut Reader<'_>) -> Result<StoredMember, Problem> {
     })
 }
 
-/// A string and four numbers.
+/// The smallest encoded size of a KIP-848 group's member, in bytes: a string length and four 32-bit
+/// integers.
 const RECONCILED_MEMBER_BYTES_MIN: usize = 2 + 4 * 4;
-/// A string, three numbers, a flag.
+/// The smallest encoded size of a KIP-848 group's partition, in bytes: a string length, three
+/// 32-bit integers and a flag.
 const RECONCILED_PARTITION_BYTES_MIN: usize = 2 + 3 * 4 + 1;
 
 fn read_reconciled(value: &mut Reader<'_>) -> Result<reconcile::StoredGroup, Problem> {
@@ -297,7 +303,7 @@ fn read_reconciled(value: &mut Reader<'_>) -> Result<reconcile::StoredGroup, Pro
     Ok(reconcile::StoredGroup { epoch, members, partitions })
 }
 
-/// Four compact lengths.
+/// The smallest encoded size of a subscription, in bytes: four compact lengths.
 const SUBSCRIPTION_BYTES_MIN: usize = 4;
 
 fn read_subscriptions(value: &mut Reader<'_>, version: i16) -> Result<Annotation, Problem> {

@@ -17,9 +17,9 @@ pub struct RequestHead {
     /// The version the response is encoded in. 0 for an ApiVersions request of an unsupported
     /// version, whatever the request said.
     pub version: i16,
-    /// Given back in the response.
+    /// The correlation id, which the response repeats.
     pub correlation_id: i32,
-    /// The client's name for itself, if it gave one.
+    /// The client id, if the request had one.
     pub client_id: Option<StrBytes>,
 }
 
@@ -62,7 +62,7 @@ pub(super) fn read_client_id(
     mut head: RequestHead,
 ) -> Result<RequestHead, WireError> {
     let mut read = || {
-        // Not compact even where the header has tagged fields.
+        // The client id is never a compact string, even in headers with tagged fields.
         head.client_id = reader.nullable_string()?;
         reader.set_flexible(head.api.is_flexible(head.version));
         reader.skip_tags()
@@ -117,7 +117,8 @@ fn header_error(direction: Direction, reader: &Reader<'_>, problem: Problem) -> 
     WireError::Header { direction, at: reader.position(), problem }
 }
 
-/// The correlation id at the start of a response frame, before it is known what it answers.
+/// Returns the correlation id at the start of a response frame, which identifies the request that
+/// it answers.
 pub fn correlation_id(frame: &Bytes) -> Option<i32> {
     frame.first_chunk().map(|bytes| i32::from_be_bytes(*bytes))
 }

@@ -1,5 +1,5 @@
-//! Records of the topic of stored objects (spec/remote-wal.md 10): version (int16), kind (int8) and
-//! fields, not flexible. They have no key.
+//! Encodes the records of the remote WAL's metadata topic (spec/remote-wal.md 10). A value has a
+//! version (int16), a kind (int8) and its fields, and is not flexible. The records have no key.
 
 use bytes::Bytes;
 
@@ -19,15 +19,16 @@ const ADD: i8 = 0;
 const DELETE_RANGE: i8 = 1;
 const RELEASED: i8 = 2;
 const TIER_ADD: i8 = 4;
-/// Least bytes of a slice, of an epoch in it, and of a range.
+/// The smallest encoded size of a slice, in bytes. The next two constants give the same for one of
+/// its epochs and for a range.
 const SLICE_BYTES_MIN: usize = 56;
 const EPOCH_BYTES: usize = 12;
 const RANGE_BYTES_MIN: usize = 32;
 
-/// The record's value.
+/// Encodes an event as a record's value.
 ///
 /// # Panics
-/// If a zone or a key is longer than 32 767 bytes: the store takes no such key.
+/// If a zone or a key is longer than 32 767 bytes. The store accepts no such key.
 pub fn encode_object_event(event: &Event) -> Bytes {
     let mut value = Writer::new(false, 256, 0);
     value.i16(VERSION);

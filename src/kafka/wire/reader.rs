@@ -9,18 +9,20 @@ use crate::kafka::types::TopicId;
 use super::by_topic::ByTopic;
 use super::error::Problem;
 
-/// Most array elements and tagged fields one message may have. A decoded element takes up to a few
-/// hundred bytes however small it was on the wire; this keeps a frame of the largest allowed size
-/// from becoming gigabytes, and is far above what a cluster of this product sends.
+/// The maximum number of array elements and tagged fields in one message.
+///
+/// A decoded element takes up to a few hundred bytes, however small it was on the wire. This limit
+/// keeps a frame of the largest allowed size from becoming gigabytes, and is far above what an
+/// ackmark cluster sends.
 pub const ELEMENTS_MAX: usize = 1 << 18;
 
-/// A position in a frame, and what is still allowed from there.
+/// A read position in a frame, with the number of bytes and elements that may still be read.
 #[derive(Debug)]
 pub(super) struct Reader<'a> {
     frame: &'a Bytes,
     at: usize,
     end: usize,
-    /// Compact lengths and tagged fields.
+    /// Whether the message's version is flexible, with compact lengths and tagged fields.
     flexible: bool,
     elements_left: usize,
 }
@@ -198,7 +200,7 @@ impl<'a> Reader<'a> {
         self.nullable_string()?.ok_or(Problem::Null)
     }
 
-    /// Bytes shared with the frame, not copied.
+    /// Reads a nullable byte array. The result shares the frame's memory instead of copying it.
     pub(super) fn nullable_bytes(&mut self) -> Read<Option<Bytes>> {
         match self.length(Width::Four)? {
             None => Ok(None),
@@ -206,7 +208,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The length of an array or of bytes that need not have arrived yet. Null is zero.
+    /// Reads the length of an array or byte array without checking that its contents have arrived.
+    /// Null counts as zero.
     pub(super) fn bare_length(&mut self) -> Read<usize> {
         Ok(self.length(Width::Four)?.unwrap_or(0))
     }
@@ -264,7 +267,7 @@ impl<'a> Reader<'a> {
         self.tags(|_, _| Ok(false))
     }
 
-    /// Everything has been read.
+    /// Checks that all bytes have been read.
     pub(super) fn finish(&self) -> Read<()> {
         match self.left() {
             0 => Ok(()),
@@ -325,8 +328,8 @@ impl<'a> Reader<'a> {
 /// How a length is written in versions that are not flexible.
 #[derive(Clone, Copy)]
 enum Width {
-    /// Strings.
+    /// Two bytes, for strings.
     Two,
-    /// Bytes and arrays.
+    /// Four bytes, for byte arrays and arrays.
     Four,
 }

@@ -45,7 +45,8 @@ macro_rules! last_version {
     };
 }
 
-/// Has the schema crate read and write a message, once its bytes are known to have this shape.
+/// Implements `Message` with the schema crate's codec. A body is checked against the given shape
+/// before it is decoded.
 macro_rules! schema_message {
     ($message:ty, $shape:tt) => {
         impl Message for $message {

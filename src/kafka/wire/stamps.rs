@@ -1,5 +1,5 @@
-//! This product's own tagged fields, in flexible versions of Produce and Fetch. Peers that do not
-//! know them skip them by size; the numbers are far from any that Kafka uses.
+//! ackmark's own tagged fields in flexible versions of Produce and Fetch. Peers that do not know
+//! them skip them by size, and the tag numbers are far from any that Kafka uses.
 
 use crate::kafka::types::{
     BrokerStamps, ClockId, FollowerStamps, HighWatermarkStep, MonotonicTime, Offset,
@@ -9,21 +9,25 @@ use super::error::Problem;
 use super::reader::Reader;
 use super::writer::Writer;
 
-/// Produce request: the client wants [`BROKER_STAMPS`] back. No value.
+/// The tag in a Produce request by which the client asks for [`BROKER_STAMPS`]. It has no value.
 pub(super) const WANTS_STAMPS: u32 = 10_000;
-/// Produce response, partition: [`BrokerStamps`].
+/// The tag of the [`BrokerStamps`] in a partition of a Produce response.
 pub(super) const BROKER_STAMPS: u32 = 10_001;
-/// Fetch request, partition: [`FollowerStamps`].
+/// The tag of the [`FollowerStamps`] in a partition of a Fetch request.
 pub(super) const FOLLOWER_STAMPS: u32 = 10_002;
-/// Fetch request: the client wants [`HIGH_WATERMARK_TRACE`] back. No value.
+/// The tag in a Fetch request by which the client asks for [`HIGH_WATERMARK_TRACE`]. It has no
+/// value.
 pub(super) const TRACE_HIGH_WATERMARK: u32 = 10_003;
-/// Fetch response, partition: [`HighWatermarkTrace`].
+/// The tag of the [`HighWatermarkTrace`] in a partition of a Fetch response.
 pub(super) const HIGH_WATERMARK_TRACE: u32 = 10_004;
-/// Fetch request, partition: a pipelined follower's durable end, int64. The fetch offset then says
-/// what to send, not what is held; with `partition_max_bytes` 0 nothing is to be sent.
+/// The tag of a pipelined follower's durable offset (int64) in a partition of a Fetch request.
+///
+/// The fetch offset then only says what to send next, and acknowledges nothing. With
+/// `partition_max_bytes` 0, no records are to be sent.
 pub(super) const DURABLE_OFFSET: u32 = 10_005;
 
-/// Fetch request, partition: the follower accepts object locations instead of records. No value.
+/// The tag in a partition of a Fetch request by which a follower accepts object locations instead
+/// of records. It has no value.
 pub(super) const TAKES_OBJECTS: u32 = 10_008;
 
 pub(super) const BROKER_STAMPS_BYTES: usize = 13 * 8;
@@ -34,7 +38,7 @@ const STEP_BYTES: usize = 16;
 /// How the leader's high watermark moved, for consumers that asked for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HighWatermarkTrace {
-    /// The clock of the steps.
+    /// The clock on which the steps' times were taken.
     pub clock: ClockId,
     /// The steps, oldest first.
     pub steps: Vec<HighWatermarkStep>,

@@ -8,9 +8,10 @@ use kafka_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
 use super::reader::Reader;
 use super::writer::Writer;
 
-/// Empty in the request. In the response an array of key and value, both compact strings.
+/// The tag of the status field. It is empty in the request. In the response it holds an array of
+/// keys and values, both compact strings.
 const STATUS: i32 = 10_020;
-/// Two empty strings.
+/// The smallest encoded size of a status entry, in bytes: two empty strings.
 const ENTRY_BYTES_MIN: usize = 2;
 
 pub(crate) fn request() -> DescribeClusterRequest {
@@ -34,7 +35,7 @@ pub(crate) fn attach(
     response.with_unknown_tagged_field(STATUS, writer.into_bytes())
 }
 
-/// `None` if the field is absent or malformed.
+/// Decodes the status in a response. Returns `None` if the field is absent or malformed.
 pub(crate) fn read(response: &DescribeClusterResponse) -> Option<BTreeMap<String, String>> {
     let mut reader = Reader::new(response.unknown_tagged_fields.get(&STATUS)?);
     reader.set_flexible(true);

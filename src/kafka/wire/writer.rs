@@ -1,14 +1,17 @@
-//! Writes protocol primitives into one buffer, and lets large payload through uncopied.
+//! Writes protocol primitives into one buffer, and passes large payloads through without copying
+//! them.
 
 use bytes::{Bytes, BytesMut};
 
 use crate::kafka::record::varint;
 
-/// Bounds for the buffer of a writer that is used for many frames.
+/// The smallest buffer size, in bytes, of a writer that is reused for many frames. The next
+/// constant is the largest.
 const REUSED_BYTES_MIN: usize = 1 << 10;
 const REUSED_BYTES_MAX: usize = 128 << 10;
 
-/// Such a writer copies payload of up to this size, which costs less than a piece of its own.
+/// A reused writer copies payloads of up to this many bytes, which costs less than sending them as
+/// separate pieces.
 const COPIED_BYTES_MAX: usize = 2 << 10;
 
 /// A message under construction.
@@ -18,20 +21,21 @@ pub(super) struct Writer {
     buffer: BytesMut,
     /// Finished pieces of the frame, in order.
     pieces: Vec<Bytes>,
-    /// Compact lengths and tagged fields.
+    /// Whether the message's version is flexible, with compact lengths and tagged fields.
     flexible: bool,
-    /// Bytes of this frame that were cut from the buffer.
+    /// The number of this frame's bytes that have been split off the buffer into `pieces`.
     cut_bytes: usize,
     /// Size of the allocation that [`Writer::restart`] made.
     reused_bytes: usize,
 }
 
 impl Writer {
-    /// A writer for about `capacity_bytes` beside the payload, which comes in `payload_pieces`.
+    /// Creates a writer for about `capacity_bytes` bytes, plus a payload that comes in
+    /// `payload_pieces` chunks.
     pub(super) fn new(flexible: bool, capacity_bytes: usize, payload_pieces: usize) -> Writer {
         Writer {
             buffer: BytesMut::with_capacity(capacity_bytes),
-            // Without payload the buffer is all there is.
+            // A frame without payload needs no list of pieces, because the buffer holds all of it.
             pieces: Vec::with_capacity(if payload_pieces > 0 { 2 * payload_pieces + 1 } else { 0 }),
             flexible,
             cut_bytes: 0,
@@ -108,6 +112,8 @@ impl Writer {
         self.varint(u64::from(value));
     }
 
+    /// Writes a string, or null for `None`.
+    ///
     /// # Panics
     /// If the string is longer than 32 767 bytes in a version that is not flexible.
     pub(super) fn nullable_string(&mut self, value: Option<&str>) {
@@ -124,18 +130,18 @@ impl Writer {
         self.nullable_string(Some(value));
     }
 
-    /// An array's length.
+    /// Writes an array's length.
     pub(super) fn count(&mut self, count: usize) {
         self.length(Some(count));
     }
 
-    /// The length of an array that may be null.
+    /// Writes the length of an array that may be null.
     pub(super) fn nullable_count(&mut self, count: Option<usize>) {
         self.length(count);
     }
 
-    /// Bytes that arrive in chunks: their length here, the chunks themselves as pieces of the
-    /// frame. Never null.
+    /// Writes a non-null byte array that consists of `chunks`. The chunks become separate pieces of
+    /// the frame, except that a reused writer copies small ones.
     pub(super) fn payload<'b>(&mut self, chunks: impl Iterator<Item = &'b Bytes> + Clone) {
         self.length(Some(chunks.clone().map(Bytes::len).sum()));
         for chunk in chunks.filter(|chunk| !chunk.is_empty()) {
@@ -150,7 +156,7 @@ impl Writer {
         }
     }
 
-    /// The head of a section of tagged fields; nothing in versions that have none.
+    /// Writes the number of tagged fields that follow, or nothing if the version is not flexible.
     #[inline]
     pub(super) fn tag_count(&mut self, count: usize) {
         if self.flexible {
@@ -158,7 +164,7 @@ impl Writer {
         }
     }
 
-    /// The head of one tagged field whose value takes `size_bytes`.
+    /// Writes the tag and size of one tagged field whose value takes `size_bytes` bytes.
     pub(super) fn tag(&mut self, tag: u32, size_bytes: usize) {
         self.unsigned_varint(tag);
         self.varint(size_bytes as u64);
@@ -183,7 +189,7 @@ impl Writer {
         Bytes::from(self.into_pieces().concat())
     }
 
-    /// Unlike the methods of `BufMut`, this is inlined to a store.
+    /// Appends bytes to the buffer. Unlike the methods of `BufMut`, this is inlined to a store.
     #[inline]
     fn put(&mut self, bytes: &[u8]) {
         self.buffer.extend_from_slice(bytes);
@@ -204,6 +210,8 @@ impl Writer {
         }
     }
 
+    /// Writes the length of an array or byte array, or null for `None`.
+    ///
     /// # Panics
     /// If the length does not fit the protocol's 31 bits.
     fn length(&mut self, length: Option<usize>) {

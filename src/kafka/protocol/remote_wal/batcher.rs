@@ -1,18 +1,19 @@
-//! Batches of all partitions that a shard leads, gathered into objects.
+//! Gathers the batches of all partitions that a shard leads into objects for upload.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::kafka::types::{MonotonicTime, TopicPartition};
 
-/// When an object is closed.
+/// The conditions under which an object is closed and becomes ready for upload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ObjectLimits {
-    /// `upload.interval`: this long after its first batch.
+    /// An object is closed this long after its first batch (`upload.interval`).
     pub interval: Duration,
-    /// `upload.max.bytes`: before it would grow past this, or once it has.
+    /// An object is closed when it reaches this size in bytes, or before a batch would take it past
+    /// this size (`upload.max.bytes`).
     pub bytes_max: usize,
-    /// `upload.eager`: as soon as the shard has nothing else to do.
+    /// Whether an object is closed as soon as the shard has nothing else to do (`upload.eager`).
     pub eager: bool,
 }
 
@@ -21,9 +22,9 @@ pub struct ObjectLimits {
 pub struct Gathered<B> {
     /// One slice for each partition.
     pub slices: BTreeMap<TopicPartition, Vec<B>>,
-    /// The total size of the batches.
+    /// The total size of the batches, in bytes.
     pub bytes: usize,
-    /// When the first of them was appended.
+    /// When the object's first batch was appended.
     pub since: MonotonicTime,
 }
 

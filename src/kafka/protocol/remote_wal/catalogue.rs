@@ -1,5 +1,5 @@
-//! The stored objects, local and other brokers', that can be offered to followers, by partition.
-//! Also decides which are no longer needed.
+//! The catalogue of stored objects, this broker's and others', that a leader can offer to
+//! followers, by partition. It also decides which objects are no longer needed.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -18,17 +18,19 @@ use crate::kafka::types::{
 
 /// `fetch.readahead`: the maximum number of objects per fetch response.
 const READAHEAD: usize = 4;
-/// The limit on entries per partition: minutes at the default interval. A follower further behind
-/// fetches from the leader.
+/// The maximum number of index entries per partition, which covers minutes of uploads at the
+/// default interval. A follower that is further behind fetches from the leader.
 const ENTRIES_MAX: usize = 10_000;
-/// The limit on entries of all partitions, shared equally; about 80 MB.
+/// The maximum number of index entries of all partitions together, divided equally among them. This
+/// many take about 80 MB of memory.
 const ENTRIES_MAX_OF_ALL: usize = 200_000;
 /// `gc.max.hold`: objects older than this are no longer offered.
 const HOLD_MAX: Duration = Duration::from_secs(15 * 60);
 /// `gc.interval`: how often to check which objects all replicas have fetched.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The released offset before any leader has announced one.
+/// The initial value of a partition's released epoch and offset, before any leader has announced
+/// one.
 const NOTHING: (LeaderEpoch, Offset) = (LeaderEpoch(-1), Offset::ZERO);
 
 /// Batches of one partition in an object.
@@ -68,7 +70,8 @@ struct Known<T> {
 pub enum Found<'a, T> {
     /// These slices hold the records from the fetch offset to this end, in order.
     Stored(Vec<&'a T>, Offset),
-    /// The slice is in this zone's bucket, which must be probed first. The follower waits.
+    /// The slice is in this zone's bucket, which must first be probed to see if it is readable. The
+    /// follower waits.
     Unsure(&'a str, &'a T),
     /// An upload or a probe is in flight. The follower waits.
     Soon,
@@ -79,11 +82,13 @@ pub enum Found<'a, T> {
 /// This broker's role for a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Role<'a> {
-    /// Leader with this epoch. Some replica lacks these offsets.
+    /// The broker leads with this epoch. The range holds the offsets that some replica still lacks,
+    /// and the last field holds the log's leader epochs.
     Leads(LeaderEpoch, Range<Offset>, Epochs<'a>),
-    /// Follower, with these leader epochs in its log. It keeps entries in case it is elected.
+    /// The broker follows, with these leader epochs in its log. It keeps its entries in case it is
+    /// elected.
     Follows(Epochs<'a>),
-    /// Neither; its entries are dropped.
+    /// The broker neither leads nor follows the partition, so the partition's entries are dropped.
     Nothing,
 }
 
@@ -103,7 +108,7 @@ struct Partition<T> {
     index: Index<Known<T>>,
     /// The offset that all replicas have reached, and the epoch of the leader that announced it.
     released: (LeaderEpoch, Offset),
-    /// A broker may have missed that announcement, so repeat it.
+    /// Whether to announce the released offset again, because a broker may have missed it.
     says_again: bool,
     /// The end of the log in the slow tier, and the leader epoch of its last record.
     tiered: Option<(LeaderEpoch, Offset)>,
@@ -141,7 +146,8 @@ impl<T> Default for Catalogue<T> {
 }
 
 impl<T> Catalogue<T> {
-    /// A slice of a stored object.
+    /// Adds a slice of a stored object, with the object's owner, its bucket's zone and the slice's
+    /// location.
     pub fn add(
         &mut self,
         now: MonotonicTime,
@@ -151,7 +157,8 @@ impl<T> Catalogue<T> {
         let partition = self.partition(slice.partition);
         let is_other = matches!(owner, Owner::Other(..));
         if is_other && slice.offsets.end <= partition.released.1 {
-            // Its publisher has missed the release. If this broker leads, it repeats it.
+            // The slice's publisher has missed the release of these offsets. If this broker leads,
+            // it announces the release again.
             partition.says_again = true;
         }
         if let (Owner::Tier, Some(&(epoch, _))) = (owner, slice.epochs.last()) {
@@ -172,7 +179,7 @@ impl<T> Catalogue<T> {
         self.forget(now, forgotten);
     }
 
-    /// The limit on entries per partition.
+    /// Returns the maximum number of entries per partition.
     fn share(&self) -> usize {
         (self.entries_max / self.partitions.len().max(1)).clamp(1, ENTRIES_MAX)
     }
@@ -187,7 +194,7 @@ impl<T> Catalogue<T> {
         self.partitions.entry(id).or_insert_with(new)
     }
 
-    /// This broker follows a leader in `zone`.
+    /// Notes that this broker follows a leader in `zone` for partition `id`.
     pub(crate) fn follow(&mut self, id: TopicPartition, zone: &str) {
         self.partition(id);
         self.predecessors.insert(id, zone);
@@ -269,10 +276,12 @@ impl<T> Catalogue<T> {
         self.partitions.keys().copied()
     }
 
-    /// The end of the slow tier's match with a log that has these `epochs`.
+    /// Returns the offset up to which the slow tier holds the records of a log with these `epochs`,
+    /// or 0 if the tier's records are from a diverged log.
     fn tier_end(&mut self, partition: TopicPartition, epochs: Epochs<'_>) -> Offset {
         let Some(partition) = self.partitions.get_mut(&partition) else { return Offset::ZERO };
-        // Logs that share a record share all earlier ones.
+        // It suffices to compare the tier's last record: logs that share a record share all earlier
+        // ones.
         let is_another = |&mut (epoch, end): &mut (LeaderEpoch, Offset)| {
             epoch_at(epochs, end.plus(-1)) != Some(epoch)
         };
@@ -280,9 +289,12 @@ impl<T> Catalogue<T> {
         partition.tiered.map_or(Offset::ZERO, |(_, end)| end)
     }
 
-    /// Queues what the leader of a partition, in this `zone`, is to copy. Republishing is planned once the
-    /// previous leader's bucket and those of indexed objects have been checked. Returns the next of the
-    /// latter to check, with an object in it.
+    /// Queues the ranges that the partition's leader, in `zone`, must republish or copy to the slow
+    /// tier.
+    ///
+    /// Republishing is planned only once the previous leader's bucket and the buckets of all
+    /// indexed objects have been probed. If one of the latter still needs a probe, returns its zone
+    /// and the location of an object in it.
     pub fn find_copies(
         &mut self,
         now: MonotonicTime,
@@ -336,8 +348,11 @@ impl<T> Catalogue<T> {
         MonotonicTime::earliest([look_at, self.collector.deadline()])
     }
 
-    /// The periodic check: drops entries that no follower needs and returns the events to announce.
-    /// `is_over` is whether a broker epoch has ended, and its objects with it.
+    /// Runs the periodic check if it is due: drops entries that no follower needs, and returns the
+    /// events to announce.
+    ///
+    /// `is_over` tells whether a broker epoch has ended, in which case the objects uploaded under
+    /// it are gone too.
     pub fn look<'a>(
         &mut self,
         now: MonotonicTime,
@@ -392,8 +407,8 @@ impl<T> Catalogue<T> {
     }
 }
 
-/// Tier entries are never evicted: they are announced once, and an empty replica may have no other
-/// source.
+/// Returns whether an entry belongs to the slow tier. Such entries are never evicted: they are
+/// announced only once, and an empty replica may have no other source.
 fn is_of_tier<T>(entry: &Entry<Known<T>>) -> bool {
     entry.location.owner == Owner::Tier
 }

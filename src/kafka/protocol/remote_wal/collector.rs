@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use crate::kafka::types::MonotonicTime;
 
-/// `gc.grace`: twice a follower's read timeout. Also the retry delay after a failed deletion.
+/// The delay before an unneeded object is deleted (`gc.grace`), which is twice a follower's read
+/// timeout. It is also the retry delay after a failed deletion.
 const GRACE: Duration = Duration::from_secs(3);
 
 /// Objects to delete.
@@ -33,7 +34,8 @@ impl Collector {
         self.slices.insert(sequence, slices);
     }
 
-    /// One of the object's slices is no longer offered.
+    /// Notes that one slice of object `sequence` is no longer offered. After its last slice, the
+    /// object is scheduled for deletion.
     pub fn forgot_slice(&mut self, now: MonotonicTime, sequence: u64) {
         let Some(left) = self.slices.get_mut(&sequence) else { return };
         *left -= 1;

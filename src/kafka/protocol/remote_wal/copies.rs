@@ -44,7 +44,7 @@ pub enum Purpose {
 pub struct Copy {
     /// The partition.
     pub partition: TopicPartition,
-    /// The epoch under which this broker leads it.
+    /// The leader epoch under which this broker leads the partition.
     pub leader_epoch: LeaderEpoch,
     /// The destination.
     pub purpose: Purpose,
@@ -56,7 +56,7 @@ pub struct Copy {
 struct Wanted {
     leader_epoch: LeaderEpoch,
     again: Range<Offset>,
-    /// The republishing that made no progress and is retried at the next check.
+    /// The range whose republishing made no progress, and is retried at the next periodic check.
     later: Range<Offset>,
     tier: Range<Offset>,
 }
@@ -164,8 +164,8 @@ impl Copies {
         Some(Copy { partition, leader_epoch: wanted.leader_epoch, purpose, offsets })
     }
 
-    /// Completes a copy that got as far as `reached`. Without progress, the rest waits for the next
-    /// check.
+    /// Completes a copy that got as far as offset `reached`. If it made no progress, the remaining
+    /// range waits for the next periodic check.
     pub fn ended(&mut self, copy: &Copy, reached: Offset) {
         self.is_under_way = false;
         let wanted = self.wanted.get_mut(&copy.partition);

@@ -3,8 +3,8 @@
 
 use crate::kafka::types::{BrokerEpoch, BrokerId, LeaderEpoch, Offset, TopicPartition};
 
-/// The topic of events. Its partitions have a replica on every broker, and each broker appends to
-/// one that it leads.
+/// The internal topic that carries the events. Its partitions have a replica on every broker, and
+/// each broker appends to one that it leads.
 pub const METADATA_TOPIC: &str = "__remote_wal_log_metadata";
 
 /// One record of the topic. Events from different brokers may be read in any order.
@@ -44,7 +44,7 @@ fn halves<T: Clone>(all: &[T]) -> Option<[Vec<T>; 2]> {
 pub struct Added {
     /// The uploading broker.
     pub broker: BrokerId,
-    /// Its broker epoch.
+    /// The uploading broker's epoch.
     pub broker_epoch: BrokerEpoch,
     /// The uploading shard.
     pub shard: u8,
@@ -54,13 +54,13 @@ pub struct Added {
     pub zone: String,
     /// The object key.
     pub key: String,
-    /// The object's size.
+    /// The object's size in bytes.
     pub bytes: u32,
     /// When the event was created, in Unix milliseconds.
     pub event_ms: i64,
-    /// When the first of its batches was appended, in milliseconds of the Unix epoch.
+    /// When the object's first batch was appended, in Unix milliseconds.
     pub first_append_ms: i64,
-    /// Its slices, sorted by partition.
+    /// The object's slices, sorted by partition.
     pub slices: Vec<AddedSlice>,
 }
 
@@ -71,17 +71,17 @@ pub struct AddedSlice {
     pub partition: TopicPartition,
     /// The publisher's leader epoch.
     pub publisher_epoch: LeaderEpoch,
-    /// First offset.
+    /// The offset of the slice's first record.
     pub base_offset: Offset,
-    /// The offset after its last record.
+    /// The offset after the slice's last record.
     pub end_offset: Offset,
-    /// Its byte position in the object.
+    /// The slice's byte position in the object.
     pub position: u32,
-    /// Its length in bytes.
+    /// The slice's length in bytes.
     pub length: u32,
-    /// Its CRC-32C.
+    /// The CRC-32C of the slice.
     pub crc32c: u32,
-    /// Leader epochs of its batches, and the first offset of each.
+    /// The leader epochs of the slice's batches, each with its first offset.
     pub epochs: Vec<(LeaderEpoch, Offset)>,
 }
 
@@ -132,6 +132,6 @@ pub struct Released {
 pub struct Tiered {
     /// The object key.
     pub key: String,
-    /// Its only slice, at position 0.
+    /// The object's only slice, at position 0.
     pub slice: AddedSlice,
 }

@@ -14,15 +14,15 @@ pub type Epochs<'a> = &'a [(LeaderEpoch, Offset)];
 pub struct Entry<T> {
     /// The publisher's leader epoch.
     pub publisher_epoch: LeaderEpoch,
-    /// Its first offset.
+    /// The offset of the slice's first record.
     pub base_offset: Offset,
-    /// The offset after its last record.
+    /// The offset after the slice's last record.
     pub end_offset: Offset,
-    /// Leader epochs of its batches.
+    /// The leader epochs of the slice's batches, each with its first offset.
     pub epochs: Vec<(LeaderEpoch, Offset)>,
-    /// The zone of its bucket.
+    /// The zone of the bucket that holds the object.
     pub zone: Option<String>,
-    /// Where to read it.
+    /// Where to read the slice.
     pub location: T,
 }
 
@@ -50,7 +50,7 @@ impl<T> Default for Index<T> {
 }
 
 impl<T> Index<T> {
-    /// An object was published.
+    /// Adds the entry of a published object.
     pub fn add(&mut self, entry: Entry<T>) {
         self.read += 1;
         self.longest = self.longest.max(entry.end_offset.0 - entry.base_offset.0);
@@ -105,7 +105,7 @@ impl<T> Index<T> {
         gone.into_iter().filter_map(|key| self.entries.remove(&key)).collect()
     }
 
-    /// Whether it has neither entries nor invalidations.
+    /// Returns whether the index has neither entries nor invalidations.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty() && self.voided.is_empty()
     }
@@ -174,7 +174,7 @@ impl<T> Index<T> {
 }
 
 impl<T> Entry<T> {
-    /// Whether it holds any of the leader's records in `offsets`.
+    /// Returns whether the entry holds any of the leader's records in `offsets`.
     pub fn serves_any(&self, offsets: &Range<Offset>, leader: Epochs<'_>) -> bool {
         let from = self.base_offset.max(offsets.start);
         let changes = self.epochs.iter().chain(leader).map(|&(_, start)| start);
@@ -182,7 +182,8 @@ impl<T> Entry<T> {
         starts.any(|at| at < offsets.end && self.serves_until(at, leader).is_some())
     }
 
-    /// Where its match with the leader's log from `offset` ends; `None` if there is no match.
+    /// Returns the offset up to which the entry matches the leader's log, starting at `offset`.
+    /// Returns `None` if it does not match at `offset`.
     fn serves_until(&self, offset: Offset, leader: Epochs<'_>) -> Option<Offset> {
         if !(self.base_offset..self.end_offset).contains(&offset) {
             return None;

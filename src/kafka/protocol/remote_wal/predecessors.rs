@@ -1,7 +1,7 @@
-//! The zone of each partition's previous leader, and whether its bucket is lost.
+//! Tracks the zone of each partition's previous leader, and whether that zone's bucket is lost.
 //!
-//! The index cannot tell: it forgets an object once every replica has its records, which after a clean
-//! failover or a pause in the load is all of them.
+//! The index cannot show this. It forgets an object once every replica has its records, so it is
+//! empty after a clean failover or a pause in the load.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,8 @@ struct Predecessor {
     bucket: Check,
 }
 
-/// The check of a bucket. Each election gets its own: an earlier result may be stale.
+/// The state of a check whether a bucket is readable. Each election gets a new check, because an
+/// earlier result may be stale.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Check {
     NotStarted,
@@ -21,7 +22,8 @@ enum Check {
     Done { is_lost: bool },
 }
 
-/// By partition, from following a leader until republishing after it is complete.
+/// The previous leader's zone for each partition. An entry exists from when this broker follows
+/// that leader until it has replaced it and finished republishing.
 #[derive(Debug, Default)]
 pub(crate) struct Predecessors {
     partitions: BTreeMap<TopicPartition, Predecessor>,
@@ -43,8 +45,9 @@ impl Predecessors {
         self.partitions.remove(&id);
     }
 
-    /// Whether the previous leader used another bucket than that of `own_zone`, and it is lost.
-    /// `None` until the check that the first call starts is done.
+    /// Returns whether the previous leader used a bucket in a zone other than `own_zone`, and that
+    /// bucket is lost. The first call starts a check, and `None` is returned until the check is
+    /// done.
     pub(super) fn is_lost(&mut self, id: TopicPartition, own_zone: Option<&str>) -> Option<bool> {
         let elsewhere = |it: &&mut Predecessor| Some(it.zone.as_str()) != own_zone;
         let Some(predecessor) = self.partitions.get_mut(&id).filter(elsewhere) else {

@@ -1,6 +1,8 @@
 //! Publishes objects in the shard's sequence order, whatever order their PUTs complete in, so that
-//! a reader never sees a gap that is filled later. Brokers use that order. A caller that declares
-//! each object's partitions gets the weaker order per partition.
+//! a reader never sees a gap that is filled later.
+//!
+//! Brokers use this total order. A caller that declares each object's partitions gets a weaker
+//! guarantee: the order holds only within each partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,8 +24,8 @@ impl<T> Default for Publisher<T> {
 }
 
 impl<T> Publisher<T> {
-    /// Object `sequence` holds only these partitions: it may overtake declared objects that hold none of
-    /// them.
+    /// Declares that object `sequence` holds only these partitions. It may then be published ahead
+    /// of declared objects that hold none of them.
     pub fn declare(&mut self, sequence: u64, partitions: Vec<TopicPartition>) {
         self.declared.insert(sequence, partitions);
     }

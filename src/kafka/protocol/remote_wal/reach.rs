@@ -1,4 +1,5 @@
-//! Caches whether other zones' buckets are readable. A leader relies on objects there only if so.
+//! Caches whether other zones' buckets are readable. A leader refers followers to objects in such a
+//! bucket only if it is.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,9 +14,9 @@ const PROBE_TTL: Duration = Duration::from_secs(10);
 pub enum Known {
     /// A probe is in flight.
     Asked,
-    /// It could be read.
+    /// The bucket could be read.
     There,
-    /// It could not be read.
+    /// The bucket could not be read.
     Lost,
 }
 

@@ -11,10 +11,11 @@ use super::index::Epochs;
 use super::publisher::Publisher;
 use crate::kafka::types::{LeaderEpoch, MonotonicTime, Offset, TopicPartition};
 
-/// The limit on stored objects not yet announced to other brokers. Further PUTs count as abandoned.
+/// The maximum number of stored objects that are not yet announced to other brokers. PUTs that
+/// complete beyond this count as abandoned.
 const UNTOLD_MAX: usize = 1_000;
-/// The limit on slices per announcement, so that the first objects do not wait for the last. A
-/// larger object is announced alone.
+/// The maximum number of slices in one announcement, so that the first objects do not wait for the
+/// last. An object with more slices is announced alone.
 const SLICES_MAX: usize = 2_000;
 
 /// How a shard uploads.
@@ -22,9 +23,10 @@ const SLICES_MAX: usize = 2_000;
 pub struct Settings {
     /// When an object is closed.
     pub limits: ObjectLimits,
-    /// `upload.max.inflight`: PUTs at once.
+    /// The maximum number of concurrent PUTs (`upload.max.inflight`).
     pub in_flight_max: usize,
-    /// `upload.unsent.max.bytes`: beyond it, new batches are not stored.
+    /// The maximum number of bytes that await upload (`upload.unsent.max.bytes`). Batches beyond it
+    /// are not uploaded.
     pub unsent_bytes_max: usize,
     /// `recover.successes`: the consecutive successful PUTs needed after an abandoned one before
     /// followers use the store again.
@@ -38,39 +40,39 @@ pub struct Settings {
 /// A batch as the leader appended it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch<D> {
-    /// Its first offset.
+    /// The offset of the batch's first record.
     pub base_offset: Offset,
-    /// The offset after its last record.
+    /// The offset after the batch's last record.
     pub end_offset: Offset,
-    /// The epoch of the leader that appended it.
+    /// The epoch of the leader that appended the batch.
     pub leader_epoch: LeaderEpoch,
-    /// The epoch of the leader that uploads it.
+    /// The epoch of the leader that uploads the batch.
     pub publisher_epoch: LeaderEpoch,
-    /// Length of `data`.
+    /// The length of `data`, in bytes.
     pub bytes: usize,
-    /// Its bytes.
+    /// The encoded batch.
     pub data: D,
 }
 
 /// An object to be stored.
 #[derive(Debug)]
 pub struct Object<D> {
-    /// Its sequence number, from 0 each time the shard starts.
+    /// The object's sequence number, from 0 each time the shard starts.
     pub sequence: u64,
-    /// When its first batch was appended.
+    /// When the object's first batch was appended.
     pub since: MonotonicTime,
-    /// Its batches, sorted by partition.
+    /// The object's batches, sorted by partition.
     pub slices: Vec<(TopicPartition, Vec<Batch<D>>)>,
 }
 
 /// A stored object and where its slices lie.
 #[derive(Debug)]
 pub struct Stored<T> {
-    /// Its sequence number, from 0 each time the shard starts.
+    /// The object's sequence number, from 0 each time the shard starts.
     pub sequence: u64,
-    /// When its first batch was appended.
+    /// When the object's first batch was appended.
     pub since: MonotonicTime,
-    /// Its slices and their locations, sorted by partition.
+    /// The object's slices and their locations, sorted by partition.
     pub slices: Vec<(Slice, T)>,
 }
 
@@ -94,9 +96,9 @@ pub struct Uploads<D, T> {
     publisher: Publisher<Stored<T>>,
     /// Stored objects not yet announced to other brokers.
     untold: VecDeque<Stored<T>>,
-    /// How many of them the announcement in flight covers.
+    /// The number of unannounced objects that the announcement in flight covers.
     announcing: usize,
-    /// The last announcement failed.
+    /// Whether the last announcement failed.
     is_silent: bool,
     /// The objects that can be offered to followers.
     pub catalogue: Catalogue<T>,
@@ -128,7 +130,8 @@ impl<D, T> Uploads<D, T> {
         }
     }
 
-    /// A batch was appended.
+    /// Queues a batch that the leader has appended for upload, unless that would exceed
+    /// `unsent_bytes_max`.
     pub fn appended(&mut self, now: MonotonicTime, partition: TopicPartition, batch: Batch<D>) {
         if self.unsent_bytes + batch.bytes > self.settings.unsent_bytes_max {
             return;
@@ -171,7 +174,8 @@ impl<D, T> Uploads<D, T> {
         let pending = self.pending.entry(partition).or_default();
         let place = pending.partition_point(|range| range.start < offsets.start);
         pending.insert(place, offsets);
-        // An object has one slice of a partition, and that has no gap.
+        // Put these batches into objects of their own, because an object holds only one slice per
+        // partition and a slice has no gaps.
         let mut closed: Vec<_> = self.batcher.take().into_iter().collect();
         for batch in batches {
             closed.extend(self.batcher.add(now, partition, batch.bytes, batch));
@@ -201,7 +205,8 @@ impl<D, T> Uploads<D, T> {
         due.into_iter().for_each(|closed| self.close(closed));
     }
 
-    /// The shard has nothing else to do.
+    /// Notes that the shard has nothing else to do, which closes the open object if uploads are
+    /// eager.
     pub fn idle(&mut self) {
         let closed = self.batcher.take_idle();
         closed.into_iter().for_each(|closed| self.close(closed));
@@ -288,8 +293,8 @@ impl<D, T> Uploads<D, T> {
         }
     }
 
-    /// Whether followers are referred to objects: not after an abandoned PUT until enough have
-    /// succeeded, nor while announcements fail.
+    /// Returns whether followers are referred to objects. They are not while announcements fail,
+    /// nor after an abandoned PUT until `recover_successes` PUTs in a row have succeeded.
     pub fn is_well(&self) -> bool {
         self.successes_missing == 0 && !self.is_silent
     }
@@ -299,8 +304,8 @@ impl<D, T> Uploads<D, T> {
         self.ready.is_empty() && 2 * self.in_flight.len() < self.settings.in_flight_max
     }
 
-    /// How to serve a follower's fetch of `offsets`, which end at the served end, from a leader
-    /// with these `epochs`.
+    /// Returns how to serve a follower's fetch of `offsets`, for a leader whose log has these
+    /// `epochs`. `offsets` ends where the records that the leader may serve end.
     pub fn find(
         &self,
         now: MonotonicTime,

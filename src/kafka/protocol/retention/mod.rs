@@ -1,7 +1,8 @@
 //! Retention: which segments of a log may be deleted, and when to check.
 //!
 //! As in Kafka, each replica deletes whole segments, oldest first, and only committed ones. Unlike
-//! Kafka's, checks do not visit every log: each is checked when it has grown or something is due.
+//! in Kafka, no periodic check visits every log: a log is checked when it has grown or a segment is
+//! due to expire.
 
 mod triggers;
 
@@ -10,9 +11,10 @@ use std::time::Duration;
 use super::metadata::log_policy::LogPolicy;
 use crate::kafka::types::{MonotonicTime, Offset};
 
-/// A log that grows is checked this often, and at each roll.
+/// The interval between checks of a log that is growing. It is also checked at each roll.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// A log that waits to expire is checked at least this often, since the wall clock may be set.
+/// The longest interval between checks of a log whose segments will expire, since the wall clock
+/// may be changed.
 const INTERVAL_MAX: Duration = Duration::from_secs(300);
 
 /// One segment of a log.
@@ -24,7 +26,8 @@ pub(crate) struct Segment {
 }
 
 impl Segment {
-    /// Milliseconds until it is older than `limit_ms`; 0 if it is.
+    /// Returns the milliseconds until the segment is older than `limit_ms`, or 0 if it already is.
+    /// `wall_ms` is the current Unix time.
     fn expires_in_ms(&self, limit_ms: u64, wall_ms: i64) -> u64 {
         let last_ms = self.largest_timestamp_ms.saturating_add_unsigned(limit_ms);
         u64::try_from(last_ms.saturating_sub(wall_ms)).map_or(0, |left| left + 1)
@@ -50,16 +53,16 @@ pub(crate) struct Progress {
 pub(crate) struct Decision {
     /// The new log start offset.
     pub(crate) delete_before: Option<Offset>,
-    /// The active segment is older than `segment.ms`.
+    /// Whether to roll the active segment, because it is older than `segment.ms`.
     pub(crate) rolls: bool,
 }
 
-/// The retention of one log.
+/// The retention policy of one log, and when to check it next.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Schedule {
     policy: LogPolicy,
     check_at: Option<MonotonicTime>,
-    /// The log's progress at the last call.
+    /// The log's progress at the last call of `observe`.
     seen: Option<Progress>,
     /// The end of the oldest segment that was sealed and not yet committed at a check.
     sealed: Option<Offset>,
@@ -72,13 +75,14 @@ impl Schedule {
         &self.policy
     }
 
-    /// A check is due at once if the policy has a limit.
+    /// Sets the policy. If it has a limit, a check is due at once.
     pub(crate) fn set_policy(&mut self, now: MonotonicTime, policy: LogPolicy) {
         self.policy = policy;
         self.check_at = self.has_limits().then_some(now);
     }
 
-    /// Without a limit, no check is ever due.
+    /// Returns whether the policy limits retention time, retention size or segment age. Without a
+    /// limit, no check is ever due.
     pub(crate) fn has_limits(&self) -> bool {
         let LogPolicy { retention_ms, retention_bytes, segment_ms, .. } = self.policy;
         retention_ms.or(retention_bytes).or(segment_ms).is_some()
@@ -106,7 +110,8 @@ impl Schedule {
         self.sealed.is_some_and(|end| end <= committed) || self.check_at.is_some_and(|at| at <= now)
     }
 
-    /// Decides for the log as last observed. `segments` are those with records above its start.
+    /// Decides what to delete and whether to roll, for the log as last observed, and schedules the
+    /// next check. `segments` lists the segments with records above the log start offset.
     pub(crate) fn check(
         &mut self,
         now: MonotonicTime,
@@ -134,7 +139,8 @@ impl Schedule {
         }
         let wait = |ms| Duration::from_millis(ms).clamp(INTERVAL_MIN, INTERVAL_MAX);
         self.check_at = expires_in_ms.map(|ms| now.plus(wait(ms)));
-        // No timer of its own: the age of a segment matters only while it grows.
+        // `segment.ms` needs no timer of its own, because a segment's age matters only while it
+        // grows.
         let age = self.active_since.map(|since| now.since(since));
         let rolls = age.zip(segment_ms).is_some_and(|(age, ms)| age >= Duration::from_millis(ms));
         Decision { delete_before, rolls }

@@ -5,19 +5,20 @@ use std::time::Duration;
 use super::{Schedule, Segment};
 use crate::kafka::types::{MonotonicTime, Offset};
 
-/// Checks that growth sets off are at least this share of a segment apart.
+/// The maximum number of size checks while a log grows by one segment.
 const CHECKS_PER_SEGMENT_MAX: u64 = 16;
 
 impl Schedule {
-    /// Whether the next batch must begin a new segment. In the old one it would keep the records
-    /// before it from expiring.
+    /// Returns whether the next batch must begin a new segment because of `segment.ms`. In the old
+    /// segment, it would keep the earlier records from expiring.
     pub(crate) fn must_roll(&self, now: MonotonicTime) -> bool {
         let limit = self.policy.segment_ms.map(Duration::from_millis);
         self.active_since.zip(limit).is_some_and(|(since, limit)| now.since(since) >= limit)
     }
 
-    /// The offset at which `retention.bytes` will let the oldest segment go, if records keep their
-    /// mean size. Waiting for the next roll would take one more segment of disk space.
+    /// Estimates the log end offset at which `retention.bytes` will allow deleting the oldest
+    /// segment, if records keep their mean size. Waiting for the next roll instead would take one
+    /// more segment of disk space.
     pub(crate) fn next_check_by_size(&self, segments: &[Segment], start: Offset) -> Option<Offset> {
         let limit = self.policy.retention_bytes?;
         let kept = &segments[segments.partition_point(|it| it.end_offset <= start)..];

@@ -5,7 +5,8 @@ use bytes::BufMut;
 use super::BatchBuilder;
 use crate::kafka::record::{HEADER_BYTES, varint};
 
-/// The attributes, a timestamp delta of 0 and a header count of 0.
+/// The number of a record's bytes that are always zero here: the attributes, the timestamp delta
+/// and the header count.
 const FIXED_BYTES: usize = 3;
 
 impl BatchBuilder {

@@ -18,17 +18,18 @@ use crate::kafka::types::{ProducerEpoch, ProducerId, crc};
 /// The producer id, epoch and base sequence of a non-idempotent batch.
 const NOT_IDEMPOTENT: (ProducerId, ProducerEpoch, i32) = (ProducerId(-1), ProducerEpoch(-1), -1);
 
-/// A buffer stays in use while it has room for this many batches of the last one's size.
+/// A partly used buffer stays in use while its free space exceeds this many times the size of the
+/// last batch.
 const ROOM_FACTOR: usize = 4;
 
 /// Builds one batch after the other.
 #[derive(Debug, Default)]
 pub struct BatchBuilder {
-    /// The batch under construction from `start` on; empty before and after.
+    /// The batch under construction, between `start` and `finish`. It is empty otherwise.
     buffer: BytesMut,
-    /// Largest batch so far: the size of a new buffer.
+    /// The size of the largest batch so far, in bytes, which is the size of a new buffer.
     largest_bytes: usize,
-    /// Size of the last batch.
+    /// The size of the last batch, in bytes.
     last_bytes: usize,
     base_timestamp_ms: i64,
     max_timestamp_ms: i64,
@@ -45,7 +46,8 @@ impl BatchBuilder {
     /// relative to `base_timestamp_ms`, milliseconds of the Unix epoch.
     pub fn start(&mut self, base_timestamp_ms: i64) {
         self.buffer.clear();
-        // While earlier batches are in use, a small one goes behind them in the same buffer.
+        // While earlier batches still hold the buffer, a small batch is built in the space after
+        // them instead of in a new buffer.
         let wanted = self.largest_bytes.max(HEADER_BYTES);
         if !self.buffer.try_reclaim(wanted)
             && self.buffer.capacity() <= ROOM_FACTOR * self.last_bytes
@@ -157,8 +159,8 @@ impl BatchBuilder {
         self.finish_as(compressor.attributes(), producer.unwrap_or(NOT_IDEMPOTENT))
     }
 
-    /// As [`BatchBuilder::finish_compressed`], with the body of an earlier batch of `record_count` records
-    /// in place of any that were pushed.
+    /// Finishes like [`BatchBuilder::finish_compressed`], but uses `packed`, the already compressed
+    /// body of an earlier batch of `record_count` records, instead of any records that were pushed.
     pub(crate) fn finish_with_body(
         &mut self,
         packed: &[u8],
@@ -205,7 +207,8 @@ fn put(batch: &mut [u8], at: usize, value: &[u8]) {
     batch[at..at + value.len()].copy_from_slice(value);
 }
 
-/// A length as the format holds it; more than 31 bits is a bug of the caller.
+/// Returns the length of `bytes`. Panics if it exceeds the format's 31 bits, which is a bug in the
+/// caller.
 fn length_of(bytes: &[u8]) -> i64 {
     assert!(i32::try_from(bytes.len()).is_ok(), "{} bytes do not fit a batch", bytes.len());
     bytes.len() as i64

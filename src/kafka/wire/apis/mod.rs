@@ -1,6 +1,8 @@
-//! Every API has one file (a folder where it is long, or has a field of this product): its key and
-//! versions, which listener serves it, its messages' shapes and codecs. The table at the end lists
-//! them, and makes [`ApiKey`], [`Request`], [`Response`] and all that goes by API.
+//! The Kafka APIs that ackmark speaks.
+//!
+//! Each API has one file or folder with its key and versions, the listener that serves it, and its
+//! messages' shapes and codecs. The table at the end of this file lists them, and generates
+//! [`ApiKey`], [`Request`], [`Response`] and the code that dispatches on the API.
 
 mod allocate_producer_ids;
 mod alter_partition;
@@ -101,17 +103,17 @@ pub(crate) trait TypedRequest {
 
 macro_rules! apis {
     ($($(#[$doc:meta])* $name:ident in $file:ident $(, forwarded $request:ident)?;)*) => {
-        /// An API of the Kafka protocol that this product speaks.
+        /// An API of the Kafka protocol that ackmark speaks.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum ApiKey {
             $($(#[$doc])* $name,)*
         }
 
         impl ApiKey {
-            /// All of them.
+            /// Every API.
             pub const ALL: &'static [ApiKey] = &[$(ApiKey::$name,)*];
 
-            /// Kafka's name for it.
+            /// Returns Kafka's name for the API.
             pub fn name(self) -> &'static str {
                 match self {
                     $(ApiKey::$name => stringify!($name),)*
@@ -124,13 +126,13 @@ macro_rules! apis {
             }
         }
 
-        /// A request of any API this product speaks.
+        /// A request of any API that ackmark speaks.
         #[derive(Clone, Debug, PartialEq)]
         #[expect(missing_docs, reason = "each variant is the API of its name")]
         pub enum Request {
             $($name($file::Request),)*
-            /// An ApiVersions request of a version this product does not know. Answered with
-            /// UNSUPPORTED_VERSION in a version 0 body; the connection is kept.
+            /// An ApiVersions request of a version that ackmark does not know. It is answered with
+            /// UNSUPPORTED_VERSION in a version 0 body, and the connection is kept.
             UnsupportedApiVersions,
         }
 
@@ -143,13 +145,15 @@ macro_rules! apis {
                 }
             }
 
-            /// Reads the body of a request of the body's API.
+            /// Decodes a request of the API `body.api`.
             pub(super) fn read(body: &mut Body<'_>) -> Result<Request, WireError> {
                 match body.api {
                     $(ApiKey::$name => Message::read(body).map(Request::$name),)*
                 }
             }
 
+            /// Encodes the request's body.
+            ///
             /// # Panics
             /// For [`Request::UnsupportedApiVersions`].
             pub(super) fn write(&self, out: &mut Encoder) -> Result<(), WireError> {
@@ -170,7 +174,7 @@ macro_rules! apis {
         }
         pub(crate) use forwarded;
 
-        /// A response of any API this product speaks.
+        /// A response of any API that ackmark speaks.
         #[derive(Clone, Debug, PartialEq)]
         #[expect(missing_docs, reason = "each variant is the API of its name")]
         pub enum Response {
@@ -185,7 +189,7 @@ macro_rules! apis {
                 }
             }
 
-            /// Reads the body of a response of the body's API.
+            /// Decodes a response of the API `body.api`.
             pub(super) fn read(body: &mut Body<'_>) -> Result<Response, WireError> {
                 match body.api {
                     $(ApiKey::$name => Message::read(body).map(Response::$name),)*
@@ -211,7 +215,7 @@ macro_rules! apis {
             }
         })*
 
-        /// A request of `api` with as much in it as the version carries.
+        /// Returns a sample request of `api` that sets as many fields as `version` has.
         #[cfg(test)]
         pub(super) fn sample_request(api: ApiKey, version: i16) -> Request {
             match api {
@@ -219,7 +223,7 @@ macro_rules! apis {
             }
         }
 
-        /// A response of `api` with as much in it as the version carries.
+        /// Returns a sample response of `api` that sets as many fields as `version` has.
         #[cfg(test)]
         pub(super) fn sample_response(api: ApiKey, version: i16) -> Response {
             match api {
@@ -229,22 +233,22 @@ macro_rules! apis {
     };
 }
 
-// New rows go last, so that discriminants stay.
-// A `forwarded` request is passed on by brokers to the controller, as it came.
+// New rows go last, so that the existing discriminants do not change. Brokers pass a `forwarded`
+// request on to the controller unchanged.
 apis! {
     /// Appends batches.
     Produce in produce;
     /// Reads batches; a follower's fetch also acknowledges.
     Fetch in fetch;
-    /// Log start and latest offset.
+    /// Looks up a partition's log start offset or latest offset.
     ListOffsets in list_offsets;
-    /// Brokers, topics, leaders.
+    /// Lists the brokers, the topics and their partitions' leaders.
     Metadata in metadata;
     /// Commits a group's offsets.
     OffsetCommit in offset_commit;
     /// Reads a group's committed offsets.
     OffsetFetch in offset_fetch;
-    /// Which broker coordinates a group.
+    /// Finds the broker that coordinates a group.
     FindCoordinator in find_coordinator;
     /// A member takes part in its group's next generation.
     JoinGroup in join_group;
@@ -254,9 +258,9 @@ apis! {
     LeaveGroup in leave_group;
     /// The group leader submits the assignment, and each member receives its part.
     SyncGroup in sync_group;
-    /// Groups with their members.
+    /// Describes groups and their members.
     DescribeGroups in describe_groups;
-    /// The groups one broker coordinates.
+    /// Lists the groups that one broker coordinates.
     ListGroups in list_groups;
     /// Negotiates the SASL mechanism.
     SaslHandshake in sasl_handshake;
@@ -266,47 +270,48 @@ apis! {
     CreateTopics in create_topics, forwarded Request;
     /// Deletes topics.
     DeleteTopics in delete_topics, forwarded Request;
-    /// An id for an idempotent producer.
+    /// Gets an id for an idempotent producer.
     InitProducerId in init_producer_id;
-    /// Where a leader epoch ends.
+    /// Finds the offset at which a leader epoch ends.
     OffsetForLeaderEpoch in offset_for_leader_epoch;
-    /// Topic and broker settings.
+    /// Reads topic and broker settings.
     DescribeConfigs in describe_configs;
-    /// How much replicas have on disk.
+    /// Reports the size of each replica on disk.
     DescribeLogDirs in describe_log_dirs;
     /// One step of a SASL exchange.
     SaslAuthenticate in sasl_authenticate;
     /// Deletes groups.
     DeleteGroups in delete_groups;
-    /// Asks for elections; version 3, with elections by log and by name, is KIP-966's.
+    /// Requests leader elections. Version 3, with longest-log and designated elections, is
+    /// KIP-966's.
     ElectLeaders in elect_leaders, forwarded Request;
     /// Changes single settings of topics and of the cluster.
     IncrementalAlterConfigs in incremental_alter_configs, forwarded Request;
     /// Starts or cancels partition reassignments.
     AlterPartitionReassignments in alter_partition_reassignments, forwarded Request;
-    /// Replicas that are being moved.
+    /// Lists the partition reassignments in progress.
     ListPartitionReassignments in list_partition_reassignments;
     /// Deletes a group's offsets.
     OffsetDelete in offset_delete;
-    /// The metadata log's voters and how far each is.
+    /// Describes the metadata log's voters and how far each has replicated it.
     DescribeQuorum in describe_quorum, forwarded Request;
     /// Proposes ISR changes to the controller.
     AlterPartition in alter_partition;
     /// Finalizes features at levels.
     UpdateFeatures in update_features, forwarded Request;
-    /// The brokers and the cluster id.
+    /// Lists the brokers and the cluster id.
     DescribeCluster in describe_cluster;
-    /// A broker introduces itself to the controller.
+    /// A broker registers with the controller.
     BrokerRegistration in broker_registration;
     /// A broker renews its session with the controller.
     BrokerHeartbeat in broker_heartbeat;
-    /// A block of producer ids for one broker.
+    /// Allocates a block of producer ids to a broker.
     AllocateProducerIds in allocate_producer_ids;
     /// A group member renews its session and receives its assignment (KIP-848).
     ConsumerGroupHeartbeat in consumer_group_heartbeat;
-    /// Topics page by page, with eligible leader replicas.
+    /// Describes topics page by page, with their eligible leader replicas.
     DescribeTopicPartitions in describe_topic_partitions;
-    /// Where a broker's replicas' logs end (KIP-966).
+    /// Asks a broker where its replicas' logs end (KIP-966).
     GetReplicaLogInfo in get_replica_log_info;
     /// Raises log start offsets.
     DeleteRecords in delete_records;

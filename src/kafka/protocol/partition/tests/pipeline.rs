@@ -1,5 +1,5 @@
-//! The pipelined follower, and when followers are served: what is fetched, what is acknowledged, and
-//! that only what is durable counts.
+//! Tests of pipelined followers and of when the leader serves followers: what is fetched, what is
+//! acknowledged, and that only durable records count.
 
 use super::*;
 use crate::kafka::protocol::partition::Ignored;
@@ -93,7 +93,8 @@ fn a_fenced_follower_has_nothing_to_acknowledge() {
 
 #[test]
 fn the_leader_counts_the_durable_end_not_the_fetch_offset() {
-    // (fetch offset, durable end, where the high watermark goes) with the leader at 15.
+    // The columns are the fetch offset, the durable offset and the expected high watermark. The
+    // leader's log ends at 15.
     let rows = [(15, 10, 10), (15, 12, 12), (15, 15, 15), (12, 15, 12)];
     for (offset, durable, high_watermark) in rows {
         let mut machine = Machine::leader_in_sync(settings(2), &[1, 2], &[1, 2]);

@@ -12,7 +12,8 @@ fn other_leader() -> PartitionMetadata {
 
 #[test]
 fn who_is_answered_when() {
-    // acks, min ISR, ISR; answered by the append, by the leader's durability, by the followers.
+    // The columns are `acks`, min ISR, the ISR, and whether the response comes with the append,
+    // with the leader's sync, or with the followers' fetches.
     let rows = [
         (Acks::None, 2, &[1, 2, 3][..], [true, false, false]),
         (Acks::Leader, 2, &[1, 2, 3], [false, true, false]),
@@ -85,8 +86,9 @@ fn acks_all_waits_for_the_leaders_own_durability() {
     );
 }
 
-/// The ISR shrinks under min ISR after the append. With the gate, the request fails at once under
-/// the KIP and times out in Kafka. Without it, it fails when the high watermark passes the record.
+/// The ISR shrinks under min ISR after the append. With the min-ISR gate, the request fails at once
+/// under the KIP and times out in Kafka. Without the gate, it fails when the high watermark passes
+/// the record.
 #[test]
 fn an_isr_that_shrinks_after_the_append_is_told_by_error_20_or_by_the_timeout() {
     use {HwmGate::*, ProduceUnderMinIsr::*};

@@ -4,7 +4,8 @@ use super::*;
 
 const EPOCH: ProducerEpoch = ProducerEpoch(3);
 
-/// Batches of five records from offset 0 and sequence 0 on, of epoch 3.
+/// Returns a producer in epoch 3 that has written `count` batches of five records, starting at
+/// offset 0 and sequence 0.
 fn after(count: i32) -> KnownProducer {
     let mut last = LastBatches::after(None);
     for index in 0..count {
@@ -18,7 +19,8 @@ fn after(count: i32) -> KnownProducer {
     KnownProducer::Known(last)
 }
 
-/// Ten committed records are in the log: batches 0 and 1.
+/// Produces a batch with this epoch and base sequence. The log already holds ten committed records,
+/// in batches 0 and 1.
 fn produce(
     machine: &mut Machine,
     acks: Acks,

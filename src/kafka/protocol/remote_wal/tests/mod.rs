@@ -1,4 +1,5 @@
-//! The conformance vectors with scope batcher, publisher and index, and what they leave open.
+//! Runs the conformance vectors with scope batcher, publisher and index, and tests the cases that
+//! they omit.
 
 mod world;
 
@@ -195,7 +196,7 @@ fn an_object_is_closed_before_it_would_be_too_large_and_once_it_is_full() {
 
 static EPOCH: [(LeaderEpoch, Offset); 1] = [(LeaderEpoch(1), Offset(0))];
 
-/// Every batch is an object of its own.
+/// Returns settings under which every batch becomes an object of its own.
 fn settings(unsent_bytes_max: usize) -> Settings {
     Settings {
         limits: ObjectLimits { interval: MS(20), bytes_max: 1, eager: false },
@@ -211,7 +212,7 @@ fn uploads(unsent_bytes_max: usize) -> Uploads<(), u64> {
     Uploads::new(Settings { in_flight_max: 2, ..settings(unsent_bytes_max) })
 }
 
-/// One record.
+/// Returns a batch of one record.
 fn batch(offset: i64, epoch: i32) -> Batch<()> {
     Batch {
         base_offset: Offset(offset),
@@ -360,7 +361,7 @@ fn what_was_given_up_may_be_there_and_goes() {
 fn a_slice_has_one_history_and_no_gap() {
     let limits = ObjectLimits { interval: MS(20), bytes_max: 1_000, eager: false };
     let mut uploads: Uploads<(), u64> = Uploads::new(Settings { limits, ..settings(1_000) });
-    // Another broker led after offset 2, and cut it off; offset 3 was not stored.
+    // Another broker led in between and truncated offset 2. Offset 3 was not stored.
     for (offset, epoch) in [(0, 1), (1, 1), (2, 1), (2, 3), (4, 3)] {
         uploads.appended(at(0), partition("T0"), batch(offset, epoch));
     }
@@ -418,7 +419,7 @@ fn partitions_share_what_may_be_known_of_all() {
     ["T0", "T1", "T2"].iter().for_each(|name| assert_eq!(known(&uploads, name), [6, 7], "{name}"));
 }
 
-/// What another broker stored: `end` is exclusive.
+/// Returns a slice that another broker stored, from offset `base` to `end` (exclusive).
 fn foreign(epoch: i32, base: i64, end: i64) -> (Slice, (Owner, Option<String>, u64)) {
     let slice = Slice {
         partition: partition("T0"),
@@ -499,7 +500,7 @@ fn an_object_goes_once_the_leader_says_that_nobody_needs_it_or_it_is_void() {
     assert_eq!(wasted(&mut uploads, at(103_000)), [Waste::Object(0), Waste::Object(3)]);
 }
 
-/// The next leader started after they were stored and never learned of them.
+/// The next leader started after the objects were stored, and never learned of them.
 #[test]
 fn an_object_goes_that_the_own_log_shows_to_be_void() {
     let mut uploads = uploads(1_000);
@@ -754,7 +755,7 @@ fn partitions_take_turns_to_be_copied() {
     assert_eq!(copies.next_copy(), None);
 }
 
-/// New appends left no upload capacity for it.
+/// A republishing copy makes no progress when new appends leave no upload capacity for it.
 #[test]
 fn what_was_not_taken_is_stored_again_after_the_next_look() {
     let mut copies = Copies::default();

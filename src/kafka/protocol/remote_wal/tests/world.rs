@@ -25,7 +25,7 @@ use crate::kafka::types::{
 };
 
 const ID: TopicPartition = TopicPartition { topic: TopicId([7; 16]), partition: PartitionId(0) };
-/// Longer than any vector takes.
+/// A duration longer than any vector takes.
 const HOUR: Duration = Duration::from_secs(3_600);
 
 #[test]
@@ -67,7 +67,7 @@ fn text(value: &Value) -> &str {
     value.as_str().expect("text")
 }
 
-/// A record, which is a batch of its own: its leader's epoch, and who wrote it.
+/// A record, which is a batch of its own: its leader epoch and the broker that wrote it.
 type Record = (LeaderEpoch, BrokerId);
 
 struct Broker {
@@ -77,7 +77,7 @@ struct Broker {
     log: Vec<Record>,
     next_fetch: Option<FollowerFetch>,
     catalogue: Catalogue<String>,
-    /// Events read.
+    /// The number of events that the broker has read.
     position: usize,
     /// The leader's epoch cache as last reported, and its leader epoch then.
     agreed: Option<(LeaderEpoch, Vec<(LeaderEpoch, Offset)>)>,
@@ -104,14 +104,15 @@ struct World {
     tier_end: Offset,
     /// The brokers that appended a record which the leader does not have.
     diverged: BTreeSet<String>,
-    /// Removed from the ISR by the controller. The high watermark would wait for an unfenced replica
-    /// that was caught up within the lag limit.
+    /// The brokers that the controller has fenced and removed from the ISR. The high watermark
+    /// would wait for an unfenced replica that was caught up within the lag limit.
     fenced: Vec<BrokerId>,
     now: MonotonicTime,
     brokers: BTreeMap<BrokerId, Broker>,
     metadata: PartitionMetadata,
     events: Vec<Value>,
-    /// By name, in the order in which they were stored: where, and what they hold.
+    /// The stored objects in the order in which they were stored, each with its zone, its key and
+    /// its records.
     stored: Vec<(String, String, Vec<Record>)>,
     down: BTreeSet<String>,
 }
@@ -206,7 +207,7 @@ impl World {
         Partition::new(id, BrokerEpoch(1), self.settings, state)
     }
 
-    /// A process with this log.
+    /// Starts broker `id` with this log.
     fn start(&mut self, id: BrokerId, zone: &str, log: Vec<Record>) {
         let machine = self.machine(id, &log, Offset::ZERO);
         let broker = Broker {
@@ -259,7 +260,8 @@ impl World {
         answered
     }
 
-    /// Fetches, and cuts the own log, until both agree. Gives the leader's high watermark.
+    /// Makes a follower fetch, and truncate if necessary, until its log agrees with the leader's.
+    /// Returns the leader's high watermark.
     fn fetch(&mut self, id: BrokerId) -> Offset {
         let leader = self.leader();
         while id != leader
@@ -629,7 +631,8 @@ impl World {
         broker.position = upto;
     }
 
-    /// Reads objects as long as there are any, up to an offset.
+    /// Makes broker `id` copy records from objects up to offset `until`, for as long as objects are
+    /// available.
     fn copy(&mut self, id: BrokerId, until: Offset) -> Value {
         let (mut copied, mut tried) = (0, Vec::new());
         let agreed = self.brokers[&id].agreed.clone();

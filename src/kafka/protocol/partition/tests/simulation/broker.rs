@@ -56,7 +56,7 @@ impl Broker {
         }
     }
 
-    /// Dies: of the unsynced tail some prefix survives.
+    /// Crashes the broker. A random prefix of its unsynced records survives.
     pub(super) fn kill(&mut self, random: &mut Random) {
         let durable = usize::try_from(self.partition.durable_offset().0).unwrap();
         self.log.truncate(durable + random.below(self.log.len() - durable + 1));

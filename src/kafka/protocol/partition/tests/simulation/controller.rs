@@ -65,7 +65,8 @@ impl Controller {
         }
     }
 
-    /// Takes `id` out of the ISR unless it is the last member, and leadership from it.
+    /// Fences broker `id`: removes it from the ISR unless it is the last member, and elects another
+    /// leader if it led.
     pub(super) fn fence(&mut self, id: BrokerId) {
         self.peer(id).fenced = true;
         if self.isr.len() > 1 && self.isr.contains(&id) {
@@ -94,8 +95,8 @@ impl Controller {
         }
     }
 
-    /// `None` if the sender's broker epoch is stale: the whole request fails without a response
-    /// here.
+    /// Handles AlterPartition. Returns `None` if the sender's broker epoch is stale, in which case
+    /// the simulation sends no response.
     pub(super) fn alter_partition(
         &mut self,
         (sender, life): (BrokerId, BrokerEpoch),

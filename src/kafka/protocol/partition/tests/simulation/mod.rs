@@ -1,10 +1,11 @@
-//! Three replicas and a small controller in memory under a seed: messages are lost and reordered,
-//! brokers die with their unsynced tail, leaders change. Leaders are chosen from the ISR only.
+//! A seeded in-memory simulation of three replicas and a small controller. Messages are lost and
+//! reordered, brokers crash and lose unsynced records, and leaders change. Leaders are chosen only
+//! from the ISR.
 //!
-//! After every step: no record acknowledged under `acks=all`, and none below the high watermark of
-//! any leader so far, is missing from the durable log of an ISR member, and the committed prefix
-//! never changes. Half of the seeds fetch pipelined, some serve followers after the leader's sync.
-//! In the end faults stop and it must heal.
+//! After every step, each ISR member's durable log must hold every record that was acknowledged
+//! under `acks=all` or lay below any leader's high watermark, and the committed prefix must be
+//! unchanged. Half of the seeds use pipelined fetches, and some serve followers after the leader's
+//! sync. At the end the faults stop, and the partition must recover.
 
 mod broker;
 mod controller;
@@ -17,7 +18,8 @@ use world::{Faults, World};
 const SEEDS: u64 = 400;
 const STEPS: u32 = 5_000;
 
-/// A stream of numbers that is the same on every platform and for ever (SplitMix64).
+/// A SplitMix64 random number generator, whose output is the same on every platform and in every
+/// release.
 struct Random(u64);
 
 impl Random {
@@ -29,7 +31,7 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// Uniform enough in `0..bound`; `bound` is small and not zero.
+    /// Returns a nearly uniform number in `0..bound`. `bound` must be small and not zero.
     fn below(&mut self, bound: usize) -> usize {
         usize::try_from(self.next() % u64::try_from(bound).unwrap()).unwrap()
     }
@@ -98,7 +100,7 @@ fn no_acknowledged_record_is_lost_and_the_replicas_heal() {
         truncations += world.truncations();
         acknowledgements += world.acknowledgements;
     }
-    // The faults did happen.
+    // Check that the seeds really exercised elections, truncations and ISR changes.
     assert!(acknowledged > 10 * usize::try_from(SEEDS).unwrap(), "{acknowledged} acknowledged");
     assert!(elections > SEEDS && truncations > SEEDS, "{elections}, {truncations} truncations");
     assert!(acknowledgements > SEEDS, "{acknowledgements} beside a fetch");

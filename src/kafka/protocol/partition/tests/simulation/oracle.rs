@@ -6,7 +6,8 @@ use super::world::{BROKERS, World};
 use super::*;
 
 impl World {
-    /// Faults stop: every record must be everywhere, committed, with a full ISR.
+    /// Stops the faults and runs until every replica has every record, all are committed and the
+    /// ISR is full. Fails if that does not happen.
     pub(super) fn heal(&mut self) -> Result<(), String> {
         for _ in 0..400 {
             (0..BROKERS.len()).for_each(|broker| self.revive(broker));
@@ -31,8 +32,8 @@ impl World {
         Err(format!("did not heal: {:#?}", states.collect::<Vec<_>>()))
     }
 
-    /// The oracle: what the last steps found, and that every ISR member durably holds every
-    /// acknowledged record and everything any leader has committed.
+    /// Reports any violation found by the last steps, and checks that every ISR member durably
+    /// holds every acknowledged record and everything that any leader has committed.
     pub(super) fn check(&mut self) -> Result<(), String> {
         if let Some(broken) = self.broken.take() {
             return Err(broken);
@@ -57,7 +58,7 @@ impl World {
         Ok(())
     }
 
-    /// What is committed stays as it is, and only a leader commits more.
+    /// Checks that committed records never change and that only a leader commits more.
     pub(super) fn check_committed(&mut self, broker: usize) {
         let Broker { id, partition, log, .. } = &self.brokers[broker];
         let end = usize::try_from(partition.high_watermark().0).unwrap();

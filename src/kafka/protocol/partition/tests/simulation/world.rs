@@ -29,7 +29,7 @@ pub(super) enum Message {
         fetch: FollowerFetch,
         result: Response,
     },
-    /// Sent while a fetch is in flight; it gets no response.
+    /// An acknowledgement that is sent while a fetch is in flight. It gets no response.
     Acknowledge {
         from: BrokerId,
         life: BrokerEpoch,
@@ -162,7 +162,7 @@ impl World {
         self.step(broker, Input::Produce { request, acks, record_count, sequence: None, deadline });
     }
 
-    /// A sync completes over some of the tail, which is whole batches.
+    /// Completes a sync of a random number of the broker's unsynced batches.
     fn make_durable(&mut self, broker: usize) {
         let Broker { alive, partition, log, .. } = &self.brokers[broker];
         let durable = usize::try_from(partition.durable_offset().0).unwrap();

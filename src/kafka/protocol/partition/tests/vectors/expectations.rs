@@ -1,4 +1,4 @@
-//! What vectors with scope leader may expect.
+//! Reads the leader's state for the expectations of the vectors with scope `leader`.
 
 use super::leader::Run;
 use super::*;

@@ -32,8 +32,8 @@ fn follower_vectors_hold() {
     check_scope("follower", run_follower);
 }
 
-/// L13 is Kafka's shipped behaviour; `isr.expand = caught-up` is what keeps the far-behind follower
-/// out (spec/kip966.md 1.5, KAFKA-19996).
+/// Vector L13 describes released Kafka. Under the KIP, `isr.expand = caught-up` keeps its
+/// far-behind follower out of the ISR (spec/kip966.md 1.5, KAFKA-19996).
 #[test]
 fn l13_under_the_kip_proposes_nothing() {
     let mut vector = shared().into_iter().find(|vector| vector["id"] == "L13").expect("L13 exists");
@@ -61,7 +61,7 @@ fn epoch_cache(value: &Value) -> Vec<(i32, i64)> {
     value.as_array().expect("epochCache is a list").iter().map(entry).collect()
 }
 
-/// -1 is the wire's "not given".
+/// Reads a leader epoch, where -1 means "not given" as on the wire.
 fn given_epoch(value: &Value) -> Option<LeaderEpoch> {
     int32(value).filter(|&epoch| epoch >= 0).map(LeaderEpoch)
 }

@@ -161,7 +161,7 @@ struct Answered {
     offset: Offset,
     claimed: LeaderEpoch,
     log_start: Offset,
-    /// `None` keeps the follower's current value.
+    /// The leader's high watermark, or `None` to repeat the follower's current value.
     high_watermark: Option<Offset>,
 }
 
