@@ -30,7 +30,7 @@ const FACTORS: &str = "\
     partitions rate_per_s rate_percent record_bytes replication republish serve_followers shards \
     store_profile system upload_interval";
 
-/// The added keys that have their default value, as `table.key` or `factors.key`.
+/// Returns the added keys that have their default value, as `table.key` or `factors.key`.
 pub(crate) fn at_default(workload: &Workload, factors: &Factors) -> BTreeSet<String> {
     let Some(defaults) = defaults() else { return BTreeSet::new() };
     let actual = tables(workload, factors);
@@ -39,7 +39,8 @@ pub(crate) fn at_default(workload: &Workload, factors: &Factors) -> BTreeSet<Str
         [("cluster", CLUSTER), ("load", LOAD), ("flush", FLUSH), ("factors", FACTORS)]
     {
         for (key, value) in actual[table].as_object().into_iter().flatten() {
-            // A history marks another `linger_scope` as a change of method within the series.
+            // `linger_scope` is always omitted, because a history marks a new scope as a change of
+            // method within the same series.
             let is_omitted = key == "linger_scope" || defaults[table][key] == *value;
             if released.split(' ').all(|old| old != key) && is_omitted {
                 keys.insert(format!("{table}.{key}"));
@@ -49,8 +50,9 @@ pub(crate) fn at_default(workload: &Workload, factors: &Factors) -> BTreeSet<Str
     keys
 }
 
-/// The added `cluster` and `load` keys with their defaults, which a result without them ran with.
-/// Left out are those that earlier releases had no equivalent of.
+/// Returns the added `cluster` and `load` keys with their defaults, which are the values that a
+/// result without those keys ran with. Keys that had no equivalent in earlier releases are left
+/// out.
 pub(crate) fn implied() -> Vec<(String, Value)> {
     const OPEN: [&str; 5] =
         ["segment_preparation", "log_layout", "retention_bytes", "consumer_thread", "linger_scope"];

@@ -1,15 +1,17 @@
-//! The answer of a search for the highest load, as the gate and the history see it.
+//! The outcome of a capacity search, in the form that the regression gate and the history use.
 
 use std::collections::BTreeMap;
 
-/// Rates are in records per second.
+/// The bounds that a search found for a capacity, in records per second.
 #[derive(Clone, Debug)]
 pub(crate) struct CapacityFigure {
-    /// It names the system, `acks` and the durability mode.
+    /// The capacity's name, which includes the system, `acks` and the durability mode.
     pub(crate) name: String,
-    /// What must be equal in two searches. Nothing here depends on a rate that was tried.
+    /// The settings that must be equal for two searches to be comparable. None depends on a rate
+    /// that was tried.
     pub(crate) settings: BTreeMap<String, String>,
-    /// If even the lightest load failed, both are that load.
+    /// The highest rate that held, and the lowest that failed, if any did. If even the lightest
+    /// load failed, both are that load.
     pub(crate) holds_per_s: f64,
     pub(crate) fails_per_s: Option<f64>,
 }

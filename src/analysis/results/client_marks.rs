@@ -1,17 +1,22 @@
-//! Observations that mark which rules a cell's producers followed, where releases differ in them.
+//! The names of the observations that record producer behaviour in which releases differ, so that
+//! comparisons can recognise a change of method.
 
 use super::observed::Observation;
 use super::schema::RunResult;
 
-/// The observation of a cell whose producers limit the unanswered records of a partition.
+/// The observation that marks a cell whose producers limit the number of unacknowledged records per
+/// partition.
 pub(crate) const RECORD_WINDOW: &str = "record_window";
-/// The observation of a cell whose producers' settings were read by the rules of their application.
+/// The observation that marks a cell whose producer settings were read from an application's log,
+/// or by the rules of its framework.
 pub(crate) const APPLICATION_SETTINGS: &str = "producer_settings";
-/// The observation of a cell whose producers sent compressed bodies more than once.
+/// The observation that marks a cell whose producers reused compressed batch bodies.
 pub(crate) const REUSED_BODIES: &str = "compressed_bodies";
-/// The observation of a cell whose threads follow from its load, and not from its machine's cores alone.
+/// The observation that marks a cell whose number of load generator threads was derived from its
+/// load, and not from the machine's cores alone.
 pub(crate) const SIZED_THREADS: &str = "sized_threads";
-/// The observation of a share that wrote to all partitions of an existing topic.
+/// The observation that marks a share (`--share`) that wrote to all partitions of an existing
+/// topic.
 pub(crate) const ALL_PARTITIONS: &str = "share_partitions";
 
 impl RunResult {

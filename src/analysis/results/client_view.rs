@@ -1,4 +1,5 @@
-//! What a client saw of brokers that do not report their stages or their storage.
+//! Holds what the clients observed of brokers that report neither stage timings nor storage
+//! counters, such as Apache Kafka's.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -9,58 +10,68 @@ use super::schema::{Cell, Counts};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct ClientView {
-    /// One entry for each broker that acknowledged records.
+    /// The acknowledged and late records of each broker that acknowledged any.
     pub(crate) leaders: Vec<LeaderRecords>,
-    /// The first time that each broker lost a leadership.
+    /// For each broker that lost the leadership of a partition, the first time that it did.
     pub(crate) leader_changes: Vec<BrokerEvent>,
-    /// The first time that each broker left an ISR.
+    /// For each broker that left an ISR, the first time that it did.
     pub(crate) isr_shrinks: Vec<BrokerEvent>,
-    /// The produce responses with a positive `throttle_time_ms`.
+    /// The number of produce responses with a positive `throttle_time_ms`.
     pub(crate) throttled_responses: u64,
-    /// The highest such time.
+    /// The highest `throttle_time_ms` of any produce response, in milliseconds.
     pub(crate) longest_throttle_ms: i32,
-    /// The mean of the bytes that were on their way to a broker with room for them; null if the
-    /// kernel does not report them.
+    /// The mean number of bytes that TCP had not yet acknowledged, on the connections whose broker
+    /// had room in its receive window. It is null if the kernel does not report them.
     pub(crate) transit_bytes: Option<f64>,
-    /// The fetch responses with a positive `throttle_time_ms`.
+    /// The number of fetch responses with a positive `throttle_time_ms`.
     pub(crate) throttled_fetches: u64,
-    /// The latency above which a record counts as late; 0 in results of older releases.
+    /// The latency above which a record counts as late, in milliseconds. It is 0 in results of
+    /// older releases.
     pub(crate) late_limit_ms: f64,
     /// One entry for each broker that led a partition or was probed.
     pub(crate) brokers: Vec<BrokerView>,
-    /// The errors in produce responses, other than those that point to another leader.
+    /// The errors in produce responses, except those that only redirect the producer to another
+    /// leader.
     pub(crate) refusals: Vec<Refusal>,
-    /// The first of them after which a batch was given up.
+    /// The name of the first error that made a producer give up a batch.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) first_loss: Option<String>,
-    /// The shortest time that a produce request took. It includes the first, which waited behind no other.
+    /// The shortest response time of any produce request, in milliseconds. This includes the very
+    /// first request, which queued behind no other.
     pub(crate) fastest_response_ms: Option<f64>,
-    /// The CPUs that the threads of the producers and consumers used.
+    /// The mean number of CPUs that the load generator's producer and consumer threads used.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) driver_cpus: Option<f64>,
-    /// The acknowledged records in partitions that other shares of the load read. They were not timed.
+    /// The number of acknowledged records in partitions that other shares (`--share`) consume.
+    /// Their end-to-end latency was not measured.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) records_for_other_readers: Option<u64>,
 }
 
-/// One broker's part in the topic, and how it responded to probes. Only the brokers of an existing
-/// cluster are probed.
+/// One broker's role in the topic, and how it responded to probes, which are trivial requests sent
+/// during the load. Only the brokers of an existing cluster are probed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct BrokerView {
+    /// The broker's id.
     pub(crate) broker: i32,
-    /// The number of partitions that it led at first.
+    /// The number of partitions that the broker led at the start.
     pub(crate) led_partitions: u32,
-    /// The followers that its acknowledgements waited for; none under `acks=1`.
+    /// The ids of the followers that this broker's acknowledgements waited for. The list is empty
+    /// under `acks=1`.
     pub(crate) awaited_followers: Vec<i32>,
-    /// The number of different seconds in which its late records were due.
+    /// The number of distinct seconds in which records that this broker acknowledged late were due
+    /// to be sent.
     pub(crate) late_seconds: u64,
-    /// The shortest time that a probe took.
+    /// The shortest round trip of a probe, in milliseconds.
     pub(crate) round_trip_ms: Option<f64>,
-    /// The share of the run in silences: waits for a probe of over half the limit.
+    /// The fraction of the run (0 to 1) that was spent in silences. A silence is a wait for a
+    /// probe's response that lasts over half of `late_limit_ms`.
     pub(crate) silent_share: f64,
+    /// The length of the longest silence, in milliseconds.
     pub(crate) longest_silence_ms: f64,
-    /// When it began to refuse connections, in seconds of the measured part.
+    /// The time at which the broker began to refuse connections, in seconds since the measured
+    /// interval began.
     pub(crate) down_second: Option<u64>,
 }
 
@@ -69,31 +80,36 @@ pub(crate) struct BrokerView {
 pub(crate) struct Refusal {
     /// Kafka's name of the error code.
     pub(crate) error: String,
-    /// The message that came with its first occurrence.
+    /// The broker's error message at the first occurrence of the error.
     pub(crate) message: Option<String>,
-    /// The batches that met it, with retries and the warm-up.
+    /// The number of batches that got this error, including retries and the warm-up.
     pub(crate) batches: u64,
 }
 
 /// The records that one broker acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct LeaderRecords {
+    /// The broker's id.
     pub(crate) broker: i32,
+    /// The number of records that the broker acknowledged.
     pub(crate) records: u64,
-    /// Those over the verdict's limit, or over 500 ms if it has none.
+    /// The number of those records whose latency exceeded the verdict's limit, or 500 ms if it has
+    /// none.
     pub(crate) late_records: u64,
 }
 
-/// A change in the topic's metadata.
+/// A change in the topic's metadata that affected one broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct BrokerEvent {
+    /// The broker's id.
     pub(crate) broker: i32,
-    /// When it was seen, in seconds of the measured part.
+    /// The time at which the change was seen, in seconds since the measured interval began.
     pub(crate) second: u64,
 }
 
 impl ClientView {
-    /// The first error that lost records, or else the most frequent one.
+    /// Returns the first error that made a producer give up a batch or, if none did, the most
+    /// frequent error.
     pub(crate) fn main_refusal(&self) -> Option<&Refusal> {
         self.refusals
             .iter()
@@ -102,18 +118,19 @@ impl ClientView {
 }
 
 impl Cell {
-    /// The view of the first repeat.
+    /// Returns what the clients observed during the first repeat.
     pub(crate) fn client_view(&self) -> Option<&ClientView> {
         self.steady_state.as_ref()?.windows.first()?.client_view.as_ref()
     }
 
-    /// The acknowledged records among the first repeat's `counts` that its own consumers had to read.
+    /// Returns the number of acknowledged records in the first repeat's `counts` that this run's
+    /// own consumers had to read.
     pub(crate) fn awaited_records(&self, counts: &Counts) -> u64 {
         let for_others = self.client_view().and_then(|view| view.records_for_other_readers);
         counts.acknowledged_records.saturating_sub(for_others.unwrap_or(0))
     }
 
-    /// Those of [`Cell::awaited_records`] that the consumers did not get.
+    /// Returns how many of the [`Cell::awaited_records`] the consumers did not receive.
     pub(crate) fn unread_records(&self, counts: &Counts) -> u64 {
         self.awaited_records(counts).saturating_sub(counts.consumed_records)
     }

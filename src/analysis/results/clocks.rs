@@ -13,20 +13,21 @@ use crate::runtime::measure::stage::Stage;
 /// The network path to a broker on another host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Link {
-    /// The broker at which the path begins; absent for the driver.
+    /// The id of the broker at which the path begins. It is absent if the path begins at the load
+    /// generator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_broker: Option<i32>,
-    /// The broker's id.
+    /// The id of the broker at which the path ends.
     pub broker: i32,
-    /// The shortest round trip that was measured.
+    /// The shortest round trip that was measured, in nanoseconds.
     pub round_trip_ns: u64,
-    /// The largest error of the broker's timestamps after conversion to the observer's clock: half
-    /// the round trip, plus the clocks' drift during a repeat.
+    /// The largest error of the broker's timestamps after conversion to the clock at the path's
+    /// start, in nanoseconds. It is half the round trip, plus the clocks' drift during a repeat.
     pub uncertainty_ns: u64,
 }
 
-/// The links to brokers whose clock is not `own`, from clock readings `before` and `after` a
-/// repeat.
+/// Returns the links to the brokers whose clock is not `own`, from the clock readings `before` and
+/// `after` a repeat.
 pub fn links(
     before: &[(BrokerId, Sighting)],
     after: &[(BrokerId, Sighting)],
@@ -58,9 +59,10 @@ pub fn merged<'a>(all: impl IntoIterator<Item = &'a Link>) -> Vec<Link> {
     links.into_values().collect()
 }
 
-/// The largest clock error of `stage` under any leader; `None` if one clock measures it.
+/// Returns the largest clock error of `stage` in nanoseconds, whichever broker leads, or `None` if
+/// a single clock times the stage.
 pub(super) fn uncertainty_ns(links: &[Link], stage: Stage) -> Option<u64> {
-    // Only the driver's links matter, because all timestamps are converted to its clock.
+    // Only the load generator's links matter, because all timestamps are converted to its clock.
     let from_driver = links.iter().filter(|link| link.from_broker.is_none());
     let mut widest: Vec<u64> = from_driver.map(|link| link.uncertainty_ns).collect();
     widest.cold_sort_by(|a, b| b.cmp(a));

@@ -1,31 +1,35 @@
-//! Finds the broker that explains what a client saw, if one does.
+//! Finds the broker that explains the late records that the clients observed, if one does.
 //!
-//! The first rule that applies decides: a broker went down, was silent for seconds, delayed probes
-//! often enough for the late records, alone left an ISR, or alone explains which leaders were late.
+//! The first rule that applies decides: a broker went down, did not respond for seconds, delayed
+//! probes often enough to explain the late records, was the only one to leave an ISR, or alone
+//! explains which leaders were late.
 
 use super::client_view::{BrokerView, ClientView, LeaderRecords};
 use crate::kafka::types::cold::ColdSort;
 
-/// A figure stands out if it is this multiple of the others. It is chosen so that each may be wrong
-/// by the factor of two at which verdicts are calibrated.
+/// The factor by which a broker's value must exceed the others' to stand out. It allows each value
+/// to be wrong by the factor of two at which verdicts are calibrated.
 pub(crate) const GAP: f64 = 4.0;
-/// Derived: a p99 allows this share of late records.
+/// The fraction of late records that a limit on the p99 allows.
 pub(crate) const LATE_SHARE_MAX: f64 = 0.01;
-/// Derived: a longer silence exceeds every limit that `--p99` takes.
+/// The time without a response, in milliseconds, above which a broker is blamed outright. It
+/// exceeds every limit that `--p99` accepts.
 const LONG_SILENCE_MS: f64 = 4_000.0;
-/// Between pauses a broker responds at once. If probes waited for this share of a run, they queued
-/// behind its other requests instead. The value is a convention.
+/// The fraction of a run spent waiting for probes from which a broker counts as overloaded rather
+/// than paused. A broker that only pauses responds at once between its pauses.
 const OVERLOADED_SHARE: f64 = 0.9;
-/// A stall of the whole cluster delays only the partition that a sticky producer was filling, so a
-/// leader must have been late in so many different seconds. The value is a convention.
+/// The minimum number of distinct seconds in which a leader must have been late to be blamed. A
+/// single stall of the whole cluster delays only the partition that a sticky producer was filling,
+/// and so could look like one slow leader.
 const LATE_SECONDS_MIN: u64 = 4;
-/// A round trip that is longer by this share of the limit may itself make a leader late. The value
-/// is a convention.
+/// The additional round-trip time, as a fraction of the latency limit, from which a leader's
+/// distance may itself explain its late records.
 const DISTANCE_SHARE: f64 = 0.05;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Culprit {
-    /// Several are named only if each was seen to be down or silent.
+    /// The ids of the blamed brokers. There are several only if each was seen to be down or
+    /// unresponsive.
     brokers: Vec<i32>,
     fault: Fault,
 }
@@ -44,7 +48,8 @@ enum Fault {
     LeftIsr {
         second: u64,
     },
-    /// The shares of late records under the leaders that depend on it, and under the others.
+    /// The leaders that depend on the broker were slow. `late` is the fraction of late records
+    /// under those leaders, and `others_late` that under the others.
     Slow {
         role: Role,
         late: f64,
@@ -60,7 +65,7 @@ enum Role {
 }
 
 impl Culprit {
-    /// Whether it was down or paused, which no lighter load would have changed.
+    /// Returns whether the broker was down or paused, which a lighter load would not have changed.
     pub(crate) fn was_absent(&self) -> bool {
         matches!(self.fault, Fault::Down { .. } | Fault::Paused { .. })
     }
@@ -69,7 +74,7 @@ impl Culprit {
         broker_names(&self.brokers)
     }
 
-    /// What was seen of it.
+    /// Describes the evidence against the broker.
     pub(crate) fn words(&self) -> String {
         let names = broker_names(&self.brokers);
         match self.fault {
@@ -130,13 +135,14 @@ fn down(view: &ClientView) -> Option<Culprit> {
     Some(Culprit { brokers, fault: Fault::Down { second: seconds.into_iter().min()? } })
 }
 
-/// The records of such a broker may never have been acknowledged, so none need count as late.
+/// Blames the brokers that did not respond for seconds. No late records are required, because such
+/// a broker may never have acknowledged its records.
 fn silent(view: &ClientView) -> Option<Culprit> {
     let longest_ms =
         view.brokers.iter().map(|broker| broker.longest_silence_ms).reduce(f64::max)?;
     let (silent, others): (Vec<&BrokerView>, Vec<_>) =
         view.brokers.iter().partition(|broker| broker.longest_silence_ms > LONG_SILENCE_MS);
-    // If several brokers all fell silent, the way to them is the likelier cause.
+    // If all brokers fell silent, the network path to them is the likelier cause.
     let stands_out = view.brokers.len() == 1
         || others.iter().any(|other| GAP * other.longest_silence_ms < longest_ms);
     let brokers = Vec::from_iter(silent.iter().map(|broker| broker.broker));
@@ -166,8 +172,9 @@ fn left_isr(view: &ClientView) -> Option<Culprit> {
     Some(Culprit { brokers: vec![only.broker], fault: Fault::LeftIsr { second: only.second } })
 }
 
-/// Tries each broker in each role. A leader responds in order, so one late partition delays all that
-/// it leads: leaders are compared, not partitions.
+/// Blames the one broker that, as leader, follower or both, best explains which leaders were late.
+/// Leaders are compared rather than partitions, because a leader responds in order, so one late
+/// partition delays all that it leads.
 fn slow(view: &ClientView) -> Option<Culprit> {
     if !view.leader_changes.is_empty() {
         return None;
@@ -191,7 +198,8 @@ fn slow(view: &ClientView) -> Option<Culprit> {
     rivals.all(|(other, _)| GAP * other <= *contrast).then(|| best.clone())
 }
 
-/// If exactly the leaders that depend on `suspect` in `role` stand out, the factor by which they do.
+/// Tests whether exactly the leaders that depend on `suspect` in `role` had many more late records
+/// than the others. If so, returns the factor between the two groups, and the finding.
 fn fit(view: &ClientView, suspect: i32, role: Role) -> Option<(f64, Culprit)> {
     let seen = |id: i32| view.brokers.iter().find(|broker| broker.broker == id);
     let depends = |leader: &LeaderRecords| {
@@ -225,7 +233,7 @@ pub(crate) fn late_share(leaders: &[LeaderRecords]) -> f64 {
     late / leaders.iter().map(|leader| leader.records as f64).sum::<f64>().max(1.0)
 }
 
-/// `broker 2`, or `brokers 2, 5`
+/// Formats broker ids as `broker 2` or `brokers 2, 5`.
 pub(crate) fn broker_names(brokers: &[i32]) -> String {
     let ids = Vec::from_iter(brokers.iter().map(i32::to_string));
     format!("broker{} {}", if ids.len() == 1 { "" } else { "s" }, ids.join(", "))
@@ -236,7 +244,8 @@ mod tests {
     use super::*;
     use crate::analysis::results::client_view::BrokerEvent;
 
-    /// Each broker leads records of which its percentage is late, and awaits the next `followers`.
+    /// Builds a view of brokers in a ring. Each leads records of which its entry in `late_percent`
+    /// is late, and waits for the next `followers` brokers.
     fn ring(late_percent: &[u64], followers: i32) -> ClientView {
         let mut view = ClientView { late_limit_ms: 100.0, ..ClientView::default() };
         for (broker, &late_records) in (1..).zip(late_percent) {

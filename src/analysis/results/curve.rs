@@ -1,28 +1,32 @@
-//! A stored distribution as a curve: latency by percentile, as deep as the sample allows.
+//! Converts a stored latency distribution into a curve of latency by percentile, up to the highest
+//! percentile that the sample supports.
 
 use crate::runtime::measure::histogram::{HistogramError, LatencyHistogram, PERCENTILES};
 
 use super::schema::Latency;
 
-/// Points per further nine of the percentile, such as from p99 to p99.9.
+/// The number of points for each additional nine of the percentile, such as from p99 to p99.9.
 const POINTS_PER_STEP: u32 = 12;
 
-/// So many samples must lie beyond a point. Derived from `Percentile::samples_min`.
+/// The minimum number of independent events beyond a point of the curve. `Percentile::samples_min`
+/// follows the same rule.
 const SAMPLES_BEYOND_MIN: f64 = 10.0;
 
 /// One point of the curve.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Point {
-    /// From 0 to below 1.
+    /// The quantile, from 0 to below 1.
     pub quantile: f64,
-    /// The least latency that this share of the samples does not exceed, to three digits.
+    /// The latency at that quantile in nanoseconds, to three significant digits.
     pub value_ns: u64,
 }
 
-/// The curve of `latency`, ascending: all named percentiles that the sample supports, points between
-/// them evenly spaced by `log(1 / (1 - quantile))`, and the deepest point that has ten samples beyond
-/// it. Empty where the sample is too small for a median. Samples above the histogram's range count
-/// as slower than all others.
+/// Returns the curve of `latency`, by ascending quantile.
+///
+/// The points are the named percentiles that the sample supports, points between them that are
+/// evenly spaced in `log(1 / (1 - quantile))`, and the highest point that has ten samples beyond
+/// it. The curve is empty if the sample is too small for a median. Samples above the histogram's
+/// range count as slower than all others.
 ///
 /// # Errors
 /// [`HistogramError`] if the stored histogram is damaged.

@@ -19,7 +19,8 @@ use super::{migration, schema};
 use crate::config::keys;
 use crate::kafka::types::{Engine, SystemKind};
 
-/// The workload as it goes into the result: by the file's own keys, every default spelled out.
+/// Converts `workload` to its form in a result, which uses the workload file's keys and spells out
+/// every default.
 pub fn workload(workload: &Workload) -> schema::Workload {
     let object = |value: Value| match value {
         Value::Object(map) => map.into_iter().collect(),
@@ -56,8 +57,9 @@ pub fn workload(workload: &Workload) -> schema::Workload {
     described
 }
 
-/// Replaces the defaults that no cell ran with. Where cells differ in a key of `[cluster]`, the
-/// default stays, and each cell's observation of `preset` has its own value.
+/// Replaces the defaults in `described` with the values that the presets gave the cells. If the
+/// cells differ in a key of `[cluster]`, the default stays, and each cell's `preset` observation
+/// records its own value.
 fn add_presets(workload: &Workload, described: &mut schema::Workload) {
     let (cluster, presets) = (&workload.cluster, workload.cluster.presets());
     described.cluster.remove(PRESET);
@@ -91,7 +93,7 @@ fn fault(fault: &Fault) -> Value {
     })
 }
 
-/// The group's settings, without the keys that the matrix records.
+/// Describes the consumer group's settings, without the keys that the matrix records.
 fn described_group(experiment: &GroupExperiment) -> Described {
     let mut described = experiment.group.described();
     described.retain(|key, _| !Varied::KEYS.contains(&key.as_str()));
@@ -109,7 +111,7 @@ fn group_event(event: &GroupEvent) -> Value {
     })
 }
 
-/// The cluster's settings, without the keys that the matrix records.
+/// Describes the cluster's settings, without the keys that the matrix records.
 fn described_cluster(cluster: &Cluster) -> Described {
     let mut described = cluster.described();
     described.extend(cluster.later_settings().described());
@@ -117,13 +119,14 @@ fn described_cluster(cluster: &Cluster) -> Described {
     // Unlike other sizes, this one has been stored as text since schema version 1.
     let fetch_bytes_max = show_size(cluster.replica_fetch_bytes_max as u64);
     described.insert("replica_fetch_bytes_max".to_owned(), fetch_bytes_max.into());
-    // From the command line; runs that differ in them are not comparable.
+    // These two come from the command line, and are recorded because runs that differ in them are
+    // not comparable.
     described.insert("data_directories".to_owned(), (cluster.more_data_dirs.len() + 1).into());
     described.insert("preconditioned".to_owned(), cluster.precondition_bytes.is_some().into());
     described
 }
 
-/// The load's settings, without the keys that the matrix records.
+/// Describes the load's settings, without the keys that the matrix records.
 fn described_load(load: &Load) -> Described {
     let mut described = load.described();
     described.retain(|key, _| !Matrix::KEYS.contains(&key.as_str()));
@@ -139,7 +142,8 @@ fn described_load(load: &Load) -> Described {
     described
 }
 
-/// The matrix, with `rate` split into absolute rates and percentages of saturation.
+/// Describes the matrix, with `rate` split into absolute rates and percentages of the saturation
+/// rate.
 fn described_matrix(matrix: &Matrix) -> Described {
     let mut described = matrix.described();
     described.remove("rate");
@@ -161,10 +165,11 @@ pub fn cell_name(workload: &Workload, cell: &Planned) -> String {
     if workload.matrix.pacings.len() > 1 { format!("{name} {rate}") } else { name }
 }
 
-/// A cell's name without its rate.
+/// Returns a cell's name without its rate.
 pub(super) fn mode_name(workload: &Workload, cell: &Planned) -> String {
     let factors = factors(workload, cell);
-    // A host can impose `epoll`, so histories and exports must show it unasked.
+    // A host that denies io_uring forces `epoll`, so that engine is named even if the workload does
+    // not vary it.
     let is_epoll = factors.engine == Engine::Epoll.name() && cell.system == SystemKind::Ackmark;
     let is_said = |key: &str| match key {
         "engine" if is_epoll => true,
@@ -179,7 +184,7 @@ pub(super) fn mode_name(workload: &Workload, cell: &Planned) -> String {
 /// Factors that are part of a cell's name even if they do not vary.
 const ALWAYS: [&str; 2] = ["acks", "durability"];
 
-/// All factors of a cell, by name.
+/// Returns all factors of a cell, in their form in a result.
 pub(super) fn factors(workload: &Workload, cell: &Planned) -> schema::Factors {
     let engine = workload.engine_of(cell).name().to_owned();
     let cluster = workload.cluster_of(cell);

@@ -1,52 +1,53 @@
-//! What the devices and the page cache did during a cell.
+//! The result types for the activity of block devices and of the page cache during a cell.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// One block device over the measured parts of all repeats. Counts include other processes, and are
-/// interpolated between samples 250 ms apart.
+/// The activity of one block device during the measured intervals of all repeats. The counts
+/// include other processes, and are interpolated between samples that are 250 ms apart.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct DeviceUse {
-    /// Kernel name; `HOST:NAME` on a remote host.
+    /// The kernel's name of the device, or `HOST:NAME` for a device on a remote host.
     pub name: String,
-    /// Whose files it holds: `broker-1`, `controller`, `journals`.
+    /// The owners of the files on the device, such as `broker-1`, `controller` or `journals`.
     pub nodes: Vec<String>,
-    /// The time that the counts cover.
+    /// The time that the counts cover, in seconds.
     pub measured_s: f64,
-    /// Bytes written.
+    /// The number of bytes written to the device.
     pub written_bytes: u64,
-    /// Bytes read.
+    /// The number of bytes read from the device.
     pub read_bytes: u64,
-    /// Write requests.
+    /// The number of write requests.
     pub writes: u64,
-    /// Flush requests; null if unknown.
+    /// The number of cache flush requests; null if unknown.
     pub flushes: Option<u64>,
-    /// Share of the time with a request in flight (iostat's %util), of the busiest drive. A drive that
-    /// serves requests in parallel reaches 1 before it is saturated.
+    /// The fraction of the time (0 to 1) with a request in flight, like iostat's %util. For a
+    /// device made of several disks, it is that of the busiest. A disk that serves requests in
+    /// parallel reaches 1 before it is saturated.
     pub utilisation: Option<f64>,
-    /// Mean number of requests in flight (iostat's aqu-sz).
+    /// The mean number of requests in flight (iostat's aqu-sz).
     pub queue_depth: Option<f64>,
-    /// Highest NVMe composite temperature; null if unknown.
+    /// The highest NVMe composite temperature, in degrees Celsius; null if unknown.
     pub temperature_max_celsius: Option<f64>,
-    /// Whether the drive's thermal throttling or over-temperature counters rose; null if unknown.
+    /// Whether the disk's thermal throttling or over-temperature counters rose; null if unknown.
     pub throttled: Option<bool>,
 }
 
-/// One metric for each second of a repeat's measured part.
+/// The values of one host or device metric in each second of a repeat's measured interval.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct TimeSeries {
     /// The repeat's index, from 0.
     pub repeat: usize,
-    /// `dirty_bytes` of a host; `written_bytes_per_s`, `utilisation`, `temperature_celsius` or
-    /// `throttled` (1 if so since the previous value) of a device. A survey's unbroken runs add
-    /// `writes_per_s` and, for each second of the write-back after a page-cache load,
-    /// `write_back_bytes` and `write_back_writes`.
+    /// The metric's name. A host has `dirty_bytes`. A device has `written_bytes_per_s`,
+    /// `utilisation` (0 to 1), `temperature_celsius` and `throttled` (1 if it was throttled since
+    /// the previous value). A survey's uninterrupted runs add `writes_per_s` and, for each second
+    /// of the write-back after a page-cache load, `write_back_bytes` and `write_back_writes`.
     pub metric: String,
-    /// The device or host.
+    /// The name of the device or host.
     pub source: String,
-    /// One value per second; null where none was read.
+    /// One value for each second; null where none was read.
     pub values: Vec<Option<f64>>,
 }
 
@@ -60,7 +61,7 @@ pub(crate) const TEMPERATURE: &str = "temperature_celsius";
 pub(crate) const THROTTLED: &str = "throttled";
 
 impl DeviceUse {
-    /// Adds this repeat to the totals of its cell.
+    /// Adds this repeat's counts to the entry for the same device in `totals`.
     pub(crate) fn add_to(self, totals: &mut Vec<DeviceUse>) {
         let Some(all) = totals.iter_mut().find(|known| known.name == self.name) else {
             totals.push(self);

@@ -1,7 +1,8 @@
-//! Joins the results of a shipped workload's editions, which one run measures in turn.
+//! Joins the results of a shipped workload's *editions*: its current definition and those of
+//! earlier releases, which one run measures one after another.
 //!
-//! The workload of the joined result is the current edition. A cell of an earlier one stores each
-//! setting in which it differs as an observation, such as `load.duration`.
+//! The joined result has the workload of the current edition. A cell of an earlier edition stores
+//! each setting in which it differs as an observation, such as `load.duration`.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,7 @@ use super::schema::{Cell, RunResult, Status, Workload};
 const RATES: &str = "rate_per_s";
 
 impl RunResult {
-    /// Appends the cells of `earlier`, whose rates are added to their names.
+    /// Appends the cells of the `earlier` edition's result, and adds each cell's rate to its name.
     pub(crate) fn add_edition(&mut self, earlier: RunResult) {
         self.add_warnings(earlier.typed_warnings());
         let (current, mut own) = (timing(&self.workload), timing(&earlier.workload));
@@ -22,7 +23,8 @@ impl RunResult {
             (self.status, self.status_reason) = (earlier.status, earlier.status_reason);
         }
         for mut cell in earlier.cells {
-            // The index names a cell's files and its place on a page.
+            // The index must be unique, because it names the cell's files and its anchor in the
+            // HTML report.
             cell.index = self.cells.len();
             cell.name.extend(cell.factors.rate_per_s.map(|rate| format!(" {rate}/s")));
             cell.observed.extend(own.iter().map(|(key, value)| {
@@ -50,14 +52,15 @@ impl RunResult {
 }
 
 impl Cell {
-    /// The keys of `[load]` that this cell ran with in place of its workload's.
+    /// Yields the keys and values of `[load]` that this cell ran with instead of its workload's.
     pub(crate) fn own_load(&self) -> impl Iterator<Item = (String, String)> {
         let own = self.observed.iter().filter(|it| it.factor.starts_with("load."));
         own.map(|it| (it.factor.clone(), it.asked.clone()))
     }
 }
 
-/// The settings in which editions may differ besides the rate, by their keys for `--set`.
+/// Returns the load and fault settings of `workload`, keyed as for `--set`. Besides the rate,
+/// editions may differ only in these.
 fn timing(workload: &Workload) -> BTreeMap<String, String> {
     let faults =
         workload.fault.iter().zip(1..).map(|(keys, number)| (format!("fault.{number}"), keys));
@@ -82,7 +85,8 @@ mod tests {
     use crate::analysis::results::described;
     use crate::config::workload::{self, input::Input};
 
-    /// What a baseline or a history relies on, for each cell.
+    /// Returns, for each cell of `workload`, the name and settings by which a baseline or a history
+    /// matches it.
     fn cells(workload: &workload::Workload) -> Vec<Value> {
         let mut settings = described::workload(workload);
         settings.matrix.clear();

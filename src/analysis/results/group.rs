@@ -1,4 +1,4 @@
-//! Computes a result's figures from the observations of a cell's consumer groups.
+//! Computes the consumer group metrics of a result from the observations of a cell's groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,7 @@ use crate::runtime::measure::histogram::LatencyHistogram;
 use super::measured::{latency, rounded};
 use super::schema::{self, GroupCell, GroupRepeat};
 
-/// The time that one value of [`schema::PartitionTimeline::delay_us`] covers.
+/// The time that one value of [`schema::PartitionTimeline::delay_us`] covers, in nanoseconds.
 pub const DELAY_STEP_NS: u64 = 250_000_000;
 /// The event name of reference periods, in which nothing happened.
 pub const QUIET: &str = "quiet";
@@ -28,15 +28,18 @@ pub struct Watched {
     pub readings: Vec<Reading>,
     /// The totals of all partitions.
     pub account: Account,
-    /// Partitions whose committed offset decreased; `None` if no coordinator reported offsets.
+    /// The number of partitions whose committed offset decreased; `None` if no coordinator reported
+    /// offsets.
     pub lost_offsets: Option<u64>,
-    /// Largest resident memory of the coordinator's broker; `None` if no broker coordinated.
+    /// The peak resident memory of the coordinator's broker, in bytes; `None` if no broker was
+    /// coordinator.
     pub coordinator_memory_bytes: Option<u64>,
     /// The group's settings.
     pub group: Group,
 }
 
-/// One repeat, whose measured part was from `from_ns` to `until_ns`.
+/// Summarises the group's observations in one repeat, whose measured interval lasted from `from_ns`
+/// to `until_ns`.
 pub(super) fn repeat(watched: &Watched, from_ns: u64, until_ns: u64) -> GroupRepeat {
     let account = &watched.account;
     let since_us =
@@ -129,7 +132,8 @@ fn delays(delays_ns: &[(u64, u64)], from_ns: u64, until_ns: u64) -> Vec<u64> {
     longest
 }
 
-/// All repeats of a cell; `None` if it has no group.
+/// Summarises the group's observations over all repeats of a cell, or returns `None` if the cell
+/// has no group.
 pub(super) fn cell<'a>(repeats: impl Iterator<Item = &'a Watched> + Clone) -> Option<GroupCell> {
     let group = repeats.clone().next()?.group;
     let mut pauses: Vec<(String, &'static str, LatencyHistogram)> = Vec::new();
@@ -175,7 +179,7 @@ pub(super) fn cell<'a>(repeats: impl Iterator<Item = &'a Watched> + Clone) -> Op
     })
 }
 
-/// A warning for each member that dropped out. The figures cover only the other members.
+/// Returns a warning for each member that dropped out. The metrics cover only the other members.
 pub(super) fn warnings<'a>(repeats: impl Iterator<Item = &'a Watched>) -> Vec<String> {
     let failed: BTreeSet<(u32, Trouble)> =
         repeats.flat_map(|repeat| &repeat.account.failed).copied().cold_collect();
@@ -198,8 +202,9 @@ pub(super) fn warnings<'a>(repeats: impl Iterator<Item = &'a Watched>) -> Vec<St
     failed.into_iter().map(warning).collect()
 }
 
-/// The pause floor of spec/rebalancing.md 9: a drain, the last commit, the rest of the barrier, the
-/// group's append, three round trips, and what the next owner asks before it reads.
+/// Computes the lower bound on a transferred partition's pause (spec/rebalancing.md 9). It is the
+/// sum of the old owner's drain and last offset commit, the wait for the follow-up poll, the
+/// group's own append, three round trips, and the new owner's offset fetch.
 fn floor(
     group: &Group,
     answers: &BTreeMap<GroupApi, Vec<u64>>,
@@ -214,7 +219,8 @@ fn floor(
     let nanos = |duration: std::time::Duration| u64::try_from(duration.as_nanos()).unwrap_or(0);
     let parts = [
         ("drain", nanos(group.drain.of(1)), 1),
-        // Also stands for the group's own append: the same topic, the same acks.
+        // The commit time counts twice, because the group's own append goes to the same topic with
+        // the same acks.
         ("offset_commit", commit, 2),
         ("followup_poll", nanos(poll), 1),
         // These are the join, the sync and the first fetch. Other parts include their own round

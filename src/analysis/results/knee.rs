@@ -4,22 +4,22 @@
 //! The knee is the maximum of Kleinrock's power, which is throughput over mean latency. It has no
 //! parameter to tune, and the mean needs no minimum sample size and reflects every slow record.
 
-/// Fewest loads that make a curve.
+/// The minimum number of loads with samples in which a knee is searched for.
 pub const POINTS_MIN: usize = 4;
 
 /// One load of a sweep.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Point {
-    /// Records acknowledged per second.
+    /// The number of records acknowledged per second.
     pub achieved_per_s: f64,
-    /// Mean latency to the acknowledgement; `None` without samples.
+    /// The mean acknowledgement latency in nanoseconds; `None` without samples.
     pub mean_ns: Option<f64>,
 }
 
-/// The index of the knee in `points`, which are in the order of their loads.
+/// Returns the index of the knee in `points`, which are sorted by offered load.
 ///
 /// # Errors
-/// Explains why the curve has no knee.
+/// A message that explains why the curve has no knee.
 pub fn knee(points: &[Point]) -> Result<usize, String> {
     let powers: Vec<(usize, f64)> = points
         .iter()
@@ -61,7 +61,7 @@ mod tests {
         let queue: Vec<(f64, f64)> =
             loads.iter().map(|&load| (1e3 * load, 1e6 / (1.0 - load))).collect();
         assert_eq!(knee(&curve(&queue)), Ok(4));
-        // Flat, then overloaded: the last good rate, whatever was asked after it.
+        // The latency is flat until overload, so the knee is the last rate before the overload.
         let flat = [(10.0, 5.0), (20.0, 5.0), (30.0, 6.0), (35.0, 500.0), (35.0, 900.0)];
         assert_eq!(knee(&curve(&flat)), Ok(2));
     }

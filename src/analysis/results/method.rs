@@ -1,5 +1,8 @@
-//! How a cell was measured, where its workload does not say: a survey reuses topics and runs
-//! through retention. It is stored as the observation `method`.
+//! Records how a cell was measured where its workload does not say, and keeps a result comparable
+//! with earlier ones when ackmark's own choice of settings changes.
+//!
+//! A survey, for example, reuses topics and runs long enough for retention to delete segments. Such
+//! a method is stored as the observation `method`.
 
 use std::time::Duration;
 
@@ -11,48 +14,53 @@ use super::schema::{Cell, RunResult, Workload};
 use crate::config::units::show_duration;
 
 const FACTOR: &str = "method";
-/// The observation of a cell whose linger a survey has sized to the CPUs.
+/// The observation that marks a cell whose linger a survey chose to suit the number of CPUs.
 pub(crate) const SIZED_LINGER: &str = "sized_linger";
 
-/// Slices on one topic whose logs existed before the first.
+/// The method that measures in short slices on one topic, whose logs already existed before the
+/// first slice.
 pub(crate) const STANDING_TOPIC: &str = "standing topic";
-/// One run without a break, with retention and the segment size that the user would run.
+/// The method that measures one uninterrupted run, with retention and the segment size that the
+/// user would use.
 pub(crate) const UNBROKEN_RUN: &str = "full-size unbroken run";
-/// The same in release 5c88aec4, which shrank the segments until every log rolled.
+/// The uninterrupted run of release 5c88aec4, which shrank the segments until every log rolled.
 pub(crate) const SHRUNKEN_RUN: &str = "unbroken run";
-/// As [`UNBROKEN_RUN`], with larger logs than a third of the free space allows. Release e33e8d28 kept a
-/// verdict to that third.
+/// An [`UNBROKEN_RUN`] whose logs take more than a third of the free space. Release e33e8d28
+/// limited a verdict to that third.
 const WIDENED_RUN: &str = "unbroken run with larger logs";
-/// As [`UNBROKEN_RUN`], under a cluster's higher defaults, which release e33e8d28 did not follow.
+/// An [`UNBROKEN_RUN`] that uses a cluster's higher defaults for replication, which release
+/// e33e8d28 ignored.
 const REPLICATED_RUN: &str = "unbroken run with the cluster's default replication";
 
-/// The key of `environment` for the settings by which a result is matched with others, where it ran with
-/// different ones.
+/// The key in `environment` for the setting values by which a result is matched with others, where
+/// these differ from the values that it ran with.
 const SERIES_SETTINGS: &str = "series_settings";
-/// The key of `environment` that is true if a file described the producers.
+/// The key in `environment` that is true if a configuration file described the producers.
 const PRODUCER_FILE: &str = "has_producer_file";
-/// The key of `environment` for the topic or the topic settings that the user gave.
+/// The key in `environment` for the topic or the topic settings that the user gave.
 const TOPIC: &str = "topic";
-/// The key of `[load]` in a result by which its sample records are matched, in place of their path.
+/// The key in a result's `[load]` for the digest of its sample records, by which results are
+/// matched instead of by the file's path.
 pub(crate) const PAYLOAD_DIGEST: &str = "payload_digest";
 /// The keys of `[cluster]` that a survey fits to the free space.
 const LOG_SIZES: [&str; 3] = ["segment_bytes", "retention_bytes", "message_bytes_max"];
 
-/// The keys that a verdict takes from a cluster's defaults.
+/// The keys that a verdict takes from an existing cluster's defaults.
 const REPLICATION: [&str; 3] = ["brokers", "replication_factor", "min_isr"];
-/// The keys that it fits to the cap on writes.
+/// The keys that a verdict fits to the cap on the bytes that it may write.
 const LENGTHS: [&str; 3] = ["duration", "warmup", "retention_bytes"];
 
 impl RunResult {
-    /// Keeps this result in the series of `narrow`, which differs from its workload only in sizes that the
-    /// survey chose. Any such difference is a change of method.
+    /// Keeps this result in the history series of the workload `narrow`, which differs only in log
+    /// sizes that the survey chose. Any such difference is recorded as a change of method.
     pub(crate) fn continue_series_of(&mut self, narrow: &Workload) {
         if self.match_by(narrow, &LOG_SIZES) {
             self.cells.iter_mut().for_each(|cell| cell.set_method(WIDENED_RUN));
         }
     }
 
-    /// The same for a verdict on an existing cluster, and the workload that `usual` replication gives.
+    /// Keeps a verdict on an existing cluster in the history series of `usual`, the workload with
+    /// ackmark's usual replication. A difference in replication is recorded as a change of method.
     pub(crate) fn continue_cluster_series_of(&mut self, usual: &Workload) {
         self.match_by(usual, &LENGTHS);
         if self.match_by(usual, &REPLICATION) {
@@ -60,8 +68,8 @@ impl RunResult {
         }
     }
 
-    /// Keeps a result with a `linger` that the survey chose in the series of `short`, which has the
-    /// linger of a large machine. A difference is a change of method.
+    /// Keeps a result whose `linger` the survey chose in the history series of `short`, the
+    /// workload with the linger of a large machine. A difference is recorded as a change of method.
     pub(crate) fn continue_linger_series_of(&mut self, short: &Workload, linger: Duration) {
         if !self.match_by(short, &["linger"]) {
             return;
@@ -76,20 +84,22 @@ impl RunResult {
         }
     }
 
-    /// Keeps a run without a warm-up in the series of those that had the warm-up of `warmed`.
+    /// Keeps a run without a warm-up in the history series of the runs that had the warm-up of
+    /// `warmed`.
     pub(crate) fn continue_warmed_series_of(&mut self, warmed: &Workload) {
         self.match_by(warmed, &["warmup"]);
     }
 
-    /// Keeps a result with independent producers in the series of so many `threads` without them. Its
-    /// observation of `producers` marks the change of method.
+    /// Keeps a result with independent producers in the history series of the runs that used
+    /// `threads` threads and no such producers. The result's `producers` observation marks the
+    /// change of method.
     pub(crate) fn continue_series_of_threads(&mut self, threads: u32) {
         self.environment[SERIES_SETTINGS]["producers"] = Value::Null;
         self.environment[SERIES_SETTINGS]["threads"] = threads.into();
     }
 
-    /// Keeps a result whose threads were sized to its load in the series of so many `threads`, and
-    /// marks the change of method.
+    /// Keeps a result whose thread count was derived from its load in the history series of the
+    /// runs that used `threads` threads, and marks the change of method.
     pub(crate) fn continue_series_of_unsized_threads(&mut self, threads: u32) {
         let Some(own) = self.workload.load.get("threads") else { return };
         if *own != threads {
@@ -104,7 +114,8 @@ impl RunResult {
         }
     }
 
-    /// Matches this result only with those whose topic has the same `description`.
+    /// Records the topic's `description`, so that this result is matched only with those that have
+    /// the same one.
     pub(crate) fn mark_topic(&mut self, description: String) {
         self.environment[TOPIC] = description.into();
     }
@@ -121,7 +132,8 @@ impl RunResult {
         self.environment[PRODUCER_FILE] == true
     }
 
-    /// Has this result matched by the values that `other` has for `keys`. Returns whether any differs.
+    /// Makes this result match others by the values that `other` has for `keys`, instead of its
+    /// own. Returns whether any value differs.
     fn match_by(&mut self, other: &Workload, keys: &[&str]) -> bool {
         let mut differs = false;
         for &key in keys {
@@ -137,7 +149,8 @@ impl RunResult {
         differs
     }
 
-    /// The value by which `key` is matched, if that is not the one that it ran with. Null leaves it out.
+    /// Returns the value by which `key` is matched, if that is not the value that the result ran
+    /// with. Null means that the key is ignored.
     pub(crate) fn series_setting(&self, key: &str) -> Option<&Value> {
         match key {
             PAYLOAD_DIGEST => Some(&Value::Null),
@@ -146,7 +159,7 @@ impl RunResult {
         }
     }
 
-    /// The workload with the values by which it is matched.
+    /// Returns the workload with each setting replaced by the value by which it is matched.
     pub(crate) fn series_workload(&self) -> Workload {
         let mut workload = self.workload.clone();
         for (key, value) in workload.cluster.iter_mut().chain(&mut workload.load) {
@@ -157,14 +170,15 @@ impl RunResult {
         workload
     }
 
-    /// Whether the driver's machine denied io_uring.
+    /// Returns whether the load generator used epoll because its machine denied io_uring.
     pub(crate) fn has_epoll_driver(&self) -> bool {
         self.environment.get("driver").unwrap_or(&self.environment)["io_uring"]["denied"] == true
     }
 }
 
 impl Cell {
-    /// `None` for a cell whose repeats each created a topic.
+    /// Returns the name of the cell's measurement method, or `None` if each repeat created its own
+    /// topic.
     pub(crate) fn method(&self) -> Option<&str> {
         self.observation(FACTOR).map(|it| it.asked.as_str())
     }

@@ -41,8 +41,8 @@ pub(super) fn complete_factors(result: &mut RunResult) {
     }
 }
 
-/// Repeats `matrix.shards` and `matrix.connections` where they were before they could vary. The
-/// value is null if the matrix has several.
+/// Copies `matrix.shards` and `matrix.connections` to their deprecated places, `cluster.shards` and
+/// `load.connections`. The copy is null if the matrix has several values.
 pub(super) fn add_deprecated_fields(workload: &mut Workload) {
     for (table, key) in [(&mut workload.cluster, "shards"), (&mut workload.load, "connections")] {
         let value = match workload.matrix.get(key).and_then(Value::as_array).map(Vec::as_slice) {
@@ -53,7 +53,8 @@ pub(super) fn add_deprecated_fields(workload: &mut Workload) {
     }
 }
 
-/// Whether each batch held one record: then a batch's sample is a record's.
+/// Returns whether each batch of `cell` held one record, in which case samples per batch and per
+/// record are the same.
 fn has_lone_records(cell: &Value) -> bool {
     let counts = &cell["counts"];
     ["sent", "acknowledged"].iter().all(|what| {

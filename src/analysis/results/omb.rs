@@ -1,8 +1,9 @@
 //! Exports cells in the result format of the OpenMessaging Benchmark (OMB).
 //!
 //! OMB's publish latency begins when the application hands a record to the producer, so it includes
-//! linger and the wait for a free request: it is `acknowledged`. An aggregate that the sample does not
-//! support is left out. A series has a value for every ten seconds, zero without samples as in OMB.
+//! linger and the wait for a free request slot, like ackmark's `acknowledged` latency. An aggregate
+//! that the sample does not support is left out. A series has a value for every ten seconds, which
+//! is zero without samples, as in OMB.
 
 use std::fs;
 use std::io;
@@ -17,8 +18,8 @@ use super::folder::{WriteError, create, failed};
 use super::periods::{Period, PeriodLatency, QUANTILES};
 use super::schema::{Cell, Latency, Repeat, RunResult};
 
-/// Each of OMB's percentiles: its key suffix, its quantile, and the sample size that puts ten
-/// beyond it.
+/// For each of OMB's percentiles: its key suffix, its quantile, and the sample size at which ten
+/// samples lie beyond it.
 const PERCENTILES: [(&str, f64, u64); 7] = [
     ("50pct", 0.5, 20),
     ("75pct", 0.75, 40),
@@ -29,8 +30,8 @@ const PERCENTILES: [(&str, f64, u64); 7] = [
     ("99999pct", 0.99999, 1_000_000),
 ];
 
-/// Writes `cell-<index>-omb.json` for every cell; returns how many. The folder is made if it is not
-/// there; files of these names are replaced.
+/// Writes `cell-<index>-omb.json` for every cell, and returns the number of files. The folder is
+/// created if necessary, and files of the same names are replaced.
 ///
 /// # Errors
 /// [`WriteError`]
@@ -45,6 +46,8 @@ pub fn write(folder: &Path, result: &RunResult) -> Result<usize, WriteError> {
     Ok(result.cells.len())
 }
 
+/// Converts one cell to OMB's JSON.
+///
 /// # Errors
 /// A stored histogram is damaged.
 fn of_cell(result: &RunResult, cell: &Cell) -> Result<Value, HistogramError> {
@@ -91,7 +94,8 @@ fn rates(all: &mut Map<String, Value>, cell: &Cell) {
     }
     add("publishErrorRate", |period| period.failed_records);
     if cell.readers.as_ref().is_some_and(|readers| !readers.drains.is_empty()) {
-        // Without the subscription that keeps up only to measure end-to-end latency.
+        // This leaves out the first subscription, which stays caught up only to measure end-to-end
+        // latency.
         add("consumeRate", |period| period.consumed_records.saturating_sub(period.consumed.count));
     } else {
         add("consumeRate", |period| period.consumed_records);

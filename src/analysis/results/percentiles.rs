@@ -1,5 +1,5 @@
-//! A result's distributions as `.hgrm` files, HdrHistogram's percentile format. They are derived from
-//! the histograms in the result, so packing a folder removes them.
+//! Exports a result's latency distributions as `.hgrm` files, HdrHistogram's percentile format. The
+//! files are derived from the histograms in the result, so packing a folder removes them.
 
 use std::fs;
 use std::io;
@@ -10,8 +10,8 @@ use crate::runtime::measure::histogram::LatencyHistogram;
 use super::folder::{WriteError, create, failed};
 use super::schema::{Cell, RunResult};
 
-/// Writes `cell-<index>-<kind>.hgrm` for every distribution that has samples; returns how many.
-/// The folder is made if it is not there; files of these names are replaced.
+/// Writes `cell-<index>-<kind>.hgrm` for every distribution that has samples, and returns the
+/// number of files. The folder is created if necessary, and files of the same names are replaced.
 ///
 /// # Errors
 /// [`WriteError`]
@@ -26,7 +26,7 @@ pub fn write(folder: &Path, result: &RunResult) -> Result<usize, WriteError> {
     Ok(files.len())
 }
 
-/// The names of the files, and what each shows.
+/// Returns the name of each `.hgrm` file of `result`, with the distribution that it holds.
 pub(super) fn files(result: &RunResult) -> Vec<(String, Distribution<'_>)> {
     result.cells.iter().flat_map(of_cell).collect()
 }

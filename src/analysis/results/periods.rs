@@ -1,4 +1,5 @@
-//! A cell in periods of ten seconds: the time series of the OpenMessaging Benchmark's results.
+//! Summarises a cell in periods of ten seconds, from which the time series of the OpenMessaging
+//! Benchmark's format are built.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,8 @@ use crate::kafka::types::cold::ColdCollect;
 use crate::runtime::measure::histogram::LatencyHistogram;
 use crate::runtime::measure::periods::{PERIOD, PeriodSamples};
 
-/// Name here, suffix in the OpenMessaging Benchmark, and quantile.
+/// For each statistic of a period: its name in results, its suffix in the OpenMessaging Benchmark,
+/// and its quantile.
 pub(super) const QUANTILES: [(&str, &str, f64); 7] = [
     ("p50", "50pct", 0.5),
     ("p75", "75pct", 0.75),
@@ -20,35 +22,39 @@ pub(super) const QUANTILES: [(&str, &str, f64); 7] = [
     ("max", "Max", 1.0),
 ];
 
-/// Samples by the time at which they were taken. A repeat's last period includes the late ones.
+/// The samples that were taken in one ten-second period of a repeat. A repeat's last period also
+/// includes the samples that arrived after the load had ended.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Period {
     /// The repeat's index, from 0.
     pub repeat: usize,
-    /// 10, or less at the end of a repeat.
+    /// The period's length in seconds: 10, or less at the end of a repeat.
     pub length_s: f64,
-    /// Records given up.
+    /// The number of records that the producers gave up on.
     pub failed_records: u64,
-    /// Records received, summed over all subscriptions.
+    /// The number of records that consumers received, summed over all subscriptions.
     pub consumed_records: u64,
-    /// Intended send to acknowledgement.
+    /// The latency from the intended send time to the acknowledgement.
     pub acknowledged: PeriodLatency,
-    /// Intended to actual send, without linger.
+    /// The delay from the intended to the actual send time, without linger.
     pub schedule_lag: PeriodLatency,
-    /// Intended send to receipt by the first subscription.
+    /// The latency from the intended send time until the first subscription received the record.
     pub consumed: PeriodLatency,
 }
 
-/// One distribution of a period.
+/// One latency distribution of a period.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct PeriodLatency {
-    /// Records.
+    /// The number of records in the distribution.
     pub count: u64,
-    /// `mean`, `max` and percentiles, within 1 % and however few the samples; empty without any.
+    /// The `mean`, the `max` and the percentiles in nanoseconds, accurate to 1 %. They are given
+    /// however few the samples are, and the map is empty without any.
     pub ns: BTreeMap<String, u64>,
-    /// Only for the acknowledgements of a survey's unbroken run, whose periods stand in for repeats.
+    /// The distribution as an HdrHistogram (V2 encoding, deflate, base64). It is stored only for
+    /// the acknowledgements of a survey's uninterrupted run, whose periods take the place of
+    /// repeats in comparisons.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub histogram_v2_deflate_base64: Option<String>,
 }

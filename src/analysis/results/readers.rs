@@ -1,5 +1,6 @@
-//! Readers other than the first subscription and in-sync followers: further subscriptions, a
-//! backlog's drain, and brokers rebuilt from an empty disk.
+//! The results of readers other than the first subscription and the in-sync followers: further
+//! subscriptions, consumers that drain a backlog, and brokers that rebuild their replicas on an
+//! empty disk.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -13,69 +14,76 @@ use crate::runtime::measure::catch_up::Impact;
 use crate::runtime::measure::histogram::LatencyHistogram;
 use crate::runtime::measure::periods::PeriodSamples;
 
-/// A drain is cold if the brokers read at least this share of the backlog from disk. The value is a
-/// convention.
+/// A drain counts as cold (not served from a cache) if the brokers read at least this fraction of
+/// the backlog from disk.
 const COLD_SHARE_MIN: f64 = 0.8;
 
-/// What a cell's further readers received, and what they cost its producers.
+/// What a cell's additional readers received, and how they affected the producers' latency.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct Readers {
-    /// Intended send to receipt, for each subscription after the first.
+    /// The latency from the intended send time to receipt, for each subscription after the first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub subscriptions: Vec<Latency>,
-    /// One for each repeat that built its backlog.
+    /// The drain of each repeat that built up its backlog.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drains: Vec<Drain>,
-    /// The producers' latency, merged over all drains.
+    /// The producers' latency during and outside the drains, merged over all repeats.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub drain_latency: Option<CatchUpLatency>,
-    /// One for each `replace-disk` fault.
+    /// The rebuild that followed each `replace-disk` fault.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rebuilds: Vec<Rebuild>,
-    /// The producers' latency, merged over all rebuilds.
+    /// The producers' latency during and outside the rebuilds, merged over all repeats.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rebuild_latency: Option<CatchUpLatency>,
 }
 
-/// Acknowledgement latency. Records that met the preceding eviction or outage are in neither part.
+/// The acknowledgement latency, split by whether a reader was catching up. Records that were
+/// affected by the preceding cache eviction or outage are in neither part.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct CatchUpLatency {
-    /// Records due while a reader was catching up.
+    /// The latency of the records that were due while a reader was catching up.
     pub during: Latency,
-    /// Records before and after.
+    /// The latency of the records that were due before or after the catching up.
     pub outside: Latency,
 }
 
-/// One drain of a backlog.
+/// One drain, in which consumers read a backlog until they catch up.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Drain {
     /// The repeat's index, from 0.
     pub repeat: usize,
-    /// When it began, since the start of the measured part.
+    /// The time at which the drain began, in seconds since the measured interval began.
     pub at_s: f64,
-    /// Write-back and eviction before it.
+    /// The seconds spent before the drain on writing back the logs and evicting them from the page
+    /// cache.
     pub eviction_s: f64,
-    /// Until it reached every high watermark, or the load ended.
+    /// The seconds until the drain reached every partition's high watermark, or until the load
+    /// ended.
     pub took_s: f64,
-    /// Whether it reached them.
+    /// Whether the drain reached every partition's high watermark.
     pub caught_up: bool,
-    /// Bytes received by one subscription that were committed before the drain began.
+    /// The size of the backlog: the bytes that one subscription received and that were committed
+    /// before the drain began.
     pub backlog_bytes: u64,
-    /// Bytes received by all draining subscriptions, including those produced meanwhile.
+    /// The bytes that all draining subscriptions received, including those produced during the
+    /// drain.
     pub drained_bytes: u64,
-    /// Bytes that the kernel read from storage for the brokers meanwhile; null if unknown.
+    /// The bytes that the kernel read from storage for the brokers during the drain; null if
+    /// unknown.
     pub disk_read_bytes: Option<u64>,
-    /// Measured records that these subscriptions received in the whole repeat.
+    /// The number of records of the measured interval that the draining subscriptions received in
+    /// the whole repeat.
     pub consumed_records: u64,
-    /// Records that retention deleted before they were read.
+    /// The number of records that retention deleted before they were read.
     pub expired_records: u64,
 }
 
-/// One broker's return from an empty disk.
+/// One broker's rebuild of its replicas after it restarted with an empty disk.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Rebuild {
@@ -83,20 +91,22 @@ pub struct Rebuild {
     pub repeat: usize,
     /// The broker's id.
     pub broker: i32,
-    /// When its process was started, since the start of the measured part.
+    /// The time at which the broker's process was started, in seconds since the measured interval
+    /// began.
     pub at_s: f64,
-    /// From then until it listened.
+    /// The seconds from the start of the process until the broker listened for connections.
     pub startup_s: Option<f64>,
-    /// From then until it was in all its ISRs; null if the load ended first.
+    /// The seconds from the start of the process until the broker was in all its ISRs; null if the
+    /// load ended first.
     pub took_s: Option<f64>,
-    /// The size of its replicas when it had rejoined.
+    /// The size of the broker's replicas when it had rejoined its ISRs, in bytes.
     pub copied_bytes: Option<u64>,
 }
 
-/// What the further readers measured in one repeat.
+/// What the additional readers measured in one repeat.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReadersMeasured {
-    /// What each subscription should have received.
+    /// The number of records that each subscription should have received.
     pub(crate) expected_records: u64,
     pub(crate) subscriptions: Vec<LatencyHistogram>,
     pub(crate) drain: Option<Drain>,

@@ -1,21 +1,23 @@
-//! The settings that tell whether a change of method changed the load, as a run really used them.
+//! Records the thread count, linger and partitions that a run really used, which show whether a
+//! change of method changed the load.
 //!
-//! Results are matched by other values for the threads and the linger (see `method`), so that a series continues
-//! when ackmark's choice of them changes.
+//! Results are matched by other values for the threads and the linger (see `method`), so that a
+//! series continues when ackmark's choice of them changes.
 
 use serde::{Deserialize, Serialize};
 
 use super::schema::{Cell, RunResult};
 use crate::config::units::duration_from_str;
 
-/// A value is `None` if the release that measured the run did not record it.
+/// The load settings that a run really used. A value is `None` if the release that measured the run
+/// did not record it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SentLoad {
-    /// The load generator's threads.
+    /// The number of load generator threads.
     pub(crate) threads: Option<u64>,
-    /// The producers' linger.
+    /// The producers' linger, in nanoseconds.
     pub(crate) linger_ns: Option<u64>,
-    /// The partitions that the producers wrote to.
+    /// The number of partitions that the producers wrote to.
     pub(crate) partitions: Option<u64>,
 }
 

@@ -21,73 +21,81 @@ use crate::runtime::measure::stalls::attribution::Attribution;
 pub(crate) use crate::runtime::measure::stalls::cause::Cause;
 use crate::runtime::measure::stalls::finder::{Episode, SAMPLED_MIN_NS};
 
-/// Derived: pauses that take a tenth of the 1 % above a p99 begin to move it.
+/// The fraction of the time for which the machine must have paused for this to be reported. Pauses
+/// begin to move a p99 when they affect a tenth of the 1 % of records above it.
 const PAUSED_SHARE_MIN: f64 = 0.001;
-/// Derived: a p99 needs ten batches above it.
+/// The minimum number of batches for a p99, which puts ten batches above it.
 const P99_BATCHES_MIN: f64 = 1_000.0;
 
-/// Records whose waits overlapped and exceeded `stall_threshold_ns`.
+/// A latency stall: a group of records whose waits overlapped in time and each exceeded
+/// `stall_threshold_ns`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 #[schemars(rename = "LatencyStall")]
 pub struct Stall {
     /// The repeat's index, from 0.
     pub repeat: usize,
-    /// When its first record was due, since the measured part began.
+    /// The time at which the stall's first record was due, in microseconds since the measured
+    /// interval began.
     pub at_us: u64,
-    /// From then until its last record was acknowledged or given up.
+    /// The nanoseconds from `at_us` until the stall's last record was acknowledged or given up.
     pub duration_ns: u64,
-    /// The longest wait of a record, without linger.
+    /// The longest wait of a record in nanoseconds, not counting linger.
     pub worst_ns: u64,
-    /// The records that waited longer than the threshold.
+    /// The number of records that waited longer than the threshold.
     pub records: u64,
-    /// A broker that held them up; absent if none is known.
+    /// The id of a broker that delayed the records; absent if none is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub broker: Option<i32>,
-    /// The stage in which they waited; absent without stage timestamps.
+    /// The latency stage in which the records waited; absent without stage timestamps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stage: Option<String>,
-    /// A cause from `docs/reference/stalls.md`, or `unknown`. Later releases may add others.
+    /// The stall's cause, as listed in `docs/reference/stalls.md`, or `unknown`. Later releases may
+    /// add causes.
     pub cause: String,
     /// The kernel function in which a thread was blocked, if one was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kernel_wait: Option<String>,
 }
 
-/// The time in which the driver's machine did not run, during the measured part of a repeat.
+/// The time for which the load generator's machine was not running, during the measured interval of
+/// a repeat.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 #[schemars(rename = "MachinePauses")]
 pub struct Pauses {
-    /// The length of the measured part.
+    /// The length of the measured interval, in nanoseconds.
     pub watched_ns: u64,
-    /// The sum of the pauses. With up to four CPUs, a pause of any one of them counts.
+    /// The total length of the pauses, in nanoseconds. On a machine with up to four CPUs, a pause
+    /// of any one CPU counts.
     pub paused_ns: u64,
-    /// The latency of the records that no pause or its backlog delayed, estimated from a sample.
+    /// The latency of the records that neither a pause nor its backlog delayed, estimated from a
+    /// sample, as an HdrHistogram (V2 encoding, deflate, base64).
     pub unpaused_histogram_v2_deflate_base64: String,
 }
 
-/// What the machine's pauses did to a cell.
+/// The effect of the machine's pauses on a cell: the fraction of the time that they took, and how
+/// they moved the p99.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct PauseCost {
     pub(crate) time_share: f64,
-    /// The p99 of all records, and of those that no pause delayed. `None` if too few are left, or
-    /// if some were never acknowledged.
+    /// The p99 of all records and that of the records that no pause delayed, in nanoseconds. It is
+    /// `None` if too few records are left, or if some were never acknowledged.
     pub(crate) p99_ns: Option<[u64; 2]>,
 }
 
-/// The shares of late records by cause, largest first.
+/// The fraction of the late records that each cause accounts for, largest first.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Shares(pub(crate) Vec<(Cause, f64)>);
 
 impl Shares {
-    /// Counts the records in all stalls of `cells`.
+    /// Returns the fractions by cause of the records in all stalls of `cells`.
     pub(crate) fn of(cells: &[&Cell]) -> Shares {
         let groups = cells.iter().flat_map(|cell| cell.windows()).flat_map(late_groups);
         Shares::new(groups.map(|(cause, records, _)| (cause, records as f64)).collect(), 1.0)
     }
 
-    /// The shares add up to `whole`.
+    /// Sums `records` by cause, and scales the sums so that they add up to `whole`.
     fn new(records: Vec<(Cause, f64)>, whole: f64) -> Shares {
         let total: f64 = records.iter().map(|(_, count)| count).sum();
         let mut sums = BTreeMap::<Cause, f64>::new();
@@ -105,8 +113,9 @@ impl Shares {
     }
 }
 
-/// The cause, records and longest wait of each stall. Those that are not listed lie between the
-/// threshold and the least that is.
+/// Yields the cause, the record count and the longest wait of each stall. Stalls that were not
+/// stored individually are given a wait halfway between the threshold and the shortest stored
+/// stall.
 fn late_groups(window: &SteadyWindow) -> impl Iterator<Item = (Cause, u64, u64)> {
     let least_ns = window.stalls.iter().map(|stall| stall.worst_ns).min().unwrap_or(0);
     let worst_ns = least_ns.midpoint(window.stall_threshold_ns.unwrap_or(0));
@@ -139,22 +148,24 @@ impl Stall {
         Cause::named(&self.cause)
     }
 
-    /// Whether an outage covers half of the longest wait. It is in nanoseconds of the measured part,
-    /// which lasts `load_ns`.
+    /// Returns whether `outage` covers at least half of the stall's longest wait. `outage` is in
+    /// nanoseconds since the measured interval began, and `load_ns` is that interval's length.
     fn is_explained_by(&self, outage: &Range<u64>, load_ns: u64) -> bool {
         let from_ns = self.at_us * 1_000;
         let until_ns = outage.end.min(from_ns + self.duration_ns);
         let slack_ns = self.worst_ns / 10;
         let lasts_until = |at_ns: u64| at_ns <= from_ns + self.duration_ns + slack_ns;
-        // Records that were acknowledged before it ended did not wait for it. If it outlasts the
-        // load they are given up instead, so the stall must reach from its start to the load's end.
+        // Records that were acknowledged before the outage ended did not wait for it. If the outage
+        // outlasts the load, its records are given up instead, so the stall must reach from the
+        // outage's start to the load's end.
         let has_waited =
             lasts_until(outage.end) || lasts_until(load_ns) && from_ns <= outage.start + slack_ns;
         has_waited && until_ns.saturating_sub(outage.start.max(from_ns)) >= self.worst_ns / 2
     }
 }
 
-/// Adds what is known only once the cluster has stopped: its layout, failovers and ISR changes.
+/// Refines the causes of the cell's stalls with what is known only once the cluster has stopped:
+/// its log layout, failovers and ISR changes.
 pub(crate) fn complete(cell: &mut Cell, acks: Acks, repeats: &[Measured]) {
     let layout = cell.storage.as_ref().map(|storage| storage.log_layout.as_str());
     let has_journal = layout == Some(LogLayout::Journal.name());
@@ -178,8 +189,8 @@ pub(crate) fn complete(cell: &mut Cell, acks: Acks, repeats: &[Measured]) {
     }
 }
 
-/// When the protocol held acknowledgements back, why, and for which broker. An outage whose end was
-/// not seen has none.
+/// Returns the periods in which a failover or an ISR change held acknowledgements back, each with
+/// its cause and its broker, if known. An outage whose end was not seen is open-ended.
 fn outages(measured: &Measured, acks: Acks) -> Vec<(Range<u64>, Cause, Option<i32>)> {
     let failovers = measured.failovers.iter().enumerate().map(|(index, failover)| {
         let from_ns = failover.at_us * 1_000;
@@ -210,23 +221,25 @@ impl Cell {
         self.steady_state.as_ref().map_or(&[], |state| &state.windows)
     }
 
-    /// The stalls that were kept, of all repeats.
+    /// Yields the stalls of all repeats that were stored individually.
     pub(crate) fn stalls(&self) -> impl Iterator<Item = &Stall> {
         self.windows().iter().flat_map(|window| &window.stalls)
     }
 
-    /// Includes the stalls that were not kept.
+    /// Returns the number of stalls in all repeats, including those that were not stored
+    /// individually.
     pub(crate) fn stall_count(&self) -> u64 {
         self.windows().iter().filter_map(|window| window.stall_count).fold(0, u64::saturating_add)
     }
 
-    /// The cause that made the most records later than `limit`. `None` if no record was, or if
+    /// Returns the cause that made the most records exceed `limit`, or `None` if no record did or
     /// most of them were in no stall.
     pub(crate) fn cause_of_late(&self, limit: Duration) -> Option<Cause> {
         self.shares_of_late(limit)?.main_cause()
     }
 
-    /// The shares of the records later than `limit`. `None` if most of them were in no stall.
+    /// Returns the fractions by cause of the records that exceeded `limit`, or `None` if most of
+    /// them were in no stall.
     pub(crate) fn shares_of_late(&self, limit: Duration) -> Option<Shares> {
         let encoded = self.latency.acknowledged.histogram_v2_deflate_base64.as_deref();
         let histogram = encoded.and_then(|text| LatencyHistogram::from_base64(text).ok());
@@ -234,7 +247,8 @@ impl Cell {
         shares_over(self.windows(), &histogram.map(|it| it.buckets()).unwrap_or_default(), limit_ns)
     }
 
-    /// `None` if the machine hardly paused, or was not watched.
+    /// Returns the effect of the machine's pauses on this cell, or `None` if it hardly paused or
+    /// was not monitored.
     pub(crate) fn pause_cost(&self) -> Option<PauseCost> {
         let (mut paused_ns, mut watched_ns, mut rest) = (0.0, 0.0, LatencyHistogram::new());
         for window in self.windows() {
@@ -254,7 +268,8 @@ impl Cell {
     }
 }
 
-/// `latencies` are values with their counts of records.
+/// Estimates the fractions by cause of the records that exceeded `limit_ns`. `latencies` are the
+/// histogram's buckets, as values in nanoseconds with their record counts.
 fn shares_over(
     windows: &[SteadyWindow],
     latencies: &[(u64, u64)],
@@ -272,7 +287,7 @@ fn shares_over(
         by_cause.iter().map(|(_, records)| records).sum::<f64>().max(over(threshold_ns));
     let whole = (in_stalls / over(limit_ns)).min(1.0);
     let shares = Shares::new(by_cause, whole);
-    // Of short delays without a known cause, the stages say more.
+    // Short delays without a known cause are jitter, which the breakdown by stage explains better.
     let is_jitter =
         shares.main_cause() == Some(Cause::Unknown) && over(SAMPLED_MIN_NS) < over(limit_ns) / 2.0;
     (whole >= 0.5 && !is_jitter).then_some(shares)

@@ -1,4 +1,4 @@
-//! Whether a cell measured a steady state or a burst.
+//! The result types that say whether a cell measured a steady state or only a burst.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,88 +13,98 @@ use super::stalls::{Pauses, Stall};
 use crate::runtime::measure::stalls::spans::Spans;
 use crate::runtime::measure::write_back::LogWriteBack;
 
-/// Part of the warning that Kafka's warm-up ended early. Stored results are searched for it.
+/// A phrase in the warning that Kafka's warm-up ended before its latency had settled. Stored
+/// results are searched for this phrase, so it must not change.
 pub(crate) const NOT_LEVEL: &str = "its p50 was still not level";
-/// As [`NOT_LEVEL`], when only the JVMs' compilers had not finished.
+/// The phrase that replaces [`NOT_LEVEL`] when only the JVMs' JIT compilers had not finished.
 pub(crate) const STILL_COMPILING: &str = "its JIT compiler was still busy";
 
-/// The verdict on all repeats of a cell.
+/// Whether the repeats of a cell measured a steady state or only a burst.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct SteadyState {
-    /// `steady` if every repeat was level and began after the buffers were full, else `burst`.
+    /// `steady` if every repeat began after the buffers were full and its performance stayed
+    /// constant, and otherwise `burst`.
     pub state: String,
-    /// What every repeat had crossed by its end, of `segment-roll`, `write-back`, `retention`,
-    /// `device-cache` and `device-capacity`.
+    /// The thresholds that every repeat had passed by its end, out of `segment-roll`, `write-back`,
+    /// `retention`, `device-cache` and `device-capacity`.
     pub crossed: Vec<String>,
-    /// Why the first repeat that was not steady counts as a burst.
+    /// The reasons why the first repeat that was not steady counts as a burst.
     pub reasons: Vec<String>,
-    /// One per repeat.
+    /// The details of each repeat's measured interval.
     pub windows: Vec<SteadyWindow>,
 }
 
-/// The measured part of one repeat.
+/// The details of one repeat's measured interval.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct SteadyWindow {
     /// The repeat's index, from 0.
     pub repeat: usize,
-    /// The load before it, including windows that were discarded.
+    /// The seconds of load before the measured interval, including earlier measurement windows that
+    /// were discarded.
     pub warmup_s: f64,
-    /// Its five rounds; none if it was too short to be judged.
+    /// The throughput and latency in each fifth of the measured interval. The list is empty if the
+    /// interval was too short to be judged.
     pub rounds: Vec<SteadyRound>,
-    /// Present in a verdict on Apache Kafka or on an existing cluster.
+    /// What the clients observed of the brokers. It is present only in a verdict on Apache Kafka or
+    /// on an existing cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) client_view: Option<ClientView>,
-    /// Under a limit on end-to-end latency, the records that consumers read in each second. Where several
-    /// threads read, each percentile is the highest of theirs.
+    /// The count and end-to-end latency of the records that consumers read in each second, present
+    /// only under a limit on end-to-end latency. Where several threads read, each percentile is the
+    /// highest among the threads.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) consumed_intervals: Vec<Interval>,
-    /// Present in a survey's unbroken runs.
+    /// The write-back state of the logs after the repeat. It is present only in a survey's
+    /// uninterrupted runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) write_back: Option<LogWriteBack>,
-    /// The latency above which a record counted as stalled, at the end of the repeat. Absent under
-    /// `acks=0` and in results of older releases.
+    /// The latency above which a record counted as stalled at the end of the repeat, in
+    /// nanoseconds. It is absent under `acks=0` and in results of older releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stall_threshold_ns: Option<u64>,
-    /// The count of all its stalls; absent whenever `stall_threshold_ns` is.
+    /// The number of stalls in the repeat. It is absent whenever `stall_threshold_ns` is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stall_count: Option<u64>,
-    /// The worst 300 of them, in order of time.
+    /// The repeat's worst stalls, at most 300, in order of time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stalls: Vec<Stall>,
-    /// The late records of the remaining stalls, by cause.
+    /// The number of late records in the stalls that `stalls` does not list, by cause.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unlisted_late_records: BTreeMap<String, u64>,
-    /// Absent at full speed, under `acks=0` and in results of older releases.
+    /// The pauses of the load generator's machine. They are absent for a load at maximum
+    /// throughput, under `acks=0` and in results of older releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pauses: Option<Pauses>,
-    /// The longest time for which the machine or the load generator's process did not run, from the
-    /// warm-up to the last response. It is absent unless that was 10 ms or more.
+    /// The longest time in nanoseconds for which the machine or the load generator's process did
+    /// not run, from the warm-up to the last response. It is absent unless that was 10 ms or more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) longest_pause_ns: Option<u64>,
-    /// When each such pause happened. Building the result moves them into its outages.
+    /// The time span of each pause of 10 ms or more. They are not stored, but are used to mark the
+    /// outages that they overlap.
     #[serde(skip)]
     pub(crate) long_pauses: Spans,
-    /// What each absence of a follower cost, in order of time.
+    /// The cost of each absence of a follower, in order of time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outages: Vec<Outage>,
 }
 
-/// A fifth of a measured part.
+/// The throughput and latency in one fifth of a measured interval.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct SteadyRound {
-    /// Acknowledged (`acks=0`: sent).
+    /// The records acknowledged per second or, under `acks=0`, sent per second.
     pub records_per_s: f64,
-    /// Null where the sample is too small.
+    /// The median latency in nanoseconds; null if the sample is too small.
     pub p50_ns: Option<u64>,
-    /// Null where the sample is too small.
+    /// The 99th percentile of the latency in nanoseconds; null if the sample is too small.
     pub p99_ns: Option<u64>,
 }
 
 impl SteadyWindow {
-    /// Keeps those of `pauses` that are long enough to pass for a hold-up of the clients.
+    /// Keeps those of `pauses` that are long enough to be mistaken for a delay caused by the
+    /// cluster.
     pub(crate) fn note_long_pauses(&mut self, pauses: &Spans) {
         let length = |pause: &Range<u64>| pause.end - pause.start;
         self.long_pauses = pauses.iter().filter(|pause| length(pause) >= LATE_NS).collect();
@@ -112,7 +122,7 @@ impl SteadyState {
         }
     }
 
-    /// Adds this repeat to the verdict on its cell.
+    /// Merges this repeat's state into `verdict`, the state of its whole cell.
     pub(crate) fn add_to(self, verdict: &mut Option<SteadyState>) {
         let Some(all) = verdict else {
             *verdict = Some(self);
@@ -143,12 +153,12 @@ impl SteadyState {
 }
 
 impl Cell {
-    /// The state of the logs after the first repeat.
+    /// Returns the write-back state of the logs after the first repeat.
     pub(crate) fn write_back(&self) -> Option<&LogWriteBack> {
         self.steady_state.as_ref()?.windows.first()?.write_back.as_ref()
     }
 
-    /// The mean warm-up of its repeats as it turned out, if recorded.
+    /// Returns the mean actual warm-up of the cell's repeats in seconds, if it was recorded.
     pub(crate) fn warmup_s(&self) -> Option<f64> {
         let windows = &self.steady_state.as_ref()?.windows;
         let sum = windows.iter().map(|window| window.warmup_s).reduce(|a, b| a + b)?;

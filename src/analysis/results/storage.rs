@@ -1,4 +1,4 @@
-//! What the brokers' logs did during a cell.
+//! The result types for the activity of the brokers' logs during a cell.
 
 use std::collections::BTreeMap;
 
@@ -12,59 +12,64 @@ pub(crate) use crate::runtime::measure::storage::Counter;
 const WRITTEN: [Counter; 4] =
     [Counter::PayloadBytes, Counter::PaddingBytes, Counter::JournalBytes, Counter::ZeroFillBytes];
 
-/// Storage of one cell as its brokers reported it. Counts are sums over brokers and repeats, and
-/// include topic creation and warm-up.
+/// The storage activity of one cell, as its brokers reported it. Counts are sums over brokers and
+/// repeats, and include topic creation and the warm-up.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Storage {
-    /// The layout in use: `segments` or `journal`.
+    /// The log layout that was used: `segments` or `journal`.
     pub log_layout: String,
-    /// `zero-fill`, `fallocate`, `growing` or `recycle`.
+    /// How new segment files were prepared: `zero-fill`, `fallocate`, `growing` or `recycle`.
     pub segment_preparation: String,
-    /// What commit groups did in the measured part: `overwrite` if all went over written blocks,
-    /// `allocating` if none did, else `mixed`. Only an overwrite can be a single FUA write.
+    /// How commit groups were written in the measured interval: `overwrite` if all went to blocks
+    /// that had been written before, `allocating` if none did, and otherwise `mixed`. Only an
+    /// overwrite can be a single FUA write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write_path: Option<String>,
-    /// `syncs`, `records`, `payload_bytes`, `padding_bytes`, `journal_bytes`, `zero_fill_bytes`,
-    /// `rolls`, `checkpoints`, `deletions`, `segment_waits`, `journal_waits`, `republished_bytes`,
-    /// `republish_ns`, `overwrites`, `allocating_writes`, `event_loop_stalls` and
-    /// `event_loop_stall_ns`. Empty if a broker restarted or was gone at the end.
+    /// The brokers' storage counters by name: `syncs`, `records`, `payload_bytes`, `padding_bytes`,
+    /// `journal_bytes`, `zero_fill_bytes`, `rolls`, `checkpoints`, `deletions`, `segment_waits`,
+    /// `journal_waits`, `republished_bytes`, `republish_ns`, `overwrites`, `allocating_writes`,
+    /// `event_loop_stalls` and `event_loop_stall_ns`. The map is empty if a broker restarted or was
+    /// down at the end.
     pub counts: BTreeMap<String, u64>,
-    /// Absent without syncs.
+    /// The mean number of records per sync; absent if there were no syncs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub records_per_sync: Option<f64>,
-    /// Written to the data and journal devices by any process, as the kernel counts after
-    /// write-back. Absent where the devices are not known.
+    /// The bytes that any process wrote to the data and journal devices, as the kernel counts them
+    /// after write-back. The value is absent if the devices are not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device_bytes: Option<u64>,
-    /// Cache flushes of the same devices. A FUA write needs none, and concurrent syncs share one.
+    /// The number of cache flushes of the data and journal devices. A FUA write needs none, and
+    /// concurrent syncs share one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device_flushes: Option<u64>,
-    /// Device bytes beyond those in `counts`: file system metadata, rewritten pages, other processes.
+    /// The part of `device_bytes` that the byte counters in `counts` do not explain: file system
+    /// metadata, rewritten pages and other processes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub other_bytes: Option<u64>,
-    /// Device bytes over the bytes of all replicas' batches.
+    /// The write amplification: `device_bytes` divided by the bytes of the batches on all replicas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device_bytes_per_replicated_byte: Option<f64>,
-    /// Transfers shorter than this may contain stall time that is not in the stage
+    /// The resolution with which event-loop stalls are attributed, in nanoseconds. A transfer that
+    /// is shorter than this may contain stall time that is missing from the stage
     /// `event_loop_stall`.
     pub stall_resolution_ns: u64,
-    /// Rolls, checkpoints and deletions in the measured part.
+    /// The segment rolls, checkpoints and deletions in the measured interval, by second.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub marks: Vec<StorageMark>,
 }
 
-/// Events of one kind in one second, on all brokers.
+/// The storage events of one kind in one second, on all brokers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct StorageMark {
     /// The repeat's index, from 0.
     pub repeat: usize,
-    /// Seconds since the measured part began.
+    /// The second in which the events happened, counted from the start of the measured interval.
     pub second: u64,
-    /// `rolls`, `checkpoints` or `deletions`.
+    /// The kind of event: `rolls`, `checkpoints` or `deletions`.
     pub kind: String,
-    /// The count of events.
+    /// The number of events.
     pub count: u64,
 }
 
@@ -73,7 +78,8 @@ impl Storage {
         self.counts.get(counter.name()).copied()
     }
 
-    /// Names the write path from the counts. `has_allocated` leaves out the warm-up.
+    /// Returns the value for `write_path`, derived from the counts. `has_allocated` says whether
+    /// any allocating write happened after the warm-up.
     pub(crate) fn observed_write_path(&self, has_allocated: bool) -> Option<String> {
         let path = match (self.count(Counter::Overwrites)? > 0, has_allocated) {
             (true, false) => "overwrite",
@@ -84,8 +90,9 @@ impl Storage {
         Some(path.to_owned())
     }
 
-    /// Brokers count a write to a used file position as an overwrite, but a copy-on-write file
-    /// system allocates for it. `copies_on_write` has an entry for each of their directories.
+    /// Reclassifies overwrites on copy-on-write file systems. Brokers count a write to a used file
+    /// position as an overwrite, but such a file system allocates for it. `copies_on_write` has an
+    /// entry for each of the brokers' directories.
     pub(crate) fn correct_overwrites(&mut self, copies_on_write: &[bool]) {
         let overwrites = self.count(Counter::Overwrites).unwrap_or(0);
         if overwrites == 0 || !copies_on_write.contains(&true) {
@@ -100,7 +107,8 @@ impl Storage {
         self.write_path = Some("allocating".to_owned());
     }
 
-    /// The sum of a cell's `repeats`, with the ratios; `sent` gives the encoded size of a record.
+    /// Sums the storage activity of a cell's `repeats` and computes the ratios. `sent` gives the
+    /// encoded size of a record. Returns `None` without repeats.
     pub(crate) fn merged(repeats: &[Storage], sent: &Counts) -> Option<Storage> {
         let (first, rest) = repeats.split_first()?;
         let mut all = first.clone();
@@ -124,7 +132,8 @@ impl Storage {
         if let Some(device) = all.device_bytes {
             let bytes = WRITTEN.iter().filter_map(|counter| all.count(*counter));
             all.other_bytes = Some(bytes.fold(device, u64::saturating_sub));
-            // Not the payload counter: behind a journal, segments are written late.
+            // The payload counter is not used, because with a journal the segments are written
+            // later.
             let record_bytes = sent.sent_batch_bytes as f64 / sent.sent_records.max(1) as f64;
             all.device_bytes_per_replicated_byte = ratio(device, records as f64 * record_bytes);
         }

@@ -10,14 +10,15 @@ use super::described::mode_name;
 use super::knee::{Point, knee};
 use super::schema::Cell;
 
-/// The cells of one mode, by rate.
+/// A load sweep: the cells that differ only in their rate.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Sweep {
     /// The cells' common name, without the rate.
     pub name: String,
-    /// Their positions in the matrix, by rate.
+    /// The indexes of the sweep's cells, by ascending rate.
     pub cells: Vec<usize>,
-    /// The saturation that their rates are percentages of; absent if the rates are absolute.
+    /// The saturation search, if the cells' rates are percentages of the saturation rate. It is
+    /// absent if the rates are absolute.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub saturation: Option<Saturation>,
     /// The load beyond which latency grows faster than throughput.
@@ -28,48 +29,51 @@ pub struct Sweep {
     pub knee_absent_reason: Option<String>,
 }
 
-/// How the highest sustained rate was found.
+/// The search for the saturation rate, which is the highest rate that was sustained.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Saturation {
-    /// Records per second; absent if no rate was sustained.
+    /// The saturation rate in records per second; absent if no rate was sustained.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate_per_s: Option<u64>,
-    /// Every rate tried, in order.
+    /// Every rate that was tried, in order.
     pub probes: Vec<Probe>,
 }
 
-/// One rate tried.
+/// One trial of a saturation search.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Probe {
-    /// Open loop at this rate; absent for the first probe, which keeps every window full.
+    /// The open-loop target rate in records per second. It is absent for the first probe, which
+    /// runs at maximum throughput.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asked_per_s: Option<u64>,
-    /// Records acknowledged per second.
+    /// The number of records acknowledged per second.
     pub achieved_per_s: f64,
     /// Whether the rate was sustained: no record failed or was left over, and the cluster,
-    /// including its followers, ended at most 50 ms and 5 % of the probe behind schedule.
+    /// including its followers, ended at most 50 ms and 5 % of the probe's duration behind
+    /// schedule.
     pub sustained: bool,
 }
 
-/// Where the curve bends.
+/// The knee of a sweep: the load with the highest ratio of throughput to mean latency.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Knee {
     /// The index of the cell at the knee.
     pub cell: usize,
-    /// Records per second asked for there.
+    /// The target rate at the knee, in records per second.
     pub rate_per_s: u64,
-    /// Records acknowledged per second there.
+    /// The records acknowledged per second at the knee.
     pub achieved_per_s: f64,
-    /// Mean latency to the acknowledgement there.
+    /// The mean acknowledgement latency at the knee, in nanoseconds.
     pub mean_ns: f64,
 }
 
-/// The key that the cells of one sweep share: `cell` without its index and rate.
+/// Returns the key that the cells of one sweep share: `cell` without its index and rate.
 pub fn mode(cell: &Planned) -> Planned {
     Planned { index: 0, pacing: Pacing::Max, ..*cell }
 }
 
-/// All sweeps of a result's `cells`; `saturation` gives what was found for a mode.
+/// Groups a result's `cells` into sweeps. `saturation` returns the saturation search of a mode, if
+/// it had one.
 pub fn sweeps(
     workload: &Workload,
     planned: &[Planned],

@@ -1,16 +1,17 @@
-//! Wall-clock instants as text. Only for naming runs; durations never come from here.
+//! Formats wall-clock times, which are used only to name and date runs and never to measure
+//! durations.
 
 use std::time::SystemTime;
 
 use crate::runtime::measure::utc::date_and_clock;
 
-/// UTC to the second, RFC 3339: `2026-11-30T08:31:08Z`.
+/// Formats `time` in UTC to the second, as in RFC 3339: `2026-11-30T08:31:08Z`.
 pub fn rfc3339(time: SystemTime) -> String {
     let (date, clock) = date_and_clock(time);
     format!("{date}T{:02}:{:02}:{:02}Z", clock[0], clock[1], clock[2])
 }
 
-/// The same as a folder's name, sortable and without colons: `2026-11-30T08-31-08Z`.
+/// Formats `time` as a folder name that sorts by time and has no colons: `2026-11-30T08-31-08Z`.
 pub fn folder_name(time: SystemTime) -> String {
     rfc3339(time).replace(':', "-")
 }

@@ -1,6 +1,6 @@
-//! The traffic between zones during a cell. It covers more than the measured part, so compare
-//! purposes with each other, such as `replication` with `produce`, and not with the measured
-//! records.
+//! The result types for the traffic between zones during a cell. The counts cover more than the
+//! measured interval, so compare them with each other, such as `replication` with `produce`, and
+//! not with the measured records.
 
 use std::collections::BTreeMap;
 
@@ -10,33 +10,34 @@ use serde::{Deserialize, Serialize};
 use super::measured::Measured;
 pub use crate::kafka::types::Purpose;
 
-/// Bytes from one zone to another, for one purpose: frames with their length, without what TCP and IP
-/// add.
+/// The traffic from one zone to another for one purpose. It counts whole frames with their length
+/// prefix, but not TCP and IP headers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Flow {
-    /// `produce`, `replication`, `consume`, `controller` or `other`, including responses; `put` and
-    /// `get` for buckets; `damaged` for slices that were read and rejected.
+    /// The traffic's purpose: `produce`, `replication`, `consume`, `controller` or `other`, each
+    /// including responses; `put` and `get` for the object store; or `damaged` for object slices
+    /// that were read and rejected.
     pub purpose: String,
     /// The sender's zone; absent if zones are unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_zone: Option<String>,
-    /// The receiver's zone.
+    /// The receiver's zone; absent if zones are unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to_zone: Option<String>,
-    /// Requests or answers, over all repeats.
+    /// The number of requests or responses, over all repeats.
     pub messages: u64,
-    /// Their bytes.
+    /// The bytes of those messages.
     pub bytes: u64,
 }
 
 impl Flow {
-    /// Whether it left its zone.
+    /// Returns whether the traffic crossed from one known zone to another.
     pub fn crosses(&self) -> bool {
         self.from_zone.is_some() && self.to_zone.is_some() && self.from_zone != self.to_zone
     }
 }
 
-/// `flows` with one entry for each purpose and pair of zones.
+/// Sums `flows` into one entry for each purpose and pair of zones.
 pub fn summed(flows: impl IntoIterator<Item = Flow>) -> Vec<Flow> {
     let mut sums: BTreeMap<_, Flow> = BTreeMap::new();
     for flow in flows {
@@ -48,7 +49,7 @@ pub fn summed(flows: impl IntoIterator<Item = Flow>) -> Vec<Flow> {
     sums.into_values().collect()
 }
 
-/// The sum over all repeats; empty if any repeat's traffic was not counted.
+/// Sums the traffic of all repeats. The list is empty if any repeat's traffic was not counted.
 pub(super) fn traffic(repeats: &[Measured]) -> Vec<Flow> {
     if repeats.iter().any(|repeat| repeat.traffic.is_empty()) {
         return Vec::new();

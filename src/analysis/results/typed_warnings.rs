@@ -10,7 +10,8 @@ use crate::runtime::measure::warning::Warning;
 const KEY: &str = "typed_warnings";
 
 impl RunResult {
-    /// Returns an empty list for a result of a release that stored no severities.
+    /// Returns the run's warnings with their severities. The list is empty for a result of a
+    /// release that stored no severities.
     pub(crate) fn typed_warnings(&self) -> Vec<Warning> {
         Vec::deserialize(&self.environment[KEY]).unwrap_or_default()
     }
@@ -31,7 +32,8 @@ impl RunResult {
         }
     }
 
-    /// Removes and returns the warnings of a result that this release has made.
+    /// Removes all warnings from the result, and returns them with their severities. The result
+    /// must come from this release, since warnings without a stored severity are dropped.
     pub(crate) fn take_warnings(&mut self) -> Vec<Warning> {
         let typed = self.typed_warnings();
         self.warnings.clear();

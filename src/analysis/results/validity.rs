@@ -1,10 +1,10 @@
-//! Whether a run's figures can be used and its data was intact.
+//! Checks whether a run's measurements are usable, and whether its records were intact.
 
 use super::schema::{Cell, RunResult, Status};
 
 impl RunResult {
-    /// Whether every cell ran to its end with samples, and no record failed unless the workload
-    /// injects faults. `ackmark run` exits with status 3 otherwise.
+    /// Returns whether every cell ran to completion with samples, and no record failed unless the
+    /// workload injects faults. `ackmark run` exits with status 3 otherwise.
     pub fn is_valid(&self) -> bool {
         let is_sound = |cell: &Cell| {
             let has_samples = cell.factors.acks == "0" || cell.latency.acknowledged.count > 0;
@@ -13,8 +13,8 @@ impl RunResult {
         self.status == Status::Complete && self.cells.iter().all(is_sound)
     }
 
-    /// The broken guarantees that the checkers found, such as lost records, each with its cell and
-    /// repeat. `ackmark run` exits with status 6 if there are any.
+    /// Returns the broken guarantees that the checkers found, such as lost records, each with its
+    /// cell and repeat. `ackmark run` exits with status 6 if there are any.
     pub fn violations(&self) -> Vec<String> {
         let mut violations = Vec::new();
         for cell in &self.cells {

@@ -3,7 +3,7 @@
 use super::measured::RECONCILIATION_TOLERANCE;
 use super::schema;
 
-/// Below this share of the asked rate a cell is called overloaded. The value is a convention.
+/// A cell counts as overloaded if it achieved less than this fraction of its target rate.
 pub(super) const ACHIEVED_SHARE_MIN: f64 = 0.98;
 /// The overload warning. It omits the rates, so that several cells can share it.
 pub(super) const OVERLOADED: &str =
@@ -46,7 +46,8 @@ pub(super) fn warnings(cell: &schema::Cell) -> Vec<String> {
 }
 
 impl schema::Counts {
-    /// Failed records lower the achieved rate, but build no backlog: they are not overload.
+    /// Returns the failed records per second. They lower the achieved rate but build no backlog, so
+    /// they are not counted as overload.
     fn failed_per_s(&self, measured_s: f64) -> f64 {
         if measured_s > 0.0 { self.failed_records as f64 / measured_s } else { 0.0 }
     }

@@ -1,38 +1,41 @@
-//! A robust mean of rounds.
+//! Computes a robust mean of a benchmark's rounds, with a range in which a repetition is expected.
 //!
-//! The figure is Tukey's biweight mean: far rounds count less or not at all, so that a stall moves it
-//! as little as it would a median, while it is nearly as precise as a mean. The range is a 95 %
-//! prediction interval. Rounds that resemble their neighbours count as fewer, so that it does not
-//! shrink to nothing on a machine that drifts.
+//! The estimate is Tukey's biweight mean: distant rounds count less or not at all, so that a stall
+//! moves it as little as it would a median, while it is nearly as precise as a mean. The range is a
+//! 95 % prediction interval. Autocorrelated rounds count as fewer, so that the range does not
+//! shrink to nothing on a machine whose speed drifts.
 
 use super::t_95;
 use crate::analysis::statistics::median::median;
 
-/// The fewest rounds that give a range. It is a plain choice.
+/// The minimum number of rounds for which a range is computed.
 pub(crate) const ROUNDS_MIN: usize = 3;
-/// At most this many correlated rounds count as one independent round. It is a plain choice.
+/// The maximum number of correlated rounds that count as one independent round, which limits how
+/// far autocorrelation widens the range.
 const CORRELATED_MAX: f64 = 4.0;
-/// With fewer rounds an outlier cannot be recognised, so the range includes them all. It is a plain
-/// choice.
+/// The number of rounds below which an outlier cannot be recognised, so that the range is widened
+/// to include every round.
 const ROUNDS_ENOUGH: usize = 8;
-/// A round this many median absolute deviations away has no weight. A plain choice, which equals
-/// 4.7 standard deviations of normal noise.
+/// The distance from the mean, in median absolute deviations, at which a round's weight falls to
+/// zero. It equals 4.7 standard deviations of normal noise.
 const REACH_MADS: f64 = 7.0;
 const ITERATIONS: usize = 6;
-/// Keeps the range finite where the rounds fall into two groups. It is a plain choice.
+/// The lower limit of the mean slope of the biweight's influence function, by which the range is
+/// divided. It keeps the range finite when the rounds fall into two groups.
 const SLOPE_MIN: f64 = 0.3;
 
-/// The biweight mean and its range. `values` are in the order of time.
+/// Returns the biweight mean of `values` and, if there are enough of them, its 95 % prediction
+/// interval. `values` must be in order of time.
 pub(crate) fn biweight(values: &[f64]) -> Option<(f64, Option<(f64, f64)>)> {
     let n = values.len() as f64;
     let mut middle = median(values.iter().copied())?;
     if values.len() < ROUNDS_MIN {
         return Some((middle, None));
     }
-    // The deviation of a few rounds is often small by chance.
+    // The median absolute deviation of a few rounds is often small by chance, so it is inflated.
     let deviation = n / (n - 2.0) * median(values.iter().map(|it| (it - middle).abs()))?;
     let reach = (REACH_MADS * deviation).max(f64::MIN_POSITIVE);
-    // Each round's deviation, and the root of its weight.
+    // Yields each round's deviation from `middle`, and the square root of its weight.
     let around = |middle: f64| {
         values.iter().map(move |it| (it - middle, (1.0 - ((it - middle) / reach).powi(2)).max(0.0)))
     };
@@ -48,7 +51,7 @@ pub(crate) fn biweight(values: &[f64]) -> Option<(f64, Option<(f64, f64)>)> {
     let slope = around(middle).map(|(_, root)| root * (5.0 * root - 4.0)).sum::<f64>() / n;
     let counted = around(middle).filter(|(_, root)| *root > 0.0).count().max(ROUNDS_MIN);
     let t = t_95(counted as f64 - 1.0)?;
-    // Twice the variance: that of this survey and of the other.
+    // The variance counts twice, because both this measurement and its repetition vary.
     let half = t * (2.0 * correlated * squares / (n - 1.0) / n).sqrt() / slope.max(SLOPE_MIN);
     let included = values.iter().filter(|_| values.len() < ROUNDS_ENOUGH);
     let widen = |(low, high): (f64, f64), it: &f64| (low.min(*it), high.max(*it));

@@ -1,54 +1,57 @@
-//! How far a figure from a few blocks can be trusted: bootstrap over blocks.
+//! Estimates the confidence interval of a statistic, such as a p99, by a bootstrap over blocks of
+//! samples.
 //!
-//! Blocks are drawn with replacement and the figure is taken again from what was drawn; the spread
-//! of its logarithm over many draws is its standard error. Two corrections make it honest for the
-//! three to ten blocks a run has: the bootstrap's variance is `(n - 1) / n` of the true one, and the
-//! interval is Student's, not the normal one. Ratios are handled as logarithms, so that twice as
-//! fast and twice as slow are equally far from no change.
+//! Blocks are drawn with replacement, and the statistic is recomputed from each draw. The standard
+//! deviation of its logarithm over many draws is its standard error. Two corrections suit the three
+//! to ten blocks that a run has: the bootstrap's variance, which is `(n - 1) / n` of the true one,
+//! is scaled up, and the interval is Student's instead of the normal one. Ratios are handled as
+//! logarithms, so that twice as fast and twice as slow are equally far from no change.
 
 use rand::RngExt;
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use statrs::distribution::{ContinuousCDF, StudentsT};
 
-/// Resamples per figure. Derived: they give the standard error to within about 2 %.
+/// The number of resamples per statistic, which gives the standard error to within about 2 %.
 const DRAWS: usize = 1_000;
 
-/// The confidence level of all intervals. A plain choice: the conventional 95 %.
+/// The confidence level of all intervals, which is the conventional 95 %.
 pub const CONFIDENCE: f64 = 0.95;
 
-/// The least relative uncertainty of a figure, however often it repeats. Derived: half a histogram
+/// The lower limit of a statistic's relative standard error, which is half the width of a histogram
 /// bucket.
 const RESOLUTION: f64 = 0.0005;
 
-/// The fewest blocks that give an interval. Derived: a variance needs two observations.
+/// The minimum number of blocks for an interval, because a variance needs two observations.
 pub const BLOCKS_MIN: usize = 2;
 
-/// A logarithm estimated from blocks.
+/// The logarithm of a statistic or of a ratio, estimated from blocks, with its uncertainty.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Estimate {
     /// The logarithm of the estimate.
     pub log: f64,
-    /// Its standard error.
+    /// The standard error of `log`.
     pub standard_error: f64,
-    /// Degrees of freedom of that error.
+    /// The degrees of freedom of the standard error.
     pub freedom: f64,
 }
 
 impl Estimate {
-    /// Lower and upper end of the interval that covers the true value with [`CONFIDENCE`].
+    /// Returns the lower and upper end of the interval that covers the true logarithm with the
+    /// probability [`CONFIDENCE`].
     pub fn interval(&self) -> (f64, f64) {
         let reach = self.student().inverse_cdf(0.5 + CONFIDENCE / 2.0) * self.standard_error;
         (self.log - reach, self.log + reach)
     }
 
-    /// How probable an estimate at least this far beyond `threshold` would be, if the true value
-    /// were at most `threshold`.
+    /// Returns the one-sided p-value of the estimate, under the hypothesis that the true logarithm
+    /// is at most `threshold`.
     pub fn probability_above(&self, threshold: f64) -> f64 {
         self.student().cdf(-(self.log - threshold) / self.standard_error)
     }
 
-    /// The blocks per side that would narrow the interval to `reach`, at the current noise.
+    /// Returns the number of blocks per side that would narrow the interval's half-width to
+    /// `reach`, given that this estimate came from `blocks` blocks.
     pub fn blocks_needed(&self, blocks: usize, reach: f64) -> usize {
         let (low, high) = self.interval();
         let shrink = (high - low) / 2.0 / reach;
@@ -61,11 +64,14 @@ impl Estimate {
     }
 }
 
-/// A figure of one side, from a choice of its blocks.
+/// A function that computes a statistic from the blocks whose indexes it is given.
 pub type Figure<'a> = &'a dyn Fn(&[usize]) -> Option<f64>;
 
-/// `new / base` of figures from unrelated blocks. `None` with fewer than [`BLOCKS_MIN`] blocks on a
-/// side, or if a figure does not exist or is not above zero.
+/// Estimates the ratio `new / base` from independent blocks. Each side is a number of blocks and
+/// the statistic over them.
+///
+/// Returns `None` if a side has fewer than [`BLOCKS_MIN`] blocks, or if its statistic does not
+/// exist or is not positive.
 pub fn ratio(base: (usize, Figure<'_>), new: (usize, Figure<'_>), seed: u64) -> Option<Estimate> {
     let one = single(base.0, base.1, seed)?;
     let other = single(new.0, new.1, seed.wrapping_add(1))?;
@@ -76,7 +82,7 @@ pub fn ratio(base: (usize, Figure<'_>), new: (usize, Figure<'_>), seed: u64) -> 
 }
 
 /// Estimates `new / base` from paired blocks, such as those of alternating runs, so that shared
-/// noise cancels. `None` as for [`ratio`].
+/// noise cancels. Returns `None` in the same cases as [`ratio`].
 pub fn paired_ratio(
     blocks: usize,
     base: Figure<'_>,
@@ -86,13 +92,14 @@ pub fn paired_ratio(
     single(blocks, &|picks| Some(new(picks)? / base(picks)?), seed)
 }
 
-/// The interval in which another run's figure lies with [`CONFIDENCE`]. `figure` receives how often
-/// each block was drawn.
+/// Returns the interval in which another run's statistic lies with the probability [`CONFIDENCE`].
+/// `figure` computes the statistic from how often each block was drawn.
 pub(crate) fn prediction_interval(blocks: usize, figure: &dyn Fn(&[u64]) -> f64) -> (f64, f64) {
     const DRAWS: usize = 400;
     let mut random = ChaCha8Rng::seed_from_u64(blocks as u64);
     let draw = |_| {
-        // Half as many blocks have twice the variance: that of this run and of the other.
+        // Drawing only half the blocks doubles the variance, which accounts for both this run and
+        // the other.
         let mut counts = vec![0; blocks];
         (0..blocks.div_ceil(2)).for_each(|_| counts[random.random_range(0..blocks)] += 1);
         figure(&counts)
@@ -102,12 +109,13 @@ pub(crate) fn prediction_interval(blocks: usize, figure: &dyn Fn(&[u64]) -> f64)
     (draws[DRAWS / 40], draws[DRAWS - 1 - DRAWS / 40])
 }
 
-/// The figure of each block by itself.
+/// Returns the statistic `figure` of each block by itself.
 pub(crate) fn singles(blocks: usize, figure: Figure<'_>) -> Vec<f64> {
     (0..blocks).filter_map(|block| figure(&[block])).collect()
 }
 
-/// The logarithm of one figure. `None` as for [`ratio`].
+/// Estimates the logarithm of the statistic `figure` over `blocks` blocks. Returns `None` in the
+/// same cases as [`ratio`].
 pub fn single(blocks: usize, figure: Figure<'_>, seed: u64) -> Option<Estimate> {
     if blocks < BLOCKS_MIN {
         return None;

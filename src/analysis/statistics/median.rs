@@ -5,30 +5,32 @@ use statrs::distribution::{Binomial, DiscreteCDF};
 use super::bootstrap::CONFIDENCE;
 use super::in_quadrature;
 
-/// The middle value, or the mean of the two middle values.
+/// Returns the middle value, or the mean of the two middle values. Returns `None` without values.
 pub(crate) fn median(values: impl IntoIterator<Item = f64>) -> Option<f64> {
     middle_pair(values).map(|(lower, upper)| lower.midpoint(upper))
 }
 
-/// The [`median`] of a benchmark's rounds, of which there is at least one.
+/// Returns the [`median`] of a benchmark's rounds, of which there must be at least one.
 pub(crate) fn median_of_rounds(values: impl IntoIterator<Item = f64>) -> f64 {
     median(values).expect("at least one round")
 }
 
-/// The middle value, or the lower of two: the nearest-rank p50, as a histogram reports it.
+/// Returns the middle value, or the lower of the two middle values. This is the nearest-rank p50,
+/// as a histogram reports it.
 pub(crate) fn lower_median(values: impl IntoIterator<Item = f64>) -> Option<f64> {
     middle_pair(values).map(|(lower, _)| lower)
 }
 
-/// The two middle values, which are one value for an odd count.
+/// Returns the two middle values, which are the same value for an odd count.
 pub(crate) fn middle_pair(values: impl IntoIterator<Item = f64>) -> Option<(f64, f64)> {
     let mut values = Vec::from_iter(values);
     values.sort_unstable_by(f64::total_cmp);
     Some((values[values.len().checked_sub(1)? / 2], values[values.len() / 2]))
 }
 
-/// Returns the 95 % interval of the median from the order of `values` alone, so that no distribution
-/// is assumed. It needs six values. Its ends are interpolated after Hettmansperger and Sheather.
+/// Returns the distribution-free 95 % confidence interval of the median, or `None` for fewer than
+/// six values. The ends are interpolated between order statistics by the method of Hettmansperger
+/// and Sheather.
 pub(crate) fn median_interval(values: &[f64]) -> Option<(f64, f64)> {
     let mut sorted = values.to_vec();
     sorted.sort_unstable_by(f64::total_cmp);
@@ -47,8 +49,9 @@ pub(crate) fn median_interval(values: &[f64]) -> Option<(f64, f64)> {
     ))
 }
 
-/// Returns the 95 % interval of the median of `minuend` less the median of `subtrahend`, for
-/// independent samples. Each end combines the reaches of the two medians' own intervals.
+/// Returns the 95 % confidence interval of the median of `minuend` minus the median of
+/// `subtrahend`, for independent samples. Each end combines the half-widths of the two medians' own
+/// intervals in quadrature.
 pub(crate) fn median_difference_interval(
     minuend: &[f64],
     subtrahend: &[f64],

@@ -1,7 +1,8 @@
-//! Estimates and their intervals. No I/O.
+//! Statistical estimates and their confidence intervals. The module does no I/O.
 //!
 //! - [`mean_interval`] is for one value per repeat.
-//! - [`bootstrap`] is for a figure that is computed from several repeats together, such as a p99.
+//! - [`bootstrap`] is for a statistic that is computed from several repeats together, such as a
+//!   p99.
 //! - [`biweight`] is for many short rounds, of which a few may have stalled.
 //! - [`poisson_sum`] is for a total that a few large events make up, such as late records.
 
@@ -15,13 +16,14 @@ pub(crate) mod poisson_sum;
 use statrs::distribution::{ContinuousCDF, StudentsT};
 use statrs::statistics::Statistics;
 
-/// The half-width of Student's 95 % interval in standard errors; `None` unless `freedom` is positive.
+/// Returns the half-width of Student's 95 % interval in standard errors, for `freedom` degrees of
+/// freedom. Returns `None` unless `freedom` is positive.
 pub(crate) fn t_95(freedom: f64) -> Option<f64> {
     Some(StudentsT::new(0.0, 1.0, freedom).ok()?.inverse_cdf(0.975))
 }
 
-/// Student's 95 % interval of the geometric mean, or of the arithmetic mean if a value is not
-/// positive; `None` for fewer than two values.
+/// Returns Student's 95 % interval of the geometric mean of `values`, or of the arithmetic mean if
+/// a value is not positive. Returns `None` for fewer than two values.
 pub(crate) fn mean_interval(values: &[f64]) -> Option<(f64, f64)> {
     if values.iter().any(|value| *value <= 0.0) {
         return arithmetic_interval(values);
@@ -30,7 +32,8 @@ pub(crate) fn mean_interval(values: &[f64]) -> Option<(f64, f64)> {
     arithmetic_interval(&logs).map(|(low, high)| (low.exp(), high.exp()))
 }
 
-/// The factor within which another run's mean is expected, given the `parts` of this run.
+/// Returns the factor within which another run's mean is expected with 95 % confidence, given the
+/// values of the `parts` of this run.
 pub(crate) fn repeat_factor(parts: &[f64]) -> Option<f64> {
     let count = parts.len() as f64;
     let spread = parts.iter().std_dev() / parts.iter().mean();
@@ -39,15 +42,16 @@ pub(crate) fn repeat_factor(parts: &[f64]) -> Option<f64> {
         .filter(|factor| factor.is_finite())
 }
 
-/// The 95 % bound of the difference between two single values that have the same mean, from the
-/// spread within each of the `groups`.
+/// Returns the difference that two single values with the same mean exceed by chance in 5 % of
+/// cases. The variance is pooled from within each of the `groups`.
 pub(crate) fn chance_difference(groups: &[&[f64]]) -> Option<f64> {
     let freedom: f64 = groups.iter().map(|group| group.len() as f64 - 1.0).sum();
     let squares = |group: &&[f64]| group.iter().population_variance() * group.len() as f64;
     Some(t_95(freedom)? * (2.0 * groups.iter().map(squares).sum::<f64>() / freedom).sqrt())
 }
 
-/// Combines two independent errors. `f64::hypot` would need glibc 2.35.
+/// Combines two independent errors as the root of the sum of their squares. `f64::hypot` is avoided
+/// because it would need glibc 2.35.
 pub(crate) fn in_quadrature(one: f64, other: f64) -> f64 {
     (one * one + other * other).sqrt()
 }

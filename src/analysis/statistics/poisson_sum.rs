@@ -1,15 +1,16 @@
-//! Bounds of a sum of weighted events whose number is Poisson distributed.
+//! Computes confidence bounds of a sum of weighted events whose number is Poisson distributed.
 //!
-//! They are the gamma interval of Fay and Feuer, which, unlike resampling, works with few events or
-//! none. `scale` gives the bound for an observation that is `scale` times as long.
+//! The bounds are the gamma interval of Fay and Feuer, which, unlike resampling, works with few
+//! events or none. The parameter `scale` gives the bound for an observation that is `scale` times
+//! as long.
 
 use statrs::distribution::{ContinuousCDF, Gamma};
 
-/// The chance that the true sum lies beyond one of its bounds. A plain choice: the conventional
-/// 5 %.
+/// The probability that the true sum lies beyond one given bound, which is the conventional 5 %.
 const ERROR: f64 = 0.05;
 
-/// Allows for one more event of the weight `largest`.
+/// Returns the upper 95 % bound of the sum of `weights`, allowing for one more event of the weight
+/// `largest`.
 pub(crate) fn upper_bound(weights: &[f64], largest: f64, scale: f64) -> f64 {
     let largest = largest / scale.max(1.0);
     let variance = squares(weights) / scale + largest * largest;
@@ -25,7 +26,7 @@ fn squares(weights: &[f64]) -> f64 {
 }
 
 fn gamma_quantile(mean: f64, variance: f64, probability: f64) -> f64 {
-    // A shape below one stands for less than one event.
+    // A shape below one would stand for less than one event.
     let shape = (mean * mean / variance).clamp(1.0, 100.0);
     Gamma::new(shape, 1.0).map_or(0.0, |gamma| gamma.inverse_cdf(probability) * mean / shape)
 }

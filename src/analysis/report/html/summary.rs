@@ -1,4 +1,4 @@
-//! A group of cells in plain words.
+//! Summarises a group of cells in a few sentences for the top of the HTML report.
 
 use crate::analysis::results::schema::Status;
 
@@ -8,13 +8,14 @@ use super::groups::{Entry, Group, Slice};
 use super::ladder::{is_synced, p};
 use crate::analysis::report::numbers;
 
-/// Stages named in the sentence on where the time went.
+/// The maximum number of stages that the sentence on the latency's breakdown names.
 const STAGES_NAMED: usize = 2;
 
-/// A stage below this share of the median is not mentioned.
+/// The smallest fraction of the median latency at which a stage is mentioned.
 const STAGE_SHARE_MIN: f64 = 0.1;
 
-/// Two to four sentences: what it costs, where that goes, how far it scales, what went wrong.
+/// Returns up to four passages about `group`: its latency, the stages that dominate it, the knees
+/// of its lines, and any incomplete cells or failed records.
 pub fn sentences(group: &Group<'_>, knees: &[(&str, u64)]) -> Vec<String> {
     let slices = group.slices();
     let measured = slices
@@ -30,7 +31,7 @@ pub fn sentences(group: &Group<'_>, knees: &[(&str, u64)]) -> Vec<String> {
     sentences
 }
 
-/// Cheapest by median among those that qualify.
+/// Returns the entry with the lowest median latency among those for which `qualifies` is true.
 fn cheapest<'s>(
     slice: &'s Slice<'_>,
     qualifies: impl Fn(&Entry<'_>) -> bool,
@@ -78,7 +79,8 @@ fn price(synced: &Entry<'_>, cached: &Entry<'_>) -> String {
     })
 }
 
-/// Fastest and slowest line, or the only one.
+/// Describes the latency of the fastest and the slowest line of `slice`, or of its only line.
+/// `lead` begins the sentence.
 fn extremes(slice: &Slice<'_>, lead: &str) -> String {
     let with_median = slice.entries.iter().filter(|entry| p(entry.cell, "p50").is_some());
     let fastest = with_median.clone().min_by_key(|entry| p(entry.cell, "p50"));
@@ -96,7 +98,7 @@ fn extremes(slice: &Slice<'_>, lead: &str) -> String {
     }
 }
 
-/// `281 µs in the middle and 2.25 ms at p99`.
+/// Formats the entry's latency, as in `281 µs at the median and 2.25 ms at p99`.
 fn middle_and_tail(entry: &Entry<'_>) -> String {
     let p50 = p(entry.cell, "p50").map_or(String::new(), micros);
     match p(entry.cell, "p99") {
@@ -105,7 +107,8 @@ fn middle_and_tail(entry: &Entry<'_>) -> String {
     }
 }
 
-/// Where the median of the cheapest flushed cell went, or of the fastest if there is none.
+/// Names the stages that dominate the median of the fastest cell that flushes the device or, if
+/// none does, of the fastest cell.
 fn spent(slice: &Slice<'_>) -> Option<String> {
     let synced = cheapest(slice, |entry| is_synced(durability(entry)));
     let entry = synced.or_else(|| cheapest(slice, |_| true))?;
@@ -126,7 +129,7 @@ fn spent(slice: &Slice<'_>) -> Option<String> {
         .then(|| format!("{how_much} of the {name} median went to {}.", named.join(" and ")))
 }
 
-/// A stage's label as the object of a sentence.
+/// Turns a stage's label into a noun phrase for use in a sentence.
 fn as_noun(label: &str) -> String {
     match label.split_once(' ') {
         Some((way @ ("to" | "from"), end)) => format!("the transfer {way} the {end}"),
@@ -134,7 +137,7 @@ fn as_noun(label: &str) -> String {
     }
 }
 
-/// Where the lines bend; lines that bend at the same rate share a clause.
+/// States the rate at the knee of each line. Lines with the same knee share a clause.
 fn scaling(knees: &[(&str, u64)]) -> Option<String> {
     let mut clauses: Vec<(u64, Vec<&str>)> = Vec::new();
     for &(name, knee_per_s) in knees {
@@ -151,7 +154,7 @@ fn scaling(knees: &[(&str, u64)]) -> Option<String> {
     (!clauses.is_empty()).then(|| format!("{lead} {}.", clauses.join("; ")))
 }
 
-/// `a`, `a and b`, `a, b and c`.
+/// Joins `names` as `a`, `a and b` or `a, b and c`.
 fn listed(names: &[&str]) -> String {
     match names {
         [] => String::new(),
@@ -160,7 +163,7 @@ fn listed(names: &[&str]) -> String {
     }
 }
 
-/// Overload and missing cells.
+/// Returns a warning sentence if cells of `group` are incomplete or had failed records.
 fn troubles(group: &Group<'_>) -> Option<String> {
     let all = group.entries.len();
     let partial = group.entries.iter().filter(|entry| entry.cell.status == Status::Partial).count();

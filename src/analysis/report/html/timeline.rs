@@ -1,4 +1,5 @@
-//! Latency over time, repeat after repeat, with what happened meanwhile.
+//! Draws a cell's latency over time, with its repeats one after another and its faults, stalls and
+//! storage activity marked.
 
 use std::collections::BTreeSet;
 
@@ -11,33 +12,35 @@ use super::chart::{
 };
 use super::figure::micros;
 
-/// Points per line: more cannot be told apart.
+/// The maximum number of points in a line, beyond which they could not be told apart.
 const POINTS_MAX: usize = 120;
 
-/// Points of all cells together, to keep the page of many cells small; and what each gets at least.
+/// The budget of points per line for all cells together, which keeps a report of many cells small,
+/// and the minimum that each cell gets regardless.
 const POINTS_OF_ALL_MAX: usize = 4_000;
 const POINTS_MIN: usize = 24;
 
-/// Kinds of storage marks, their colours, and the height of their row of dots as a share of the plot.
+/// For each kind of storage mark: its name, its colour's CSS class, and the height of its row of
+/// dots as a fraction of the plot.
 const STORAGE_ROWS: [(&str, &str, f64); 3] =
     [("rolls", "c2", 0.02), ("checkpoints", "c3", 0.05), ("deletions", "max", 0.08)];
 
 /// The CSS classes of the line at a latency limit.
 pub(crate) const LIMIT_CLASS: &str = "c3 d1";
 
-/// The chart and its events in words.
+/// A chart of latency over time, with the descriptions of its events.
 pub struct TimelineView {
-    /// p50, p99 and the slowest record, by the second.
+    /// The chart of the p50, the p99 and the slowest record of each second.
     pub chart: Chart,
-    /// Marks of the chart by their flags.
+    /// The events that the chart marks, in the order of their flags.
     pub events: Vec<EventView>,
-    /// A caption that explains the points and names the worst.
+    /// A caption that says what a point covers, and names the slowest record and the worst stalls.
     pub caption: String,
-    /// Class and name of each kind of storage mark that is drawn.
+    /// The CSS class and the name of each kind of storage mark that is drawn.
     pub storage_legend: Vec<(&'static str, &'static str)>,
 }
 
-/// One event.
+/// An event, such as a fault, as it is listed below the chart.
 pub struct EventView {
     /// The label of its flag on the chart.
     pub flag: String,
@@ -47,13 +50,13 @@ pub struct EventView {
     pub what: String,
     /// The event's machine-readable name.
     pub kind: String,
-    /// Its place in result.json.
+    /// The JSON pointer of the event in `result.json`.
     pub at: String,
-    /// The time as stored in the result.
+    /// The event's time as stored in the result, in microseconds.
     pub at_us: u64,
 }
 
-/// One drawn point: the worst of one or more seconds.
+/// One point of the chart, which holds the worst values of one or more seconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Point {
     at_s: f64,
@@ -62,12 +65,14 @@ struct Point {
     max: Option<u64>,
 }
 
-/// A cell, one of `cells`, over time; `None` if it has fewer than two seconds in all.
+/// Returns the timeline of `cell`, which is one of `cells` cells in the report, or `None` if it has
+/// fewer than two seconds of data.
 pub fn view(cell: &Cell, cells: usize) -> Option<TimelineView> {
     view_beside(cell, cells, &[], None)
 }
 
-/// As [`view`], on a latency axis that also holds the cells in `others`, and with a line at `limit_ns`.
+/// Returns the timeline as [`view`] does, but with a latency axis that also fits the cells in
+/// `others`, and with a horizontal line at `limit_ns`.
 pub(crate) fn view_beside(
     cell: &Cell,
     cells: usize,
@@ -164,7 +169,8 @@ pub(crate) fn view_beside(
     })
 }
 
-/// The points on the common axis that have storage marks of `kind`.
+/// Returns the times on the chart's axis, in seconds, of the points that have storage marks of
+/// `kind`.
 fn storage_marks(cell: &Cell, kind: &str, starts: &[f64], seconds_per_point: usize) -> Vec<f64> {
     let marks =
         cell.storage.iter().flat_map(|storage| &storage.marks).filter(|mark| mark.kind == kind);
@@ -177,7 +183,8 @@ fn storage_marks(cell: &Cell, kind: &str, starts: &[f64], seconds_per_point: usi
     points.into_iter().filter_map(place).collect()
 }
 
-/// Where each repeat begins on the common axis, and last where the last one ends.
+/// Returns the time in seconds at which each repeat begins on the chart's axis, followed by the
+/// time at which the last one ends.
 pub(super) fn starts(repeats: &[Repeat]) -> Vec<f64> {
     let mut starts = vec![0.0];
     let mut end = 0.0;
@@ -189,7 +196,8 @@ pub(super) fn starts(repeats: &[Repeat]) -> Vec<f64> {
     starts
 }
 
-/// One point per `seconds` seconds, each statistic the worst of them: percentiles are never averaged.
+/// Reduces `intervals` to one point for every `seconds` seconds. Each statistic takes its worst
+/// value, because percentiles must not be averaged.
 fn thinned(intervals: &[Interval], start_s: f64, seconds: usize) -> Vec<Point> {
     let worst = |chunk: &[Interval]| {
         let first = chunk.first()?;
@@ -208,7 +216,7 @@ fn values(points: &[Vec<Point>]) -> impl Iterator<Item = u64> + '_ {
     points.iter().flatten().flat_map(|point| [point.p50, point.p99, point.max]).flatten()
 }
 
-/// The dividers between repeats.
+/// Returns the vertical lines that divide the repeats.
 pub(super) fn dividers<'a>(
     starts: &'a [f64],
     x: &'a LinearScale,
@@ -220,7 +228,7 @@ pub(super) fn dividers<'a>(
     })
 }
 
-/// All events with their begin and end on the common axis.
+/// Returns all events of `cell`, each with its start and end in seconds on the chart's axis.
 fn events(cell: &Cell, starts: &[f64]) -> Vec<(EventView, f64, f64)> {
     let several = cell.repeats.len() > 1;
     let mut views = Vec::new();

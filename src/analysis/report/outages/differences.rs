@@ -1,4 +1,5 @@
-//! What each rule adds to an event, so that the reader need not subtract the table's rows.
+//! Reports the delay that each replication rule adds to an event, as the difference between the
+//! cells with and without the rule.
 
 use super::{Group, Row};
 use crate::analysis::report::document::Table;
@@ -8,7 +9,8 @@ use crate::analysis::results::rule_costs::{
     Added, Client, EVENTS_MIN, Finding, Rule, Variant, events,
 };
 
-/// Returns what `rule` adds for `client`, if `group` has that client with and without the rule.
+/// Returns the delay that `rule` adds for `client`, if `group` has that client with and without the
+/// rule.
 fn added(group: &Group<'_>, rule: Rule, client: Client) -> Option<Added> {
     let outages = |variant: Variant| -> Option<&[&Outage]> {
         let row: &Row<'_> = group.rows.iter().find(|row| row.variant == Some(variant))?;
@@ -18,7 +20,8 @@ fn added(group: &Group<'_>, rule: Rule, client: Client) -> Option<Added> {
     added.added_ms.map(|_| added)
 }
 
-/// The table is empty unless the cells lack a rule.
+/// Returns the table of the delay that each rule adds. It is empty unless some cells ran without a
+/// rule.
 pub(super) fn table(groups: &[Group<'_>]) -> Table {
     let note = format!(
         "Each value is KIP-966 less the same cluster without that rule, timed from the leader's \

@@ -1,4 +1,5 @@
-//! What each event cost `acks=1` and `acks=all`, under each set of rules.
+//! Reports how long each injected event delayed `acks=1` and `acks=all` clients, with and without
+//! each replication rule.
 
 mod differences;
 pub(crate) mod pictures;
@@ -39,7 +40,8 @@ const SHOWN: [&str; 8] = [
     "zone_rtt",
 ];
 
-/// One event under one set of conditions.
+/// The table rows of one kind of event under one set of conditions, with a row for each variant of
+/// the replication rules.
 struct Group<'a> {
     event: &'a str,
     conditions: Vec<String>,
@@ -53,7 +55,8 @@ struct Row<'a> {
     acks_all: Vec<&'a Outage>,
 }
 
-/// One table for all `results`, and on a page a timeline of each event. Empty without outages.
+/// Returns the section on the outages of all `results`: their tables and, in HTML, a timeline of
+/// each event. It is empty if there were no outages.
 pub(crate) fn section(results: &[&RunResult]) -> Block {
     let groups = Vec::from_iter(results.iter().copied().flat_map(groups));
     let differences = Block::from(differences::table(&groups));
@@ -66,7 +69,8 @@ pub(crate) fn section(results: &[&RunResult]) -> Block {
     Block::section([TITLE, if has_controls { CONTROLS } else { "" }].concat(), blocks)
 }
 
-/// Returns what each rule that `results` switch off adds to their events, in a paragraph for each.
+/// Returns a paragraph for each replication rule that `results` ran with and without, stating the
+/// delay that the rule adds.
 pub(crate) fn rule_sentences(results: &[&RunResult]) -> Vec<String> {
     differences::sentences(&results.iter().copied().flat_map(groups).collect::<Vec<_>>())
 }
@@ -93,7 +97,7 @@ fn groups(result: &RunResult) -> Vec<Group<'_>> {
     groups
 }
 
-/// The item that is the same as `new`, which is added if there is none.
+/// Returns the item of `items` that matches `new`, after appending `new` if none does.
 fn entry<T>(items: &mut Vec<T>, new: T, is_same: fn(&T, &T) -> bool) -> &mut T {
     let index = items.iter().position(|item| is_same(item, &new)).unwrap_or(items.len());
     if index == items.len() {
@@ -117,7 +121,8 @@ fn rules(result: &RunResult, factors: &Factors) -> String {
     label.to_owned()
 }
 
-/// The load, the settings that shape an outage, and whatever else varies in `result`.
+/// Describes the conditions of `cell`: its load, the settings that shape an outage, and any other
+/// factor that varies in `result`.
 fn conditions(result: &RunResult, cell: &Cell) -> Vec<String> {
     let (factors, workload) = (&cell.factors, &result.workload);
     let setting = |key: &str| workload.cluster.get(key).and_then(|it| it.as_str()).unwrap_or("0s");
@@ -149,7 +154,7 @@ fn conditions(result: &RunResult, cell: &Cell) -> Vec<String> {
 }
 
 impl Group<'_> {
-    /// The outages of each cell.
+    /// Yields the outages of each of the group's cells.
     fn cells(&self) -> impl Iterator<Item = &[&Outage]> {
         let sides = self.rows.iter().flat_map(|row| [&row.acks_1[..], &row.acks_all[..]]);
         sides.filter(|outages| !outages.is_empty())
@@ -219,7 +224,8 @@ fn are_all_paused(outages: &[&Outage]) -> bool {
     !outages.is_empty() && outages.iter().all(|outage| outage.machine_paused)
 }
 
-/// The entries of [`CLIENTS`]. They are lower bounds unless most outages had ended.
+/// Returns the table entries for the columns of [`CLIENTS`]. They are marked as lower bounds (`>=`)
+/// unless most outages had ended.
 fn clients(outages: &[&Outage]) -> [Entry; 3] {
     let held = |side: Side| time(outages, &|outage| Some(side.of(outage)?.held_ns));
     let entries = [
@@ -233,8 +239,9 @@ fn clients(outages: &[&Outage]) -> [Entry; 3] {
     entries.map(|entry| Entry { text: format!("{bound}{}{mark}", entry.text), ..entry })
 }
 
-/// Returns the median, with the range as its tooltip. It is missing unless most outages have the
-/// value. Of two middle values it is the lower, so that a chart can show that very outage.
+/// Returns an entry with the median of `figure_ns` in milliseconds, and the range as its tooltip.
+/// The entry is missing unless most outages have the value. The lower median is used, so that a
+/// chart can show that very outage.
 fn time(outages: &[&Outage], figure_ns: &dyn Fn(&Outage) -> Option<u64>) -> Entry {
     let values = Vec::from_iter(outages.iter().filter_map(|it| Some(figure_ns(it)? as f64 / 1e6)));
     let Some(middle) = lower_median(values.clone()).filter(|_| 2 * values.len() > outages.len())

@@ -1,4 +1,4 @@
-//! The timelines of an event, with a line for each set of rules.
+//! Draws the timelines of an event, with a line for each variant of the replication rules.
 
 use super::{Group, Row};
 use crate::analysis::report::document::{Block, Picture};
@@ -7,10 +7,11 @@ use crate::analysis::report::html::chart::{
 };
 use crate::analysis::results::outages::{Outage, Side, TIMELINE_STEPS, unpaused};
 
-/// Rules that make no difference draw the same line, so later ones are dashed.
+/// The CSS classes of the lines. Variants that behave alike draw the same line, so the later ones
+/// are dashed.
 pub(crate) const CLASSES: [&str; 4] = ["c0", "c1 d1", "c2 d2", "c3 d2"];
 
-/// One line of a timeline: how long the oldest record of one side had waited during one outage.
+/// One line of a timeline: the age of the oldest waiting write or read during one outage.
 pub(crate) struct Series<'a> {
     pub(crate) class: &'static str,
     pub(crate) label: String,
@@ -44,8 +45,8 @@ pub(super) fn of(group: &Group<'_>) -> Block {
     Block::section(group.heading(), vec![Block::Gallery(pictures)])
 }
 
-/// Returns the outage whose value stands in the table. The results of earlier releases may lack its
-/// timeline, and then the nearest outage that has one stands in.
+/// Returns the median outage, whose value the table shows. Results of earlier releases may lack its
+/// timeline, and then the nearest outage that has one is returned.
 fn shown<'a>(outages: &[&'a Outage], side: Side) -> Option<&'a Outage> {
     let median_ns = side.of(side.median(outages)?)?.held_ns;
     let distances = unpaused(outages).into_iter().filter_map(|outage| {

@@ -7,10 +7,10 @@ use crate::analysis::report::targets::{Measured, TARGETS};
 use crate::analysis::results::schema::{Cell, EventCost, GroupRepeat};
 use crate::analysis::statistics::median::lower_median;
 
-/// Policies under which every member gives up everything.
+/// The rebalance policies under which every member revokes all its partitions.
 const EAGER: [&str; 3] = ["eager", "eager-sticky", "static"];
 
-/// All targets that the result has figures for.
+/// Judges every rebalance target for which `cells` have measurements.
 pub fn bars(cells: &[Cell]) -> Vec<Bar> {
     let rows = rows(cells);
     let untouched = rows.iter().flat_map(|row| untouched(row, &rows));
@@ -28,14 +28,15 @@ fn is_cooperative(cell: &Cell) -> bool {
     !EAGER.contains(&policy(cell))
 }
 
-/// The same event in the cell that differs in its policy only, which is `eager`.
+/// Finds the row for the same kind of event in the cell that differs only in having the `eager`
+/// policy.
 fn under_eager<'a>(row: &EventRow<'_>, rows: &'a [EventRow<'a>]) -> Option<&'a EventRow<'a>> {
     let mut factors = row.cell.factors.clone();
     factors.group.insert("policy".to_owned(), "eager".to_owned());
     rows.iter().find(|other| other.kind == row.kind && other.cell.factors == factors)
 }
 
-/// `figure` of each repeat of `row` by itself; not a number where a repeat lacks it.
+/// Evaluates `figure` on each repeat of `row` separately. A repeat without a value gives NaN.
 fn by_repeat(row: &EventRow<'_>, figure: impl Fn(&EventRow<'_>) -> Option<f64>) -> Vec<f64> {
     let repeats = row.costs.chunk_by(|one, other| std::ptr::eq(one.0, other.0));
     repeats
@@ -51,7 +52,9 @@ fn p99(waits_us: &[u64]) -> Option<f64> {
     quantile(waits_us, 0.99).map(|wait_us| wait_us as f64)
 }
 
-/// Both by the quarter of a second: the longest pause of an event grows with the event.
+/// Judges the waits of partitions that a cooperative rebalance did not revoke, against the waits
+/// without an event and under `eager`. Waits are taken per quarter of a second, because an event's
+/// longest pause grows with the event's duration.
 fn untouched(row: &EventRow<'_>, rows: &[EventRow<'_>]) -> Vec<Bar> {
     if !is_cooperative(row.cell) || !waits::is_of_members(row.kind) {
         return Vec::new();
@@ -98,8 +101,9 @@ fn transferred(cell: &Cell) -> Option<Bar> {
     Some(TARGETS.group.transferred.judge(&cell.name, Measured::Repeats(ratio, &ratios), measured))
 }
 
-/// The targets of `coop-deferred` in rolling events. It is compared with `eager` only if members
-/// leave silently: after a clean leave, `eager` reassigns at once and loses nothing.
+/// Judges the targets of `coop-deferred` in rolling events. The policy is compared with `eager`
+/// only if members leave silently: after a clean leave, `eager` reassigns at once and loses
+/// nothing.
 fn rolling(row: &EventRow<'_>, rows: &[EventRow<'_>]) -> Vec<Bar> {
     if !row.kind.starts_with("rolling") || policy(row.cell) != "coop-deferred" {
         return Vec::new();
@@ -153,7 +157,8 @@ fn coordinator(row: &EventRow<'_>) -> Option<Bar> {
     Some(target.judge(&of, Measured::Exact(rounds), format!("{longest}, {allowed} allowed")))
 }
 
-/// The targets for records and offsets, which apply to every group event.
+/// Judges the targets on skipped records, lost offsets and double processing, which apply to every
+/// cell with a consumer group.
 fn kept(cell: &Cell) -> Vec<Bar> {
     if cell.group.is_none() {
         return Vec::new();
@@ -186,7 +191,7 @@ fn shown(time_us: u64) -> String {
     numbers::latency(time_us * 1_000)
 }
 
-/// A sum over partitions.
+/// Formats a time that is summed over partitions, in partition-seconds.
 fn sum(time_us: f64) -> String {
     format!("{} partition-s", numbers::significant(time_us / 1e6))
 }

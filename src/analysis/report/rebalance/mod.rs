@@ -1,5 +1,5 @@
-//! What rebalances cost, from a result: the costs of each kind of event, and whether the bars of a
-//! rebalance experiment are met (docs/findings/experiments.md).
+//! Summarises the cost of each kind of consumer group event in a result, and judges the targets of
+//! a rebalance experiment (docs/findings/experiments.md).
 
 mod bars;
 mod waits;
@@ -9,7 +9,7 @@ pub use bars::bars;
 use super::numbers;
 use crate::analysis::results::schema::{Cell, EventCost, FeltPause, GroupRepeat};
 
-/// Shown where a value does not exist.
+/// The text that is shown for a missing value.
 const NONE: &str = "-";
 
 /// The column headings of an [`EventRow`].
@@ -28,7 +28,7 @@ pub const COLUMNS: [&str; 12] = [
     "events",
 ];
 
-/// One kind of event in one cell, all repeats together.
+/// The table row for one kind of event in one cell, over all repeats.
 pub struct EventRow<'a> {
     /// The cell.
     pub cell: &'a Cell,
@@ -37,7 +37,8 @@ pub struct EventRow<'a> {
     costs: Vec<(&'a GroupRepeat, &'a EventCost)>,
 }
 
-/// Every kind of event of every cell that has a group, in order of their times.
+/// Returns a row for every kind of event in every cell that ran a consumer group. A cell's rows are
+/// in the order of their first events.
 pub fn rows(cells: &[Cell]) -> Vec<EventRow<'_>> {
     let mut rows: Vec<EventRow<'_>> = Vec::new();
     for cell in cells {
@@ -56,7 +57,7 @@ fn costs(repeat: &GroupRepeat) -> impl Iterator<Item = (&GroupRepeat, &EventCost
     repeat.events.iter().map(move |cost| (repeat, cost))
 }
 
-/// The repeats of a cell's group.
+/// Yields the consumer group results of each repeat of `cell`.
 pub fn repeats(cell: &Cell) -> impl Iterator<Item = &GroupRepeat> {
     cell.repeats.iter().filter_map(|repeat| repeat.group.as_ref())
 }
@@ -75,7 +76,7 @@ pub(super) fn delivery(cells: &[Cell]) -> Vec<String> {
 }
 
 impl EventRow<'_> {
-    /// The formatted figures, in the order of [`COLUMNS`].
+    /// Returns the row's formatted values, in the order of [`COLUMNS`].
     pub fn figures(&self) -> Vec<String> {
         let pause = |class: &str| {
             let pauses = self.felt_us(Some(class), |felt| felt.pause_us);
@@ -101,18 +102,19 @@ impl EventRow<'_> {
         ]
     }
 
-    /// How many such events there were.
+    /// Returns the number of events in this row.
     pub fn count(&self) -> usize {
         self.costs.len()
     }
 
-    /// The mean of a sum over the events.
+    /// Returns the mean of the quantity `of` over the row's events.
     pub fn mean(&self, of: fn(&EventCost) -> u64) -> f64 {
         self.costs.iter().map(|(_, cost)| of(cost) as f64).sum::<f64>()
             / self.costs.len().max(1) as f64
     }
 
-    /// A measure of the partitions that `class` holds for, in order; every one if it is `None`.
+    /// Returns the time `of` for each partition of class `class` in each event, sorted, in
+    /// microseconds. If `class` is `None`, all partitions are included.
     pub fn felt_us(&self, class: Option<&str>, of: fn(&FeltPause) -> u64) -> Vec<u64> {
         let felt = self.costs.iter().flat_map(|(_, cost)| &cost.felt);
         let wanted = felt.filter(|felt| class.is_none_or(|class| felt.class == class));
@@ -121,8 +123,8 @@ impl EventRow<'_> {
         values
     }
 
-    /// How long records of partitions of these classes waited for their reader: the longest of each
-    /// quarter of a second, in order.
+    /// Returns the longest wait of a record for its consumer in each quarter of a second, for the
+    /// partitions of `classes`. The waits are sorted and in microseconds.
     fn waits_us(&self, classes: &[&str]) -> Vec<u64> {
         let waits = |&(repeat, cost): &(&GroupRepeat, &EventCost)| {
             waits::in_event(&repeat.partitions, cost, classes)
@@ -137,8 +139,8 @@ fn millis(time_us: u64) -> String {
     numbers::significant(time_us as f64 / 1e3)
 }
 
-/// The value below which a share of `sorted` lies, by the nearest rank: with fewer than a hundred
-/// values the 99th percentile is the largest. `None` without values.
+/// Returns the quantile `share` (0 to 1) of `sorted` by the nearest-rank method, or `None` if there
+/// are no values. With fewer than a hundred values, the 99th percentile is the largest.
 pub fn quantile(sorted: &[u64], share: f64) -> Option<u64> {
     let rank = (sorted.len() as f64 * share).ceil() as usize;
     sorted.get(rank.max(1) - 1).copied()

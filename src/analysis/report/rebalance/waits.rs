@@ -1,11 +1,14 @@
-//! How long records waited for their reader, by the quarter of a second: in an event, and without any.
-//! The longest pause of an event grows with the time that the event takes; these do not, so that both
-//! can be compared.
+//! Extracts how long records waited for their consumer in each quarter of a second, during an event
+//! and outside all events.
+//!
+//! An event's longest pause grows with the event's duration. Waits per quarter of a second do not,
+//! so the two periods can be compared.
 
 use crate::analysis::results::group::DELAY_STEP_NS;
 use crate::analysis::results::schema::{EventCost, PartitionTimeline};
 
-/// In `event`, of the partitions that one of `classes` holds for: the longest wait in each quarter.
+/// Returns the longest wait in each quarter of a second of `event`, in microseconds, for the
+/// partitions whose class is in `classes`.
 pub(super) fn in_event(
     partitions: &[PartitionTimeline],
     event: &EventCost,
@@ -16,8 +19,9 @@ pub(super) fn in_event(
     felt.flat_map(|(one, _)| waits(one, |quarter| overlaps(event, quarter))).collect()
 }
 
-/// The same while nothing happened to the group, and nothing yet to a broker: that takes longer to
-/// heal than members notice.
+/// Returns the longest wait in each quarter of a second without an event, in microseconds. Time
+/// after the first broker fault is excluded, because its effects outlast the event that the members
+/// see.
 pub(super) fn without_event(partitions: &[PartitionTimeline], events: &[EventCost]) -> Vec<u64> {
     let faults = events.iter().filter(|event| !is_of_members(&event.kind));
     let until_us = faults.map(|event| event.at_us).min().unwrap_or(u64::MAX);
@@ -27,7 +31,7 @@ pub(super) fn without_event(partitions: &[PartitionTimeline], events: &[EventCos
     partitions.iter().flat_map(|one| waits(one, is_quiet)).collect()
 }
 
-/// Whether an event is one of the group's members, and not of a broker.
+/// Returns whether an event of this `kind` affects group members rather than a broker.
 pub(super) fn is_of_members(kind: &str) -> bool {
     !kind.contains(' ') || kind.ends_with("group-leader")
 }

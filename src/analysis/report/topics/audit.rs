@@ -1,4 +1,5 @@
-//! What the audit found: one line for all clean cells, and the counts of every other cell.
+//! Reports the audit, which reads all records back from every replica: one line for all clean
+//! cells, and the counts of every other cell.
 
 use serde_json::Value;
 
@@ -7,7 +8,7 @@ use crate::analysis::report::document::Block;
 use crate::analysis::report::faults;
 use crate::analysis::results::schema::{Cell, Check, RunResult};
 
-/// Empty if no cell was audited.
+/// Returns the audit's section, which is empty if no cell was audited.
 pub(super) fn section(result: &RunResult) -> Block {
     let counts = |cell: &Cell| faults::kept(cell).filter(|_| !checks(cell).all(is_clean));
     let title =
@@ -19,7 +20,8 @@ fn checks(cell: &Cell) -> impl Iterator<Item = &Check> {
     cell.repeats.iter().filter_map(|repeat| repeat.check.as_ref())
 }
 
-/// A producer that retries without idempotence duplicates and reorders records, which is no anomaly.
+/// Returns whether `check` found no anomaly. Duplicates and reordering caused by the retries of a
+/// producer without idempotence are not anomalies.
 fn is_clean(check: &Check) -> bool {
     let anomalies = [
         check.lost,
@@ -64,7 +66,7 @@ fn clean_cells(result: &RunResult) -> Block {
     })
 }
 
-/// Each repeat has a seed of its own.
+/// Names the range of random seeds that the run used. Each repeat has its own seed.
 fn seeds(result: &RunResult) -> String {
     let seed = result.workload.load.get("seed").and_then(Value::as_u64).unwrap_or_default();
     match result.cells.iter().map(|cell| cell.repeats.len() as u64).max().unwrap_or_default() {

@@ -1,4 +1,4 @@
-//! The devices and the data directories.
+//! Reports the activity of the devices and describes the data directories.
 
 use serde_json::Value;
 
@@ -25,7 +25,8 @@ fn figures(device: &DeviceUse) -> [String; 6] {
     all.map(|figure| figure.unwrap_or_else(|| UNKNOWN.to_owned()))
 }
 
-/// A row per cell and device; empty without counters.
+/// Returns a table with a row for each cell and device. It is empty if no device counters were
+/// recorded.
 pub(super) fn section(result: &RunResult) -> Block {
     let mut table = Table::new(&["cell", "device"]).numbers(&COLUMNS);
     for cell in &result.cells {
@@ -39,7 +40,8 @@ pub(super) fn section(result: &RunResult) -> Block {
     Block::section("devices during the measured part, other processes included", vec![table.into()])
 }
 
-/// Path and probe of each data directory; nothing for a single one that was not preconditioned.
+/// Lists the path and the probe results of each data directory. A single directory is listed only
+/// if it was preconditioned.
 pub(super) fn directories(result: &RunResult) -> Block {
     let all = result.environment["data_directories"].as_array().map_or(&[][..], Vec::as_slice);
     let describe = |it: &Value| {

@@ -15,7 +15,7 @@ const LEADER_LOST: [&str; 5] = [
     "DISCONNECTED",
 ];
 
-/// Whether a fault of this `kind`, as a workload names it, is meant to cause `error`.
+/// Returns whether a fault of this `kind`, as a workload names it, is meant to cause `error`.
 fn causes(kind: &str, error: &str) -> bool {
     let is_unavailable = BELOW_MIN_ISR.contains(&error) || LEADER_LOST.contains(&error);
     match kind {
@@ -28,7 +28,8 @@ fn causes(kind: &str, error: &str) -> bool {
     }
 }
 
-/// Whether a fault that is meant to cause `error` was injected in every repeat that has the error.
+/// Returns whether a fault that is meant to cause `error` was injected in every repeat that has the
+/// error.
 fn is_expected(result: &RunResult, cell: &Cell, error: &str) -> bool {
     let planned = result.workload.fault.iter().filter_map(|fault| fault.get("kind")?.as_str());
     let culprits: Vec<&str> = planned.filter(|kind| causes(kind, error)).collect();
@@ -38,7 +39,7 @@ fn is_expected(result: &RunResult, cell: &Cell, error: &str) -> bool {
             .all(|repeat| repeat.events.iter().any(|event| culprits.contains(&event.kind.as_str())))
 }
 
-/// Whether the [`summary`] replaces this `warning` of `cell`.
+/// Returns whether the [`summary`] line replaces this `warning` of `cell`.
 pub(super) fn covers(result: &RunResult, cell: &Cell, warning: &str) -> bool {
     let mut errors = cell.errors.iter();
     errors

@@ -1,4 +1,4 @@
-//! ISR changes and stalls of the high watermark.
+//! Reports ISR changes and stalls of the high watermark.
 
 use super::by_cell;
 use crate::analysis::report::document::{Block, Entry, Table};
@@ -16,10 +16,10 @@ const CHANGES: [&str; 6] = [
     "stall behind a\nfollower p50",
     "stall under\nmin ISR p50",
 ];
-/// The intervals shown in the last columns.
+/// The names of the intervals whose medians fill the last four columns.
 const INTERVALS: [&str; 4] = ["alter_commit", "expand_wait", "lagging_member_stall", "gate_stall"];
 
-/// The ISR changes of the cells that the table of outages does not cover.
+/// Returns the table of ISR changes for the cells that the table of outages does not cover.
 pub(super) fn changes(result: &RunResult) -> Block {
     let figures = |seen: &Isr| {
         let (expands, shrinks, _) = isr::changes(seen);
@@ -37,7 +37,8 @@ fn shown(latency: Option<&Latency>, name: &str) -> Entry {
     latency.map(|latency| entries::statistic(latency, name, "").text).into()
 }
 
-/// The distributions and counts behind the rows of one cell.
+/// Returns the detailed tables of one cell's ISR intervals and stalls, or `None` if it had no ISR
+/// change or stall.
 pub(crate) fn of_cell(result: &RunResult, cell: &Cell) -> Option<Block> {
     let (_, seen) = isr::cells(result).find(|(other, _)| other.index == cell.index)?;
     let at = |list: &str, index: usize| format!("{}/isr/{list}/{index}", entries::pointer(cell));

@@ -1,4 +1,4 @@
-//! What the terminal and the page both say about a run, topic by topic.
+//! The topics of a run's report, which the terminal and the HTML report share.
 
 mod audit;
 pub(super) mod conclusion;
@@ -23,7 +23,7 @@ use crate::config::keys;
 use crate::config::keys::factor::{self, Factor};
 use crate::config::keys::replication::factors::Factors;
 
-/// The topics that follow the [`overview`]. Those that do not apply to `result` are empty.
+/// Returns the topics that follow the [`overview`]. Those that do not apply to `result` are empty.
 pub(super) fn details(result: &RunResult) -> Vec<Block> {
     vec![
         notes::preset(result),
@@ -54,7 +54,8 @@ pub(super) fn details(result: &RunResult) -> Vec<Block> {
     ]
 }
 
-/// The [`details`] that are the answer of a run with faults or a consumer group.
+/// Returns those of the [`details`] that hold the main findings of a run with faults or a consumer
+/// group.
 pub(super) fn of_events(result: &RunResult) -> Vec<Block> {
     let mut topics = vec![rebalance::section(result)];
     if !result.workload.fault.is_empty() {
@@ -63,19 +64,20 @@ pub(super) fn of_events(result: &RunResult) -> Vec<Block> {
     topics
 }
 
-/// A section of labelled paragraphs and a note on them; empty without `items`.
+/// Returns a section of labelled paragraphs followed by `note`. It is empty if there are no
+/// `items`.
 fn listing(title: &str, items: Vec<(String, String)>, note: &str) -> Block {
     let note = Block::note(if items.is_empty() { "" } else { note });
     Block::section(title, vec![Block::Labelled(items), note])
 }
 
-/// The name and the text of each cell that has a text.
+/// Returns the name and the `text` of each cell for which `text` is not empty.
 fn per_cell(result: &RunResult, text: &dyn Fn(&Cell) -> Option<String>) -> Vec<(String, String)> {
     let texts = result.cells.iter().filter_map(|cell| Some((cell.name.clone(), text(cell)?)));
     texts.filter(|(_, text)| !text.is_empty()).collect()
 }
 
-/// As [`per_cell`], but a text that all cells share is given once.
+/// Returns the texts as [`per_cell`] does, but gives a text that all cells share only once.
 fn merged(result: &RunResult, text: &dyn Fn(&Cell) -> Option<String>) -> Vec<(String, String)> {
     let texts = per_cell(result, text);
     let is_shared = texts.len() == result.cells.len() && texts.iter().all(|it| it.1 == texts[0].1);
@@ -86,7 +88,7 @@ fn merged(result: &RunResult, text: &dyn Fn(&Cell) -> Option<String>) -> Vec<(St
     }
 }
 
-/// A table of `rows`, each labelled with the factors that tell its cell apart.
+/// Builds a table of `rows`, each labelled with the factors that distinguish its cell.
 fn by_cell(result: &RunResult, columns: &[&str], rows: Vec<(&Cell, Vec<Entry>)>) -> Table {
     let varying = Varying::of(&result.cells);
     let differ = |two: &[Cell]| two[0].factors.durability != two[1].factors.durability;

@@ -1,4 +1,4 @@
-//! Topics that take a line for each cell, or one for the run.
+//! The short topics of a report, which take one line for each cell or one for the whole run.
 
 use std::collections::BTreeSet;
 
@@ -8,11 +8,11 @@ use crate::analysis::report::{faults, memory, numbers, stages};
 use crate::analysis::results::clocks;
 use crate::analysis::results::schema::{Cell, RunResult, Stage};
 
-/// Stages below this share of the p50 are summed as `rest`.
+/// Stages that take less than this fraction of the p50 are summed up as `rest`.
 const STAGE_SHARE_MIN: f64 = 0.04;
 
-/// Medians of stages need not add up to the median of the whole; a note points out differences from
-/// this size on.
+/// The difference, in percent, between the sum of the stages' medians and the overall median above
+/// which the report points it out. Medians need not add up.
 const MEDIANS_OFF_PERCENT: f64 = 5.0;
 
 /// The symbols of floor formulas and their meanings.
@@ -34,7 +34,8 @@ pub(super) fn preset(result: &RunResult) -> Block {
     listing("preset", merged(result, &line), "")
 }
 
-/// Sockets, CPU placement, use of the store and distance, where a cell asks for more than the default.
+/// Lists the observed connections, CPU pinning, object store use and round-trip times of the cells
+/// that ask for other than the default.
 pub(super) fn observed(result: &RunResult) -> Block {
     let line = |cell: &Cell| {
         let details: Vec<&str> = [
@@ -61,7 +62,7 @@ pub(super) fn steady_state(result: &RunResult) -> Block {
     listing("burst or steady", merged(result, &line), "")
 }
 
-/// Bytes per second of cells that were not paced.
+/// Lists the throughput of the cells that had no target rate.
 pub(super) fn throughput(result: &RunResult) -> Block {
     let line = |cell: &Cell| {
         let text = format!(
@@ -117,7 +118,7 @@ fn stage_line(cell: &Cell) -> Option<String> {
     Some(format!("{}: {}{verdict}", numbers::latency(p50_ns), parts.join(", ")))
 }
 
-/// Round-trip times between hosts, and their clock uncertainty.
+/// Lists the round-trip times between hosts, and the uncertainty of their clocks.
 pub(super) fn links(result: &RunResult) -> Block {
     let links = clocks::merged(result.cells.iter().flat_map(|cell| &cell.links));
     let shown = links.iter().map(|link| {
@@ -130,7 +131,8 @@ pub(super) fn links(result: &RunResult) -> Block {
     enumeration("round trips", shown.collect())
 }
 
-/// The lower bound behind each `x floor` ratio, then the symbols that its formulas use.
+/// Lists the lower bound behind each `x floor` ratio, and then explains the symbols in its
+/// formulas.
 pub(super) fn floors(result: &RunResult) -> Block {
     let mut lines = per_cell(result, &|cell| {
         cell.floor.as_ref().map(|it| format!("{} = {}", it.formula, numbers::latency(it.floor_ns)))
@@ -152,7 +154,7 @@ fn floor_symbols(formula: &str) -> impl Iterator<Item = String> {
     })
 }
 
-/// What an acknowledgement promises, per mode.
+/// Lists what an acknowledgement guarantees under each durability mode.
 pub(super) fn guarantees(result: &RunResult) -> Block {
     let mut seen = BTreeSet::new();
     // If any cell of a mode has a weaker guarantee, that one is shown for the mode.
@@ -165,7 +167,7 @@ pub(super) fn guarantees(result: &RunResult) -> Block {
     listing("durability of an acknowledged record, on each replica that acknowledged it", lines, "")
 }
 
-/// Peak memory per process, the largest over all repeats.
+/// Lists the peak memory of each process over all repeats.
 pub(super) fn processes(result: &RunResult) -> Block {
     let peaks = memory::peaks(result).into_iter().map(|(name, peak)| format!("{name} {peak}"));
     enumeration("peak memory", peaks.collect())

@@ -1,4 +1,5 @@
-//! What was run, and the table with a row for each cell.
+//! The top of a run's report: a description of the workload, and the table with a row for each
+//! cell.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +23,7 @@ const COLUMNS: [&str; 9] = [
     "x\nfloor",
 ];
 
-/// The workload in one line.
+/// Describes the workload in one line.
 pub(crate) fn shape(result: &RunResult) -> String {
     let workload = &result.workload;
     let setting = |table: &BTreeMap<String, Value>, key: &str| {
@@ -56,7 +57,7 @@ pub(crate) fn shape(result: &RunResult) -> String {
     )
 }
 
-/// Says why a run is partial; empty for a complete one.
+/// Returns a headline that says why a run is partial. It is empty for a complete run.
 pub(crate) fn status(result: &RunResult) -> Block {
     let reason = result.status_reason.as_deref().unwrap_or("not all cells were measured");
     Block::Headline(match result.status {
@@ -65,7 +66,8 @@ pub(crate) fn status(result: &RunResult) -> Block {
     })
 }
 
-/// A page passes the `anchor` of each cell's details, and has room for the consumers' latency.
+/// Returns the table with a row for each cell. The HTML report passes `anchor`, which links each
+/// row to the cell's details and adds a column for the consumers' latency.
 pub(crate) fn table(result: &RunResult, anchor: Option<&dyn Fn(&Cell) -> String>) -> Block {
     let varying = Varying::of(&result.cells);
     let consumed = anchor.map(|_| "consume\np50");
@@ -98,7 +100,7 @@ fn marked_mode(cell: &Cell) -> Entry {
     format!("{}{doubted}{marked}{partial}", cell.factors.durability).into()
 }
 
-/// The achieved rate, and the scheduled one if there is one.
+/// Returns an entry with the achieved rate, followed by the target rate if there is one.
 pub(super) fn rate(cell: &Cell) -> Entry {
     if cell.repeats.is_empty() {
         return Entry::missing();
@@ -122,7 +124,7 @@ pub(crate) fn legend(result: &RunResult) -> Block {
     ])
 }
 
-/// What `n/a (10k)` means, if it occurs.
+/// Explains entries such as `n/a (10k)`. The text is empty if the table has none.
 fn sample_legend(result: &RunResult) -> String {
     let mut needed: BTreeMap<u64, BTreeSet<&str>> = BTreeMap::new();
     let mut fewest = u64::MAX;
@@ -151,7 +153,7 @@ fn sample_legend(result: &RunResult) -> String {
     format!("n/a: {}; the smallest sample has {fewest}", parts.join(", "))
 }
 
-/// A setting or a fact of the host, as text.
+/// Formats the value of a setting or of a fact about the host as text.
 pub(crate) fn shown(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),

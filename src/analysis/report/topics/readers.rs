@@ -1,4 +1,5 @@
-//! Subscriptions, drains and rebuilds.
+//! Reports on additional subscriptions, on consumers that drain a backlog, and on brokers that
+//! rebuild their replicas.
 
 use super::listing;
 use crate::analysis::report::document::Block;
@@ -11,7 +12,7 @@ pub(super) fn section(result: &RunResult) -> Block {
     Block::group(result.cells.iter().map(of_cell).collect())
 }
 
-/// Labels and values.
+/// Returns a label and a description for each of the cell's subscriptions, drains and rebuilds.
 fn facts(cell: &Cell) -> Vec<(String, String)> {
     let Some(readers) = &cell.readers else { return Vec::new() };
     let mut facts = Vec::new();

@@ -1,4 +1,4 @@
-//! What rebalances cost, with a row for each kind of event and cell.
+//! Reports the cost of consumer group rebalances, with a row for each kind of event and cell.
 
 use super::Varying;
 use crate::analysis::report::document::{Block, Entry};

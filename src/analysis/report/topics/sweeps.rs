@@ -1,5 +1,5 @@
-//! Load sweeps in a table: what each mode sustains, and its latency at the lowest rate and at the
-//! knee.
+//! Reports load sweeps in a table: each mode's highest sustained rate, and its latency at the
+//! lowest rate and at the knee.
 
 use super::overview::rate;
 use crate::analysis::report::document::{Block, Entry, Table};

@@ -24,7 +24,7 @@ fn a_percentile_without_samples_enough_says_how_many_it_needs() {
     assert_eq!(statistic(&latency, "p99", "").text, "-");
 }
 
-/// Two equal cells, but for `change` to the second.
+/// Builds a result with two equal cells, and applies `change` to the second.
 fn twins(change: impl FnOnce(&mut Cell)) -> RunResult {
     let stored = include_str!("../../../../fixtures/results/v2/paced.json");
     let mut result: RunResult = serde_json::from_str(stored).unwrap();

@@ -17,11 +17,11 @@ const COLUMNS: [&str; 7] = [
     "replication/\nproduce",
 ];
 
-/// The purposes that have their own column.
+/// The kinds of traffic whose cross-zone bytes get a column.
 const CROSSING: [Purpose; 5] =
     [Purpose::Produce, Purpose::Replication, Purpose::Consume, Purpose::Controller, Purpose::Other];
 
-/// The traffic section; empty if brokers have no zones.
+/// Returns the section on cross-zone traffic, which is empty if the brokers have no zones.
 pub(super) fn section(result: &RunResult) -> Block {
     let rows = traffic::cells(result).map(|cell| (cell, figures(cell))).collect();
     let note = "The ratio sets them against all that was produced.";
@@ -37,7 +37,8 @@ fn figures(cell: &Cell) -> Vec<Entry> {
     figures
 }
 
-/// The flows behind the row of one cell.
+/// Returns the table of one cell's bytes by purpose and pair of zones, or `None` if it has no
+/// zones.
 pub(crate) fn of_cell(cell: &Cell) -> Option<Block> {
     let zone = |zone: &Option<String>| Entry::from(zone.as_deref().unwrap_or("unknown"));
     let mut table = Table::new(&["for", "from", "to"]).numbers(&["bytes"]);
@@ -63,7 +64,8 @@ pub(super) fn store(result: &RunResult) -> Block {
     listing("asked of the object store, warm-up included, without failed PUTs", lines, "")
 }
 
-/// PUTs, GETs and what was refused of these, each with its bytes.
+/// Formats the count and the bytes of the PUTs, the GETs and, if there were any, the damaged
+/// slices.
 fn asked(counted: [(u64, u64); 3]) -> String {
     let kinds = ["PUTs", "GETs", "damaged slices"];
     let said = kinds.into_iter().zip(counted).enumerate().filter_map(|(index, (kind, counted))| {
@@ -74,7 +76,8 @@ fn asked(counted: [(u64, u64); 3]) -> String {
     said.collect::<Vec<_>>().join(", ")
 }
 
-/// What the replication of each cell costs, if any cell used an object store.
+/// Returns the section on each cell's monthly replication cost, which is empty unless some cell
+/// used an object store.
 pub(super) fn costs(result: &RunResult) -> Block {
     let prices = cost::PriceList::known().filter(|_| result.cells.iter().any(uses_store));
     let lines =

@@ -1,18 +1,19 @@
-//! What a reader must know before believing a figure: what the run said of itself, and what its
-//! cells show.
+//! Collects the warnings of a run's report: those stored in the result, and those derived from its
+//! cells and repeats.
 
 use std::collections::BTreeMap;
 
 use super::expected_errors;
 use crate::analysis::results::schema::{Cell, Repeat, RunResult, Status};
 
-/// A share of stolen CPU time above which it is said, in percent (spec/measurement.md M40).
+/// The CPU steal in a repeat, in percent, above which the report warns (spec/measurement.md M40).
 const STEAL_PERCENT_NOTED: f64 = 1.0;
 
-/// A warning names its cells up to this many.
+/// The maximum number of cells that a warning names. More cells are only counted.
 const NAMED_MAX: usize = 3;
 
-/// Phrases of the warnings that describe the setup, and put no figure in doubt.
+/// Phrases that identify the warnings which only describe the setup and put no measurement in
+/// doubt.
 const BACKGROUND: [&str; 4] = [
     "has a volatile write cache",
     "is a virtual disk",
@@ -20,14 +21,15 @@ const BACKGROUND: [&str; 4] = [
     "are injected in the broker",
 ];
 
-/// Those that affect a figure. A warning counts unless it is known not to.
+/// Returns the warnings that put a measurement in doubt, which are all except those known to
+/// describe only the setup.
 pub(crate) fn of_figures(result: &RunResult) -> Vec<String> {
     let mut warnings = of(result);
     warnings.retain(|warning| !BACKGROUND.iter().any(|phrase| warning.contains(phrase)));
     warnings
 }
 
-/// All of them, the run's own first.
+/// Returns all warnings about `result`, beginning with those stored for the whole run.
 pub fn of(result: &RunResult) -> Vec<String> {
     let mut warnings = result.warnings.clone();
     warnings.extend(expected_errors::summary(result));
@@ -40,7 +42,7 @@ pub fn of(result: &RunResult) -> Vec<String> {
     warnings
 }
 
-/// The cells' own warnings; one shared by several is said once.
+/// Returns the warnings stored in the cells. A warning that several cells share is given once.
 fn of_cells(result: &RunResult) -> Vec<String> {
     let mut by_text: BTreeMap<&str, Vec<&Cell>> = BTreeMap::new();
     for cell in &result.cells {
@@ -72,7 +74,8 @@ fn whose(cells: &[&Cell], all: usize) -> String {
     }
 }
 
-/// The repeat with the most of a contamination figure, if that is above `above`.
+/// Finds the repeats whose contamination value `key` exceeds `above`. Returns the name of the
+/// worst, its value and their number, or `None` if there are none.
 fn worst(result: &RunResult, key: &str, above: f64) -> Option<(String, f64, usize)> {
     let value = |repeat: &Repeat| repeat.contamination.get(key).and_then(|value| value.as_f64());
     let all = result.cells.iter().flat_map(|cell| {
@@ -106,7 +109,7 @@ fn repeats_of(count: usize) -> String {
     format!("{count} repeat{}", if count == 1 { "" } else { "s" })
 }
 
-/// Samples left out because the clock ran backwards.
+/// Returns a warning about samples that were left out because the clock ran backwards.
 fn clock(result: &RunResult) -> Option<String> {
     let of_cell = |cell: &Cell| {
         let latency = &cell.latency;
@@ -138,7 +141,7 @@ fn overflow(result: &RunResult) -> Option<String> {
     })
 }
 
-/// One repeat says nothing about noise.
+/// Returns a warning if no cell has more than one repeat, so that the run-to-run noise is unknown.
 fn repeats(result: &RunResult) -> Option<String> {
     let most = result.cells.iter().map(|cell| cell.repeats.len()).max()?;
     (most == 1)

@@ -1,7 +1,9 @@
-//! Merges unbroken runs that loaded one cluster at the same time into what a verdict reads of one run.
+//! Merges the runs of several load generators that loaded one cluster at the same time into one
+//! result, from which a verdict is computed.
 //!
-//! Counts and rates add up, histograms are merged, and of each observation the worst counts. The result
-//! is never stored: it has no stages, and describes the machine of the busiest load generator.
+//! Counts and rates are added, histograms are merged, and the worst of each observation is kept.
+//! The merged result is never stored: it has no stages, and describes the machine of the busiest
+//! load generator.
 
 mod series;
 mod views;
@@ -16,7 +18,8 @@ use super::steady::{SteadyState, SteadyWindow};
 use crate::kafka::types::cold::ColdSort;
 use crate::runtime::measure::histogram::{HistogramError, LatencyHistogram};
 
-/// There must be at least one run, and each must have a cell with a repeat.
+/// Merges `runs` into one result. There must be at least one run, and each must have a cell with a
+/// repeat. `has_one_topic` says whether all runs wrote to the same topic.
 pub(crate) fn merge(runs: &[&RunResult], has_one_topic: bool) -> Result<RunResult, HistogramError> {
     let cpus = |run: &RunResult| run.cells[0].client_view().and_then(|view| view.driver_cpus);
     let busiest =
@@ -73,7 +76,8 @@ fn cell(cells: &[&Cell], has_one_topic: bool) -> Result<Cell, HistogramError> {
     })
 }
 
-/// The whole load lasted until the first of its parts ended.
+/// Merges the concurrent `repeats`. The merged repeat ends with the shortest of them, because the
+/// full load lasted only until then.
 fn repeat(repeats: &[&Repeat]) -> Result<Repeat, HistogramError> {
     let all = || repeats.iter().copied();
     let measured_s = all().map(|it| it.measured_s).fold(f64::INFINITY, f64::min);
@@ -91,7 +95,8 @@ fn repeat(repeats: &[&Repeat]) -> Result<Repeat, HistogramError> {
     })
 }
 
-/// A stored histogram lacks the batches, the overflow and the exact extremes, which stand beside it.
+/// Merges latency distributions. The event count, the overflow count and the exact extremes are
+/// stored beside the histograms, so they are merged separately.
 fn latency<'a>(parts: impl Iterator<Item = &'a Latency>) -> Result<Latency, HistogramError> {
     let parts = Vec::from_iter(parts);
     let total = |of: fn(&Latency) -> u64| parts.iter().map(|part| of(part)).sum();
@@ -119,7 +124,8 @@ fn histogram<'a>(
     Ok(merged)
 }
 
-/// A stall of the cluster is listed once for each run that met it, with that run's records.
+/// Merges the details of the runs' measured intervals. A stall of the cluster is listed once for
+/// each run that it affected, with that run's records.
 fn window(windows: &[&SteadyWindow], has_one_topic: bool) -> Result<SteadyWindow, HistogramError> {
     let all = || windows.iter().copied();
     let mut whole = SteadyWindow {

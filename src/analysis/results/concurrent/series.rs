@@ -1,12 +1,14 @@
-//! Merges the seconds and periods of concurrent runs. These are stored without histograms, so their
-//! percentiles are estimates. They tell when records were late, and never how many.
+//! Merges the per-second intervals and the periods of concurrent runs. These are stored without
+//! histograms, so the merged percentiles are estimates: they show when records were late, but not
+//! how many.
 
 use crate::analysis::results::periods::{Period, PeriodLatency};
 use crate::analysis::results::schema::{Cell, Interval, Repeat};
 use crate::analysis::statistics::median::median;
 use crate::kafka::types::cold::ColdSort;
 
-/// Each second has the median of the runs' medians, and the highest of their tails.
+/// Merges the intervals of the same second. Each second gets the median of the runs' medians, and
+/// the highest of their p99s and maxima.
 pub(super) fn seconds<'a>(all: impl Iterator<Item = &'a Interval>) -> Vec<Interval> {
     let mut all = Vec::from_iter(all.copied());
     all.cold_sort_by_key(|interval| interval.second);
@@ -20,7 +22,8 @@ pub(super) fn seconds<'a>(all: impl Iterator<Item = &'a Interval>) -> Vec<Interv
     all.chunk_by(|a, b| a.second == b.second).map(merged).collect()
 }
 
-/// The rate of `repeat` in its first `length_s`. It may have caught up once the other runs had ended.
+/// Returns the records per second of `repeat` in its first `length_s` seconds. Later seconds are
+/// left out, because the repeat may have caught up once the other runs had ended.
 pub(super) fn rate_until(repeat: &Repeat, length_s: f64) -> f64 {
     let seconds = length_s as u64;
     if repeat.measured_s <= length_s || seconds == 0 {
@@ -30,7 +33,8 @@ pub(super) fn rate_until(repeat: &Repeat, length_s: f64) -> f64 {
     within.map(|it| it.records as f64).sum::<f64>() / seconds as f64
 }
 
-/// The periods that all runs have, with the highest of each percentile.
+/// Merges the periods that all runs have, summing the counts and keeping the highest value of each
+/// percentile.
 pub(super) fn periods(cells: &[&Cell]) -> Vec<Period> {
     let mut whole = cells[0].periods.clone();
     for cell in &cells[1..] {

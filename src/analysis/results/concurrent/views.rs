@@ -46,7 +46,8 @@ fn add(whole: &mut ClientView, part: &ClientView, has_one_topic: bool) {
 }
 
 fn add_broker(whole: &mut BrokerView, part: &BrokerView, has_one_topic: bool) {
-    // Each run sees the leaders of all its topic's partitions.
+    // Runs on the same topic all see the same partitions, so the counts are added only for separate
+    // topics.
     if !has_one_topic {
         whole.led_partitions += part.led_partitions;
     }

@@ -1,5 +1,5 @@
-//! Limits on a result file, checked while it is read: parsed JSON can take a hundred times the
-//! memory of its text, and gzip can expand a thousandfold.
+//! Limits the size of a result file while it is read, because parsed JSON can take a hundred times
+//! the memory of its text, and gzip can expand a thousandfold.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -7,26 +7,28 @@ use std::path::Path;
 
 const BYTES_MAX: usize = 256 << 20;
 const VALUES_MAX: usize = 8_000_000;
-/// The most JSON objects and arrays in a result.
+/// The maximum number of JSON objects and arrays in a result.
 const COLLECTIONS_MAX: usize = 1_000_000;
 const CHUNK_BYTES: u64 = 1 << 20;
-/// Lifts the limits, for a trusted result on a machine with enough memory.
+/// The environment variable that lifts the limits, for a trusted result on a machine with enough
+/// memory.
 const OVERRIDE: &str = "ACKMARK_UNLIMITED_RESULTS";
 
-/// The bytes of a result file, compressed or not.
+/// Reads the bytes of a result file, compressed or not, up to the size limit.
 pub(super) fn read_file(file: &Path) -> io::Result<Vec<u8>> {
     let file = File::open(file)?;
     check(usize::try_from(file.metadata()?.len()).unwrap_or(usize::MAX), BYTES_MAX, "bytes")?;
     read(file, |_| Ok(()))
 }
 
-/// JSON text from a decoder. A limit is reported as [`io::ErrorKind::FileTooLarge`].
+/// Reads JSON text from a decompressor, within the limits. An exceeded limit is reported as
+/// [`io::ErrorKind::FileTooLarge`].
 pub(in crate::analysis::results) fn read_json(source: impl Read) -> io::Result<Vec<u8>> {
     let mut counts = Counts::default();
     read(source, |chunk| counts.add(chunk))
 }
 
-/// As [`read_json`], for text in memory.
+/// Checks JSON text that is already in memory against the limits on values, as [`read_json`] does.
 pub(super) fn check_json(json: &[u8]) -> io::Result<()> {
     let mut counts = Counts::default();
     json.chunks(CHUNK_BYTES as usize).try_for_each(|chunk| counts.add(chunk))
@@ -47,7 +49,8 @@ fn read(
     }
 }
 
-/// Upper bounds: punctuation inside strings counts too, which lets the count be vectorised.
+/// Counts of the commas and opening brackets in JSON text. They are upper bounds, because
+/// punctuation inside strings is counted too, which lets the loop be vectorised.
 #[derive(Default)]
 struct Counts {
     commas: usize,

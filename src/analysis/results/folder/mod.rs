@@ -15,10 +15,11 @@ use crate::runtime::measure::histogram::{HistogramError, LatencyHistogram};
 use super::schema::{Cell, Latency, RunResult, SCHEMA_VERSION};
 use super::{migration, packed, percentiles};
 
-/// The file that holds everything. A packed folder has it compressed; see [`packed`].
+/// The name of the file that holds a whole result. A packed folder has it compressed; see
+/// [`packed`].
 pub const RESULT_FILE: &str = "result.json";
 
-/// The most results of one workload that can share a timestamp.
+/// The maximum number of results of one workload that can share a timestamp.
 const FOLDERS_PER_SECOND_MAX: u32 = 100;
 
 /// Why a result could not be written.
@@ -27,7 +28,7 @@ const FOLDERS_PER_SECOND_MAX: u32 = 100;
 pub struct WriteError {
     /// The operation that failed.
     pub operation: &'static str,
-    /// The file or folder that it failed on.
+    /// The file or folder on which the operation failed.
     pub path: PathBuf,
     /// The underlying I/O error.
     #[source]
@@ -52,7 +53,7 @@ pub enum LoadError {
         /// The folder.
         folder: PathBuf,
     },
-    /// A compressed file that is cut short or was changed.
+    /// A compressed file is truncated or corrupt.
     #[error("{}: damaged, cannot be decompressed", file.display())]
     Compressed {
         /// The file.
@@ -61,16 +62,16 @@ pub enum LoadError {
         #[source]
         source: io::Error,
     },
-    /// Not JSON, a needed key missing, or a value of the wrong kind.
+    /// The file is not JSON, lacks a required key, or has a value of the wrong type.
     #[error("{}: not a result", file.display())]
     Format {
         /// The file.
         file: PathBuf,
-        /// Names the field and the place.
+        /// The parser's error, which names the field and its position.
         #[source]
         source: serde_json::Error,
     },
-    /// Made by another version of the schema.
+    /// The file has a schema version that this release cannot read.
     #[error(
         "{}: schema_version = {found}: must be 1 to {SCHEMA_VERSION}; read it with the release \
          that wrote it",
@@ -87,17 +88,18 @@ pub enum LoadError {
     Histogram {
         /// The file.
         file: PathBuf,
-        /// The cell's position in the array.
+        /// The cell's index in `cells`.
         cell: usize,
-        /// The key's path in the cell.
+        /// The path of the histogram's key within the cell.
         field: &'static str,
-        /// What is wrong with it.
+        /// The decoding error.
         #[source]
         source: HistogramError,
     },
 }
 
-/// Makes sure, before anything is measured, that results of this name can be written below `out`.
+/// Checks, before anything is measured, that results of the workload `name` can be written below
+/// `out`, and creates their parent folder.
 ///
 /// # Errors
 /// [`WriteError`]
@@ -109,9 +111,9 @@ pub fn prepare(out: &Path, name: &str) -> Result<(), WriteError> {
     fs::remove_file(&trial).map_err(failed("remove", &trial))
 }
 
-/// Writes `result` into a new folder below `out`; returns the folder.
+/// Writes `result` into a new folder below `out`, and returns the folder.
 ///
-/// `folder_name` is the time part; a taken one gets `-2`, `-3` … appended.
+/// `folder_name` is the time part of the path. If it is taken, `-2`, `-3` and so on is appended.
 ///
 /// # Errors
 /// [`WriteError`]; then no folder of that name is left behind.
@@ -122,7 +124,7 @@ pub fn write(out: &Path, folder_name: &str, result: &RunResult) -> Result<PathBu
     fs::create_dir(&hidden).map_err(failed("create", &hidden))?;
     let outcome = fill(&hidden, result).and_then(|()| publish(&hidden, &parent, folder_name));
     if outcome.is_err() {
-        // The first error is the one to report; a half-written hidden folder harms nobody.
+        // The first error is the one to report, and a half-written hidden folder does no harm.
         let _ = fs::remove_dir_all(&hidden);
     }
     outcome
@@ -174,23 +176,27 @@ pub fn parse(file: &Path, bytes: Vec<u8>) -> Result<RunResult, LoadError> {
         check_histograms(&file, index, cell)?;
     }
     migration::complete_factors(&mut result);
-    // Earlier releases stored these in full, and their results must match those of today.
+    // Earlier releases stored these properties without masking secrets. Masking them here lets
+    // those results match newer ones.
     if let Some(Value::String(pairs)) = result.workload.cluster.get_mut("kafka_properties") {
         *pairs = crate::config::secrets::masked(pairs);
     }
     Ok(result)
 }
 
-/// Goes through text: `from_value` would compile a second deserializer for the whole schema.
+/// Deserialises a migrated result by way of its JSON text, because `from_value` would compile a
+/// second deserializer for the whole schema.
 fn parse_migrated(value: &Value) -> serde_json::Result<RunResult> {
     serde_json::from_slice(&serde_json::to_vec(value)?).map_err(|error| {
-        // The position is not one in the user's file.
+        // The error's position refers to the regenerated text and not to the user's file, so it is
+        // removed.
         let position = format!(" at line {} column {}", error.line(), error.column());
         serde::de::Error::custom(error.to_string().trim_end_matches(&position))
     })
 }
 
-/// The file that [`load`] reads: a folder's plain one, else its compressed one.
+/// Returns the file that [`load`] reads for `path`: the path itself or, for a folder, its plain
+/// result file or else its compressed one.
 pub(super) fn result_file(path: &Path) -> PathBuf {
     if !path.is_dir() {
         return path.to_owned();
@@ -223,11 +229,12 @@ fn fill(folder: &Path, result: &RunResult) -> Result<(), WriteError> {
     let json = serde_json::to_vec_pretty(result)
         .map_err(|error| failed("serialise", &file)(io::Error::other(error)))?;
     write_synced(&file, &json)?;
-    // Derived from the result, so not synced: `ackmark report --hgrm` writes them again.
+    // The `.hgrm` files are not synced, because `ackmark report --hgrm` can derive them again from
+    // the result.
     percentiles::write(folder, result).map(drop)
 }
 
-/// Writes a file that is not there yet.
+/// Creates `file`, which must not exist, writes `bytes` to it and syncs it.
 fn write_synced(file: &Path, bytes: &[u8]) -> Result<(), WriteError> {
     let mut handle = File::create_new(file).map_err(failed("create", file))?;
     handle.write_all(bytes).map_err(failed("write", file))?;
@@ -247,11 +254,11 @@ fn publish(hidden: &Path, parent: &Path, folder_name: &str) -> Result<PathBuf, W
     Ok(folder)
 }
 
-/// Makes a folder of this name in `parent`, or the name with a number if it is taken, so that nothing
-/// is ever overwritten.
+/// Creates the folder `folder_name` in `parent` and returns its path. If the name is taken, a
+/// number is appended, so that nothing is ever overwritten.
 ///
 /// # Errors
-/// [`WriteError`]: it cannot be made, or too many names are taken.
+/// [`WriteError`] if the folder cannot be created, or too many names are taken.
 pub fn claim(parent: &Path, folder_name: &str) -> Result<PathBuf, WriteError> {
     for attempt in 1..=FOLDERS_PER_SECOND_MAX {
         let name = match attempt {
@@ -269,7 +276,7 @@ pub fn claim(parent: &Path, folder_name: &str) -> Result<PathBuf, WriteError> {
     Err(failed("create", &taken)(io::Error::from(io::ErrorKind::AlreadyExists)))
 }
 
-/// Makes `folder` and its parents, unless it lies in a Kafka log directory.
+/// Creates `folder` and its parents, but fails if it lies in a Kafka log directory.
 pub(crate) fn create(folder: &Path) -> io::Result<()> {
     log_dirs::create_all_outside(folder)
 }

@@ -85,7 +85,8 @@ fn results_of_one_second_never_share_a_folder() {
     assert_eq!(entries, 16);
 }
 
-/// What a version wrote is kept under `fixtures/results/vN` and never rewritten.
+/// The results that each schema version wrote are kept under `fixtures/results/vN` and never
+/// rewritten.
 #[test]
 fn results_of_every_schema_version_load() {
     for version in 1..=SCHEMA_VERSION {

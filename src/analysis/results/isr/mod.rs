@@ -9,77 +9,81 @@ use crate::runtime::measure::isr::{IsrChange, IsrEvent, IsrEventKind, IsrInterva
 use super::measured::{Measured, latency};
 use super::schema::{self, Latency};
 
-/// Events kept per cell; the distributions hold all.
+/// The maximum number of ISR events that are stored per cell. The distributions include all events.
 pub const EVENTS_MAX: usize = 2_000;
 
 /// The ISR changes and high watermark stalls of all repeats, from the warm-up to the end of the
 /// load.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Isr {
-    /// Intervals with samples.
+    /// The distribution of each ISR-related time interval that has samples.
     pub intervals: Vec<Interval>,
-    /// Partitions whose ISR changed.
+    /// The counts of ISR changes for each partition whose ISR changed.
     pub partitions: Vec<Partition>,
-    /// Stalls of the high watermark by reason.
+    /// The stalls of the high watermark, by reason.
     pub stalls: Vec<Stalls>,
-    /// Latencies during and outside stalls; only in cells with faults.
+    /// The latencies during and outside stalls, present only in cells with faults.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub around_stalls: Vec<AroundStalls>,
-    /// The first 2000 events, by repeat and time.
+    /// The first 2000 ISR events, ordered by repeat and time.
     pub events: Vec<Event>,
-    /// The count of events omitted from `events`.
+    /// The number of events that were omitted from `events`.
     pub left_out_events: u64,
-    /// Events that brokers could not store. If there are any, the other counts are too low.
+    /// The number of events that the brokers could not store. If it is above zero, the other counts
+    /// are too low.
     pub lost_events: u64,
 }
 
-/// One interval's distribution.
+/// The distribution of one kind of time interval, such as the time from an ISR proposal to its
+/// commit.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Interval {
-    /// Its name.
+    /// The interval's name, such as `alter_commit`.
     pub name: String,
-    /// The symbol of the KIP-966 latency decomposition, where it has one.
+    /// The interval's symbol in the KIP-966 latency decomposition, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub symbol: Option<String>,
-    /// Describes where the interval begins and ends.
+    /// A description of where the interval begins and ends.
     pub meaning: String,
-    /// Its samples.
+    /// The distribution of the interval's length.
     pub latency: Latency,
 }
 
-/// Committed changes of one partition's ISR.
+/// The counts of changes to one partition's ISR.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Partition {
     /// The partition's index.
     pub partition: i32,
-    /// Expansions.
+    /// The number of committed ISR expansions.
     pub expands: u64,
-    /// Shrinks that its leader proposed. Those by the controller's fencing are not counted.
+    /// The number of committed shrinks that the partition's leader proposed. Shrinks caused by the
+    /// controller's fencing of a broker are not counted.
     pub shrinks: u64,
-    /// Proposals refused or overtaken.
+    /// The number of proposed changes that were rejected or superseded.
     pub dropped: u64,
-    /// How often a replica that had joined was removed again.
+    /// The number of times that a replica was removed from the ISR again after it had joined.
     pub flaps: u64,
 }
 
-/// All stalls of one reason.
+/// The totals of all high watermark stalls that had the same reason.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Stalls {
-    /// `under_min_isr`, `lagging_member`, `new_leader`.
+    /// The reason for the stalls: `under_min_isr`, `lagging_member` or `new_leader`.
     pub reason: String,
-    /// The count of stalls.
+    /// The number of stalls.
     pub count: u64,
-    /// Records they held up.
+    /// The number of records whose commit the stalls delayed.
     pub records: u64,
-    /// Sum over those records of the seconds each was invisible during the stall.
+    /// The time for which the stalls kept records invisible to consumers, in seconds summed over
+    /// all those records.
     pub held_record_s: f64,
 }
 
 /// One latency, split by whether a batch's wait overlapped a stall of any partition's high
-/// watermark. A new leader's stalls do not count.
+/// watermark. Stalls with the reason `new_leader` do not count.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct AroundStalls {
-    /// `acknowledged` or `committed`.
+    /// The latency that is split: `acknowledged` or `committed`.
     pub latency: String,
     /// The latency of batches that overlapped a stall.
     pub met: Latency,
@@ -87,12 +91,12 @@ pub struct AroundStalls {
     pub outside: Latency,
 }
 
-/// One event.
+/// An ISR event that a broker reported in one repeat.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Event {
     /// The repeat's index, from 0.
     pub repeat: usize,
-    /// What happened.
+    /// The event as the broker reported it.
     #[serde(flatten)]
     pub event: IsrEvent,
 }
@@ -171,7 +175,7 @@ pub(super) fn isr(repeats: &[Measured]) -> Option<Isr> {
     })
 }
 
-/// Faults that may disconnect a broker from the controller.
+/// The kinds of fault that may disconnect a broker from the controller.
 const PARTING: [&str; 9] = [
     "kill",
     "pause",
@@ -184,8 +188,8 @@ const PARTING: [&str; 9] = [
     "cut-heartbeats",
 ];
 
-/// For each fall below min ISR that the leader did not propose, and that fencing thus caused: the
-/// time since the latest active fault began.
+/// Returns, for each fall below min ISR that fencing caused, the nanoseconds since the latest
+/// active fault began. A fall counts as caused by fencing if the leader did not propose it.
 fn fenced(measured_from_ns: u64, faults: &[schema::Event], told: &[IsrEvent]) -> Vec<u64> {
     let instant = |at_us: u64| measured_from_ns + 1_000 * at_us;
     let lasts_at = |event: &&schema::Event, at_ns: u64| {
@@ -204,8 +208,8 @@ fn fenced(measured_from_ns: u64, faults: &[schema::Event], told: &[IsrEvent]) ->
     told.iter().filter_map(passed).collect()
 }
 
-/// Whether `event` is a shrink of `partition` that may have taken effect at `at_ns`. If the leader
-/// does not wait for the controller, that happens as early as its proposal.
+/// Returns whether `event` is a shrink of `partition` that may have taken effect at `at_ns`. If the
+/// leader does not wait for the controller, a shrink takes effect as early as its proposal.
 fn proposed(event: &IsrEvent, partition: i32, at_ns: u64) -> bool {
     match event.kind {
         IsrEventKind::Change { change: IsrChange::Shrink, submitted_ns, settled_ns, .. }

@@ -15,12 +15,13 @@ fn told(partition: i32, kind: IsrEventKind) -> IsrEvent {
     IsrEvent { topic, partition, broker: 1, leader_epoch: 1, lost_before: 0, kind }
 }
 
-/// Under min ISR from `at_us` of the measured part on.
+/// Builds the event of a partition that falls below min ISR at `at_us` of the measured interval.
 fn under(at_us: u64) -> IsrEvent {
     told(0, IsrEventKind::UnderMinIsr { since_ns: FROM_NS + 1_000 * at_us, until_ns: None })
 }
 
-/// A change that was proposed at the first instant and committed at the second.
+/// Builds the event of an ISR change that was proposed at `submitted_us` and committed at
+/// `settled_us`.
 fn change(partition: i32, change: IsrChange, (submitted_us, settled_us): (u64, u64)) -> IsrEvent {
     let instant = |at_us: u64| FROM_NS + 1_000 * at_us;
     let kind = IsrEventKind::Change {
@@ -39,7 +40,8 @@ fn change(partition: i32, change: IsrChange, (submitted_us, settled_us): (u64, u
     told(partition, kind)
 }
 
-/// In words, the faults, the brokers' events, and how long after its fault each fencing was heard of.
+/// A test case: its description, the faults, the brokers' events, and the expected nanoseconds from
+/// its fault until each fencing was noticed.
 type Case = (&'static str, Vec<schema::Event>, Vec<IsrEvent>, &'static [u64]);
 
 #[test]

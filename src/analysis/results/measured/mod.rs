@@ -1,7 +1,7 @@
-//! From the live histograms of one cell's repeats to a [`schema::Cell`].
+//! Builds a [`schema::Cell`] from the histograms that were recorded during the cell's repeats.
 //!
-//! Histograms are merged, percentiles never averaged (spec/measurement.md M18); what the samples
-//! cannot support is absent with its reason (M15, M20).
+//! Histograms are merged, and percentiles are never averaged (spec/measurement.md M18). A value
+//! that the samples cannot support is left out, and the reason is stored (M15, M20).
 
 mod power_loss;
 
@@ -30,78 +30,82 @@ use super::schema;
 use super::traffic::{Flow, traffic};
 use super::warnings::warnings;
 
-/// Largest difference at p50 between the stages' sums and the latency that still counts as
-/// agreement. The value is a convention.
+/// The largest relative difference at p50 between the sum of a record's stages and its latency that
+/// still counts as agreement.
 pub const RECONCILIATION_TOLERANCE: f64 = 0.05;
 
-/// The bands of [`schema::StageBand`]: a percentile and the quantiles whose records stand for it.
+/// The bands of [`schema::StageBand`]. Each has a percentile's name, and the lower and upper
+/// quantile of the records that represent it.
 const STAGE_BANDS: [(&str, f64, f64); 2] = [("p50", 0.45, 0.55), ("p99", 0.985, 0.995)];
 
 /// What one repeat of one cell measured.
 pub struct Measured {
-    /// Which repeat, from 0.
+    /// The repeat's index, from 0.
     pub repeat: usize,
-    /// `None` if it ran to its end, else why not.
+    /// The reason why the repeat ended early; `None` if it ran to completion.
     pub cut_short: Option<String>,
-    /// When the measured part began, on the driver's monotonic clock.
+    /// The start of the measured interval, in nanoseconds on the load generator's monotonic clock.
     pub measured_from_ns: Option<u64>,
-    /// The actual length of the measured part, in seconds.
+    /// The actual length of the measured interval, in seconds.
     pub measured_s: f64,
-    /// Records acknowledged per second within it.
+    /// The records acknowledged per second in the measured interval.
     pub achieved_per_s: f64,
-    /// What became of the measured records.
+    /// The counts of the measured records that were sent, acknowledged, failed and so on.
     pub counts: schema::Counts,
-    /// Failed attempts by name.
+    /// The counts of failures, by the error's name.
     pub errors: BTreeMap<String, schema::ErrorCount>,
-    /// Intended → acknowledged.
+    /// The latency from the intended send time to the acknowledgement.
     pub acknowledged: LatencyHistogram,
-    /// Intended → committed.
+    /// The latency from the intended send time to the commit.
     pub committed: LatencyHistogram,
     /// Whether a consumer's receipt stands in for the commit, because the system reports no commit
     /// times.
     pub is_commit_a_consumers: bool,
-    /// Intended → consumed.
+    /// The latency from the intended send time until a consumer read the record.
     pub consumed: LatencyHistogram,
-    /// Sent → acknowledged.
+    /// The latency from the actual send time to the acknowledgement.
     pub acknowledged_service: LatencyHistogram,
-    /// Intended → sent.
+    /// The delay from the intended to the actual send time.
     pub schedule_lag: LatencyHistogram,
-    /// Intended → failed.
+    /// The time from the intended send time until a record failed.
     pub failed: LatencyHistogram,
     /// The stages of the acknowledgement latency.
     pub stages: StageHistograms,
-    /// When the driver received its last response or gave up, on its monotonic clock.
+    /// The time at which the load generator received its last response or gave up, in nanoseconds
+    /// on its monotonic clock.
     pub ended_ns: Option<u64>,
-    /// When each batch was due and when it completed. Recorded if faults were planned.
+    /// The times at which each batch was due and completed. They are recorded only if faults were
+    /// planned.
     pub spans: Spans,
-    /// The ISR events that the brokers reported until then, ordered by their ends.
+    /// The ISR events that the brokers reported up to `ended_ns`, ordered by their end times.
     pub isr_events: Vec<IsrEvent>,
-    /// Throughput and latency for each second.
+    /// The throughput and latency of each second.
     pub intervals: Vec<schema::Interval>,
-    /// What happened to the cluster meanwhile.
+    /// The faults and other events that happened to the cluster during the repeat.
     pub events: Vec<schema::Event>,
-    /// What followed each loss of the leader.
+    /// The failover that followed each loss of a leader.
     pub failovers: Vec<schema::Failover>,
-    /// What the checker found.
+    /// The checker's findings about lost, duplicated and reordered records.
     pub check: Option<schema::Check>,
-    /// What the consumer group went through, in a cell that has one.
+    /// The observations of the consumer group, in a cell that has one.
     pub group: Option<Watched>,
-    /// Bytes between the cluster's processes; empty if they were not counted.
+    /// The traffic between the cluster's processes; empty if it was not counted.
     pub traffic: Vec<Flow>,
     /// The network paths to brokers on other hosts.
     pub links: Vec<Link>,
-    /// The cluster's processes.
+    /// The resource usage of the cluster's processes.
     pub nodes: Vec<schema::Node>,
     /// The device's counters over the repeat.
     pub device: Value,
     /// The reason, if any, to doubt that syncs reach stable storage.
     pub power_loss_doubt: Option<String>,
-    /// Interference seen meanwhile.
+    /// The interference that was seen during the repeat, such as CPU steal.
     pub contamination: Value,
 }
 
-/// Merges the repeats of one planned cell. `floor` is the bound for its acknowledgement, without a
-/// ratio. A cell with no repeat at all is partial and has no samples.
+/// Merges the repeats of one planned cell. `floor` is the lower bound of its acknowledgement
+/// latency, whose ratio this function fills in. A cell without repeats is partial and has no
+/// samples.
 pub fn cell(
     workload: &Workload,
     planned: &Planned,
@@ -169,7 +173,7 @@ pub fn cell(
     cell
 }
 
-/// Fills in each cell's ratio to its twin under `page-cache`.
+/// Sets each cell's ratio of its acknowledgement p50 to that of the matching `page-cache` cell.
 pub fn compare_to_page_cache(cells: &mut [schema::Cell]) {
     let p50 = |cell: &schema::Cell| cell.latency.acknowledged.percentiles_ns.get("p50").copied();
     let twin = |factors: &schema::Factors| schema::Factors {
@@ -245,7 +249,8 @@ fn stages(repeats: &[Measured], acks: Acks, links: &[Link]) -> Vec<schema::Stage
         .collect()
 }
 
-/// The stages of the records around p50 and p99, if the sample supports those percentiles.
+/// Returns the mean time per stage of the records around p50 and p99, if the sample supports those
+/// percentiles.
 fn stage_bands(repeats: &[Measured]) -> Vec<schema::StageBand> {
     let mut all = Composition::new();
     for repeat in repeats {
@@ -309,7 +314,7 @@ fn rate(workload: &Workload, planned: &Planned, repeats: &[Measured]) -> schema:
     }
 }
 
-/// Every interval that was seen at least once.
+/// Returns the distribution of each failover interval that was seen at least once.
 fn failover(repeats: &[Measured]) -> Vec<schema::FailoverInterval> {
     let losses = || repeats.iter().flat_map(|repeat| &repeat.failovers);
     let interval = |interval: FailoverInterval| {

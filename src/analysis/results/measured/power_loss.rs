@@ -1,9 +1,10 @@
-//! Whether synced cells are shown to survive power loss.
+//! Withdraws the guarantee of surviving power loss from cells whose syncs may not reach stable
+//! storage.
 
 use crate::analysis::results::schema;
 
-/// Withdraws the guarantee of each synced cell that is in doubt, for its own reason or that of the
-/// whole `run`. Returns a warning if there is such a cell.
+/// Replaces the guarantee of each cell that syncs but is in doubt, either for its own reason or for
+/// the reason `run` that applies to the whole run. Returns a warning if there is such a cell.
 pub fn power_loss_doubts(cells: &mut [schema::Cell], run: Option<&str>) -> Option<String> {
     let mut withdrawn = Vec::new();
     for cell in cells.iter_mut().filter(|cell| is_synced(&cell.factors.durability)) {

@@ -51,7 +51,8 @@ fn a_doubt_withdraws_the_promise_of_synced_cells_and_of_no_others() {
     assert!(power_loss_doubts(&mut cells, Some("no device")).is_some(), "the run's own doubt");
 }
 
-/// Batches of 100 us: 20 to the leader, 30 there, 50 back.
+/// Builds a repeat whose batches spend 20 us on the way to the leader, 30 us in it and 50 us on the
+/// way back.
 pub(in crate::analysis::results) fn repeat(
     repeat: usize,
     batches: u64,

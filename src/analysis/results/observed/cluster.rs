@@ -1,4 +1,5 @@
-//! Observations of the cluster: what it is, how it is configured, how records were replicated.
+//! The rules that observe the cluster: which system it is, how it is configured, and how records
+//! were replicated.
 
 use std::collections::BTreeSet;
 
@@ -8,17 +9,19 @@ use crate::analysis::results::storage::Counter;
 use crate::kafka::types::cpu_list;
 use crate::kafka::types::{Purpose, Replication, SystemKind};
 
-/// A cell is marked if this share of replicated bytes bypasses the store. Derived: it can move a
-/// p99.
+/// The fraction of the replicated bytes that may bypass the object store before the cell is marked.
+/// From 1 %, the bypassing bytes can move a p99.
 const FALLBACK_MARKED: f64 = 0.01;
-/// Derived: from this share on, the median is that of direct replication.
+/// The fraction of the replicated bytes that bypass a failing object store from which the cell is
+/// invalid. From one half, the median is that of direct replication.
 const FALLBACK_INVALID: f64 = 0.5;
 
 const NOT_OURS: &str = "does not apply: the brokers are not ackmark's";
 
 pub(super) fn system(context: &Context<'_>) -> Observation {
     let system = context.evidence.system;
-    // A workload that names no system has the default, which says nothing about a cluster elsewhere.
+    // A workload that names no system has the default, ackmark. That is no request about an
+    // external cluster, so Kafka is always accepted.
     let holds = system == SystemKind::Kafka || context.workload.matrix.systems.contains(&system);
     let asked = if holds { system } else { SystemKind::Kafka }.name();
     let detail = match system {
@@ -78,7 +81,7 @@ pub(super) fn durability(context: &Context<'_>) -> Observation {
     context.compared(mode, "by the topic's flush.messages and flush.ms")
 }
 
-/// The sum of `counter` over all brokers and repeats.
+/// Returns the sum of `counter` over all brokers and repeats.
 fn count(context: &Context<'_>, counter: Counter) -> Option<u64> {
     context.cell.storage.as_ref()?.count(counter)
 }

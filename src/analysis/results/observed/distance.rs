@@ -1,4 +1,5 @@
-//! Observations of emulated round trips: how long frames were really held.
+//! The rule that observes emulated round-trip times, from how long the processes really delayed
+//! their frames.
 
 use std::time::Duration;
 
@@ -6,9 +7,11 @@ use super::{Context, Observation, Verdict};
 use crate::config::units::duration_from_str;
 use crate::runtime::measure::delay::{Holds, Setting};
 
-/// An achieved round trip may be off by the larger of this and a tenth.
+/// The minimum tolerance for an emulated round trip. The achieved time may differ from the
+/// requested one by this or by 10 %, whichever is larger.
 const TOLERANCE_MIN: Duration = Duration::from_micros(50);
-/// A process with this many frames is judged by itself. If none has, all are pooled.
+/// The minimum number of delayed frames for a process to be judged by itself. If no process has
+/// that many, all are pooled.
 const OWN_FRAMES_MIN: u64 = 100;
 const POOLED_FRAMES_MIN: u64 = 10;
 

@@ -1,4 +1,4 @@
-//! The raw facts of one repeat that observations are made from.
+//! The raw facts about one repeat, from which the observations are derived.
 
 use std::collections::BTreeMap;
 
@@ -8,31 +8,31 @@ use crate::runtime::measure::evidence::LoadEvidence;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Evidence {
-    /// Any cluster that is not this program's counts as Kafka.
+    /// The system that ran. Any cluster that is not ackmark's counts as Kafka.
     pub(crate) system: SystemKind,
     pub(crate) load: LoadEvidence,
-    /// CPUs that the driver's process kept busy.
+    /// The mean number of CPUs that the load generator's process kept busy.
     pub(crate) driver_cpus: Option<f64>,
-    /// Each broker's status after the load; empty if one gave none.
+    /// Each broker's status after the load. The list is empty if any broker did not report one.
     pub(crate) brokers: Vec<BTreeMap<String, String>>,
-    /// `None` where `brokers` is empty.
+    /// The brokers' use of the object store; `None` if `brokers` is empty.
     pub(crate) store: Option<StoreEvidence>,
     /// The topic after the load, or why it could not be described.
     pub(crate) topic: Result<TopicEvidence, String>,
     /// The topic's effective settings, or why they could not be read.
     pub(crate) topic_configs: Result<BTreeMap<String, String>, String>,
-    /// `None` unless the nodes were started by this run.
+    /// The processes' CPU affinities; `None` unless this run started the nodes.
     pub(crate) placement: Option<PlacementEvidence>,
-    /// How long each process held frames; `None` where the network is real.
+    /// How long each process delayed frames to emulate round trips; `None` if the network is real.
     pub(crate) holds: Option<Vec<(String, Holds)>>,
 }
 
-/// The round trips between zones that an acknowledgement waits for.
+/// The number of round trips between zones that an acknowledgement waits for.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Crossings {
-    /// Under `acks=1`.
+    /// The number of round trips under `acks=1`.
     pub(crate) leader: u32,
-    /// Under `acks=all`.
+    /// The number of round trips under `acks=all`.
     pub(crate) all: u32,
 }
 
@@ -41,16 +41,17 @@ pub(crate) struct Crossings {
 pub(crate) struct StoreEvidence {
     pub(crate) failures: u64,
     pub(crate) last_error: Option<String>,
-    /// Bytes of record batches that followers fetched from their leaders.
+    /// The bytes of record batches that followers fetched from their leaders instead of from the
+    /// store.
     pub(crate) fallback_bytes: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TopicEvidence {
     pub(crate) partitions: usize,
-    /// Fewest replicas of a partition.
+    /// The smallest number of replicas of any partition.
     pub(crate) replicas: usize,
-    /// Smallest ISR of a partition.
+    /// The smallest ISR size of any partition.
     pub(crate) in_sync: usize,
     /// The zone crossings of the median partition, after the load.
     pub(crate) crossings: Crossings,
@@ -61,9 +62,9 @@ pub(crate) struct TopicEvidence {
 pub(crate) struct PlacementEvidence {
     /// The CPUs of each process. All controllers share one entry.
     pub(crate) cpus: BTreeMap<String, Vec<usize>>,
-    /// Whether two of them may run on one physical core.
+    /// Whether any two of the processes may run on the same physical core.
     pub(crate) shares_cores: bool,
-    /// Physical cores that all of them may run on.
+    /// The number of physical cores that the processes may run on, taken together.
     pub(crate) cores: usize,
     pub(crate) cores_needed: usize,
 }

@@ -1,16 +1,18 @@
-//! Observations of the load: what was sent, what arrived, and what limited it.
+//! The rules that observe the load: what was sent, what arrived, and what limited the rate.
 
 use super::{Context, Observation, Verdict};
 use crate::analysis::results::warnings::ACHIEVED_SHARE_MIN;
 
-/// From this share of a CPU on, a driver thread has no headroom. The value is a convention.
+/// The fraction of a CPU from which a load generator thread counts as saturated.
 const DRIVER_CPUS_MAX: f64 = 0.9;
-/// A thread with less work is runnable that long only because it is woken often. The value is a convention.
+/// The fraction of a CPU that an always-runnable thread must use to count as starved of CPU time. A
+/// thread that uses less is runnable for so long only because it is woken often.
 const STARVED_CPUS_MIN: f64 = 0.3;
-/// A median schedule lag below this is timer and wake-up latency.
+/// The median schedule lag, in nanoseconds, up to which the lag is attributed to timer and wake-up
+/// latency.
 const LAG_NOTED_NS: u64 = 1_000_000;
-/// Share of the acknowledged rate that high watermarks must keep up with. The value is a
-/// convention.
+/// The fraction of the acknowledged rate at which the high watermarks must advance for the
+/// followers to count as keeping up.
 const COMMITTED_SHARE_MIN: f64 = 0.95;
 
 const NO_CONSUMER: &str = "the cell has no measuring consumer";
@@ -62,7 +64,8 @@ pub(super) fn acks(context: &Context<'_>) -> Observation {
     }
 }
 
-/// Invalid, unless an injected fault may be the cause.
+/// Returns the observation that no record was delivered. The verdict is `Invalid`, or only
+/// `Differs` if an injected fault may be the cause.
 fn nothing_delivered(context: &Context<'_>, observed: &str, detail: String) -> Observation {
     let verdict = if context.has_faults() { Verdict::Differs } else { Verdict::Invalid };
     context.found(verdict, observed, detail)
@@ -141,8 +144,8 @@ pub(super) fn linger(context: &Context<'_>) -> Observation {
     context.judged(true, format!("{records:.1} records per batch"), "counted by the driver")
 }
 
-/// Whether `records` fall short of `share` of `expected`, by more than batches cut by the ends of
-/// the measured part explain.
+/// Returns whether `records` is below the fraction `share` of `expected`, by more than the batches
+/// that linger across the ends of the measured interval can explain.
 fn falls_short(context: &Context<'_>, records: f64, expected: f64, share: f64) -> bool {
     let linger_s = context.workload.load.linger.as_secs_f64();
     let lingering = (linger_s / context.measured.measured_s).min(0.5);
@@ -226,7 +229,8 @@ pub(super) fn followers(context: &Context<'_>) -> Observation {
     let Some(committed_per_s) = consumer.committed_per_s.filter(|_| is_current) else {
         return context.unobserved("no consumer followed the high watermark");
     };
-    // A share of a load follows only the partitions that it reads.
+    // Under `--share`, a load generator sees the high watermarks of only the partitions that it
+    // reads.
     let acknowledged_records = measured.counts.acknowledged_records.max(1) as f64;
     let read_fraction = 1.0 - consumer.records_for_other_readers as f64 / acknowledged_records;
     if read_fraction <= 0.0 {
@@ -262,14 +266,15 @@ pub(super) fn driver(context: &Context<'_>) -> Observation {
         }
     };
     let observed = format!("a median schedule lag of {:.2} ms{busy}{layout}", lag_ns as f64 / 1e6);
-    // Behind a full window or a lost leader, the lag is the cluster's.
+    // If the in-flight window was full or a leader was lost, the cluster caused the lag.
     let was_free = producer.requests > 0
         && producer.window_full == 0
         && producer.disconnects == 0
         && measured.errors.is_empty()
         && !context.has_faults();
     let service_ns = measured.acknowledged_service.value_at_quantile(0.5).unwrap_or(0);
-    // Beside nodes that the run has started, the CPUs that all share are the limit instead.
+    // If the run started the nodes itself, a shortage of CPUs is the whole machine's limit and not
+    // the load generator's.
     let is_starved = context.evidence.placement.is_none()
         && threads.runnable >= Some(DRIVER_CPUS_MAX)
         && cpus >= Some(STARVED_CPUS_MIN);

@@ -1,4 +1,5 @@
-//! What a cell was observed to run with, beside what the workload asked for.
+//! Checks that each cell really ran with the settings that its workload asked for, and records what
+//! was observed.
 //!
 //! `table` has one rule per factor. A rule turns the `evidence` of one repeat into a finding; the
 //! worst finding over the repeats becomes the cell's [`Observation`]. The rules are in `cluster`,
@@ -28,9 +29,9 @@ use crate::kafka::types::cold::ColdSort;
 
 pub(crate) const NOTHING_DELIVERED: &str = "invalid: no record was delivered";
 
-/// Factors that a brief stall can disturb in a short repeat, each with the share of repeats that
-/// must differ before the cell is marked. Up to half of the repeats miss their rate by chance,
-/// whereas under overload nearly all do.
+/// The factors that a brief stall can disturb in a short repeat, each with the fraction of the
+/// repeats that must differ before the cell is marked. Up to half of the repeats miss their rate by
+/// chance, whereas under overload nearly all do.
 const TRANSIENT: [(&str, f64); 5] =
     [("rate", 0.75), ("zone_rtt", 0.5), ("followers", 0.75), ("mode", 0.3), ("driver", 0.3)];
 const SLICE_MAX: Duration = Duration::from_secs(1);
@@ -39,17 +40,18 @@ const SLICE_MAX: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Observation {
-    /// Its key in a workload, or `consumer`, `driver`, `followers` or `quota`.
+    /// The factor's key in a workload, or one of the conditions `consumer`, `driver` (the load
+    /// generator), `followers` and `quota`.
     pub factor: String,
-    /// What the workload asked for.
+    /// The value that the workload asked for.
     pub asked: String,
-    /// What was observed; absent if nothing was.
+    /// The value that was observed; absent if it could not be observed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed: Option<String>,
-    /// The same as a number, where it is a measured duration.
+    /// The observed value in nanoseconds, if it is a measured duration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_ns: Option<u64>,
-    /// How the two compare, in the worst repeat.
+    /// How the observed value compares with the requested one, in the worst repeat.
     pub verdict: Verdict,
     /// The source of the observation, the cause of a difference, or why nothing was observed.
     pub detail: String,
@@ -62,20 +64,22 @@ pub struct Observation {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Verdict {
-    /// As asked.
+    /// The cell ran as requested.
     Confirmed,
-    /// It cannot be observed here, or does not apply.
+    /// The factor cannot be observed in this setup, or does not apply.
     Unobserved,
-    /// The workload varies it, but nothing happened that it governs. The row is marked.
+    /// The workload varies the factor, but nothing happened on which it has an effect. Reports mark
+    /// the cell.
     NotExercised,
-    /// Something else ran. The row is marked.
+    /// The cell ran with another value than was requested. Reports mark the cell.
     Differs,
-    /// The figures are of something else altogether. The cell is partial and the exit status is 3.
+    /// The cell measured something else altogether. It is partial, and the exit status is 3.
     Invalid,
 }
 
 impl Observation {
-    /// Records a choice of ackmark's own, which needs no measurement.
+    /// Returns a confirmed observation of a value that ackmark chose itself, and so need not
+    /// measure.
     pub(crate) fn confirmed(factor: &str, value: &str, detail: &str) -> Observation {
         Observation {
             factor: factor.to_owned(),
@@ -87,7 +91,7 @@ impl Observation {
         }
     }
 
-    /// Whether reports mark the cell for it.
+    /// Returns whether reports mark the cell because of this observation.
     pub fn is_marked(&self) -> bool {
         self.verdict >= Verdict::NotExercised
     }
@@ -104,29 +108,31 @@ impl Observation {
 }
 
 impl Cell {
-    /// The observation of `factor`; absent in results of older releases.
+    /// Returns the observation of `factor`. Results of older releases have none.
     pub fn observation(&self, factor: &str) -> Option<&Observation> {
         self.observed.iter().find(|observation| observation.factor == factor)
     }
 
-    /// Whether `factor` was observed to be other than asked for.
+    /// Returns whether `factor` was observed to differ from what was requested.
     pub(crate) fn differs_in(&self, factor: &str) -> bool {
         self.observation(factor).is_some_and(|it| it.verdict >= Verdict::Differs)
     }
 
-    /// The bytes of the values over those of their batches; `None` if nothing was sent.
+    /// Returns the bytes of the sent record values divided by the bytes of their batches, or `None`
+    /// if nothing was sent.
     pub(crate) fn value_bytes_per_batch_byte(&self) -> Option<f64> {
         let counts = &self.counts;
         let value_bytes = counts.sent_records as f64 * self.factors.record_bytes as f64;
         (counts.sent_batch_bytes > 0).then(|| value_bytes / counts.sent_batch_bytes as f64)
     }
 
-    /// As [`Cell::value_bytes_per_batch_byte`], but 1 if the producers did not compress.
+    /// Returns [`Cell::value_bytes_per_batch_byte`] if the producers compressed, and otherwise 1.
     pub(crate) fn compression_ratio(&self) -> f64 {
         self.observation("compression").and(self.value_bytes_per_batch_byte()).unwrap_or(1.0)
     }
 
-    /// The settings that the cluster reported otherwise than asked, with their actual values.
+    /// Returns the settings for which the cluster reported another value than was requested, each
+    /// with its actual value.
     pub(crate) fn other_settings(&self) -> Vec<(&str, &str)> {
         let other = self
             .observed
@@ -135,13 +141,13 @@ impl Cell {
         other.filter_map(|it| Some((it.factor.as_str(), it.observed.as_deref()?))).collect()
     }
 
-    /// The factors that reports mark the cell for.
+    /// Returns the factors because of which reports mark the cell.
     pub(crate) fn marks(&self) -> Vec<&str> {
         self.observed.iter().filter(|it| it.is_marked()).map(|it| it.factor.as_str()).collect()
     }
 
-    /// Whether all connections asked for carried load. Older releases, which observed nothing, opened
-    /// at most one per partition.
+    /// Returns whether all requested connections were used. Older releases recorded no observation
+    /// of this, and opened at most one connection per partition.
     pub(crate) fn used_all_connections(&self, result: &RunResult) -> bool {
         if self.observation("connections").is_some() {
             return !self.differs_in("connections");
@@ -152,7 +158,7 @@ impl Cell {
     }
 }
 
-/// What a rule sees: one factor in one repeat.
+/// The input of a rule: one factor, and what is known about one repeat.
 #[derive(Clone, Copy)]
 struct Context<'a> {
     key: &'static str,
@@ -173,7 +179,8 @@ impl Context<'_> {
         Observation { observed: Some(observed.to_string()), verdict, ..self.unobserved(detail) }
     }
 
-    /// Confirmed if `observed` is what was asked for.
+    /// Returns an observation that is confirmed if `observed` equals the requested value, and
+    /// differs otherwise.
     fn compared(&self, observed: impl ToString, detail: impl ToString) -> Observation {
         self.judged(observed.to_string() == self.asked, observed, detail)
     }
@@ -198,8 +205,8 @@ impl Context<'_> {
     }
 }
 
-/// Adds the observations to `cell`, and draws the consequences: warnings, the system's name, the
-/// guarantee and the status. `evidence` has one entry for each of `repeats`.
+/// Adds the observations to `cell`, and updates its warnings, system name, guarantee and status
+/// accordingly. `evidence` has one entry for each of `repeats`.
 pub(crate) fn apply(
     workload: &Workload,
     cell: &mut Cell,
@@ -207,7 +214,8 @@ pub(crate) fn apply(
     evidence: &[Evidence],
 ) {
     if let Some(first) = evidence.first() {
-        // Histories and comparisons find a cell by its factors.
+        // The observed system replaces the planned one, because histories and comparisons match a
+        // cell by its factors.
         first.system.name().clone_into(&mut cell.factors.system);
     }
     cell.observed = observations(workload, cell, repeats, evidence);
@@ -236,12 +244,14 @@ pub(crate) fn apply(
     }
 }
 
-/// Whether achieving this share of the offered rate counts as keeping up.
+/// Returns whether achieving the fraction `achieved_share` of the offered rate counts as keeping
+/// up.
 pub(crate) fn keeps_up(achieved_share: f64) -> bool {
     achieved_share >= ACHIEVED_SHARE_MIN
 }
 
-/// Whether its repeats are so short that one stall of the host marks a repeat as a whole.
+/// Returns whether the workload has many repeats that are each so short that one stall of the host
+/// spoils a whole repeat.
 fn is_sliced(workload: &Workload) -> bool {
     workload.load.duration <= SLICE_MAX && workload.load.repeats >= ROUNDS_MIN
 }

@@ -1,4 +1,4 @@
-//! For every factor, how it is observed or why it is not.
+//! The table of rules, which says for every factor how it is observed or why it is not.
 
 use super::{Context, Observation, Verdict, cluster, distance, load};
 use crate::analysis::results::client_marks::{RECORD_WINDOW, REUSED_BODIES};
@@ -14,11 +14,11 @@ pub(super) enum Source {
     Brokers,
     /// The cluster reports this setting of the cell's topic.
     Topic(&'static str),
-    /// Derived from what was counted.
+    /// This function derives the observation from the repeat's measurements.
     Measured(fn(&Context<'_>) -> Observation),
-    /// Not observed, for this reason.
+    /// The factor is not observed, for this reason.
     Reason(&'static str),
-    /// It stands for other settings, which are listed.
+    /// The factor is a preset, whose observation lists the settings that it stands for.
     Preset,
 }
 
@@ -29,7 +29,7 @@ pub(super) enum Needs {
     Followers,
     Store,
     IsrChange,
-    /// A fault or an ISR change, which the controller has to commit.
+    /// The factor needs a fault or an ISR change, which the controller has to commit.
     Disturbance,
 }
 
@@ -69,7 +69,7 @@ pub(super) const RULES: &[Rule] = &[
         Source::Reason("checked before the load, which starts only once they were all created"),
         Needs::Nothing,
     ),
-    // With a healthy ISR, varying the gate tests that it costs nothing.
+    // The min-ISR gate needs no ISR change: varying it with a full ISR tests that it costs nothing.
     Rule("hwm_gate", Source::Topic("ackmark.hwm.gate"), Needs::Nothing),
     Rule("isr_wait", Source::Topic("ackmark.isr.wait"), Needs::IsrChange),
     Rule("isr_expand", Source::Topic("ackmark.isr.expand"), Needs::IsrChange),
@@ -108,13 +108,15 @@ pub(super) fn rule(key: &str) -> Option<Rule> {
     RULES.iter().copied().find(|rule| rule.0 == key)
 }
 
-/// Whether the cluster's configuration decides `key`, and not how the run went.
+/// Returns whether `key` is decided by the cluster's configuration, rather than by how the run
+/// went.
 pub(super) fn is_setting(key: &str) -> bool {
     ["durability", "log_layout"].contains(&key)
         || rule(key).is_some_and(|rule| matches!(rule.1, Source::Brokers | Source::Topic(_)))
 }
 
-/// Every factor that the cell has, then the settings and conditions that its figures rest on.
+/// Returns the key and the requested value of everything that is observed for a cell: its factors,
+/// and then the settings and conditions on which its measurements depend.
 pub(super) fn asked(workload: &Workload, factors: &Factors) -> Vec<(&'static str, String)> {
     let rate = factors.rate_per_s.map_or("unpaced".to_owned(), |rate| format!("{rate}/s"));
     let of_factors = keys::factors().map(|factor| match factor.key {
@@ -154,7 +156,7 @@ pub(super) fn asked(workload: &Workload, factors: &Factors) -> Vec<(&'static str
         .collect()
 }
 
-/// The cell's `fetch_depth`, if its leaders are to stream.
+/// Returns the cell's `fetch_depth`, if its leaders are configured to stream to their followers.
 fn fetch_depth(workload: &Workload, factors: &Factors) -> Option<usize> {
     let preset = Preset::ALL.into_iter().find(|(name, _)| Some(*name) == factors.preset());
     let mode = workload.matrix.durabilities.iter().find(|it| it.name() == factors.durability)?;
@@ -164,8 +166,8 @@ fn fetch_depth(workload: &Workload, factors: &Factors) -> Option<usize> {
     (streams && depth > 1).then_some(depth)
 }
 
-/// The workload's `linger_scope`, if the cell's requests depend on it: batches linger, or a request
-/// can reach the limit of either scope, which is 32 batches or 1 MiB.
+/// Returns the workload's `linger_scope` if it affects the cell's requests. It does if batches
+/// linger, or if a request can reach the limit of either scope, which is 32 batches or 1 MiB.
 fn linger_scope(workload: &Workload, factors: &Factors) -> Option<&'static str> {
     let (load, partitions) = (&workload.load, factors.partitions as usize);
     let lingers = factors.load_mode == "open" && !load.linger.is_zero();
@@ -176,7 +178,7 @@ fn linger_scope(workload: &Workload, factors: &Factors) -> Option<&'static str> 
     name.filter(|_| matters).map(|(name, _)| *name)
 }
 
-/// What the cell's preset set, as `key=value`.
+/// Lists the settings that the cell's preset changed, as `key=value`.
 fn preset_settings(context: &Context<'_>) -> Option<String> {
     let Context { workload, cell, asked, .. } = *context;
     let (_, preset) = Preset::ALL.into_iter().find(|(name, _)| *name == asked)?;

@@ -14,12 +14,14 @@ use crate::runtime::measure::evidence::{
     ConsumerEvidence, LoadEvidence, ProducerEvidence, Reuse, ThreadEvidence,
 };
 
-/// The first cell of a workload whose one repeat ran as asked, but for `change`.
+/// Builds the first cell of a workload with one repeat, which ran as requested except for what
+/// `change` does.
 fn observed(tables: &str, change: impl FnOnce(&mut Measured, &mut Evidence)) -> Cell {
     observed_in(1, tables, change)
 }
 
-/// As [`observed`], with `change` in the first of `count` repeats.
+/// Builds a cell as [`observed`] does, but with `count` repeats, of which `change` alters the
+/// first.
 fn observed_in(
     count: usize,
     tables: &str,

@@ -1,4 +1,5 @@
-//! Divides the time for which clients were held up among its causes, by the leaders' events.
+//! Breaks down the time for which an outage delayed the clients by cause, using the ISR events that
+//! the leaders reported.
 
 use std::ops::Range;
 
@@ -24,14 +25,16 @@ impl Proposal {
         Some(Proposal {
             is_shrink: change == IsrChange::Shrink,
             submitted_ns,
-            // Unknown if metadata settled it and the next proposal came before its response.
+            // The send time is unknown if a metadata update settled the proposal and the next
+            // proposal came before its response.
             sent_ns: sent_ns.unwrap_or(submitted_ns),
             settled_ns: settled_ns.unwrap_or(u64::MAX),
         })
     }
 }
 
-/// The parts of `held`, for a fault that ended at `return_ns`. `None` if no partition stalled in it.
+/// Breaks down the period `held` by cause, for a fault that ended at `return_ns`. Returns `None` if
+/// no partition stalled during that period.
 pub(super) fn of(
     held: &Range<u64>,
     return_ns: u64,
@@ -57,7 +60,8 @@ pub(super) fn of(
 
     let mut causes = Causes { backlog_ns: held.end - resumed_ns, ..Causes::default() };
     let mut now_ns = held.start;
-    // Moves on to an instant, unless it has passed, and returns how long that took.
+    // Advances `now_ns` to an instant, unless that has already passed, and returns the time that
+    // elapsed.
     let mut until = |instant_ns: u64| {
         let passed_ns = instant_ns.min(resumed_ns).saturating_sub(now_ns);
         now_ns += passed_ns;

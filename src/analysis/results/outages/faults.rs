@@ -5,13 +5,13 @@ use std::ops::Range;
 use crate::analysis::results::schema::Event;
 use crate::config::workload::{Fault, FaultKind, Role, Target};
 
-/// Faults that overlapped. Times are nanoseconds of the measured part.
+/// A group of overlapping faults. Its times are nanoseconds since the measured interval began.
 pub(super) struct Injected {
     pub(super) event: String,
     pub(super) first_ns: Range<u64>,
-    /// When the last of them ended.
+    /// The time at which the last of the faults ended.
     pub(super) over_ns: u64,
-    /// When the next fault began, if one did.
+    /// The time at which the next fault after this group began, if one did.
     pub(super) next_ns: Option<u64>,
 }
 
@@ -36,7 +36,8 @@ pub(super) fn injected(planned: &[Fault], events: &[Event], length_ns: u64) -> V
     found
 }
 
-/// An event begins with its node, as `broker-2 (follower)`, or as `broker-2` if that was the target.
+/// Finds the planned fault that caused `event`. An event's text begins with its node, as in
+/// `broker-2 (follower)`, or with `broker-2` alone if the fault named that broker.
 fn plan_of<'a>(event: &Event, planned: &'a [Fault]) -> Option<&'a Fault> {
     let of_kind = || planned.iter().filter(|fault| fault.kind.name() == event.kind);
     let by_role = of_kind().find(|it| event.what.contains(&format!("({})", it.target)));
@@ -44,8 +45,8 @@ fn plan_of<'a>(event: &Event, planned: &'a [Fault]) -> Option<&'a Fault> {
     by_role.or(by_id).or(of_kind().next())
 }
 
-/// Names an outage. `None` if a fault is no loss of a node or link, or targets a leader or
-/// coordinator.
+/// Names the outage that `faults` make up, such as `one follower stops`. Returns `None` if a fault
+/// is not the loss of a node or a link, or if it targets a leader or a group coordinator.
 fn name(faults: &[&Fault]) -> Option<String> {
     let clause = |alike: &[&Fault]| {
         let (one, several) = match (alike[0].kind, alike[0].target) {

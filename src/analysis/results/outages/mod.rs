@@ -1,6 +1,7 @@
-//! What each absence of a follower cost producers and consumers.
+//! Measures how long each outage, such as the absence of a follower, delayed producers and
+//! consumers.
 //!
-//! The figures are per outage, so none depends on how often faults are injected.
+//! All values are per outage, so none depends on how often faults are injected.
 
 mod causes;
 mod faults;
@@ -28,24 +29,27 @@ use crate::kafka::types::cold::ColdSort;
 pub(crate) const ONE_FOLLOWER: &str = "one follower stops";
 pub(crate) const TWO_FOLLOWERS: &str = "two followers stop";
 
-/// A record is late if it takes this much longer than twice the usual latency.
+/// The margin, in nanoseconds, by which a record's latency must exceed twice the usual latency for
+/// the record to count as late.
 pub(crate) const LATE_NS: u64 = 10_000_000;
 
-/// The steps of [`HoldUp::timeline_us`] that the fault lasts.
+/// The number of steps of [`HoldUp::timeline_us`] into which a fault's duration is divided.
 pub(crate) const TIMELINE_STEPS: u64 = 50;
 
-/// Faults that overlapped, and what followed until the cluster had recovered.
+/// One outage: a group of overlapping faults, and their effect on the clients until the cluster had
+/// recovered.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Outage {
     /// What happened, such as `one follower stops`. Only outages of the same event are comparable.
     pub event: String,
-    /// When its first fault began, since the measured part began.
+    /// The time at which the outage's first fault began, in microseconds since the measured
+    /// interval began.
     pub at_us: u64,
-    /// How long that fault lasted.
+    /// The duration of the outage's first fault, in nanoseconds.
     pub fault_ns: u64,
     /// Whether the clients and the ISR had recovered before the next fault or the end of the load.
-    /// If not, the figures are lower bounds.
+    /// If not, the outage's times are lower bounds.
     pub recovered: bool,
     /// The delay of acknowledgements; absent under `acks=0`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -53,14 +57,15 @@ pub struct Outage {
     /// The delay of delivery to a consumer; absent if no record arrived.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reads: Option<HoldUp>,
-    /// Records whose first attempt got an error response.
+    /// The number of records whose first attempt got an error response.
     pub refused_records: u64,
-    /// The parts of `writes.held_ns` under `acks=all`, and otherwise of `reads.held_ns`. Absent if
-    /// leaders changed or reported no stall; Apache Kafka's report none.
+    /// The breakdown by cause of `writes.held_ns` under `acks=all`, and otherwise of
+    /// `reads.held_ns`. It is absent if leaders changed or reported no stall. Apache Kafka's
+    /// leaders never report stalls.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub causes: Option<Causes>,
-    /// When the ISR changed and the clients resumed. It is absent unless a leader proposed to remove
-    /// a follower, and in the results of earlier releases.
+    /// The times at which the ISR changed and the clients resumed. They are absent unless a leader
+    /// proposed to remove a follower, and in the results of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) timing: Option<Timing>,
     /// Whether the machine or the load generator's process was paused for 10 ms or more during the
@@ -73,36 +78,41 @@ pub struct Outage {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct HoldUp {
-    /// The longest unbroken period in which late records were waiting; 0 if none was late.
+    /// The length of the longest continuous period in which late records were waiting, in
+    /// nanoseconds; 0 if no record was late.
     pub held_ns: u64,
-    /// The part of that period after the first fault had ended.
+    /// The part of `held_ns` that came after the outage's first fault had ended, in nanoseconds.
     pub after_return_ns: u64,
-    /// The highest latency of a record.
+    /// The highest latency of any record during the outage, in nanoseconds.
     pub worst_ns: u64,
-    /// The latency above which a record counted as late.
+    /// The latency above which a record counted as late, in nanoseconds.
     pub threshold_ns: u64,
-    /// The age of the oldest waiting record in each step from the start of the outage; a step is a
-    /// fiftieth of `fault_ns`. It is kept for the median outage of each event, within each repeat
-    /// and over all repeats.
+    /// The age of the oldest waiting record in microseconds, for each step from the start of the
+    /// outage. A step is a fiftieth of `fault_ns`. The timeline is kept only for the median outage
+    /// of each event, within each repeat and over all repeats.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub timeline_us: Vec<u64>,
 }
 
-/// What the partition that resumed last was waiting for. The parts do not overlap.
+/// The breakdown of an outage's delay by what the partition that resumed last was waiting for. The
+/// parts do not overlap.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Causes {
-    /// For the leader to find that a follower lags, or to learn that it was fenced.
+    /// The nanoseconds until the leader found that a follower was lagging, or learned that it was
+    /// fenced.
     pub detection_ns: u64,
-    /// From then on, for the fault to end.
+    /// The nanoseconds spent waiting, after detection, for the fault to end.
     pub away_ns: u64,
-    /// For a follower that was back to catch up.
+    /// The nanoseconds spent waiting for a follower that had returned to catch up.
     pub catch_up_ns: u64,
-    /// For its ISR change to be sent to an active controller.
+    /// The nanoseconds spent waiting for the partition's ISR change to be sent to an active
+    /// controller.
     pub queue_ns: u64,
-    /// For the controller to commit that change.
+    /// The nanoseconds spent waiting for the controller to commit the ISR change.
     pub commit_ns: u64,
-    /// After it had resumed: for retries, and for the records that had piled up.
+    /// The nanoseconds spent, after the partition had resumed, on retries and on the records that
+    /// had piled up.
     pub backlog_ns: u64,
 }
 
@@ -112,13 +122,15 @@ impl Causes {
         [detection_ns, away_ns, catch_up_ns, queue_ns, commit_ns, backlog_ns]
     }
 
-    /// The time spent waiting for the controller.
+    /// Returns the nanoseconds spent waiting for the controller, both in its queue and for its
+    /// commit.
     pub(crate) fn controller_ns(self) -> u64 {
         self.queue_ns.saturating_add(self.commit_ns)
     }
 }
 
-/// Adds the outages of `repeats`, each of which has its `evidence`, to `cell`.
+/// Finds the outages in `repeats` and adds them to `cell`. `evidence` has one entry for each
+/// repeat.
 pub(crate) fn apply(
     cell: &mut Cell,
     faults: &[Fault],
@@ -177,7 +189,7 @@ pub(crate) fn unpaused<'a>(outages: &[&'a Outage]) -> Vec<&'a Outage> {
     outages.iter().copied().filter(|outage| is_hopeless || !outage.machine_paused).collect()
 }
 
-/// Which clients an outage holds up.
+/// The clients whose delay is meant: the producers (writes) or the consumers (reads).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Side {
     Writes,
@@ -192,8 +204,8 @@ impl Side {
         }
     }
 
-    /// Returns the one of the [`unpaused`] outages that held this side up for the median time. Of
-    /// two middle ones it is the shorter.
+    /// Returns the outage, among the [`unpaused`] ones, that delayed this side for the median time.
+    /// Of two middle outages, the shorter is returned.
     pub(crate) fn median<'a>(self, outages: &[&'a Outage]) -> Option<&'a Outage> {
         let mut sorted = unpaused(outages);
         sorted.retain(|outage| self.of(outage).is_some());
@@ -203,7 +215,7 @@ impl Side {
 }
 
 impl Cell {
-    /// The outages of all repeats by their event, in order of first occurrence.
+    /// Returns the outages of all repeats grouped by their event, in order of first occurrence.
     pub(crate) fn outages(&self) -> Vec<(&str, Vec<&Outage>)> {
         let mut events: Vec<(&str, Vec<&Outage>)> = Vec::new();
         let windows = self.steady_state.iter().flat_map(|state| &state.windows);

@@ -1,4 +1,5 @@
-//! Finds the outages of one repeat in what the driver and the leaders recorded.
+//! Finds the outages of one repeat in the timestamps that the load generator and the leaders
+//! recorded.
 
 use super::faults::{self, Injected};
 use super::timing::Timing;
@@ -12,8 +13,8 @@ use crate::runtime::measure::evidence::WaitEvidence;
 use crate::runtime::measure::isr::{IsrChange, IsrEvent, IsrEventKind, IsrOutcome};
 use crate::runtime::measure::stalls::spans::Spans;
 
-/// The usual latency is measured for this long before a fault, but for at most half the time since
-/// the previous one.
+/// The length, in nanoseconds, of the period before a fault in which the usual latency is measured.
+/// The period is at most half the time since the previous fault.
 const CALM_NS: u64 = 100_000_000;
 
 struct Repeat<'a> {
@@ -25,7 +26,7 @@ struct Repeat<'a> {
     refused: &'a [(u64, u64)],
     /// The ISR events, sorted by start time.
     events: Vec<&'a IsrEvent>,
-    /// The long pauses of the machine.
+    /// The machine's pauses of 10 ms or more.
     pauses: &'a Spans,
 }
 
@@ -64,7 +65,7 @@ pub(super) fn outages(
 }
 
 impl Repeat<'_> {
-    /// When the next fault began or the load ended.
+    /// Returns the time at which the next fault began or, if there was none, the load ended.
     fn limit_ns(&self, injected: &Injected) -> u64 {
         self.zero_ns + injected.next_ns.unwrap_or(self.length_ns)
     }
@@ -76,9 +77,9 @@ impl Repeat<'_> {
         let limit_ns = self.limit_ns(injected);
         let begun = &self.events[..self.events.partition_point(|it| it.began_ns() < limit_ns)];
         let events = Vec::from_iter(begun.iter().filter(|it| it.ended_ns() >= from_ns).copied());
-        // What follows the last change of an ISR is left out: the longer the pause between
-        // faults, the more unrelated stalls it would contribute. The next outage's stall may
-        // begin just before its fault.
+        // The outage ends with the last ISR event. Including the time until the next fault would
+        // add unrelated stalls, the more the longer that time is. Events that end after the next
+        // fault began are ignored, because that fault's stall may begin just before it.
         let ends = events.iter().map(|it| it.ended_ns()).filter(|end_ns| *end_ns < limit_ns);
         let span = from_ns..ends.fold(over_ns, u64::max);
         let clients = [self.writes.as_ref(), self.reads.as_ref()];
@@ -87,7 +88,8 @@ impl Repeat<'_> {
             let timeline_us = waits?.timeline_us(&(from_ns..return_ns), limit_ns);
             Some(HoldUp { timeline_us, ..waits?.hold_up(&span, return_ns, limit_ns) })
         });
-        // After a pause, the leader drops every follower at once, and needs time to readmit them.
+        // A pause of the machine just before the fault counts too: after it the leader drops every
+        // follower at once, and needs time to readmit them.
         let end_ns = held.iter().flatten().map(|held| held.end).fold(span.end, u64::max);
         let exposed = from_ns.saturating_sub(CALM_NS)..end_ns;
         let has_new_leader = events
@@ -112,7 +114,7 @@ impl Repeat<'_> {
     }
 }
 
-/// Whether as many replicas joined an ISR as leaders had removed.
+/// Returns whether at least as many replicas joined an ISR as the leaders removed.
 fn have_rejoined(events: &[&IsrEvent]) -> bool {
     let count = |wanted: IsrChange| -> usize {
         let members =

@@ -1,4 +1,5 @@
-//! Outages of made-up repeats. Times are in ms, and a record is due every ms and takes one.
+//! Tests the outage analysis on synthetic repeats. Times are in ms. One record is due every ms, and
+//! normally takes 1 ms.
 
 use std::ops::Range;
 
@@ -17,9 +18,9 @@ const MS: u64 = 1_000_000;
 
 #[derive(Default)]
 struct Scene {
-    /// The role that was paused, and when.
+    /// The role that each fault paused, and when.
     faults: Vec<(&'static str, Range<u64>)>,
-    /// Records due in one of these arrive at its end.
+    /// The periods in which records are held back. A record that is due in one arrives at its end.
     held: Vec<Range<u64>>,
     events: Vec<IsrEventKind>,
     machine_pauses: Vec<Range<u64>>,
@@ -64,13 +65,14 @@ impl Scene {
         repeat::outages(&workload.faults, acks, &measured, &evidence, &window.long_pauses)
     }
 
-    /// Detection, away, catch-up, queue, commit and backlog of the first outage.
+    /// Returns the first outage's times for detection, absence, catch-up, queue, commit and
+    /// backlog, in ms.
     fn causes(&self, acks: Acks) -> [u64; 6] {
         self.outages(acks)[0].causes.unwrap().parts_ns().map(|ns| ns / MS)
     }
 }
 
-/// It is sent 2 ms after its proposal.
+/// Builds an ISR change that is pending during `pending`, and is sent 2 ms after its proposal.
 fn change(change: IsrChange, pending: Range<u64>) -> IsrEventKind {
     IsrEventKind::Change {
         change,
@@ -105,7 +107,8 @@ fn one_follower(period: usize, commit: u64) -> Scene {
     scene
 }
 
-/// The high watermark moves at `moved`, and the ISR is restored at `restored`.
+/// Builds a scene in which two followers pause. The high watermark moves again at `moved`, and the
+/// ISR regains min ISR at `restored`.
 fn two_followers(commit: u64, moved: u64, restored: u64, arrived: u64) -> Scene {
     let mut scene = one_follower(4_000, commit);
     scene.faults.push(("follower", 101..501));

@@ -1,7 +1,7 @@
-//! When the ISR changed during an outage, and when the clients resumed.
+//! Records when the ISR changed during an outage, and when the clients resumed.
 //!
 //! A leader detects a lagging follower after a random time, which is far longer than a commit.
-//! These instants let a comparison start its clock after that.
+//! These instants let a comparison start its clock after the detection.
 
 use std::ops::Range;
 
@@ -12,34 +12,39 @@ use super::waits::Waits;
 use crate::kafka::types::Acks;
 use crate::runtime::measure::isr::{IsrChange, IsrEvent, IsrEventKind, IsrOutcome};
 
-/// The course of an outage in the partition whose leader was the last to propose a smaller ISR.
-/// Instants count from the start of the outage.
+/// The course of an outage in the partition whose leader was the last to propose an ISR shrink.
+/// Instants are in nanoseconds since the outage began.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Timing {
     /// The committed changes of the ISR, in order of time.
     pub(crate) changes: Vec<Change>,
-    /// When the leader accepted `acks=all` writes again. It is absent if the ISR kept min ISR members.
+    /// The time at which the leader accepted `acks=all` writes again, in nanoseconds since the
+    /// outage began. It is absent if the ISR never fell below min ISR.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) restored_ns: Option<u64>,
-    /// When the last of the held writes was acknowledged. It is absent if none was held.
+    /// The time at which the last delayed write was acknowledged, in nanoseconds since the outage
+    /// began. It is absent if no write was delayed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) writes_resumed_ns: Option<u64>,
-    /// When the last of the held records reached the consumer. It is absent if none was held.
+    /// The time at which the last delayed record reached the consumer, in nanoseconds since the
+    /// outage began. It is absent if no record was delayed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) reads_resumed_ns: Option<u64>,
-    /// The highest latency among the first writes after the proposal and after the commit of a
-    /// shrink. Both rules begin to act at those instants, so a hold of a millisecond shows here.
+    /// The highest latency, in nanoseconds, of the first write after the proposal of a shrink and
+    /// the first after its commit. The min-ISR gate and the controller wait begin to act at those
+    /// instants, so even a delay of a millisecond shows here.
     pub(crate) write_at_shrink_ns: u64,
 }
 
 /// One committed change of an ISR.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Change {
-    /// Whether it removed followers. Otherwise it added one.
+    /// Whether the change removed followers. Otherwise it added one.
     pub(crate) is_shrink: bool,
-    /// When the leader proposed it.
+    /// The time at which the leader proposed the change, in nanoseconds since the outage began.
     pub(crate) proposed_ns: u64,
-    /// When the leader learned that the controller had committed it.
+    /// The time at which the leader learned that the controller had committed the change, in
+    /// nanoseconds since the outage began.
     pub(crate) committed_ns: u64,
 }
 
@@ -64,8 +69,9 @@ impl Change {
 }
 
 impl Timing {
-    /// Returns `None` unless a leader proposed a shrink during `fault`. `events` are sorted by their
-    /// start. `clients` and `held` are those of the writes and of the reads.
+    /// Extracts the course of the outage whose first fault spans `fault`, or returns `None` unless
+    /// a leader proposed a shrink during it. `events` are sorted by their start. `clients` and
+    /// `held` each have an entry for the writes and one for the reads.
     pub(super) fn of(
         fault: &Range<u64>,
         acks: Acks,
@@ -85,7 +91,8 @@ impl Timing {
             IsrEventKind::UnderMinIsr { since_ns, until_ns } if since_ns >= zero_ns => until_ns,
             _ => None,
         });
-        // Without the min-ISR gate, refused records are held in a period of their own.
+        // Without the min-ISR gate, the rejected writes are delayed in a separate period, which may
+        // not be the longest.
         let refused_until_ns = restored_ns.filter(|_| acks == Acks::All);
         let [writes_resumed_ns, reads_resumed_ns] = [0, 1].map(|side| {
             let after_refusals =
@@ -105,7 +112,8 @@ impl Timing {
         })
     }
 
-    /// Returns the last shrink that was proposed within a fault of `fault_ns`.
+    /// Returns the last shrink that was proposed in the first `fault_ns` of the outage, while the
+    /// fault lasted.
     pub(crate) fn shrink(&self, fault_ns: u64) -> Option<Change> {
         self.changes
             .iter()
@@ -113,7 +121,8 @@ impl Timing {
             .copied()
     }
 
-    /// Returns how long refused writes still waited after the leader would have accepted them.
+    /// Returns the producer's retry backoff in nanoseconds: how long rejected writes still waited
+    /// after the leader would have accepted them.
     pub(crate) fn backoff_ns(&self) -> u64 {
         let instants = self.writes_resumed_ns.zip(self.restored_ns);
         instants.map_or(0, |(resumed_ns, restored_ns)| resumed_ns.saturating_sub(restored_ns))

@@ -1,14 +1,15 @@
-//! When producers or consumers were held up, from their own timestamps.
+//! Finds the periods in which producers or consumers were delayed, from their own timestamps.
 
 use std::ops::Range;
 
 use super::{HoldUp, LATE_NS, TIMELINE_STEPS};
 
-/// For each batch, from the due time of its oldest record until it arrived or was given up.
+/// The waits of one kind of client. A batch's wait lasts from the due time of its oldest record
+/// until the batch arrived or was given up.
 pub(super) struct Waits {
     /// The waits, sorted by start time.
     all: Vec<Range<u64>>,
-    /// The unbroken periods in which late records were waiting, in order.
+    /// The continuous periods in which late records were waiting, in order of time.
     periods: Vec<Range<u64>>,
     threshold_ns: u64,
     longest_ns: u64,
@@ -24,8 +25,9 @@ fn decile(mut values: Vec<u64>, tenths: usize) -> Option<u64> {
 }
 
 impl Waits {
-    /// The usual latency is the p90 of what `arrived` within one of the `calm` periods, which are
-    /// in order. `None` if nothing arrived.
+    /// Finds the periods in which records were late, or returns `None` if nothing arrived. Lateness
+    /// is judged against the usual latency, which is the p90 of the waits in `arrived` that lie
+    /// within one of the sorted `calm` periods.
     pub(super) fn new(
         arrived: Vec<Range<u64>>,
         given_up: &[Range<u64>],
@@ -37,9 +39,11 @@ impl Waits {
             period.is_some_and(|period| period.start <= wait.start)
         };
         let calm_ns = decile(arrived.iter().filter(is_calm).map(length).collect(), 9);
-        // Records may take longer than a calm period lasts.
+        // The p10 of all waits is a lower limit, because records may take longer than a calm period
+        // lasts.
         let usual_ns = calm_ns.max(decile(arrived.iter().map(length).collect(), 1))?;
-        // An overloaded cluster must show as never recovering, not as unaffected by its faults.
+        // The threshold is capped, so that an overloaded cluster shows as never recovering and not
+        // as unaffected by its faults.
         let threshold_ns = LATE_NS + (2 * usual_ns).min(fault_ns / 2);
         let mut all = arrived;
         all.extend_from_slice(given_up);
@@ -55,7 +59,8 @@ impl Waits {
         Some(Waits { all, periods, threshold_ns, longest_ns })
     }
 
-    /// The longest period that overlaps `outage`, from the outage's start and until `limit_ns`.
+    /// Returns the longest period of late records that overlaps `outage`, clipped to the outage's
+    /// start and to `limit_ns`.
     pub(super) fn held(&self, outage: &Range<u64>, limit_ns: u64) -> Option<Range<u64>> {
         let first = self.periods.partition_point(|period| period.end <= outage.start);
         let periods = self.periods[first..].iter().take_while(|period| period.start < outage.end);
@@ -74,7 +79,8 @@ impl Waits {
         self.all.get(self.all.partition_point(|wait| wait.start < at_ns)).map(length)
     }
 
-    /// The figures of an `outage` whose first fault ended at `return_ns`.
+    /// Summarises the delay during `outage`, whose first fault ended at `return_ns`. Nothing after
+    /// `limit_ns` counts as held.
     pub(super) fn hold_up(&self, outage: &Range<u64>, return_ns: u64, limit_ns: u64) -> HoldUp {
         let held = self.held(outage, limit_ns).unwrap_or(0..0);
         let waits = self.during(outage.start..outage.end.max(held.end));
@@ -87,7 +93,8 @@ impl Waits {
         }
     }
 
-    /// [`HoldUp::timeline_us`], until `limit_ns` and for at most twice the length of `fault`.
+    /// Computes [`HoldUp::timeline_us`], up to `limit_ns` and for at most twice the length of
+    /// `fault`.
     pub(super) fn timeline_us(&self, fault: &Range<u64>, limit_ns: u64) -> Vec<u64> {
         let step_ns = length(fault) / TIMELINE_STEPS;
         let ends = (1..=2 * TIMELINE_STEPS).map(|step| fault.start + step * step_ns);

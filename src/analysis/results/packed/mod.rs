@@ -1,5 +1,5 @@
-//! A result's file compressed, for folders that are committed: `result.json` becomes
-//! `result.json.gz`, the same bytes at about a third of the size. Readers take either (see
+//! Compresses (*packs*) result files for folders that are committed. `result.json` becomes
+//! `result.json.gz`, at about a third of the size. Readers accept either (see
 //! [`super::folder::load`]).
 
 use std::fs;
@@ -17,7 +17,7 @@ use crate::runtime::measure::atomic_file;
 /// The extension appended to the name of a compressed file.
 pub const EXTENSION: &str = "gz";
 
-/// What every gzip file begins with.
+/// The first two bytes of every gzip file.
 const MAGIC: [u8; 2] = [0x1f, 0x8b];
 
 /// Why a result was not packed.
@@ -26,7 +26,7 @@ pub enum PackError {
     /// The result cannot be loaded.
     #[error(transparent)]
     Load(#[from] LoadError),
-    /// The packed file cannot be written, or the plain one not be removed.
+    /// The packed file cannot be written, or the plain one cannot be removed.
     #[error(transparent)]
     Write(#[from] WriteError),
     /// A packed file with different contents already exists.
@@ -42,14 +42,15 @@ pub enum PackError {
 pub struct Packed {
     /// The compressed file.
     pub file: PathBuf,
-    /// The total size of the removed files.
+    /// The total size of the removed files, in bytes.
     pub bytes_before: u64,
-    /// Bytes of the compressed file.
+    /// The size of the compressed file, in bytes.
     pub bytes_after: u64,
 }
 
-/// Compresses the result in a folder, or a result's file, in its place; removes the plain file and
-/// the percentile files that can be made from it. `None` if it is packed already.
+/// Compresses the result at `path`, which is a result folder or file, and removes the plain file
+/// and the `.hgrm` files that can be derived from it. Returns `None` if the result is already
+/// packed.
 ///
 /// The plain file is removed last, so an interruption always leaves a complete result.
 ///
@@ -79,15 +80,15 @@ pub fn pack(path: &Path) -> Result<Option<Packed>, PackError> {
     Ok(Some(Packed { file: packed, bytes_before, bytes_after: compressed.len() as u64 }))
 }
 
-/// Whether a file's bytes are to be handed to [`decompress`]: by its name, or by how it begins.
+/// Returns whether a file is compressed, judging by its extension or by its first bytes.
 pub(super) fn is_compressed(file: &Path, bytes: &[u8]) -> bool {
     file.extension().is_some_and(|extension| extension == EXTENSION) || bytes.starts_with(&MAGIC)
 }
 
-/// The bytes of the plain file.
+/// Decompresses a packed result.
 ///
 /// # Errors
-/// It is too large, cut short, or not what was compressed.
+/// The data is too large, truncated or corrupt.
 pub(super) fn decompress(bytes: &[u8]) -> io::Result<Vec<u8>> {
     // A multi-member decoder reports trailing bytes instead of ignoring them.
     folder::limits::read_json(MultiGzDecoder::new(bytes))
@@ -100,7 +101,7 @@ fn compress(bytes: &[u8]) -> io::Result<Vec<u8>> {
     encoder.finish()
 }
 
-/// `result.json` → `result.json.gz`.
+/// Appends the extension of packed files, turning `result.json` into `result.json.gz`.
 pub(super) fn with_extension(file: &Path) -> PathBuf {
     let mut name = file.as_os_str().to_owned();
     name.push(".");
@@ -114,7 +115,7 @@ fn put(file: &Path, bytes: &[u8]) -> Result<(), WriteError> {
     folder::sync_folder(file.parent().filter(|parent| *parent != "").unwrap_or(Path::new(".")))
 }
 
-/// Removes a file that need not be there; returns its size.
+/// Removes `file` and returns its size in bytes, or 0 if it does not exist.
 fn remove(file: &Path) -> Result<u64, WriteError> {
     let Ok(about) = fs::metadata(file) else { return Ok(0) };
     fs::remove_file(file).map_err(failed("remove", file))?;

@@ -6,7 +6,7 @@ use super::*;
 
 const PACED: &str = "fixtures/results/v1/paced.json";
 
-/// A folder as a run leaves it, with the files that runs once left beside it.
+/// Creates a result folder with its plain result file and its `.hgrm` files.
 fn stored() -> tempfile::TempDir {
     let folder = tempfile::tempdir().expect("a temporary folder");
     fs::copy(PACED, folder.path().join(RESULT_FILE)).expect("a fixture");
@@ -74,14 +74,16 @@ fn what_is_no_result_is_not_packed() {
     assert_eq!(names(folder.path()), [RESULT_FILE]);
 }
 
-/// Cut short anywhere, one bit changed anywhere, or something appended.
+/// The file is truncated at various points, has one bit changed at various points, or has bytes
+/// appended.
 #[test]
 fn a_damaged_file_is_named() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let file = folder.path().join("result.json.gz");
     let whole = compress(&fs::read(PACED).expect("a fixture")).expect("memory");
     let cut = (0..whole.len()).step_by(whole.len() / 40).map(|end| whole[..end].to_vec());
-    // The header's time, flags for the operating system and such carry nothing.
+    // The first ten bytes are skipped, because the header's time and operating system fields do not
+    // affect the contents.
     let changed = (10..whole.len()).step_by(whole.len() / 40).map(|at| {
         let mut bytes = whole.clone();
         bytes[at] ^= 0x10;

@@ -1,4 +1,4 @@
-//! Compares how long the same kind of outage holds a client up with and without a rule.
+//! Compares how long the same kind of outage delays a client with and without a rule.
 
 use super::{Added, Client, Statistic};
 use crate::analysis::results::outages::Outage;
@@ -9,7 +9,8 @@ pub(crate) fn is_usable(outage: &Outage) -> bool {
     outage.recovered && outage.timing.is_some() && !outage.machine_paused
 }
 
-/// One outage as one client saw it. Times are in ms from its start.
+/// The instants of one outage for one client, in ms from its start: when the leader proposed the
+/// shrink, when the follower returned, and when the client resumed.
 struct Course {
     proposed: f64,
     returned: f64,
@@ -39,7 +40,8 @@ fn courses(client: Client, outages: &[&Outage]) -> Vec<Course> {
     outages.iter().filter_map(course).collect()
 }
 
-/// Returns the median time in ms for which `outages` held `client` up, without a producer's backoff.
+/// Returns the median time in ms for which `outages` delayed `client`, not counting a producer's
+/// retry backoff.
 pub(crate) fn held_ms(client: Client, outages: &[&Outage]) -> Option<f64> {
     median(courses(client, outages).iter().map(|course| course.resumed))
 }

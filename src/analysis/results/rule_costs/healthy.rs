@@ -64,9 +64,11 @@ pub(crate) fn added_to_p99(client: Client, cells: [&Cell; 2]) -> Option<Added> {
     Some(Added::new(Statistic::P99, Some(added_ms), Some(interval_ms), pairs.len()))
 }
 
-/// The samples of several slices, from which a quantile is taken with a weight for each slice.
+/// The pooled samples of several slices, from which a quantile can be computed with a different
+/// weight for each slice.
 struct Pool {
-    /// The latency in ns, the count and the slice of each histogram bucket, slowest first.
+    /// The histogram buckets of all slices, slowest first. Each has its latency in ns, its count
+    /// and the index of its slice.
     buckets: Vec<(u64, u64, usize)>,
     /// The number of samples in each slice.
     counts: Vec<u64>,

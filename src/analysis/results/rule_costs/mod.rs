@@ -1,4 +1,4 @@
-//! What the min-ISR gate and the wait for the controller add to the clients' latency.
+//! Computes what the min-ISR gate and the wait for the controller add to the clients' latency.
 //!
 //! Each value is a difference between KIP-966 and the same cluster without one rule. `isr-cost`, a
 //! survey's lines on min ISR and the event table of `run` all take their values from here.
@@ -14,16 +14,19 @@ use serde::{Deserialize, Serialize};
 use super::outages::Side;
 use super::schema::{Cell, Factors};
 
-/// The fewest events or slices on each side from which a finding is drawn.
+/// The minimum number of outages, or of short measurement slices, on each side from which a finding
+/// is drawn.
 pub(crate) const EVENTS_MIN: usize = 10;
 
 /// A rule of KIP-966 that can be switched off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Rule {
-    /// The high watermark stands still while the ISR has fewer than min ISR members.
+    /// The min-ISR gate: the high watermark does not advance while the ISR has fewer than min ISR
+    /// members.
     Gate,
-    /// A change of the ISR counts only once the controller has committed it.
+    /// The controller wait: a change of the ISR takes effect only once the controller has committed
+    /// it.
     ControllerWait,
 }
 
@@ -57,7 +60,8 @@ pub(crate) enum Variant {
 impl Variant {
     pub(crate) const ALL: [Variant; 3] = [Variant::Kip966, Variant::NoGate, Variant::NoWait];
 
-    /// Returns `None` for Apache Kafka and for every other combination of rules.
+    /// Returns the variant that a cell with `factors` ran, or `None` for Apache Kafka and for any
+    /// other combination of rules.
     pub(crate) fn of(factors: &Factors) -> Option<Variant> {
         match (factors.hwm_gate.as_str(), factors.isr_wait.as_str()) {
             _ if factors.system == "kafka" => None,
@@ -134,13 +138,13 @@ pub(crate) enum Statistic {
     P50,
     /// The 99th percentile of the latency with all replicas in sync.
     P99,
-    /// The median time for which an event holds the client up.
+    /// The median time for which an event delays the client.
     Held,
 }
 
 impl Statistic {
-    /// Returns the difference in ms that a cost must exceed. Most true differences are zero, so
-    /// chance alone makes some small ones significant.
+    /// Returns the difference in ms that must be exceeded for a finding of a cost. Most true
+    /// differences are zero, so chance alone makes some small ones significant.
     pub(crate) fn cost_min_ms(self) -> f64 {
         match self {
             Statistic::P50 | Statistic::P99 => 0.05,
@@ -157,29 +161,36 @@ impl Statistic {
     }
 }
 
-/// What a difference and its interval show.
+/// The conclusion that is drawn from a difference and its confidence interval.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Finding {
-    /// The interval excludes zero, and the difference exceeds 0.05 ms, or 0.5 ms for an event.
+    /// The rule has a cost: the confidence interval excludes zero, and the difference exceeds 0.05
+    /// ms (0.5 ms for an event).
     Cost,
-    /// It is no cost, and the interval lies within ±0.1 ms, or ±2 ms for an event.
+    /// The rule has no cost: none was found, and the confidence interval lies within ±0.1 ms (±2 ms
+    /// for an event).
     None,
-    /// The interval is too wide to tell, or fewer than ten events or slices were usable.
+    /// The confidence interval is too wide to tell, or fewer than ten events or measurement slices
+    /// were usable.
     Undecided,
 }
 
 /// The time that a rule adds for one client.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Added {
+    /// Whether the difference counts as a cost, as no cost, or as undecided.
     pub(crate) finding: Finding,
-    /// The difference. It is null if a side has no usable event or slice.
+    /// The time with the rule minus the time without it, in milliseconds. It is null if a side has
+    /// no usable event or measurement slice.
     pub(crate) added_ms: Option<f64>,
-    /// The lower end of the 95 % confidence interval. It is null below six events or slices.
+    /// The lower end of the difference's 95 % confidence interval, in milliseconds. It is null with
+    /// fewer than six events or slices.
     pub(crate) low_ms: Option<f64>,
-    /// The upper end of that interval.
+    /// The upper end of the difference's 95 % confidence interval, in milliseconds.
     pub(crate) high_ms: Option<f64>,
-    /// The usable events on the side that has fewer. With all replicas in sync, the pairs of slices.
+    /// The number of usable events on the side that has fewer or, with all replicas in sync, the
+    /// number of pairs of measurement slices.
     pub(crate) events: usize,
 }
 

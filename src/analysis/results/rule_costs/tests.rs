@@ -1,4 +1,5 @@
-//! The rules' costs in simulated outages and slices whose true costs are known. Times are in ms.
+//! Tests the rules' costs on simulated outages and slices whose true costs are known. Times are in
+//! ms.
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -11,7 +12,7 @@ use crate::analysis::results::steady::{SteadyState, SteadyWindow};
 use crate::analysis::results::{folder, measured};
 use crate::runtime::measure::histogram::LatencyHistogram;
 
-/// A cluster with a lag limit of 80 ms.
+/// A simulated cluster with a lag limit of 80 ms.
 pub(crate) struct Model {
     pub(crate) outage_ms: f64,
     pub(crate) commit_ms: f64,

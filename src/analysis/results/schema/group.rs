@@ -1,4 +1,5 @@
-//! What rebalances cost the readers of a topic (spec/rebalancing.md 9).
+//! The result types for the pauses that rebalances cause for a topic's consumers
+//! (spec/rebalancing.md 9).
 
 use std::collections::BTreeMap;
 
@@ -7,90 +8,95 @@ use serde::{Deserialize, Serialize};
 
 use super::{Floor, Latency};
 
-/// A cell's consumer group, all repeats together.
+/// The results of a cell's consumer group over all repeats.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GroupCell {
-    /// The longest pause of each partition in each event, by event and by what became of the
-    /// partition.
+    /// The distributions of each partition's longest pause in each event, by the kind of event and
+    /// by what happened to the partition.
     pub pauses: Vec<Pauses>,
-    /// A lower bound of a transferred partition's pause, from parts measured in the same cell.
-    /// `ratio` is the median pause divided by it. Absent if a part was not measured.
+    /// A lower bound of a transferred partition's pause, from parts measured in the same cell. Its
+    /// `ratio` is the median pause divided by the bound. It is absent if a part was not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub floor: Option<Floor>,
-    /// How long the coordinator took to answer, by request.
+    /// The coordinator's response times, by request type, such as `JoinGroup`.
     pub answers: BTreeMap<String, Latency>,
 }
 
-/// Pauses of one class of partitions.
+/// The pauses of one class of partitions in one kind of event.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Pauses {
     /// The event's kind, or `quiet` for equally long reference periods without an event.
     pub event: String,
-    /// `untouched`, `returned`, `transferred` or `lost`; `all` if the event is `quiet`.
+    /// What happened to the partitions: `untouched` (never revoked), `returned` (revoked and
+    /// reassigned to the same member), `transferred` (moved to another member) or `lost` (their
+    /// member left). It is `all` if the event is `quiet`.
     pub class: String,
-    /// A sample is a partition in one event.
+    /// The distribution of the pauses. Each sample is one partition's longest pause in one event.
     pub latency: Latency,
 }
 
-/// One repeat of a group.
+/// The results of a consumer group in one repeat.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GroupRepeat {
     /// The cost of each event, in order of time.
     pub events: Vec<EventCost>,
-    /// The longest pause of each partition in each event.
+    /// The distribution of each partition's longest pause in each event.
     pub pauses: Latency,
-    /// The timelines, indexed by partition.
+    /// The owners, pauses and delays of each partition over time, indexed by partition.
     pub partitions: Vec<PartitionTimeline>,
     /// One sentence for each violated guarantee to consumers.
     pub violations: Vec<String>,
-    /// Records processed more than once.
+    /// The number of records that were processed more than once.
     pub duplicate_records: u64,
-    /// Records processed by a member after another had begun their partition under a later
-    /// generation.
+    /// The number of records that a member processed after another member had begun to process
+    /// their partition under a later generation.
     pub double_processed_records: u64,
-    /// Records below the last committed offset that nobody processed.
+    /// The number of records below the last committed offset that no member processed.
     pub skipped_records: u64,
-    /// Partitions whose committed offset fell below an acknowledged one; absent if no coordinator
-    /// reported offsets.
+    /// The number of partitions whose committed offset fell below one that had been acknowledged;
+    /// absent if no coordinator reported offsets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_offset_partitions: Option<u64>,
-    /// Partitions that a member owned and an assignment did not name.
+    /// The number of times that a member owned a partition which an assignment did not name.
     pub protocol_violations: u64,
-    /// Largest resident memory, since it started, of the broker that coordinated the group in the
-    /// end; absent if none did.
+    /// The peak resident memory, in bytes since its start, of the broker that was the group's
+    /// coordinator at the end; absent if there was none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub coordinator_memory_bytes: Option<u64>,
 }
 
-/// What one event cost.
+/// The cost of one consumer group event, such as a member's joining or leaving.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct EventCost {
     /// The event's kind as in the workload, with its target if that is a role.
     pub kind: String,
-    /// When it came, since the measured part of the repeat began.
+    /// The time of the event, in microseconds since the repeat's measured interval began.
     pub at_us: u64,
-    /// Until when its effects were looked for: a second after the group's last change.
+    /// The end of the period in which the event's effects were measured, on the same clock as
+    /// `at_us`. It is one second after the group's last change.
     pub until_us: u64,
-    /// The count of generations that took effect.
+    /// The number of group generations that took effect.
     pub rounds: u64,
-    /// Members that applied the last generation. Once the group has settled, these are all its
-    /// members.
+    /// The number of members that applied the last generation. Once the group has settled, these
+    /// are all its members.
     #[serde(default)]
     pub members: u64,
-    /// Partitions that went from a member that stayed to another.
+    /// The number of partitions that moved from a member that stayed in the group to another
+    /// member.
     pub transfers: u64,
-    /// Partitions that members were told to stop.
+    /// The number of partitions that were revoked from members.
     pub revocations: u64,
-    /// The time during which every partition was in a pause above 10 ms.
+    /// The microseconds during which every partition was in a pause of more than 10 ms.
     pub stopped_world_us: u64,
-    /// Sum over the partitions of their pauses above 10 ms.
+    /// The pauses of more than 10 ms, in microseconds summed over all partitions.
     pub lost_partition_us: u64,
-    /// Each absent member's time away multiplied by its partitions, summed. A policy that waits for
-    /// absent members loses at least this.
+    /// Each absent member's time away in microseconds, multiplied by its number of partitions and
+    /// summed. A policy that waits for absent members loses at least this much.
     pub away_partition_us: u64,
-    /// Bytes of JoinGroup and SyncGroup, or of heartbeats that name partitions, both ways, all members.
+    /// The bytes of all members' JoinGroup and SyncGroup requests and responses, or of the
+    /// heartbeats that name partitions.
     pub round_bytes: u64,
-    /// The part of `round_bytes` that is subscriptions and assignments.
+    /// The part of `round_bytes` that consists of subscriptions and assignments.
     pub embedded_bytes: u64,
     /// The effect on each partition, indexed by partition.
     pub felt: Vec<FeltPause>,
@@ -99,35 +105,39 @@ pub struct EventCost {
 /// The effect of one event on one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct FeltPause {
-    /// `untouched`, `returned`, `transferred` or `lost`.
+    /// What happened to the partition: `untouched` (never revoked), `returned` (revoked and
+    /// reassigned to the same member), `transferred` (moved to another member) or `lost` (its
+    /// member left).
     pub class: String,
-    /// The longest time during which records were available but none was read.
+    /// The partition's longest pause in microseconds, during which records were available but none
+    /// was read.
     pub pause_us: u64,
-    /// The same in the quiet time before the event.
+    /// The partition's longest pause in the quiet period before the event, in microseconds.
     pub quiet_us: u64,
-    /// The time for which the partition had no owner.
+    /// The time for which the partition had no owner, in microseconds.
     pub unowned_us: u64,
 }
 
-/// Who had a partition, and how it was read.
+/// The owners, pauses and delays of one partition over time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PartitionTimeline {
     /// The partition's owners, in order of time.
     pub owners: Vec<Owner>,
-    /// Pauses above 10 ms: from and until, since the measured part began.
+    /// The start and end of each pause of more than 10 ms, in microseconds since the measured
+    /// interval began.
     pub pauses_us: Vec<(u64, u64)>,
-    /// Longest time from committed to processed in each quarter of a second; 0 where nothing was
-    /// processed.
+    /// The longest time from a record's commit to its processing in each quarter of a second, in
+    /// microseconds; 0 where nothing was processed.
     pub delay_us: Vec<u64>,
 }
 
-/// One member's time with a partition.
+/// One period in which a member owned a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Owner {
     /// The member's number, which it keeps when it rejoins.
     pub member: u32,
-    /// When the ownership began, since the start of the measured part.
+    /// The start of the ownership, in microseconds since the measured interval began.
     pub from_us: u64,
-    /// When the ownership ended, since the start of the measured part.
+    /// The end of the ownership, in microseconds since the measured interval began.
     pub until_us: u64,
 }

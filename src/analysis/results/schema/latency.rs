@@ -1,4 +1,4 @@
-//! Latency distributions and their stages.
+//! The result types for latency distributions, their stages and their lower bounds.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::runtime::measure::histogram::Percentile;
 
-/// The latencies of a cell, each from a record's own intended send time.
+/// The latency distributions of a cell. Unless stated otherwise, each latency begins at a record's
+/// own intended send time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct CellLatency {
     /// The latency until the acknowledgement.
@@ -16,132 +17,146 @@ pub struct CellLatency {
     pub committed: Latency,
     /// The latency until a consumer received the record.
     pub consumed: Latency,
-    /// From the actual send to the acknowledgement: beside `acknowledged` it shows the driver's own
-    /// delay. Not a latency a user sees.
+    /// The latency from the actual send time to the acknowledgement. Its difference from
+    /// `acknowledged` is the delay within the load generator. It is not a latency that a user would
+    /// see.
     pub acknowledged_service: Latency,
-    /// From the intended to the actual send, without the time that the batch lingered.
+    /// The delay from the intended to the actual send time, not counting the time that the batch
+    /// lingered.
     pub schedule_lag: Latency,
-    /// From the intended send to the error, of failed attempts.
+    /// The time from the intended send time to the error, for attempts that failed.
     pub failed: Latency,
 }
 
-/// One distribution.
+/// One latency distribution, with its summary statistics.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Latency {
-    /// Samples.
+    /// The number of samples.
     pub count: u64,
-    /// The count of independent events, if it differs from `count`: the records of a batch complete
-    /// together. It determines which percentiles are reported.
+    /// The number of independent events, if it differs from `count`. The records of a batch
+    /// complete together, and so are one event. This number determines which percentiles are
+    /// reported.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub event_count: Option<u64>,
-    /// Samples above the histogram's range; they still move `max_ns` and `mean_ns`.
+    /// The number of samples above the histogram's range. They still count in `max_ns` and
+    /// `mean_ns`.
     pub overflow_count: u64,
-    /// Samples left out because the clock ran backwards.
+    /// The number of samples that were left out because the clock ran backwards.
     pub clock_anomaly_count: u64,
     /// Why there are no statistics, if there are none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub absent_reason: Option<String>,
-    /// Smallest sample.
+    /// The smallest sample, in nanoseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_ns: Option<u64>,
-    /// Mean.
+    /// The mean of the samples, in nanoseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mean_ns: Option<f64>,
-    /// Largest sample.
+    /// The largest sample, in nanoseconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_ns: Option<u64>,
-    /// By name (`p50`, `p99.9`), only those the number of independent events supports.
+    /// The percentiles in nanoseconds, by name (such as `p50` or `p99.9`). Only those that the
+    /// number of independent events supports are present.
     #[serde(default)]
     pub percentiles_ns: BTreeMap<String, u64>,
     /// The unsupported percentiles, each with the sample size that it needs.
     #[serde(default)]
     pub percentiles_absent: BTreeMap<String, String>,
-    /// HdrHistogram V2, compressed, base64, nanoseconds; absent without samples.
+    /// The whole distribution in nanoseconds, as an HdrHistogram (V2 encoding, deflate, base64);
+    /// absent without samples.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub histogram_v2_deflate_base64: Option<String>,
 }
 
 impl Latency {
-    /// Independent events the samples come from.
+    /// Returns the number of independent events that the samples come from.
     pub fn events(&self) -> u64 {
         self.event_count.unwrap_or(self.count)
     }
 
-    /// The count of independent events that percentile `name` needs, if it is absent. That count is
-    /// the same in every schema version, so the stored text is not parsed.
+    /// Returns the number of independent events that the percentile `name` needs, if that
+    /// percentile is absent. The number is the same in every schema version, so the stored text is
+    /// not parsed.
     pub fn events_needed(&self, name: &str) -> Option<u64> {
         let percentile = Percentile::named(name)?;
         self.percentiles_absent.contains_key(name).then_some(percentile.samples_min)
     }
 }
 
-/// One stage on the way of an acknowledged batch.
+/// The time that acknowledged batches spent in one stage of their path.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Stage {
-    /// Stage name.
+    /// The stage's name, such as `append` or `follower_sync`.
     pub name: String,
-    /// What the time was spent on.
+    /// A description of what the stage's time is spent on.
     pub meaning: String,
-    /// Whether it adds to the latency; a leader's own sync under `acks=all` runs beside the path.
+    /// Whether the stage adds to the latency. Under `acks=all`, the leader's own sync does not,
+    /// because it runs in parallel with replication.
     pub on_path: bool,
-    /// The largest error of a sample whose timestamps come from different hosts; absent if one
-    /// clock took both.
+    /// The largest error, in nanoseconds, of a sample whose two timestamps come from different
+    /// hosts; absent if one clock took both.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uncertainty_ns: Option<u64>,
-    /// Its distribution.
+    /// The distribution of the time spent in the stage.
     pub latency: Latency,
 }
 
-/// The batches whose latency lies around one percentile, and what they spent in each stage.
+/// The records whose latency lies around one percentile, and the time that they spent in each
+/// stage.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct StageBand {
-    /// `p50` or `p99`.
+    /// The percentile around which the band lies: `p50` or `p99`.
     pub percentile: String,
-    /// The band's lowest latency.
+    /// The band's lowest latency, in nanoseconds.
     pub from_ns: u64,
-    /// The band's exclusive upper bound.
+    /// The band's exclusive upper bound, in nanoseconds.
     pub to_ns: u64,
-    /// Batches.
+    /// The number of records in the band.
     pub count: u64,
-    /// Mean per stage on the path, by stage name: adds up to the batches' mean latency.
+    /// The mean time in each stage on the path, in nanoseconds, by stage name. The means add up to
+    /// the records' mean latency.
     pub mean_ns: BTreeMap<String, u64>,
 }
 
-/// Whether the stages account for the latency.
+/// The check of whether the stages add up to the acknowledgement latency.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Reconciliation {
-    /// p50 over the batches of the sum of each batch's stages, from the broker's instants.
+    /// The median of the sum of each batch's stages in nanoseconds, computed from the brokers'
+    /// timestamps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stage_sum_p50_ns: Option<u64>,
-    /// The latency's p50, from the driver's instants alone.
+    /// The median acknowledgement latency in nanoseconds, computed from the load generator's
+    /// timestamps alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acknowledged_p50_ns: Option<u64>,
-    /// Largest difference called agreement, as a share of the latency's p50.
+    /// The largest difference between the two medians that counts as agreement, as a fraction of
+    /// `acknowledged_p50_ns`.
     pub tolerance: f64,
     /// Whether `stage_sum_p50_ns` and `acknowledged_p50_ns` agree; absent if either is absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agrees: Option<bool>,
-    /// Sum of the p50s of the stages on the path. Medians of parts need not add up to the median of
-    /// the whole: this tells a reader of `stages` how far they do.
+    /// The sum of the medians of the stages on the path, in nanoseconds. The medians of parts need
+    /// not add up to the median of the whole, and this value shows how closely they do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stage_p50_sum_ns: Option<u64>,
-    /// Batches whose timestamps were out of order.
+    /// The number of batches whose timestamps were out of order.
     pub anomaly_count: u64,
-    /// Batches without comparable timestamps.
+    /// The number of batches without comparable timestamps.
     pub untraced_count: u64,
 }
 
-/// A lower bound of the time from the actual send to the acknowledgement, from parts measured in the
-/// same run. The driver's own timer is no part of it, so it is set against `acknowledged_service`.
+/// A lower bound of the time from the actual send to the acknowledgement, from parts measured in
+/// the same run. The bound excludes the load generator's own delay, so it is compared with
+/// `acknowledged_service`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Floor {
-    /// How the parts add up, in the parts' names.
+    /// The formula by which the parts add up to the bound, written with the parts' names.
     pub formula: String,
-    /// Medians of the parts.
+    /// The median of each part, in nanoseconds.
     pub parts_ns: BTreeMap<String, u64>,
-    /// The bound.
+    /// The lower bound, in nanoseconds.
     pub floor_ns: u64,
-    /// p50 of `acknowledged_service` over the bound; absent where there is no p50.
+    /// The p50 of `acknowledged_service` divided by the bound; absent if there is no p50.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ratio: Option<f64>,
 }

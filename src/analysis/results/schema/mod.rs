@@ -1,5 +1,7 @@
-//! Schema version 2 of `result.json`. Keys carry their unit; a statistic the sample cannot support
-//! is absent, with the reason beside it; unknown keys are tolerated when reading.
+//! The types of `result.json`, in schema version 2.
+//!
+//! A key's name ends with its unit. A statistic that the sample cannot support is absent, and the
+//! reason is stored beside it. Unknown keys are ignored when a result is read.
 
 use std::collections::BTreeMap;
 
@@ -28,11 +30,12 @@ use super::storage::Storage;
 use super::sweeps::Sweep;
 use super::traffic::Flow;
 
-/// Written into every result; a reader brings older ones up to it and refuses newer ones.
+/// The schema version that is written into every result. A reader upgrades older results to it and
+/// rejects newer ones.
 pub const SCHEMA_VERSION: u32 = 2;
 
-/// The JSON Schema (draft 7) of a result of this version. It asks only for what a reader needs:
-/// unknown keys are tolerated.
+/// Returns the JSON Schema (draft 7) of a result of this version. The schema requires only what a
+/// reader needs, and allows unknown keys.
 pub fn json_schema() -> Value {
     let generator = SchemaSettings::draft07().into_generator();
     let mut schema = generator.into_root_schema_for::<RunResult>();
@@ -40,47 +43,48 @@ pub fn json_schema() -> Value {
     schema.to_value()
 }
 
-/// [`RunResult::status_reason`] of a run that was told to stop.
+/// The [`RunResult::status_reason`] of a run that was told to stop.
 pub const INTERRUPTED: &str = "interrupted";
 
-/// Everything known about one run.
+/// The result of one run: its environment, its workload and the measurements of every cell.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RunResult {
-    /// [`SCHEMA_VERSION`].
+    /// The version of the result's schema; see [`SCHEMA_VERSION`].
     pub schema_version: u32,
     /// The program that wrote the result.
     pub tool: Tool,
-    /// A random UUID.
+    /// A random UUID that identifies the run.
     pub run_id: String,
-    /// UTC, RFC 3339, to the second.
+    /// The time at which the run started, in UTC to the second (RFC 3339).
     pub started_at: String,
-    /// From start to the last cell's end.
+    /// The seconds from the start of the run to the end of its last cell.
     pub wall_time_s: f64,
     /// Whether all cells were measured, and the run was not told to stop before its end.
     pub status: Status,
     /// Why the run is partial, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status_reason: Option<String>,
-    /// Host, kernel, device, limits, as `ackmark probe --json` prints them.
+    /// The facts about the host, kernel, device and limits, as `ackmark probe --json` prints them.
     pub environment: Value,
-    /// The parts of the floors as they were measured in this run, one entry per pacing, then one per
-    /// kind of object that followers read.
+    /// The measurements, such as loopback round trips and durable writes, from which the cells'
+    /// lower bounds (`floor`) were computed. There is one entry for each pacing of the load,
+    /// followed by one for each kind of object that followers read.
     #[serde(default)]
     pub floors: Vec<Value>,
-    /// What was asked for, every default spelled out.
+    /// The workload that was run, with every default spelled out.
     pub workload: Workload,
     /// The cells, in matrix order.
     pub cells: Vec<Cell>,
-    /// Cells that differ in their rate only, as curves.
+    /// The load sweeps, each of which groups the cells that differ only in their rate.
     #[serde(default)]
     pub sweeps: Vec<Sweep>,
-    /// Caveats that apply to the run's figures.
+    /// Caveats that apply to the whole run's measurements.
     #[serde(default)]
     pub warnings: Vec<String>,
 }
 
 impl RunResult {
-    /// Whether the run was told to stop before its end.
+    /// Returns whether the run was told to stop before its end.
     pub fn is_interrupted(&self) -> bool {
         self.status_reason.as_deref() == Some(INTERRUPTED)
     }
@@ -89,15 +93,15 @@ impl RunResult {
 /// The program that measured.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Tool {
-    /// `ackmark`.
+    /// The program's name, `ackmark`.
     pub name: String,
-    /// Package version.
+    /// The program's package version.
     pub version: String,
-    /// The commit it was built from, `-dirty` if sources had been changed; `unknown` where it was
-    /// built without git, and in results from before this key.
+    /// The git commit that the program was built from, followed by `-dirty` if the sources had been
+    /// changed. It is `unknown` for a build without git, and in older results.
     #[serde(default = "unknown")]
     pub commit: String,
-    /// `release` or `debug`; figures of a debug build are not valid.
+    /// The build profile: `release` or `debug`. The measurements of a debug build are not valid.
     pub build: String,
 }
 
@@ -109,9 +113,10 @@ fn unknown() -> String {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
-    /// It ran as planned.
+    /// The run, cell or repeat finished as planned.
     Complete,
-    /// Interrupted, failed or invalid; what was measured until then is kept.
+    /// The run, cell or repeat was interrupted, failed or is invalid. What was measured until then
+    /// is kept.
     Partial,
 }
 
@@ -120,24 +125,25 @@ pub enum Status {
 pub struct Workload {
     /// The workload's name, which is also that of its results folder.
     pub name: String,
-    /// The cluster, by the workload file's keys.
+    /// The settings of the workload's `[cluster]` table.
     pub cluster: BTreeMap<String, Value>,
-    /// `[election]`.
+    /// The settings of the workload's `[election]` table.
     #[serde(default)]
     pub election: BTreeMap<String, Value>,
-    /// The load, by the workload file's keys.
+    /// The settings of the workload's `[load]` table.
     pub load: BTreeMap<String, Value>,
-    /// The matrix, by the workload file's keys.
+    /// The values of each factor in the workload's `[matrix]` table.
     pub matrix: BTreeMap<String, Value>,
-    /// The `page-cache-flush` thresholds.
+    /// The flush thresholds of the `page-cache-flush` durability mode.
     pub flush: BTreeMap<String, Value>,
-    /// The faults, by the workload file's keys.
+    /// The settings of each planned fault, by the workload file's keys.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fault: Vec<BTreeMap<String, Value>>,
-    /// The consumer group, by the workload file's keys; empty without one.
+    /// The settings of the consumer group, by the workload file's keys; empty without a group.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub group: BTreeMap<String, Value>,
-    /// The topic of groups and offsets, where there is a group.
+    /// The settings of the topic that stores group state and committed offsets; empty without a
+    /// consumer group.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub offsets_topic: BTreeMap<String, Value>,
     /// The events injected into the group, by the workload file's keys.
@@ -145,29 +151,31 @@ pub struct Workload {
     pub group_event: Vec<BTreeMap<String, Value>>,
 }
 
-/// One point of the matrix, all its repeats merged.
+/// One combination of the matrix's factors, with the measurements of all its repeats merged.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Cell {
-    /// Position in the matrix.
+    /// The cell's position in the matrix, from 0.
     pub index: usize,
-    /// Unique and stable within the workload: the factors that vary.
+    /// The cell's name, which is made of `acks`, the durability mode and the factors that vary. It
+    /// is unique and stable within the workload.
     pub name: String,
-    /// All factors.
+    /// The value of every factor in this cell.
     pub factors: Factors,
-    /// What an acknowledgement promises here, in words.
+    /// A description of what an acknowledgement guarantees in this cell.
     pub guarantee: String,
     /// The reason to doubt that syncs reach stable storage; absent if there is none or the mode
     /// does not sync.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub power_loss_doubt: Option<String>,
-    /// Whether all repeats ran to their end.
+    /// Whether all repeats ran to completion.
     pub status: Status,
     /// Why the cell is partial, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status_reason: Option<String>,
-    /// Records of the measured part, all repeats.
+    /// The counts of the records of the measured interval, summed over all repeats.
     pub counts: Counts,
-    /// Failed attempts by Kafka error name, or `DISCONNECTED`, `NO_ANSWER`, `MALFORMED_ANSWER`.
+    /// The failed produce attempts, by Kafka error name or as `DISCONNECTED`, `NO_ANSWER` or
+    /// `MALFORMED_ANSWER`.
     pub errors: BTreeMap<String, ErrorCount>,
     /// The offered and the achieved rate.
     pub rate: Rate,
@@ -175,15 +183,17 @@ pub struct Cell {
     pub samples: Samples,
     /// The latencies, measured from the intended send time.
     pub latency: CellLatency,
-    /// Where the time of acknowledged records went, in path order.
+    /// The latency distribution of each stage that acknowledged records passed through, in the
+    /// order of the stages.
     pub stages: Vec<Stage>,
-    /// Where the time of the records around a percentile went; unlike percentiles of stages, these
-    /// add up. Absent in results of older releases.
+    /// The mean time per stage of the records around p50 and p99. Unlike the stages' own
+    /// percentiles, these means add up to the total. They are absent in results of older releases.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub stage_bands: Vec<StageBand>,
-    /// Whether the stages add up.
+    /// The check of whether the stages add up to the acknowledgement latency.
     pub reconciliation: Reconciliation,
-    /// p50 over the p50 of the same cell under `page-cache`; absent where there is none.
+    /// This cell's acknowledgement p50 divided by that of the same cell under `page-cache`; absent
+    /// if there is no such cell.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acknowledged_p50_to_page_cache: Option<f64>,
     /// A lower bound of the latency on this machine; absent if its parts were not measured.
@@ -196,48 +206,54 @@ pub struct Cell {
     /// The phases of all failovers; absent if no leader was lost.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failover: Vec<FailoverInterval>,
-    /// What rebalances cost the readers; absent without a consumer group.
+    /// The pauses that rebalances caused for the consumers; absent without a consumer group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupCell>,
-    /// Bytes between the processes of the cluster; absent where they were not counted: on other
-    /// products' brokers, and where a broker was restarted.
+    /// The traffic between the cluster's processes, by purpose and zone. It is absent where it was
+    /// not counted: on brokers other than ackmark's, and if a broker was restarted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub traffic: Vec<Flow>,
     /// The network paths to brokers on other hosts; absent if there are none or they do not report
     /// their clocks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<Link>,
-    /// Each repeat by itself, in running order.
+    /// The measurements of each repeat, in the order in which they ran.
     pub repeats: Vec<Repeat>,
-    /// Caveats that apply to this cell's figures.
+    /// Caveats that apply to this cell's measurements.
     #[serde(default)]
     pub warnings: Vec<String>,
-    /// What the brokers' logs did; absent where they do not report it. Releases without this key
-    /// used `segments`, with `fallocate` in the page-cache modes and `zero-fill` in the others.
+    /// The storage activity of the brokers' logs; absent if the brokers do not report it. Releases
+    /// without this key used the `segments` layout, with `fallocate` in the page-cache modes and
+    /// `zero-fill` in the others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<Storage>,
-    /// Every factor as asked for and as observed; absent in results of older releases.
+    /// The requested and the observed value of every factor; absent in results of older releases.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub observed: Vec<Observation>,
-    /// The block devices of its nodes; absent where they are not known.
+    /// The activity of the block devices that the cell's nodes used; absent if the devices are not
+    /// known.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub devices: Vec<DeviceUse>,
-    /// Dirty pages and devices by the second; a metric that cannot be read has no series.
+    /// The dirty pages and the device activity in each second. A metric that cannot be read has no
+    /// series.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub timeline: Vec<TimeSeries>,
-    /// Burst or steady; absent in results of older releases.
+    /// Whether the cell measured a steady state or only a burst, with the details of each repeat;
+    /// absent in results of older releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steady_state: Option<SteadyState>,
-    /// Further subscriptions, drains of a backlog and rebuilt brokers; absent without any.
+    /// The results of additional subscriptions, backlog drains and broker rebuilds; absent without
+    /// any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub readers: Option<Readers>,
-    /// Every ten seconds of each repeat; absent in results of older releases.
+    /// The counts and latencies of each ten-second period of each repeat; absent in results of
+    /// older releases.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub periods: Vec<Period>,
 }
 
 impl Cell {
-    /// Whether no repeat recorded a fault or other event.
+    /// Returns whether no repeat recorded a fault or other event.
     pub fn is_steady(&self) -> bool {
         self.repeats.iter().all(|repeat| repeat.events.is_empty())
     }
@@ -254,56 +270,60 @@ pub enum Samples {
     Batches,
 }
 
-/// Records whose intended send time lies in the measured part, and what became of them.
-/// `due = sent + unsent`; unless `acks=0`, `sent = acknowledged + failed + unanswered`.
+/// The counts of the records whose intended send time lies in the measured interval, by what became
+/// of them. `due = sent + unsent` and, unless `acks=0`, `sent = acknowledged + failed +
+/// unanswered`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Counts {
-    /// Records that were scheduled in an open loop, or sent in any other mode.
+    /// The number of records that were scheduled in an open loop, or sent in any other mode.
     pub due_records: u64,
-    /// Sent at least once.
+    /// The number of records that were sent at least once.
     pub sent_records: u64,
-    /// Batches they were sent in.
+    /// The number of batches in which the records were sent.
     pub sent_batches: u64,
-    /// Bytes of those batches as encoded.
+    /// The encoded size of the sent batches, in bytes.
     pub sent_batch_bytes: u64,
-    /// Records that were acknowledged.
+    /// The number of records that were acknowledged.
     pub acknowledged_records: u64,
-    /// Batches acknowledged: the independent events behind the latencies.
+    /// The number of batches that were acknowledged. These are the independent events behind the
+    /// latencies.
     pub acknowledged_batches: u64,
-    /// Bytes of the acknowledged records' values.
+    /// The size of the acknowledged records' values, in bytes.
     pub acknowledged_value_bytes: u64,
-    /// Given up after an error.
+    /// The number of records that the producer gave up on after an error.
     pub failed_records: u64,
-    /// Records still without a response when the drain ended. The latencies omit them.
+    /// The number of records that still had no response when the load generator stopped waiting.
+    /// The latencies omit them.
     pub unanswered_records: u64,
-    /// Due, never sent: the load was more than the cluster took.
+    /// The number of records that were due but never sent, because the load was more than the
+    /// cluster accepted.
     pub unsent_records: u64,
-    /// Batches sent again after a failure.
+    /// The number of batches that were sent again after a failure.
     pub resent_batches: u64,
-    /// Received by the consumer.
+    /// The number of records that the consumer received.
     pub consumed_records: u64,
 }
 
-/// Failed attempts of one kind.
+/// The counts of the produce attempts that failed with one kind of error.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ErrorCount {
-    /// Attempts.
+    /// The number of attempts to send a batch that failed with this error.
     pub batches: u64,
-    /// Records in them.
+    /// The number of records in those attempts.
     pub records: u64,
 }
 
 /// The offered and the achieved rate.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Rate {
-    /// Records per second; absent unless the loop is open.
+    /// The offered rate in records per second; absent unless the load is an open loop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asked_per_s: Option<f64>,
-    /// Records acknowledged (`acks=0`: delivered) per second within the measured part's wall time; over
-    /// the repeats, weighted by their time.
+    /// The records acknowledged (under `acks=0`, delivered) per second of the measured interval. It
+    /// is the mean over the repeats, weighted by their duration.
     pub achieved_per_s: f64,
-    /// `achieved_per_s` in bytes of values.
+    /// The achieved rate in bytes of record values per second.
     pub achieved_value_bytes_per_s: f64,
-    /// The same, all replicas together.
+    /// The achieved bytes of record values per second, multiplied by the replication factor.
     pub replicated_value_bytes_per_s: f64,
 }

@@ -1,4 +1,5 @@
-//! One repeat of a cell: what happened in it, and what was found after it.
+//! The result types for one repeat of a cell: its measurements, its events, and the audit that
+//! followed it.
 
 use std::collections::BTreeMap;
 
@@ -13,21 +14,23 @@ use super::{Counts, ErrorCount, GroupRepeat, Latency, Status};
 pub struct Repeat {
     /// The repeat's index, from 0.
     pub repeat: usize,
-    /// Whether it ran to its end.
+    /// Whether the repeat ran to completion.
     pub status: Status,
     /// Why the repeat is partial, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status_reason: Option<String>,
-    /// When the measured part began, on the clock of the ISR events.
+    /// The start of the measured interval, in nanoseconds on the same clock as the ISR events'
+    /// timestamps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub measured_from_ns: Option<u64>,
-    /// The actual length of the measured part.
+    /// The actual length of the measured interval, in seconds.
     pub measured_s: f64,
-    /// Records acknowledged (`acks=0`: delivered) per second within it.
+    /// The records acknowledged (under `acks=0`, delivered) per second of the measured interval.
     pub achieved_per_s: f64,
-    /// Records of the measured part.
+    /// The counts of the records of the measured interval.
     pub counts: Counts,
-    /// Failed attempts by Kafka error name, or `DISCONNECTED`, `NO_ANSWER`, `MALFORMED_ANSWER`.
+    /// The failed produce attempts, by Kafka error name or as `DISCONNECTED`, `NO_ANSWER` or
+    /// `MALFORMED_ANSWER`.
     pub errors: BTreeMap<String, ErrorCount>,
     /// The latency until the acknowledgement.
     pub acknowledged: Latency,
@@ -35,42 +38,46 @@ pub struct Repeat {
     pub committed: Latency,
     /// The latency until a consumer received the record.
     pub consumed: Latency,
-    /// Throughput and latency for each second.
+    /// The throughput and acknowledgement latency of each second.
     pub intervals: Vec<Interval>,
-    /// What happened to the cluster meanwhile, in order of `at_us`; faults and what they did.
+    /// The faults and other events that happened to the cluster during the repeat, in order of
+    /// `at_us`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<Event>,
-    /// What followed each fault that took the first partition's leader away, in order.
+    /// The failover that followed each fault that removed the first partition's leader, in order of
+    /// time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failovers: Vec<Failover>,
-    /// What the checker found; absent without faults.
+    /// The audit's findings about lost, duplicated and reordered records; absent without faults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<Check>,
-    /// What rebalances cost; absent without a consumer group.
+    /// The pauses that rebalances caused for the consumers; absent without a consumer group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupRepeat>,
-    /// The processes of the cluster at the end of this repeat; their use counts from their start.
+    /// The resource usage of the cluster's processes at the end of this repeat, counted from each
+    /// process's start.
     pub nodes: Vec<Node>,
-    /// The first data directory's device before and after, as the kernel counts.
+    /// The kernel's counters for the first data directory's device, before and after the repeat.
     pub device: Value,
-    /// Interference seen meanwhile: steal, pressure, throttling.
+    /// The interference that was seen during the repeat: CPU steal, pressure stalls and cgroup
+    /// throttling.
     pub contamination: Value,
 }
 
-/// One second of a repeat, by the time of the acknowledgement.
+/// One second of a repeat. A record belongs to the second in which it was acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Interval {
-    /// Seconds since the measured part began.
+    /// The index of the second, counted from the start of the measured interval.
     pub second: u64,
-    /// Records acknowledged.
+    /// The number of records that were acknowledged in this second.
     pub records: u64,
-    /// Absent where the sample is too small.
+    /// The median latency in nanoseconds; absent if the sample is too small.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub p50_ns: Option<u64>,
-    /// Absent where the sample is too small.
+    /// The 99th percentile of the latency in nanoseconds; absent if the sample is too small.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub p99_ns: Option<u64>,
-    /// Absent without samples.
+    /// The highest latency in nanoseconds; absent without samples.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_ns: Option<u64>,
 }
@@ -78,17 +85,20 @@ pub struct Interval {
 /// A fault or other event in the cluster during a repeat.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Event {
-    /// When it began, since the measured part of the repeat began.
+    /// The time at which the event began, in microseconds since the repeat's measured interval
+    /// began.
     pub at_us: u64,
-    /// A stable short name for machines: a fault's kind as workloads write it, or `skipped`.
+    /// A stable name for programs: a fault's kind as workloads write it, or `skipped`.
     pub kind: String,
-    /// In words for a reader: `broker-2 (leader) paused (SIGSTOP)`.
+    /// A description for people, such as `broker-2 (leader) paused (SIGSTOP)`.
     pub what: String,
-    /// When it ended, on the same clock; absent if it was instantaneous or did not end.
+    /// The time at which the event ended, on the same clock as `at_us`; absent if it was
+    /// instantaneous or did not end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_us: Option<u64>,
-    /// When the broker it took away was unfenced again, on the same clock: it had recovered its logs and
-    /// knew of all its roles. Absent where none was fenced, or that was not seen.
+    /// The time at which the affected broker was unfenced again, on the same clock as `at_us`. By
+    /// then it had recovered its logs and knew all its roles. It is absent if no broker was fenced,
+    /// or its return was not seen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub back_us: Option<u64>,
 }
@@ -96,81 +106,89 @@ pub struct Event {
 /// One loss of the first partition's leader, and what followed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Failover {
-    /// When the fault was injected, since the measured part of the repeat began.
+    /// The time at which the fault was injected, in microseconds since the repeat's measured
+    /// interval began.
     pub at_us: u64,
-    /// Id of the broker that led.
+    /// The id of the broker that was the leader before the fault.
     pub lost_broker: i32,
-    /// Id of the next leader; absent if there was none before the next loss or the end.
+    /// The id of the next leader; absent if none was elected before the next loss or the end of the
+    /// repeat.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_broker: Option<i32>,
     /// The set that the next leader was elected from: `isr`, `elr`, or `unclean` for neither.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub successor: Option<String>,
-    /// Lengths of the intervals whose ends were seen, by their names in `failover` of the cell.
+    /// The length in nanoseconds of each failover interval whose ends were seen. The keys are the
+    /// names that the cell's `failover` describes.
     pub took_ns: BTreeMap<String, u64>,
 }
 
-/// One interval over all losses of a leader in a cell.
+/// The distribution of one failover interval over all losses of a leader in a cell.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct FailoverInterval {
-    /// `detection`, `election`, `propagation`, `client`, `answer`, which add up to `acknowledged`;
-    /// `leader_elected`, `high_watermark_moved`, `all_elected`.
+    /// The interval's name. `detection`, `election`, `propagation`, `client` and `answer` are
+    /// consecutive phases, which add up to `acknowledged`. The other intervals are
+    /// `leader_elected`, `high_watermark_moved` and `all_elected`.
     pub name: String,
-    /// Describes where the interval begins and ends.
+    /// A description of where the interval begins and ends.
     pub meaning: String,
-    /// Its distribution.
+    /// The distribution of the interval's length.
     pub latency: Latency,
 }
 
-/// Whether promises were kept, after every replica was read back. Counts are of records, the
-/// warm-up's included, unless they say otherwise.
+/// The findings of the audit, which reads every replica back after a repeat and checks the
+/// guarantees. The counts are of records, including the warm-up's, unless they say otherwise.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Check {
-    /// What the mode promises under these faults, beyond what every mode does: `acknowledged` records
-    /// are kept, what consumers saw stays (`visible`), and acknowledged records keep their `order`.
+    /// The guarantees that the durability mode gives under these faults, beyond those of every
+    /// mode: acknowledged records are kept (`acknowledged`), records that a consumer saw are kept
+    /// (`visible`), and acknowledged records keep their order (`order`).
     pub promised: Vec<String>,
     /// One sentence for each violated guarantee, with partition and offsets.
     pub violations: Vec<String>,
-    /// Records that were acknowledged.
+    /// The number of records that were acknowledged.
     pub acknowledged: u64,
-    /// Acknowledged and not in the log.
+    /// The number of records that were acknowledged but are not in the log.
     pub lost: u64,
-    /// Records found at another offset than the acknowledged one.
+    /// The number of records that were found at a different offset from the acknowledged one.
     pub moved: u64,
-    /// More than once in the log, sent once.
+    /// The number of records that are in the log more than once although they were sent only once.
     pub duplicated: u64,
-    /// More than once in the log, and sent more than once.
+    /// The number of records that are in the log more than once and were also sent more than once.
     pub duplicated_by_retries: u64,
-    /// Acknowledged, sent once, and behind a record that was sent later.
+    /// The number of records that were sent once and acknowledged, but that follow a record that
+    /// was sent later.
     pub reordered: u64,
-    /// Retried or unacknowledged records that follow a record sent later.
+    /// The number of retried or unacknowledged records that follow a record that was sent later.
     pub reordered_by_retries: u64,
-    /// Seen by a consumer at an offset that holds another record now, or none.
+    /// The number of records that a consumer saw at an offset that now holds another record, or
+    /// none.
     pub visible_lost: u64,
-    /// How often a broker reported a lower high watermark than before.
+    /// The number of times that a broker reported a lower high watermark than before.
     pub high_watermark_steps_back: u64,
-    /// How often a new leader reported a lower high watermark than an earlier leader.
+    /// The number of times that a new leader reported a lower high watermark than an earlier
+    /// leader.
     pub high_watermark_lower_at_next_leader: u64,
-    /// In a log and never sent.
+    /// The number of records that are in a log but were never sent.
     pub phantom: u64,
-    /// Records whose stored bytes differ from those sent.
+    /// The number of records whose stored bytes differ from those that were sent.
     pub damaged: u64,
-    /// Partitions whose replicas differ below the high watermark.
+    /// The number of partitions whose replicas differ below the high watermark.
     pub divergent_partitions: u64,
-    /// Sent, outcome unknown, and in the log.
+    /// The number of records whose outcome the producer never learned, and that are in the log.
     pub unknown_kept: u64,
-    /// Sent, outcome unknown, and not in the log.
+    /// The number of records whose outcome the producer never learned, and that are not in the log.
     pub unknown_lost: u64,
-    /// Acknowledged, and deleted by retention since.
+    /// The number of acknowledged records that retention deleted before the audit.
     #[serde(default)]
     pub expired: u64,
 }
 
-/// One process of the cluster.
+/// The resource usage of one process of the run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Node {
-    /// `controller`, `broker-1` …, `driver`.
+    /// The process's name, such as `controller`, `broker-1` or `driver` (the load generator).
     pub name: String,
-    /// Use of memory, CPU and storage since the process started.
+    /// The process's use of memory, CPU and storage since it started.
     pub process: Value,
 }

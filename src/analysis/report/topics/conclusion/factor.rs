@@ -8,7 +8,8 @@ use crate::config::keys;
 
 /// Cells that differ in one factor only, in the order of the matrix.
 pub(super) struct Comparison<'a> {
-    /// The value of `acks` that the cells share; empty if the run has no other comparison.
+    /// The value of `acks` that the cells share, such as `acks=all`. It is empty if the run has
+    /// only this comparison.
     pub(super) condition: String,
     pub(super) sides: Vec<Side<'a>>,
 }

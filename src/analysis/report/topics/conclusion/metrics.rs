@@ -5,11 +5,11 @@ use crate::analysis::results::periods::Period;
 use crate::analysis::results::schema::{Cell, Repeat, RunResult};
 use crate::analysis::statistics::median::median;
 
-/// A consumer has fallen behind if it received less than this fraction of the acknowledged records.
-/// The value is a convention.
+/// A consumer counts as having fallen behind if it received less than this fraction of the
+/// acknowledged records.
 const CONSUMED_FRACTION_MIN: f64 = 0.9;
-/// The machine's pauses distort a p99 if it is below this fraction without them. The value is a
-/// convention.
+/// A p99 counts as distorted by the machine's pauses if, without them, it would be below this
+/// fraction of its value.
 const UNPAUSED_FRACTION_MIN: f64 = 0.8;
 
 /// Reads a value from one repeat of a cell, or from all of them if no repeat is given.
@@ -93,7 +93,7 @@ fn consumed(percentile: &'static str) -> Metric {
     })
 }
 
-/// Only a cell that is not paced has a throughput of its own.
+/// Returns the throughput metric, which has a value only for cells without a target rate.
 fn throughput() -> Metric {
     let show = |bytes| format!("{}/s", numbers::megabytes(bytes));
     Metric::new("The throughput", show, |cell, only| {
@@ -120,7 +120,7 @@ fn rebalance() -> Metric {
     })
 }
 
-/// `None` unless a cell has lost records.
+/// Returns the metric of lost records, or `None` if no cell lost any.
 fn lost_records(result: &RunResult) -> Option<Metric> {
     let subject = "The number of acknowledged records that were lost";
     let metric = Metric::new(subject, numbers::count, |cell, only| {
@@ -130,10 +130,11 @@ fn lost_records(result: &RunResult) -> Option<Metric> {
     result.cells.iter().any(|cell| metric.of_cell(cell) > Some(0.0)).then_some(metric)
 }
 
-/// `None` unless a cell's consumer fell behind its producers.
+/// Returns the metric of the consumer's throughput, or `None` unless some cell's consumer fell
+/// behind its producers.
 ///
-/// A repeat's last period also counts what the consumer received after the load had ended, so the rate
-/// is taken over the periods before it. A repeat of a single period has no such rate.
+/// A repeat's last period also counts what the consumer received after the load had ended, so the
+/// rate is taken over the periods before it. A repeat of a single period has no such rate.
 fn consumer_throughput(result: &RunResult) -> Option<Metric> {
     let is_behind = |cell: &Cell| {
         let periods = early_periods(cell, &cell.repeats);

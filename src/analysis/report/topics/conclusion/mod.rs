@@ -15,11 +15,14 @@ use crate::analysis::report::document::Block;
 use crate::analysis::report::{numbers, outages};
 use crate::analysis::results::schema::{Cell, RunResult, Status};
 
-/// A factor with more values than this is compared in one metric only.
+/// The largest number of values of a factor for which several metrics are compared. With more
+/// values, only the first metric is.
 const SIDES_IN_ALL_METRICS_MAX: usize = 3;
-/// A factor with more values than this is represented by its first, lowest and highest side.
+/// The largest number of values of a factor that are all named. With more, only the first, the
+/// lowest and the highest are.
 const SIDES_NAMED_MAX: usize = 6;
-/// A smaller ratio is written as a fraction, since two decimals would round it to nothing.
+/// The smallest ratio that is written as a decimal. A smaller one is written as a fraction such as
+/// `1/25`, which keeps its precision.
 const DECIMAL_RATIO_MIN: f64 = 0.1;
 
 /// Returns the parts of the conclusion, the most important first.
@@ -53,7 +56,8 @@ fn is_complete(cell: &Cell) -> bool {
     cell.status == Status::Complete
 }
 
-/// `None` unless the cells differ in one factor, alone or beside `acks`.
+/// Compares the values of the one factor that varies. Returns `None` unless the cells differ in
+/// exactly one factor, alone or beside `acks`.
 fn factor_compared(result: &RunResult) -> Option<Block> {
     let comparisons = factor::comparisons(&result.cells);
     let (metrics, count) = (metrics::of(result), metrics::count_shown(result, comparisons.len()));
@@ -80,7 +84,8 @@ fn ranges(result: &RunResult) -> Block {
     Block::Paragraph(sentences(&metrics, count, |metric| range(metric, &cells)))
 }
 
-/// Writes a sentence on each of the first `count` metrics for which there is a `predicate`.
+/// Writes a sentence about each of the first `count` metrics for which `predicate` returns the rest
+/// of the sentence.
 fn sentences(
     metrics: &[Metric],
     count: usize,
@@ -90,7 +95,8 @@ fn sentences(
     metrics.iter().filter_map(sentence).take(count).collect::<Vec<_>>().join(" ")
 }
 
-/// States `metric` for each side, with its ratio to the first side. `None` if no side has a value.
+/// States `metric` for each side, with its ratio to the first side. Returns `None` if no side has a
+/// value.
 fn compared(metric: &Metric, sides: &[Side<'_>]) -> Option<String> {
     let mut values: Vec<(f64, &Side<'_>)> =
         sides.iter().filter_map(|side| Some((metric.of_cell(side.cell)?, side))).collect();
@@ -132,7 +138,7 @@ fn ratio(to_first: f64) -> String {
     }
 }
 
-/// Whether both cells were repeated, and neither is below the other in all repeats.
+/// Returns whether both cells have several repeats and the ranges of their values overlap.
 fn repeats_overlap(metric: &Metric, cells: [&Cell; 2]) -> bool {
     let [one, other] = cells.map(|cell| metric.of_repeats(cell));
     let reaches = |from: &[f64], to: &[f64]| {
