@@ -22,7 +22,7 @@ pub enum EngineError {
     Limit {
         /// The engine's name.
         engine: &'static str,
-        /// Which limit, its value, what is needed, and how to raise it.
+        /// A message that names the limit, its value, the value needed, and how to raise it.
         what: String,
     },
     /// One of the event loop's own system calls failed.

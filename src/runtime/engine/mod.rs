@@ -46,7 +46,7 @@ use crate::kafka::types::{Engine, Idle, MonotonicTime, Sync};
 /// How long an idle engine busy-polls before it sleeps, if it is configured to spin.
 ///
 /// The value is longer than any single wait on a record's path, including a write to a fast device.
-/// It also bounds how long another thread waits for the CPU.
+/// The same limit bounds how long another thread waits for the CPU.
 const SPIN_MAX: Duration = Duration::from_micros(100);
 
 /// The number of bytes queued on a connection from which its frames are sent at once, instead of at
@@ -248,7 +248,7 @@ pub use self::LoopOptions as Manner;
 
 /// A program that an engine runs on one shard's thread.
 ///
-/// Its methods are on the hot path: an app must not block, and must not allocate per record.
+/// An app's methods are on the hot path: an app must not block, and must not allocate per record.
 pub trait App {
     /// Called once, on the shard's thread, before any event.
     fn start(&mut self, io: &mut dyn Io);

@@ -18,7 +18,7 @@ pub(crate) enum Severity {
     OtherMode,
     /// The results are not those of the measurement that was asked for.
     Distortion,
-    /// A step that does not affect any verdict was skipped or shortened for lack of time or space.
+    /// A step that does not affect any verdict was left out for lack of time or space.
     Omission,
     /// The build, or how the CPUs are limited or managed, slows the brokers.
     SlowCpus,

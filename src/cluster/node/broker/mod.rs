@@ -110,7 +110,7 @@ pub enum BrokerError {
     System {
         /// What was attempted.
         operation: &'static str,
-        /// Why it failed.
+        /// The underlying I/O error.
         #[source]
         source: io::Error,
     },

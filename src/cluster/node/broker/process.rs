@@ -339,7 +339,8 @@ impl ShardEnv for Process {
         }
     }
 
-    /// Only the first few errors are logged, because a client could cause any number.
+    /// Logs a protocol error. Only the first few are logged, because a client could cause any
+    /// number.
     fn on_protocol_error(&mut self, what: fmt::Arguments<'_>) {
         if self.protocol_errors < PROTOCOL_ERRORS_LOGGED_MAX {
             self.protocol_errors += 1;

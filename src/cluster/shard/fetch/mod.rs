@@ -96,7 +96,7 @@ pub(super) fn bytes(size: i32) -> usize {
     size.max(0).unsigned_abs() as usize
 }
 
-/// Until when a request may wait for records.
+/// Returns the time until which a request may wait for records, which is zero if it must not wait.
 fn deadline(params: &FetchParams, received: MonotonicTime) -> MonotonicTime {
     let wait = Duration::from_millis(params.max_wait_ms.max(0).unsigned_abs().into());
     if params.min_bytes > 0 { received.plus(wait) } else { MonotonicTime::ZERO }
@@ -167,7 +167,7 @@ fn partition_response(
     }
 }
 
-/// Sends `response` and recycles it.
+/// Sends `response`, and then clears it for reuse.
 fn send_response<P: ShardEnv>(
     cx: &mut Context<'_, P>,
     clients: &mut Clients,

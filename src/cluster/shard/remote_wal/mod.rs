@@ -42,7 +42,7 @@ use crate::kafka::types::{MonotonicTime, Replication, TopicPartition};
 const IN_FLIGHT_MAX: usize = 8;
 /// The most bytes that may wait to be uploaded on one shard (`upload.unsent.max.bytes`).
 const UNSENT_BYTES_MAX: usize = 64 << 20;
-/// The number of successful uploads after which a failed store counts as healthy again
+/// The number of consecutive successful uploads after which a failed store counts as healthy again
 /// (`recover.successes`).
 const RECOVER_SUCCESSES: u32 = 5;
 /// The number of upload intervals that a follower waits for an object before the leader sends it

@@ -147,7 +147,8 @@ impl<L: Log> Replica<L> {
 }
 
 impl<L: Log> Replicas<L> {
-    /// Applies the topic's current settings. The next step acts on them.
+    /// Applies the topic's current log settings to the replica. Retention acts on them at the
+    /// replica's next step.
     pub(super) fn configure<P: ShardEnv<Log = L>>(&mut self, cx: &mut Context<'_, P>, slot: Slot) {
         let Some(replica) = self.get_mut(slot) else { return };
         let Shard { metadata, config, .. } = &*cx.shard;

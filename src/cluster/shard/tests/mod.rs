@@ -708,7 +708,8 @@ fn a_fetch_just_ahead_of_its_topic_s_metadata_gets_unknown_topic_id() {
     assert_eq!(topic.partitions[0].error, ErrorCode::UnknownTopicId);
 }
 
-/// The store never responds here. The shard must not keep polling for it.
+/// The object store never responds in this test. Once the topic is deleted, the shard must answer
+/// the fetch and stop setting deadlines for it.
 #[test]
 fn a_fetch_that_waits_for_an_object_ends_with_its_topic() {
     let settings = "replication = \"remote-wal\"\nremote_wal.buckets = \"b\"\n";

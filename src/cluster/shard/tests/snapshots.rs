@@ -3,7 +3,7 @@
 use super::*;
 
 /// Loads a snapshot that holds the registration `own`, the follower's registration and then `rest`.
-/// Its last record is at offset 100.
+/// The snapshot's last record is at offset 100.
 fn load(leader: &mut Leader, own: Record, rest: Vec<Record>) {
     let records = [own, registration(FOLLOWER)].into_iter().chain(rest);
     let mut records: Vec<_> = (0..).map(Offset).zip(records).collect();

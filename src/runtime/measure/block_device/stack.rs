@@ -147,7 +147,7 @@ impl Sysfs<'_> {
         Vec::from_iter(BTreeSet::from_iter(drives.flatten()))
     }
 
-    /// `whole` and every device below it.
+    /// Returns `whole` and every device below it.
     pub(crate) fn layers(self, whole: &Path) -> Vec<PathBuf> {
         let below = self.below(whole).into_iter().flat_map(|member| self.layers(&member));
         below.chain([whole.to_owned()]).collect()

@@ -48,9 +48,9 @@ const HGRM_TICKS_PER_HALF_DISTANCE: u32 = 5;
 /// A reportable percentile, and the number of samples that it requires.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Percentile {
-    /// As printed: `p99.9`.
+    /// The percentile's name as it is printed, such as `p99.9`.
     pub name: &'static str,
-    /// The same as a fraction: 0.999.
+    /// The percentile as a fraction, such as 0.999.
     pub quantile: f64,
     /// The fewest independent events for which this percentile is reported, chosen so that ten of
     /// them lie above it (spec/measurement.md M15).
@@ -85,7 +85,8 @@ pub const PERCENTILES: [Percentile; 7] = [
     Percentile::new("p99.999", 0.99999, 1_000_000),
 ];
 
-/// Those of [`PERCENTILES`] that `count` samples support; none below 20 samples.
+/// Yields those of [`PERCENTILES`] that `count` samples are enough for. Fewer than 20 samples
+/// support none.
 pub fn supported_percentiles(count: u64) -> impl Iterator<Item = &'static Percentile> {
     PERCENTILES.iter().filter(move |percentile| count >= percentile.samples_min)
 }
@@ -222,7 +223,7 @@ impl LatencyHistogram {
         }
     }
 
-    /// Samples counted, those above the tracked range included.
+    /// Returns the number of samples, including those above the tracked range.
     pub fn count(&self) -> u64 {
         self.counts.len() + self.overflow_count
     }

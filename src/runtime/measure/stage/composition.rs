@@ -19,7 +19,7 @@ const SUB_BITS: u32 = BUCKETS_PER_DOUBLING.ilog2();
 /// The number of buckets, enough for every `u64` value.
 const BUCKET_COUNT: usize = (u64::BITS - SUB_BITS + 1) as usize * BUCKETS_PER_DOUBLING;
 
-/// Records by latency, with what they spent in each stage.
+/// Counts of records by total latency, each with the time that those records spent in each stage.
 #[derive(Clone, Debug)]
 pub struct Composition {
     buckets: Vec<Bucket>,

@@ -101,8 +101,9 @@ impl Stage {
         stages
     }
 
-    /// Returns how many of the stage's two timestamps can come from a remote host's clock offset.
-    /// That many offsets make the stage uncertain when nodes run on separate hosts.
+    /// Returns how many of the stage's two timestamps are read on a broker's clock and must be
+    /// converted by a clock offset, if the nodes run on their own hosts. A stage that lies within
+    /// one host needs no conversion.
     pub fn clocks_set(self) -> usize {
         match self {
             Stage::Send | Stage::Return => 1,

@@ -59,7 +59,7 @@ pub(super) fn from_log(found: &LogEntry) -> Option<Entry> {
     Some(Entry { log_id: log_id(found.id), payload })
 }
 
-/// As [`from_log`], but an unknown control record is an error.
+/// Converts a stored batch like [`from_log`], but returns an error for an unknown control record.
 pub(super) fn decode_entry(found: &LogEntry) -> Result<Entry, MetadataLogError> {
     let foreign = || MetadataLogError::Foreign {
         path: format!("entry {}", found.id.index).into(),
