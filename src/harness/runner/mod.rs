@@ -1,11 +1,13 @@
-//! Runs a workload's cells on a cluster and builds the result. Clusters are in [`crate::harness::deployment`].
+//! Runs a workload's cells on a cluster and builds the result. Clusters are in
+//! [`crate::harness::deployment`].
 //!
-//! A cell is one combination of the workload's factors, and a block is the cells that can share a
-//! cluster. `run::run_block` shows the steps in order, and each step is a module:
+//! A cell is one combination of the workload's factors, and a block is a group of cells that can
+//! share a cluster. `run::run_block` shows the steps in order, and each step is a module:
 //!
-//! 1. `plan` checks that the workload can run, and turns its cells into driver specifications.
+//! 1. `plan` checks that the workload can run, and turns its cells into specifications for the load
+//!    generator.
 //! 2. `deploy` prepares the hosts, and starts and stops each block's cluster.
-//! 3. `load` warms the cluster up and runs the driver for each cell.
+//! 3. `load` warms the cluster up and runs the load generator for each cell.
 //! 4. `inject` applies the workload's faults during the load.
 //! 5. `observe` samples hosts, devices and brokers around the load.
 //! 6. `audit` reads the replicas back and checks for lost records.

@@ -1,7 +1,8 @@
 //! Progress updates from a run. The `live` module displays them.
 //!
-//! An update costs one channel send, so a run never waits for a terminal or a scraper. Snapshots
-//! are sent a few times a second, and only if the run is watched.
+//! An update costs one channel send, so a run never waits for a terminal or a metrics scraper.
+//! Snapshots are sent a few times a second, and only if the run is watched, meaning that it has a
+//! terminal view or a metrics endpoint.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -17,7 +18,8 @@ use super::observe::partitions::{Partition, Watch};
 
 /// The interval between two [`Snapshot`]s.
 pub const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(333);
-/// Snapshots are dropped while this many updates are queued, for example behind a blocked terminal.
+/// The number of queued updates above which snapshots are dropped, as happens if the terminal is
+/// blocked.
 const QUEUED_MAX: usize = 64;
 
 const P50: &Percentile = &PERCENTILES[0];
@@ -32,11 +34,11 @@ pub enum Update {
     CellBegins(CellId),
     /// A snapshot of the running cell. Sent only if the run is watched.
     CellGoesOn(Snapshot),
-    /// A cell is over; `p50` is absent where the sample is too small for it.
+    /// A repeat of a cell has ended.
     CellIsOver {
         /// The cell that ended.
         cell: CellId,
-        /// The median acknowledgement latency.
+        /// The median acknowledgement latency, or `None` with too few samples.
         p50: Option<Duration>,
     },
     /// The state of the running cell's partitions. Sent only if the run is watched.
@@ -60,7 +62,8 @@ pub struct CellId {
     pub repeat: usize,
 }
 
-/// A cell under load, at one instant. Counts and percentiles are of its measured part so far.
+/// The state of a running cell at one instant. The counts and percentiles cover its measured period
+/// so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Snapshot {
     /// When the snapshot was taken.
@@ -69,19 +72,19 @@ pub struct Snapshot {
     pub phase: Phase,
     /// The time since the load began.
     pub elapsed: Duration,
-    /// Warm-up and measured part together.
+    /// The planned length of the warm-up and the measured period together.
     pub load_length: Duration,
-    /// Records sent.
+    /// The number of records sent.
     pub records_sent: u64,
-    /// Records acknowledged.
+    /// The number of records acknowledged.
     pub records_acknowledged: u64,
-    /// Records that failed permanently.
+    /// The number of records that failed permanently.
     pub records_failed: u64,
-    /// Produce requests that await a response.
+    /// The number of Produce requests that await a response.
     pub in_flight_batches: usize,
-    /// The median acknowledgement latency; `None` with too few samples.
+    /// The median acknowledgement latency in nanoseconds, or `None` with too few samples.
     pub p50_ns: Option<u64>,
-    /// The p99 acknowledgement latency; `None` with too few samples.
+    /// The p99 acknowledgement latency in nanoseconds, or `None` with too few samples.
     pub p99_ns: Option<u64>,
 }
 
@@ -96,7 +99,8 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Sends to `updates`. Snapshots and partition states are sent only if `is_watched`.
+    /// Creates a handle that sends to `updates`. Snapshots and partition states are sent only if
+    /// `is_watched` is set.
     pub fn new(updates: Sender<Update>, is_watched: bool) -> Progress {
         let snapshot_due = AtomicCell::new(Instant::now());
         Progress { updates, is_watched, step: 0, snapshot_due, partitions: None }

@@ -27,18 +27,20 @@ use super::observe::floors::distance::with_distance;
 use super::observe::machine::MachineUse;
 use super::plan::engines;
 
-/// A smaller step of the wall clock could be the delay between two clock reads on a busy machine.
+/// The smallest step of the wall clock that causes a warning, in nanoseconds. A smaller difference
+/// could be just the delay between two clock reads on a busy machine.
 const WALL_STEP_NOTED_NS: i128 = 50_000_000;
 
 /// The identity and starting conditions of a run.
 pub(crate) struct Origin<'a> {
     pub(crate) workload: &'a Workload,
-    /// A random UUID.
+    /// The run's id, which is a random UUID.
     pub(crate) run_id: &'a str,
-    /// Processes on this host: nodes and driver.
+    /// The number of the run's processes on this host, counting the nodes and the load generator.
     pub(crate) processes: usize,
     pub(crate) started: (SystemTime, Instant),
-    /// Both clocks at the start, to detect a step of the wall clock.
+    /// The wall clock and the monotonic clock at the start, from which a later step of the wall
+    /// clock is detected.
     pub(crate) clocks: BothClocks,
 }
 
@@ -48,18 +50,19 @@ pub(crate) struct Measurements {
     pub(crate) repeats: Vec<Vec<Measured>>,
     /// Each cell's storage counters, for the repeats in which brokers reported them.
     pub(crate) storage: Vec<Vec<Storage>>,
-    /// Indexed like `repeats`.
+    /// The observations made during each repeat, indexed like `repeats`.
     pub(crate) evidence: Vec<Vec<Evidence>>,
-    /// Indexed by cell.
+    /// Each cell's use of the machine.
     pub(crate) machine: Vec<MachineUse>,
     pub(crate) devices: Devices,
-    /// Indexed like `repeats`.
+    /// The measurements of the consumers in each repeat, indexed like `repeats`.
     pub(crate) readers: Vec<Vec<ReadersMeasured>>,
-    /// The result of each saturation search, by mode.
+    /// The result of each saturation search, keyed by the cell's factors other than its rate.
     saturations: Vec<(Cell, Saturation)>,
-    /// Per cell: why a repeat is missing.
+    /// For each cell, the reason why a repeat is missing, if one is.
     pub(crate) failures: Vec<Option<String>>,
-    /// How the first node ended that was not asked to. It may have cost no cell a repeat.
+    /// How the first node that exited unexpectedly ended. It is recorded here because no cell may
+    /// have lost a repeat to it.
     pub(crate) death: Option<String>,
     /// Why syncs in the data directory may not reach stable storage, if there is doubt.
     pub(crate) power_loss_doubt: Option<String>,
@@ -67,7 +70,8 @@ pub(crate) struct Measurements {
     pub(crate) clocks: Vec<(BrokerId, Sighting)>,
     /// Whether to sample how busy each thread is.
     pub(crate) samples_threads: bool,
-    /// How the cells are measured, unless each repeat creates a topic.
+    /// The name of the measurement method, or `None` for the default method, in which each repeat
+    /// creates a topic.
     pub(crate) method: Option<&'static str>,
     /// The indexes of the cells that the method does not measure. The result omits them.
     pub(crate) skipped_cells: Vec<usize>,
@@ -96,7 +100,8 @@ impl Measurements {
         }
     }
 
-    /// Keeps `error` if it is a node's own end. A lost connection only costs a repeat.
+    /// Records `error` if it is the first unexpected exit of a node. A lost ssh connection does not
+    /// count, since it only loses a repeat.
     pub(crate) fn note_death(&mut self, error: &ChildError) {
         if matches!(error, ChildError::Ended { .. }) && !error.is_connection_lost() {
             self.death.get_or_insert_with(|| error.to_string());
@@ -108,7 +113,8 @@ impl Measurements {
         self.repeats.iter().all(Vec::is_empty)
     }
 
-    /// The saturation found for the mode of `cell`, if it has been searched.
+    /// Returns the saturation rate found for cells that differ from `cell` only in their rate, if
+    /// it has been searched for.
     pub(crate) fn saturation(&self, cell: &Cell) -> Option<&Saturation> {
         let mode = mode(cell);
         self.saturations.iter().find(|(known, _)| *known == mode).map(|(_, found)| found)
@@ -118,7 +124,8 @@ impl Measurements {
         self.saturations.push((mode(cell), found));
     }
 
-    /// `cell` with its rate in records per second, as far as it is known.
+    /// Returns `cell` with the saturation rate filled in, if its rate is a percentage of saturation
+    /// and the search has run.
     pub(crate) fn resolved(&self, cell: &Cell) -> Cell {
         let pacing = match cell.pacing {
             Pacing::Share { percent, arrival, .. } => {
@@ -130,8 +137,8 @@ impl Measurements {
         Cell { pacing, ..*cell }
     }
 
-    /// Moves the events of its topic to repeat `repeat` of `cell`. Those that began after its load
-    /// stay in `events`: a later load or the shutdown caused them.
+    /// Moves a topic's ISR `events` into the measurements of `repeat` of `cell`. Events that began
+    /// after that load ended stay in `events`, because a later load or the shutdown caused them.
     pub(crate) fn add_events(&mut self, cell: &Cell, repeat: usize, events: &mut Vec<IsrEvent>) {
         let measured = self.repeats[cell.index].iter_mut();
         if let Some(measured) = measured.rev().find(|measured| measured.repeat == repeat) {
@@ -193,7 +200,8 @@ impl Measurements {
                 100.0 * slowdown
             )
         });
-        // A summary takes the doubt from the cells that it concerns.
+        // These warnings are only background, because the summary takes each doubt from the cells
+        // that it concerns.
         let mut warnings: Vec<Warning> = doubts.into_iter().map(Warning::background).collect();
         warnings.extend(injected.map(|text| Warning::new(Severity::Distortion, text)));
         warnings.extend(workload.notes.iter().map(|note| engines::typed_note(note)));
@@ -202,12 +210,13 @@ impl Measurements {
         let facts = environment.warnings(origin.processes);
         let of_host = facts.iter().filter(|fact| !fact.is_raised_per_directory());
         warnings.extend(of_host.map(crate::harness::machine::Warning::typed));
-        // With hosts or an external cluster, only the driver runs here.
+        // Warn about local storage only if nodes run here. With remote hosts or an external
+        // cluster, only the load generator does.
         if origin.processes > 1 {
             warnings.extend(storage_facts::warnings(&environment.to_json()));
         }
         warnings.extend(Topology::capture().warnings(workload.cluster.pin));
-        // Suggest pinning only where there are known to be enough cores; with too few it hurts.
+        // Mention pinning only if there are known to be enough cores, since it hurts with too few.
         let mut placements = self.evidence.iter().flatten().filter_map(|it| it.placement.as_ref());
         if !workload.cluster.pin && placements.any(|it| it.cores >= it.cores_needed) {
             warnings.push(Warning::background("broker threads are not pinned to CPUs"));
@@ -275,7 +284,8 @@ impl Measurements {
     }
 }
 
-/// A warning if the wall clock was stepped during the run. Slewing is not detected.
+/// Returns a warning if `step_ns` shows that the wall clock was stepped during the run. Slewing is
+/// not detected.
 fn wall_step(step_ns: i128) -> Option<String> {
     let seconds = step_ns as f64 / 1e9;
     (step_ns.abs() >= WALL_STEP_NOTED_NS).then(|| {

@@ -45,15 +45,15 @@ use super::result::{Measurements, Origin};
 /// The workload and the system to run it on.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The experiment.
+    /// The workload that describes the experiment.
     pub workload: Workload,
     /// The system under test.
     pub subject: Subject,
-    /// A random UUID.
+    /// The run's id, which is a random UUID.
     pub run_id: String,
 }
 
-/// Why nothing could be measured.
+/// An error that ended a run before it had measured anything.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     /// The data directory cannot be used.
@@ -71,16 +71,16 @@ pub enum RunError {
     /// An admin request to the cluster failed.
     #[error(transparent)]
     Client(#[from] ClientError),
-    /// The floors could not be measured.
+    /// The floors (lower bounds on latency) could not be measured.
     #[error(transparent)]
     Floor(#[from] FloorError),
-    /// A host cannot be used.
+    /// A remote host cannot be used.
     #[error(transparent)]
     Host(#[from] HostError),
-    /// The first cluster failed.
+    /// The first cluster could not be started, or one of its nodes failed.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
-    /// The first cell failed.
+    /// The load generator failed in the first cell.
     #[error(transparent)]
     Driver(#[from] DriverError),
     /// Group members could not be started, or their observations could not be read.
@@ -89,7 +89,7 @@ pub enum RunError {
     /// A cell's rate is invalid.
     #[error(transparent)]
     Rate(#[from] RateError),
-    /// The idle partitions did not reach every broker in time.
+    /// Not every broker learned of the idle partitions in time.
     #[error("idle partitions: not every broker knew all of topic {topic} after {waited:?}")]
     Idle {
         /// The first topic that a broker did not know.
@@ -103,13 +103,14 @@ pub enum RunError {
 }
 
 impl RunError {
-    /// Whether a node ended only because the connection to its host did.
+    /// Whether a node exited only because the ssh connection to its host was lost.
     pub(crate) fn is_connection_lost(&self) -> bool {
         matches!(self, RunError::Cluster(ClusterError::Child(it)) if it.is_connection_lost())
     }
 }
 
-/// Takes one block, the `index`th of round `repeat`, through every step from deployment to result.
+/// Runs one block of cells through every step, from deploying its cluster to recording the results.
+/// `index` is the block's position in round `repeat`.
 pub(super) fn run_block(
     run: &mut Run<'_>,
     block: &Block,
@@ -145,15 +146,16 @@ pub fn run(
     run_on(settings, None, None, stop, progress)
 }
 
-/// A [`Subject`] whose cluster, if it is external, has responded.
+/// A [`Subject`] that is ready to run, meaning that an external cluster has been probed.
 #[derive(Clone, Copy)]
 enum Target<'a> {
     Embedded(&'a LaunchOptions),
     External(&'a External),
 }
 
-/// As [`run`]; `probed` is the external cluster, if the caller has probed it. There, `unbroken`
-/// makes each cell the run of a verdict.
+/// Runs the workload like [`run`]. `probed` is the external cluster, if the caller has already
+/// probed it. On an external cluster, `unbroken` selects the method of a verdict, which measures
+/// each cell in one uninterrupted run.
 pub(crate) fn run_on(
     settings: &Settings,
     probed: Option<&External>,
@@ -203,7 +205,8 @@ pub(crate) fn run_on(
         Target::External(external) => {
             subject::check_factors(workload, external)?;
             cluster = Some(identity::of(external.bootstrap(), external.access())?);
-            // A verdict depends on none of ackmark's own topic settings.
+            // Do not report omitted settings for a verdict unless some are Kafka's, because a
+            // verdict needs none of ackmark's own topic settings.
             if unbroken.is_none() || external.has_topic_policy() {
                 subject::left_out(external).iter().for_each(|words| progress.note(words));
             }
@@ -247,7 +250,7 @@ fn connect(
     Ok(Some(hosts))
 }
 
-/// The number of processes on this host, including the driver.
+/// Returns the number of the run's processes on this host, including the load generator.
 fn processes(settings: &Settings) -> usize {
     let cluster = &settings.workload.cluster;
     match &settings.subject {
@@ -279,7 +282,7 @@ fn run_in_folder(
     }
     aftermath::note(deleted_bytes);
     if outcome.is_ok() && hosts.is_none() {
-        // The next command may measure this drive at once.
+        // Cool down before returning, because the next command may measure this disk immediately.
         aftermath::rest_after_deletion(&launch.data_dirs(workload), rest_max(workload), stop);
     }
     // Show the warnings now, since a failed run has no result to carry them.
@@ -319,7 +322,7 @@ fn in_folder(
         match RunFloors::measure_observed(workload, &measurements.repeats, folder.path(), stop) {
             Ok(after) => before.merged(after),
             Err(FloorError::Stopped) => before,
-            // Keep the measured cells even though the second floor failed.
+            // Keep the measured cells, even though the second measurement of the floors failed.
             Err(error) => {
                 let reason = with_sources(&error);
                 measurements.warnings.push(Warning::background(format!(

@@ -40,44 +40,53 @@ use super::reason::with_sources;
 use super::result::{Measurements, Origin};
 use super::run::{RunError, Settings, run_block};
 
-/// What a survey asks of a session. Its tests put a simulated one behind it.
+/// The operations that a survey performs on a session. The survey's tests implement this trait with
+/// a simulation.
 pub(crate) trait Repeats {
-    /// Measures every cell once more, on the main thread. A repeat that `stop` cuts short is
-    /// discarded, unless it found wrong data or the method keeps it. Do not call it again
-    /// after a stop or an error. `say` hears of long waits.
+    /// Measures one more repeat of every cell. Call it on the main thread, and not again after a
+    /// stop or an error.
+    ///
+    /// A repeat that `stop` interrupts is discarded, unless it found wrong data or the method keeps
+    /// partial repeats. `say` is called with a message about each long wait.
     fn repeat(&mut self, stop: &AtomicBool, say: &dyn Fn(&str)) -> Result<(), RunError>;
 
-    /// Lets each cell of the next repeat rest for so long on average, where the drive is still disturbed.
+    /// Allows an average cool-down of `_time` before each cell of the next repeat. The time is used
+    /// only if the disk is still stalling.
     fn allow_rest(&mut self, _time: Duration) {}
 
-    /// Forgets what was measured, and gives the clusters that stand another load.
+    /// Discards the measurements and switches to `workload` and `method`, while keeping the running
+    /// clusters.
     fn renew(&mut self, workload: Workload, method: Method);
 
-    /// Stops the clusters that were kept. The next repeat starts new ones.
+    /// Stops the clusters that were kept running between repeats. The next repeat starts new ones.
     fn stop_clusters(&mut self);
 
-    /// How the first node ended that was not asked to.
+    /// Returns a description of the first unexpected exit of a node, if there was one.
     fn death(&self) -> Option<&str>;
 
-    /// Each cell with its repeats so far.
+    /// Returns each cell with its repeats so far.
     fn cells(&self) -> Vec<(Cell, &[Measured])>;
 
-    /// For each long page-cache run, the time from the end of its load until its data was on disk.
+    /// Returns, for each long page-cache run, the time from the end of its load until its data was
+    /// on disk.
     fn write_backs(&self) -> &[Duration];
 
-    /// What all replicas wrote while Kafka was warmed up.
+    /// Returns the bytes that all replicas together wrote during Kafka's warm-up.
     fn warm_up_bytes(&self) -> f64;
 
-    /// Its folder in each data directory. Their contents may be deleted while no cluster runs.
+    /// Returns the session's folder in each data directory. Their contents may be deleted while no
+    /// cluster is running.
     fn folders(&self) -> Vec<PathBuf>;
 
-    /// Stops the clusters unless they stay warm, and returns what was measured so far, if anything.
+    /// Stops the clusters, unless the method keeps them warm, and returns the result so far.
+    /// Returns `None` if nothing was measured.
     fn result(&mut self) -> Option<RunResult>;
 }
 
-/// Dropping it removes its data on this machine.
+/// A run that is advanced one repeat at a time. Dropping it removes its data from this machine.
 pub(crate) struct Session {
-    /// Declared first, so that the clusters stop before their folders are removed.
+    /// The state that lasts across repeats, including the running clusters. This field comes first,
+    /// so that the clusters are dropped before their folders are removed.
     slices: Slices,
     settings: Settings,
     launch: LaunchOptions,
@@ -92,8 +101,8 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// Checks that `workload` can run here or on `hosts`, without starting anything. Space is
-    /// left to the caller, which deletes the data of its sessions.
+    /// Checks that `workload` can run here or on `hosts`, without starting anything. Free space is
+    /// not checked, because the caller manages it by deleting its sessions' data.
     pub(crate) fn check(
         workload: &Workload,
         launch: &LaunchOptions,
@@ -149,7 +158,8 @@ impl Session {
         self.measurements.repeats.iter().flatten().any(is_wrong)
     }
 
-    /// Discards the current repeat, and restores `machine` as it was before the repeat.
+    /// Discards the measurements of the current repeat. `machine` is the cells' machine usage from
+    /// before that repeat, which is restored.
     fn discard(&mut self, machine: Vec<MachineUse>) {
         let (measurements, repeat) = (&mut self.measurements, self.repeats);
         measurements.repeats.iter_mut().for_each(|cell| cell.retain(|it| it.repeat < repeat));
@@ -172,7 +182,8 @@ impl Session {
         self.run(&round.blocks, stop, say)
     }
 
-    /// A repeat that loses the connection to a host is measured once more, on new clusters.
+    /// Runs one repeat of `blocks`. If the connection to a host is lost, the repeat is measured
+    /// once more on new clusters.
     fn run(
         &mut self,
         blocks: &[Block],
@@ -269,7 +280,8 @@ impl Repeats for Session {
     fn renew(&mut self, mut workload: Workload, method: Method) {
         engines::resolve(&mut workload, self.hosts.as_ref(), None);
         let earlier = std::mem::replace(&mut self.measurements, Measurements::new(&workload));
-        // A warm-up that ended too early affects every later load.
+        // Keep the earlier warnings, because a warm-up that ended too early also affects every
+        // later load on the same clusters.
         (self.measurements.method, self.measurements.warnings) = (earlier.method, earlier.warnings);
         let standing = std::mem::take(&mut self.slices.standing);
         self.slices = Slices { method, standing, ..Slices::default() };
@@ -342,7 +354,8 @@ impl Repeats for Session {
     }
 }
 
-/// Compacts the histograms, since a session keeps hundreds of repeats with about twenty each.
+/// Compacts a repeat's histograms to save memory, since a session keeps hundreds of repeats with
+/// about twenty histograms each.
 fn pack(it: &mut Measured) {
     it.stages.pack();
     it.acknowledged.pack();

@@ -8,20 +8,23 @@ use std::path::Path;
 
 use rustix::process::{Resource, getrlimit};
 
-/// All that is needed of a file is within its first page.
+/// The most bytes that are read from a file. Every value that the samplers need is within the first
+/// page.
 const TEXT_BYTES: usize = 4096;
-/// The driver keeps this many descriptors for its connections, and three quarters of the rest.
+/// The number of file descriptors that are left to the load generator's connections. This cache
+/// uses at most a quarter of the remaining ones.
 const RESERVED_DESCRIPTORS: u64 = 512;
 
 #[derive(Default)]
 struct Entry {
     file: Option<File>,
-    /// It is empty if the file could not be read.
+    /// The file's text in the current sampling round, which is empty if the file could not be read.
     text: String,
     round: u64,
 }
 
-/// Reads each file at most once in a round, however many processes share it.
+/// A cache that reads each file at most once in a sampling round, however many sampled processes
+/// share the file.
 pub(super) struct Files {
     entries: HashMap<OsString, Entry>,
     round: u64,
@@ -62,13 +65,14 @@ impl Files {
     }
 }
 
-/// The first numbers of a line. A field that the kernel does not have is zero.
+/// Parses the first `N` numbers of `line`. A missing field, as on an older kernel, is returned as
+/// zero.
 pub(super) fn numbers<const N: usize>(line: &str) -> [u64; N] {
     let mut fields = line.split_ascii_whitespace();
     [(); N].map(|()| fields.next().and_then(|field| field.parse().ok()).unwrap_or(0))
 }
 
-/// The number that follows `key` at the start of a line.
+/// Returns the number that follows `key` in the first line of `text` that starts with `key`.
 pub(super) fn value(text: &str, key: &str) -> Option<u64> {
     let rest = text.lines().find_map(|line| line.strip_prefix(key))?;
     rest.split_ascii_whitespace().next()?.parse().ok()

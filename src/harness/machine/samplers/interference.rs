@@ -1,5 +1,6 @@
-//! What others took from this host during a measurement: CPU time, disk bandwidth, and time in
-//! which nothing ran. Complements [`super::contamination`], which has the kernel's own totals.
+//! Measures interference on this host: the CPU time and disk bandwidth that other processes used,
+//! and pauses in which nothing ran. This complements [`super::contamination`], which has the
+//! kernel's own totals.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -19,23 +20,26 @@ use crate::runtime::measure::authorship::Written;
 use crate::runtime::measure::stalls::sample::Drives;
 use crate::runtime::measure::threads;
 
-/// Long enough not to keep a CPU out of its idle states.
+/// The period of the timer whose lateness reveals pauses of the host. It is long enough to let a
+/// CPU enter its idle states.
 const TIMER_PERIOD: Duration = Duration::from_millis(10);
-/// Fitted: at full speed the shorter period would cost two virtual CPUs 0.5 % of their work.
+/// The period of that timer during a load at maximum throughput. The shorter period was measured to
+/// cost 0.5 % of the work of two virtual CPUs.
 const FLAT_OUT_TIMER_PERIOD: Duration = Duration::from_millis(200);
 const PF_KTHREAD: u64 = 0x0020_0000;
 
-/// The processes of a run on several hosts, which are not children of the one that watches.
+/// Identifies a run's own processes on a remote host, where they are not children of the observing
+/// process.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct RunProcesses {
-    /// The name of the folders that hold the copies of this program.
+    /// The name of the run's folder, which holds the copy of ackmark that the nodes execute.
     pub(crate) folder: String,
-    /// The driver's process id, if it runs on this kernel.
+    /// The load generator's process id, if it runs on the same kernel.
     pub(crate) driver: Option<u32>,
 }
 
-/// The kernel's totals from its start until [`Observation::finish`], and optionally what other
-/// processes did.
+/// A running observation of the host, which [`Observation::finish`] ends. It covers the kernel's
+/// totals, and optionally the activity of other processes.
 #[derive(Debug)]
 pub(crate) struct Observation {
     before: HostSample,
@@ -44,7 +48,7 @@ pub(crate) struct Observation {
 
 #[derive(Debug)]
 struct Watch {
-    /// Ours, and the machine's others.
+    /// The disks that hold the run's directories, and the machine's other disks.
     drives: [DriveSet; 2],
     run: Option<RunProcesses>,
     started: Instant,
@@ -55,12 +59,14 @@ struct Watch {
 
 #[derive(Debug, Default)]
 struct Snapshot {
-    /// Without kernel threads, which mostly do our own I/O.
+    /// The processes by id. Kernel threads are omitted, because they mostly perform the run's own
+    /// I/O.
     processes: BTreeMap<u32, Process>,
     ticks: CpuTicks,
     volumes: Drives,
     drives: Option<Drives>,
-    /// What the machine's other drives have written, and what no drive has yet.
+    /// The bytes that the machine's other disks have written. `dirty_bytes` counts those that no
+    /// disk has written yet.
     elsewhere_bytes: u64,
     dirty_bytes: u64,
 }
@@ -68,18 +74,21 @@ struct Snapshot {
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Process {
     name: String,
-    /// This process, a child of it, or one of its [`RunProcesses`].
+    /// Whether the process belongs to the run, by being this process, a child of it, or one of the
+    /// [`RunProcesses`].
     is_own: bool,
-    /// These include the children that it has waited for.
+    /// The process's CPU time in clock ticks. Like the byte counts below, it includes the children
+    /// that the process has reaped.
     ticks: u64,
     written_bytes: u64,
     read_bytes: u64,
 }
 
 impl RunProcesses {
-    /// All of ssh counts: sshd inherits the totals of the nodes that end.
+    /// Whether the process `pid` with this `name` belongs to the run. Every ssh process does,
+    /// because sshd inherits the totals of the nodes that exit.
     fn include(&self, pid: u32, name: &str) -> bool {
-        // A zombie has no executable.
+        // A zombie has no executable link, and is assumed to be one of the run's nodes.
         let is_copy = || {
             fs::read_link(format!("/proc/{pid}/exe"))
                 .ok()
@@ -90,12 +99,13 @@ impl RunProcesses {
 }
 
 impl Observation {
-    /// Only the kernel's totals.
+    /// Starts an observation of only the kernel's totals.
     pub(crate) fn totals() -> Observation {
         Observation { before: HostSample::sample(), watch: None }
     }
 
-    /// Also other processes, their writes to the devices of `directories`, and a timer.
+    /// Starts an observation that also covers other processes, their I/O on the devices of
+    /// `directories`, and the lateness of a timer.
     pub(crate) fn full(
         directories: &[impl AsRef<Path>],
         run: Option<RunProcesses>,
@@ -109,7 +119,8 @@ impl Observation {
         })
     }
 
-    /// A repeat's `contamination`.
+    /// Ends the observation, and returns the JSON object that a result stores as a repeat's
+    /// `contamination`.
     pub(crate) fn finish(self) -> Value {
         let mut contamination = HostSample::sample().since(&self.before).to_json();
         if let Some(watch) = self.watch {
@@ -119,8 +130,9 @@ impl Observation {
     }
 }
 
-/// Counts what the drives below some directories write for this process and its children. That includes
-/// the file system's own records, and leaves out what is known to be another process's.
+/// Counts the bytes that the disks of some directories write for this process and its children. The
+/// count includes the file system's metadata and journal, and excludes writes that are known to be
+/// another process's.
 #[derive(Debug)]
 pub(crate) struct WriteMeter {
     drives: [DriveSet; 2],
@@ -139,17 +151,20 @@ impl WriteMeter {
         now?.volume_bytes.checked_sub(self.before.drives?.volume_bytes)
     }
 
-    /// `None` without counters.
+    /// Returns the bytes written for the run since the start, or `None` if the disks have no
+    /// counters.
     pub(crate) fn bytes(&self) -> Option<f64> {
         let now = Snapshot::take(&self.drives, None);
-        // Any write of a visible process may have gone to these drives.
+        // Assume that all writes of other visible processes went to these disks, since any of them
+        // may have.
         let visible = now.increase(&self.before, false, |it| it.written_bytes);
         let earlier = self.before.dirty_bytes;
         let others = now.other_bytes(&self.before).max(visible + earlier);
         Some(self.total(now.drives)?.saturating_sub(others) as f64)
     }
 
-    /// It reads only the drives' counters while those are within `bytes`.
+    /// Whether more than `bytes` were written for the run. The processes are scanned only once the
+    /// disks' total exceeds `bytes`, which keeps the check cheap.
     pub(crate) fn exceeds(&self, bytes: f64) -> bool {
         let total = self.total(self.drives[0].read(&mut Files::new()));
         total.is_some_and(|total| total as f64 > bytes) && self.bytes() > Some(bytes)
@@ -178,7 +193,7 @@ impl Watch {
         Ok(Watch { drives, run, started: Instant::now(), before, running, timer })
     }
 
-    /// Adds what it saw to `contamination`, a JSON object.
+    /// Stops the watch, and adds its measurements to the JSON object `contamination`.
     fn finish(self, contamination: &mut Value) {
         drop(self.running);
         let late = self.timer.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
@@ -207,7 +222,8 @@ impl Snapshot {
             let mut process = Process::parse(&String::from_utf8_lossy(&stat), std::process::id())?;
             process.is_own |= run.is_some_and(|run| run.include(pid, &process.name));
             let io = text::read(entry.path().join("io")).unwrap_or_default();
-            // Our deletions may cancel what was dirtied before the watch began.
+            // Do not subtract the run's own cancelled writes, because its deletions may cancel
+            // pages that were dirtied before the watch began.
             let bytes =
                 if process.is_own { value(&io, "write_bytes:") } else { charged_bytes(&io) };
             process.written_bytes = bytes.unwrap_or(0);
@@ -227,7 +243,9 @@ impl Snapshot {
         }
     }
 
-    /// A process that ended is still in the total, as part of its parent.
+    /// Returns the increase since `earlier` of the counter that `of` selects, summed over the run's
+    /// processes or, without `is_own`, over all others. A process that has exited still counts, as
+    /// part of its parent.
     fn increase(&self, earlier: &Snapshot, is_own: bool, of: fn(&Process) -> u64) -> u64 {
         let total = |snapshot: &Snapshot| -> u64 {
             snapshot.processes.values().filter(|it| it.is_own == is_own).map(of).sum()
@@ -235,8 +253,11 @@ impl Snapshot {
         total(self).saturating_sub(total(earlier))
     }
 
-    /// The larger of two lower bounds for our CPUs: what visible processes cannot have used
-    /// elsewhere, and user time beyond ours.
+    /// Estimates the CPU ticks that other processes used on the run's CPUs since `earlier`.
+    ///
+    /// The estimate is the larger of two lower bounds. One is the visible other processes' ticks,
+    /// minus all busy ticks of the machine's other CPUs. The other is the user time of the run's
+    /// CPUs, minus the run's own ticks.
     fn other_ticks(&self, earlier: &Snapshot) -> u64 {
         let [own, visible] = [true, false].map(|it| self.increase(earlier, it, |it| it.ticks));
         let elsewhere = self.ticks.elsewhere.saturating_sub(earlier.ticks.elsewhere);
@@ -244,7 +265,8 @@ impl Snapshot {
         visible.saturating_sub(elsewhere).max(beyond_ours)
     }
 
-    /// The bytes that our drives read for others, and as large a share of the requests.
+    /// Returns the bytes that the run's disks read for other processes since `earlier`, and the
+    /// number of those reads, estimated in proportion to the bytes.
     fn other_reads(&self, earlier: &Snapshot) -> [f64; 2] {
         let bytes = self.volumes.read_bytes.saturating_sub(earlier.volumes.read_bytes);
         let requests = self.volumes.reads.saturating_sub(earlier.volumes.reads);
@@ -252,7 +274,8 @@ impl Snapshot {
         [others, requests as f64 * others / bytes.max(1) as f64]
     }
 
-    /// The writes of visible processes went to our drives as far as they went nowhere else.
+    /// Estimates the bytes that other processes wrote to the run's disks since `earlier`. A visible
+    /// process's writes count unless they may have gone to another disk or may still be dirty.
     fn other_bytes(&self, earlier: &Snapshot) -> u64 {
         let [own, visible] =
             [true, false].map(|it| self.increase(earlier, it, |it| it.written_bytes));
@@ -265,7 +288,8 @@ impl Snapshot {
             .map_or(0, |(then, now)| Written::between(&then, &now, own, witnessed).others)
     }
 
-    /// The name of the other process that used most, if any used some.
+    /// Returns the name of the process outside the run whose counter `of` increased most since
+    /// `earlier`, or `None` if none increased.
     fn largest(&self, earlier: &Snapshot, of: fn(&Process) -> u64) -> Option<&str> {
         let others = self.processes.iter().filter(|(_, it)| !it.is_own);
         let used = others.map(|(pid, it)| {
@@ -276,8 +300,8 @@ impl Snapshot {
 }
 
 impl Process {
-    /// From `/proc/PID/stat`, whose second field is a name of any characters; `None` for a kernel
-    /// thread.
+    /// Parses `/proc/PID/stat`, whose second field is a name that may contain any character.
+    /// Returns `None` for a kernel thread.
     fn parse(stat: &str, own_pid: u32) -> Option<Process> {
         let (head, rest) = stat.rsplit_once(") ")?;
         let (pid, name) = head.split_once(" (")?;
@@ -362,7 +386,8 @@ mod tests {
     fn the_journal_of_our_syncs_is_ours_without_flushes_and_beside_a_writer_elsewhere() {
         let before = snapshot(&[], 0, 0);
         for (backup, elsewhere, dirty, others) in [(0, 0, 0, 0), (80, 50, 30, 0), (80, 20, 0, 60)] {
-            // Each sync of one page takes two more writes, of five pages together.
+            // Each sync of one page causes two more writes by the file system, which total five
+            // pages.
             let mut after =
                 snapshot(&[(1, "ackmark", 0, 100), (2, "backup", 0, backup)], 0, 600 + others);
             after.drives.as_mut().unwrap().writes = 3 * 25_600;

@@ -3,13 +3,13 @@
 use crate::harness::machine::limits::cgroup_directories;
 use crate::harness::machine::text;
 
-/// OOM kills since the control group was created and since boot; `None` where unavailable.
+/// The counts of processes that the OOM killer has killed. A count is `None` if it cannot be read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OomKills {
-    /// In this process's memory control group: `oom_kill` of memory.events (version 2) or of
-    /// memory.oom_control (version 1).
+    /// The OOM kills in this process's memory cgroup since its creation: `oom_kill` in
+    /// memory.events (cgroup v2) or in memory.oom_control (v1).
     pub in_group: Option<u64>,
-    /// On the whole host: `oom_kill` of /proc/vmstat.
+    /// The OOM kills on the whole host since boot: `oom_kill` in /proc/vmstat.
     pub on_host: Option<u64>,
 }
 
@@ -19,7 +19,8 @@ impl OomKills {
         let groups = text::read("/proc/self/cgroup").unwrap_or_default();
         let files = [("", "memory.events"), ("memory", "memory.oom_control")];
         let in_group = files.into_iter().find_map(|(controller, file)| {
-            // The process's own group comes first; an ancestor's count would be of others too.
+            // Use the first file that exists, starting at the process's own cgroup, because an
+            // ancestor's count includes other groups.
             let own = cgroup_directories(&groups, controller).into_iter();
             own.map(|group| group.join(file)).find_map(|file| kills_in(&text::read(file)?))
         });
@@ -28,7 +29,7 @@ impl OomKills {
     }
 }
 
-/// The number in the line `oom_kill NUMBER`.
+/// Returns the number in the line `oom_kill NUMBER` of `counters`.
 pub(in crate::harness::machine) fn kills_in(counters: &str) -> Option<u64> {
     let number = counters.lines().find_map(|line| line.strip_prefix("oom_kill "))?;
     number.trim().parse().ok()

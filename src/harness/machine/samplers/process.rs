@@ -1,4 +1,4 @@
-//! What a process has used so far: memory, CPU time, bytes it caused to be written.
+//! Reads a process's resource usage: memory, CPU time, context switches and bytes written.
 
 use std::fs;
 use std::time::Duration;
@@ -9,22 +9,25 @@ use serde_json::{Value, json};
 use crate::harness::machine::system_calls;
 use crate::harness::machine::text::{self, field};
 
-/// Use of resources by one process up to now; `None` if the process is gone or hidden.
+/// The resource usage of one process so far. A field is `None` if the process has exited or is not
+/// visible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessUse {
-    /// Resident set.
+    /// The resident set size, in bytes.
     pub memory_bytes: Option<u64>,
-    /// Largest resident set.
+    /// The peak resident set size, in bytes.
     pub peak_memory_bytes: Option<u64>,
-    /// As [`cpu_time`].
+    /// The user and system CPU time of all threads: see [`cpu_time`].
     pub cpu_time: Option<Duration>,
-    /// Bytes the process caused to be sent to storage, counted when pages are dirtied.
+    /// The bytes that the process caused to be sent to storage. Buffered writes count when their
+    /// pages are dirtied.
     pub written_bytes: Option<u64>,
-    /// The context switches of its live threads. Threads that have exited are not included.
+    /// The context switches of the process's live threads. Threads that have exited are not
+    /// included.
     pub switches: Option<Switches>,
 }
 
-/// Context switches.
+/// Counts of context switches, by cause.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Switches {
     /// Context switches because the thread blocked.
@@ -34,7 +37,7 @@ pub struct Switches {
 }
 
 impl ProcessUse {
-    /// Reads the use of process `pid`.
+    /// Reads the resource usage of process `pid`.
     pub fn of(pid: u32) -> ProcessUse {
         let read = |name: &str| text::read(format!("/proc/{pid}/{name}")).unwrap_or_default();
         let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
@@ -43,7 +46,8 @@ impl ProcessUse {
         ProcessUse::from_texts(&read("status"), cpu_time(pid), &read("io"), &threads)
     }
 
-    /// `threads` are their `status` files.
+    /// Parses the usage from the texts of the process's `status` and `io` files. `threads` holds
+    /// the text of each thread's `status` file.
     pub(in crate::harness::machine) fn from_texts(
         status: &str,
         cpu_time: Option<Duration>,
@@ -59,8 +63,9 @@ impl ProcessUse {
         }
     }
 
-    /// As [`ProcessUse::to_json`], with CPU time and switches since `before`; null if another process
-    /// had the name then.
+    /// Returns the object of [`ProcessUse::to_json`], with the CPU time and the context switches
+    /// since `before` added. Those are `unknown` without `before`, or if a counter decreased
+    /// because the node was restarted.
     pub fn to_json_since(&self, before: Option<&ProcessUse>) -> Value {
         let then = before.and_then(|before| before.cpu_time);
         let since = self.cpu_time.zip(then).and_then(|(now, then)| now.checked_sub(then));
@@ -76,7 +81,7 @@ impl ProcessUse {
         process
     }
 
-    /// The same figures as a JSON object.
+    /// Returns the usage as a JSON object.
     pub fn to_json(&self) -> Value {
         json!({
             "memory_bytes": text::json(self.memory_bytes),
@@ -104,14 +109,17 @@ fn kibibytes(status: &str, key: &str) -> Option<u64> {
     Some(amount * 1024)
 }
 
-/// User and kernel CPU time of all threads of process `pid`, from the scheduler's clock; /proc is
-/// slower and resolves only 10 ms. Excludes kernel workers that complete the process's I/O. `None`
-/// if the process is gone.
+/// Returns the user and system CPU time of all threads of process `pid`, or `None` if the process
+/// has exited.
+///
+/// The time comes from the process's CPU clock, since /proc is slower and has a resolution of only
+/// 10 ms. Kernel workers that complete the process's I/O are not included.
 pub fn cpu_time(pid: u32) -> Option<Duration> {
     system_calls::cpu_time(pid.try_into().ok()?)
 }
 
-/// Bytes that the kernel has read from storage for process `pid`; page-cache hits do not count.
+/// Returns the bytes that the kernel has read from storage for process `pid`. Page-cache hits do
+/// not count.
 pub(crate) fn read_bytes(pid: u32) -> Option<u64> {
     field(&text::read(format!("/proc/{pid}/io"))?, "read_bytes")?.parse().ok()
 }

@@ -1,25 +1,28 @@
-//! Counts the bytes that this process has sent over TCP and that only the network holds up.
+//! Counts the bytes in this process's TCP send queues that are waiting for the network, and not for
+//! the receiver.
 //!
-//! A slow receiver also leaves bytes in the sender's queue, but it closes its window first.
+//! A slow receiver also leaves bytes in the sender's queue, but can be recognised because it closes
+//! its receive window first.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::fd::RawFd;
 
-/// `struct tcp_info` up to `tcpi_snd_wnd`, which Linux 5.4 added.
+/// The size of `struct tcp_info` in 32-bit words, up to and including `tcpi_snd_wnd`, which Linux
+/// 5.4 added.
 const TCP_INFO_WORDS: usize = 58;
-/// The window with which Linux opens a connection.
+/// The receive window with which Linux opens a connection, in bytes.
 const INITIAL_WINDOW_BYTES: u32 = 64 << 10;
 
 #[derive(Debug, Default)]
 pub(crate) struct SendQueues {
-    /// The widest window that the peer of each socket has offered.
+    /// The largest receive window, in bytes, that the peer of each socket has advertised so far.
     widest: BTreeMap<RawFd, u32>,
 }
 
 impl SendQueues {
-    /// The unacknowledged bytes of all sockets whose peer's window is at least half open. `None` if
-    /// no socket reports them.
+    /// Returns the unacknowledged bytes of all sockets whose peer advertises at least half of its
+    /// largest window. Returns `None` if no socket reports these values.
     pub(crate) fn transit_bytes(&mut self) -> Option<u64> {
         let entries = fs::read_dir("/proc/self/fd").ok()?.flatten();
         let descriptors = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
@@ -72,7 +75,7 @@ mod tests {
         let mut sender = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let socket = sender.as_raw_fd();
         assert!(peer_window(socket) > Some(0));
-        // The write ends only once the receiver, which never reads, has stopped taking bytes.
+        // The writes time out only after the receiver, which never reads, has closed its window.
         sender.set_write_timeout(Some(std::time::Duration::from_millis(300))).unwrap();
         while sender.write(&[0; 16 << 10]).is_ok() {}
         assert!(queued_bytes(socket) > Some(0));

@@ -1,4 +1,4 @@
-//! What control groups let a process write to a drive, in version 1 or 2.
+//! Reads the cgroup limits (v1 or v2) on a process's writes to a disk.
 
 use std::path::{Path, PathBuf};
 
@@ -12,7 +12,8 @@ use crate::harness::machine::text;
 pub(super) const BYTES: &str = "wbps";
 pub(super) const REQUESTS: &str = "wiops";
 
-/// Each is null where no limit is visible.
+/// The cgroup limits on writes to a disk, in bytes per second and in writes per second. Each is
+/// null if no such limit is visible.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct WriteLimits {
     pub(crate) bytes_per_s: Option<f64>,
@@ -20,7 +21,7 @@ pub(crate) struct WriteLimits {
 }
 
 impl WriteLimits {
-    /// The lowest limits of this process on the devices below `directory`.
+    /// Returns the lowest limits that apply to this process on the devices that hold `directory`.
     pub(crate) fn below(directory: &Path) -> WriteLimits {
         let membership = text::read("/proc/self/cgroup").unwrap_or_default();
         let devices = DriveSet::below(&[directory]).numbers;
@@ -40,19 +41,22 @@ impl WriteLimits {
     }
 }
 
-/// Returns the files with the I/O limits that bind a process. `groups` lists a controller's groups from
-/// the process's own upwards. In version 1, unlike version 2, a group's limit does not bind its children.
+/// Returns the files with the I/O limits that apply to a process. `groups` lists a controller's
+/// cgroups from the process's own upwards. In cgroup v1, unlike v2, a group's limit does not apply
+/// to its children.
 pub(super) fn limit_files(
     groups: &dyn Fn(&str) -> Vec<PathBuf>,
     file_of_version_1: &str,
 ) -> Vec<PathBuf> {
     let of_version_2 = groups("").into_iter().map(|group| group.join("io.max"));
-    // A container sees its own group as the root, below which the path of that group does not exist.
+    // Use the first cgroup that exists. A container sees its own cgroup mounted as the root, so the
+    // full path of that cgroup does not exist there.
     let own = groups("blkio").into_iter().find(|group| group.exists());
     of_version_2.chain(own.map(|group| group.join(file_of_version_1))).collect()
 }
 
-/// Reads the limit named `key` from `io.max`, or the only one in a file of version 1.
+/// Returns the lowest limit on any of `devices` in `rules`. `rules` is the text of `io.max`, where
+/// `key` names the limit, or that of a cgroup v1 file, which has only one kind of limit.
 pub(super) fn lowest(rules: &str, devices: &[String], key: &str) -> Option<u64> {
     let rules = rules.lines().filter_map(|line| line.split_once(' '));
     let own = rules.filter(|(device, _)| devices.iter().any(|number| number == device));
@@ -86,7 +90,7 @@ mod tests {
         for (file, rule, own_exists, expected) in [
             ("io.max", "7:1 wbps=900", true, Some(900.0)),
             ("blkio.throttle.write_bps_device", "7:1 900", true, None),
-            // In a container, the "parent" is the process's own group.
+            // In a container, the process's own cgroup is mounted where the parent would be.
             ("blkio.throttle.write_bps_device", "7:1 900", false, Some(900.0)),
         ] {
             let parent = tempfile::tempdir().unwrap();

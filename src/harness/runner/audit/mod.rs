@@ -29,16 +29,17 @@ use crate::load::driver::spec::CellSpec;
 use self::replica_log::{Logs, ReadError};
 use super::inject::injector::replacements::recreated_topic;
 
-/// How long replicas may take to be in sync again.
+/// How long to wait for all replicas to rejoin the ISR after the faults.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long files may take to settle: retention unlinks segments, and a journal reaches them late.
+/// How long the replicas' files are reread until they are consistent. They can lag, because
+/// retention may be deleting segments, and because a journal writes to the segments with a delay.
 const FILES_TIMEOUT: Duration = Duration::from_secs(10);
 /// The topic settings under which records may expire.
 const RETENTION_KEYS: [&str; 2] = ["retention.bytes", "retention.ms"];
 const LIST_OFFSETS_VERSION: i16 = 7;
-/// ListOffsets' timestamp for the log start offset.
+/// The special timestamp with which ListOffsets asks for the log start offset.
 const EARLIEST: i64 = -2;
 
 /// Why a cell could not be checked.
@@ -60,7 +61,7 @@ pub enum AuditError {
     Read(#[from] ReadError),
 }
 
-/// The guarantees that must hold in `cell`, given the workload's faults.
+/// Returns the guarantees that must hold in `cell`, given the workload's faults.
 pub(crate) fn promise(workload: &Workload, cell: &Cell) -> Promise {
     // A leader that does not wait for the controller can commit records that the next elected
     // leader lacks.
@@ -76,7 +77,8 @@ pub(crate) fn promise(workload: &Workload, cell: &Cell) -> Promise {
     }
 }
 
-/// A warning if the workload has more lossy crashes than its settings tolerate.
+/// Returns a warning if the workload plans more crashes that lose unsynced data than its settings
+/// tolerate.
 pub(crate) fn beyond_guarantee(workload: &Workload, cell: &Cell) -> Option<String> {
     let (crashes, withstood) = (lossy_crashes(workload), tolerated_lossy_crashes(workload, cell));
     if cell.durability.is_synced() || crashes <= withstood {
@@ -97,7 +99,8 @@ pub(crate) fn beyond_guarantee(workload: &Workload, cell: &Cell) -> Option<Strin
 
 /// The number of planned unclean shutdowns that lose data.
 fn lossy_crashes(workload: &Workload) -> usize {
-    // A disk is replaced only while all replicas are in sync: alone, that loses nothing.
+    // Disk replacements count only together with page-cache loss. A disk is replaced only while all
+    // replicas are in sync, which by itself loses nothing.
     if !workload.faults.iter().any(Fault::is_page_cache_loss) {
         return 0;
     }
@@ -109,8 +112,9 @@ fn lossy_crashes(workload: &Workload) -> usize {
     steps.iter().filter(|step| step.act == Act::Inject).count()
 }
 
-/// With the ELR and the high watermark gate, KIP-966 tolerates min ISR - 1 lossy crashes. The
-/// lowest min ISR and feature level of the run apply (spec/kip966.md 5.1).
+/// Returns how many lossy crashes the cell tolerates. With the ELR and the min-ISR gate on the high
+/// watermark, KIP-966 tolerates min ISR - 1, and otherwise none. The run's lowest min ISR and ELR
+/// level apply (spec/kip966.md 5.1).
 fn tolerated_lossy_crashes(workload: &Workload, cell: &Cell) -> usize {
     let has_elr = lowest_elr_level(workload) > 0 && cell.hwm_gate == HwmGate::Kip966;
     if has_elr { lowest_min_isr(workload) - 1 } else { 0 }
@@ -188,7 +192,7 @@ pub(crate) fn audit(
     Ok((verdict::judge(history, &replicas, promise), expired))
 }
 
-/// The log start offset of a partition, as its leader reports it.
+/// Asks a partition's `leader` for its log start offset.
 fn earliest_offset(leader: SocketAddr, topic: &str, partition: PartitionId) -> Option<Offset> {
     let Request::ListOffsets(mut request) = wire::latest_offset_request(topic, partition) else {
         return None;
@@ -223,8 +227,8 @@ fn await_in_sync(
     }
 }
 
-/// Each partition with its high watermark, or `None` if its ISR is incomplete. All brokers are
-/// queried, because one that was cut off may have stale metadata.
+/// Returns each partition with its high watermark, with `None` for a partition whose ISR is
+/// incomplete. All brokers are queried, because one that was cut off may have stale metadata.
 fn settled(cluster: &Cluster, spec: &CellSpec) -> Vec<Option<(PartitionDescription, Offset)>> {
     let partitions = cluster.ask_all(&spec.topic).unwrap_or_default().partitions;
     let settle = |index: usize| {
@@ -239,8 +243,9 @@ fn settled(cluster: &Cluster, spec: &CellSpec) -> Vec<Option<(PartitionDescripti
     (0..spec.partitions as usize).map(settle).collect()
 }
 
-/// Every replica of the partition whose logs are called `name`. Under retention, `log_start` is the
-/// leader's, and replicas are compared from the highest start of all.
+/// Reads and compares all replicas of the partition whose log directory is `name`. Under retention,
+/// `log_start` is the leader's log start offset, and the comparison begins at the highest start
+/// offset of any replica.
 fn read(
     logs: Logs<'_>,
     name: &str,
@@ -249,7 +254,7 @@ fn read(
     log_start: Option<Offset>,
 ) -> Result<Replicas, ReadError> {
     let mut brokers = described.replicas.clone();
-    // The leader first: the others are compared with it.
+    // Put the leader first, because the other replicas are compared with the first one.
     brokers.cold_sort_by_key(|broker| Some(*broker) != described.leader);
     let (mut held, mut batches) = (Vec::new(), Vec::new());
     for broker in &brokers {

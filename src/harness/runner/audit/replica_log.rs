@@ -32,11 +32,11 @@ pub enum ReadError {
     Io(#[from] io::Error),
 }
 
-/// The replicas of a cluster.
+/// Access to the log files of a cluster's replicas.
 #[derive(Clone, Copy)]
 pub(crate) struct Logs<'a> {
     pub(crate) cluster: &'a Cluster,
-    /// `None` if the replicas are on this machine.
+    /// The remote hosts that hold the replicas, or `None` if they are on this machine.
     pub(crate) hosts: Option<&'a Hosts>,
 }
 
@@ -112,7 +112,7 @@ fn plain(batch: StoredBatch, shown: impl Fn(Bytes) -> Bytes) -> Batch {
 #[derive(Serialize, Deserialize)]
 struct ReadResponse {
     replica: WireReplica,
-    /// Base and end offset, digest.
+    /// The base offset, the end offset and the SHA-256 digest of each batch.
     batches: Vec<(i64, i64, Vec<u8>)>,
 }
 

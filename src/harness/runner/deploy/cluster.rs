@@ -29,19 +29,21 @@ use crate::kafka::types::SystemKind;
 use crate::runtime::measure::clocks::ClockHistory;
 use crate::runtime::measure::warning::Warning;
 
-/// Extra space on a loop disk for file system metadata and the segments that recovery creates.
+/// The extra space on a loop disk, in bytes, for file system metadata and for the segments that
+/// recovery creates.
 const LOOP_DISK_SPARE_BYTES: u64 = 256 << 20;
-/// A virtual disk may stall for up to 0.3 s, twice in the four seconds after a discard.
+/// How long the run pauses after deleting files to make room. A virtual disk may stall twice, for
+/// up to 0.3 s each, in the four seconds after a discard.
 const PAUSE_AFTER_DELETION: Duration = Duration::from_secs(5);
 
-/// A running cluster, and what it was used for.
+/// A running cluster, with the block and the repeats that it has served.
 pub(crate) struct RunningCluster {
     system: System,
     block: Block,
     repeats: RangeInclusive<usize>,
     folder: PathBuf,
     events_files: Vec<PathBuf>,
-    /// Holds the cluster's port reservations on remote hosts.
+    /// The remote hosts, if any. This handle keeps the cluster's ports on them reserved.
     hosts: Option<Hosts>,
     clock_history: ClockHistory,
 }
@@ -106,7 +108,8 @@ impl<'a> Run<'a> {
         if outcome.is_ok() && is_kept {
             let folders = on_each_device(&plan, &folder);
             if self.slices.as_ref().is_some_and(|it| it.method.keeps_clusters) {
-                // A slice frees little, and the next one takes that memory at once.
+                // Evict the logs without a cool-down. One short repeat frees little memory, and the
+                // next repeat reuses it at once.
                 folders.iter().for_each(|folder| _ = evict(folder));
             } else if !block.durability.is_direct() {
                 aftermath::release_cache(&folders);
@@ -116,14 +119,16 @@ impl<'a> Run<'a> {
         outcome
     }
 
-    /// Lets [`Run::make_room`] delete a cluster's files. A session deletes its own.
+    /// Marks a stopped cluster's files as deletable by [`Run::make_room`]. Does nothing in a
+    /// session, which deletes its files itself.
     fn retire(&mut self, plan: &Plan<'_>, folder: &Path) {
         if self.slices.is_none() {
             self.stopped_folders.extend(on_each_device(plan, folder));
         }
     }
 
-    /// The round trips between the hosts of a cluster.
+    /// Returns the round-trip times between a cluster's remote hosts, which a session measures only
+    /// once. The list is empty for a local cluster.
     fn between(&mut self, cluster: &RunningCluster) -> Result<Vec<Link>, RunError> {
         let Some(hosts) = &cluster.hosts else { return Ok(Vec::new()) };
         if let Some(known) = self.slices.as_ref().and_then(|it| it.between.clone()) {
@@ -144,8 +149,8 @@ impl<'a> Run<'a> {
         Some(standing.swap_remove(standing.iter().position(is_it)?))
     }
 
-    /// Starts a cluster, or resumes Kafka's from the previous round. Also returns whether it is
-    /// warm.
+    /// Starts a cluster, or resumes the paused Kafka cluster of the previous round. Also returns
+    /// whether it was resumed, and so is already warm.
     fn start(
         &mut self,
         plan: &Plan<'_>,
@@ -163,7 +168,8 @@ impl<'a> Run<'a> {
         let is_warm = rested.is_some();
         let load = &self.settings.workload.load;
         let drains = if load.backlog_bytes > 0 { load.backlog_subscriptions } else { 0 };
-        // A driver thread counts as two cores: its producer's and its consumer's.
+        // Each load generator thread is given two cores, for its producer and its consumer. Every
+        // two additional consumers therefore count as one more thread.
         let driver_threads =
             load.threads + (load.subscriptions.saturating_sub(1) + drains).div_ceil(2);
         let cluster = rested.map_or_else(|| Cluster::start_beside(plan, driver_threads), Ok)?;
@@ -194,7 +200,8 @@ impl<'a> Run<'a> {
             cluster.kill_brokers();
         }
         let mut complaints = it.system.stop();
-        // A node can also be killed while it stops. Under faults, that may have been asked for.
+        // A node may also be killed from outside while it stops. Ignore that in a workload with
+        // faults, which may have killed it on purpose.
         if self.settings.workload.faults.is_empty() && self.measurements.death.is_none() {
             self.measurements.death =
                 complaints.iter().find(|complaint| ChildError::tells_of_kill(complaint)).cloned();
@@ -226,14 +233,16 @@ impl<'a> Run<'a> {
         self.measurements.warnings.extend(warnings.map(|warning| warning.about(&what)));
     }
 
-    /// Makes room for `bytes`. Deleting files can stall the disk during the next cell, so the files
-    /// of stopped clusters and deleted topics stay until their space is needed or the run ends.
+    /// Ensures that `bytes` are free, deleting old files if necessary. Deleting can stall the disk
+    /// during the next cell, so the files of stopped clusters and deleted topics stay until their
+    /// space is needed or the run ends.
     pub(crate) fn make_room(&mut self, bytes: u64) -> Result<(), UnfitError> {
         let Deployment::Managed { launch, hosts, .. } = self.deployment else {
             return Ok(());
         };
         let workload = &self.settings.workload;
-        // The size of an unpaced load is a guess, but Kafka's next will be like its earlier ones.
+        // `bytes` is only a guess for a load at maximum throughput, so also require as much space
+        // as Kafka's earlier loads used.
         let deleted_bytes = self.deleted_logs.bytes();
         if (deleted_bytes > 0 || !self.stopped_folders.is_empty())
             && space::require((launch, hosts), workload, bytes.max(deleted_bytes)).is_err()
@@ -281,7 +290,7 @@ impl<'a> Run<'a> {
     }
 }
 
-/// A cluster's folder, and its counterparts in the other data directories.
+/// Returns a cluster's `folder` and the corresponding folders in the other data directories.
 fn on_each_device(plan: &Plan<'_>, folder: &Path) -> Vec<PathBuf> {
     let more = plan.settings.more_data_dirs.iter().map(|it| mirrored(folder, it));
     more.chain([folder.to_owned()]).collect()

@@ -1,5 +1,5 @@
-//! The logs of Kafka's deleted topics. Its brokers are told to keep them, because freeing files
-//! stalls the disk, so the run frees them between two loads.
+//! Frees the space of Kafka's deleted topics between loads. Kafka's brokers are configured to keep
+//! those files, because deleting them during a load would stall the disk.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -14,20 +14,21 @@ pub(crate) struct DeletedLogs {
 }
 
 impl DeletedLogs {
-    /// The size of their segments.
+    /// Returns the total size of the deleted logs' segments, in bytes.
     pub(super) fn bytes(&self) -> u64 {
         self.segments().filter_map(|file| file.metadata().ok()).map(|it| it.len()).sum()
     }
 
-    /// Truncates their segments. Unlinking would free nothing while the brokers have them open.
-    /// A failure shows in the caller's check of the free space.
+    /// Truncates the deleted logs' segments. Unlinking would free nothing while the brokers have
+    /// the files open. Errors are ignored, since the caller checks the free space afterwards.
     pub(super) fn free(&self) {
         for segment in self.segments() {
             let _ = File::options().write(true).truncate(true).open(segment);
         }
     }
 
-    /// Indexes are left out, because the brokers have them mapped.
+    /// Returns the `.log` files of the deleted logs. Index files are excluded, because the brokers
+    /// have them memory-mapped.
     fn segments(&self) -> impl Iterator<Item = PathBuf> {
         let logs = self.data_dirs.iter().flat_map(|directory| children(directory));
         logs.filter(|log| log.to_string_lossy().ends_with(DELETED_SUFFIX))

@@ -17,8 +17,8 @@ pub(crate) enum Deployment<'a> {
 }
 
 impl<'a> Deployment<'a> {
-    /// The blocks of a round. On an external cluster each cell is its own block, so that one failed
-    /// cell does not fail the others.
+    /// Returns the blocks in which a round's cells are run. On an external cluster each cell is its
+    /// own block, so that one failed cell does not fail the others.
     pub(crate) fn blocks(&self, blocks: Vec<Block>) -> Vec<Block> {
         match self {
             Deployment::Managed { .. } => blocks,
@@ -40,7 +40,7 @@ impl<'a> Deployment<'a> {
         }
     }
 
-    /// The machines that nodes were started on, if not this one.
+    /// Returns the remote hosts on which the run starts its nodes, if there are any.
     pub(crate) fn hosts(&self) -> Option<&'a Hosts> {
         match self {
             Deployment::Managed { hosts, .. } => *hosts,

@@ -1,4 +1,5 @@
-//! What a result records of an external cluster, so that it is not compared with another one.
+//! Identifies an external cluster in a result, so that results from different clusters are not
+//! compared by mistake.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -10,7 +11,8 @@ use crate::load::client::blocking::{Client, ClientError};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The `cluster` table of the result's environment.
+/// Asks the cluster for its id and its brokers, and returns the `cluster` object of the result's
+/// environment.
 pub(crate) fn of(bootstrap: SocketAddr, access: &Access) -> Result<Value, ClientError> {
     let bootstrap = bootstrap.to_string();
     let metadata =

@@ -11,7 +11,7 @@ use crate::config::workload::Workload;
 use crate::kafka::types::cold::ColdCollect;
 use crate::kafka::types::{BrokerId, BucketUrl, Republish, StorePlace};
 
-/// Deletes the run's objects when dropped.
+/// The objects that a run stores in S3. Dropping this value deletes them.
 pub(crate) struct RunObjects {
     url: BucketUrl,
     /// The zones that have a bucket.
@@ -19,6 +19,8 @@ pub(crate) struct RunObjects {
 }
 
 impl RunObjects {
+    /// Checks that the run's S3 buckets can be used, and returns a handle to its objects there.
+    ///
     /// Returns `None` if the run stores no objects, or stores them in local folders, which are
     /// removed with the run's `folder`.
     ///
@@ -56,7 +58,8 @@ impl RunObjects {
 
 impl Drop for RunObjects {
     fn drop(&mut self) {
-        // This only has work to do after a panic, when no result can carry the warnings.
+        // Normally `clear` has already run. Objects remain only after a panic, when there is no
+        // result to carry the warnings.
         self.clear();
     }
 }

@@ -20,11 +20,13 @@ use crate::harness::machine::{Environment, Warning};
 use crate::harness::runner::run::RunError;
 use crate::runtime::measure::{storage_facts, warning};
 
-/// The driver's disk is not used in a remote run, so these facts about it are omitted.
+/// The environment keys that describe the load generator's own disk. A run on remote hosts does not
+/// use that disk, so its result omits them.
 const DISK_FACTS: [&str; 5] = ["filesystem", "device", "pool_members", "direct_io", "fingerprint"];
 const DRIVERS_MACHINE: &str = "the driver's machine";
 
-/// Hosts that several sessions share, with a replica for each broker.
+/// Remote hosts that several sessions share. `replicas` is the number of brokers, each of which has
+/// one data directory on one host.
 #[derive(Debug)]
 pub(crate) struct SharedHosts {
     pub(crate) file: HostFile,
@@ -52,14 +54,16 @@ impl SharedHosts {
         self.places().map(|(machine, _)| &machine.facts).collect()
     }
 
-    /// Whether two of the replicas' hosts, or one and the driver's machine, are really one machine.
+    /// Whether two of the replicas' hosts, or one of them and the load generator's machine, share a
+    /// kernel and so are really one machine.
     pub(crate) fn overlap(&self) -> bool {
         let hosts = self.hosts.machines().iter().take(self.replicas);
         let kernels = Vec::from_iter(hosts.map(|it| it.facts.kernel.as_str()).chain([kernel_id()]));
         (0..kernels.len()).any(|at| kernels[..at].contains(&kernels[at]))
     }
 
-    /// Each replica's kernel and data directory.
+    /// Returns the kernel id of each replica's host, with the facts about the replica's data
+    /// directory.
     pub(crate) fn directories(&self) -> Result<Vec<(&str, Directory)>, RunError> {
         let probe = |folder| Request::Probe { folder, flushes: false, speed: false };
         let mut all = Vec::new();
@@ -70,7 +74,8 @@ impl SharedHosts {
         Ok(all)
     }
 
-    /// Why O_DIRECT cannot be measured, if so.
+    /// Returns the reason why `O_DIRECT` is unavailable in some replica's data directory, or `None`
+    /// if it works in all of them.
     pub(crate) fn no_direct(&self) -> Result<Option<String>, RunError> {
         for (machine, folder) in self.places() {
             let pending = machine.remote.send(&HostRequest::NoDirect { folder });
@@ -81,7 +86,7 @@ impl SharedHosts {
         Ok(None)
     }
 
-    /// The free space in the fullest data directory.
+    /// Returns the fewest free bytes in any replica's data directory.
     pub(crate) fn free_bytes(&self) -> Option<u64> {
         self.places().filter_map(|place| Some(space(place)?.free_bytes)).min()
     }
@@ -100,8 +105,9 @@ impl SharedHosts {
         Ok(self.at_once(&replicas, |folders| HostRequest::Bare { folders, load })?)
     }
 
-    /// Sends each host the `request` for its directories of `replicas`, which are in ascending order.
-    /// Returns a response for each of those.
+    /// Sends one request to each host, all at once, and returns one result for each of `replicas`,
+    /// which must be in ascending order. `request` builds a host's request from the indexes of its
+    /// data directories.
     fn at_once<T: DeserializeOwned>(
         &self,
         replicas: &[usize],
@@ -131,7 +137,7 @@ impl SharedHosts {
         Ok(self.hosts.all("drop its cached files", &HostRequest::DropCached { prefix })?)
     }
 
-    /// Deletes the files of all probes and nodes. None may be running.
+    /// Deletes the files of all probes and nodes from the hosts. No probe or node may be running.
     pub(crate) fn delete(&self) -> Result<(), RunError> {
         Ok(self.hosts.all("delete the data", &HostRequest::Remove { prefix: String::new() })?)
     }
@@ -142,8 +148,11 @@ pub(crate) fn space((machine, folder): (&Machine, usize)) -> Option<Space> {
     machine.remote.send(&HostRequest::Space { folder }).wait::<Option<Space>>().ok().flatten()
 }
 
-/// Replaces the environment and warnings of the `driver`'s machine with those of the hosts. The
-/// first broker's host takes its place; `hosts` lists them all, and `driver` keeps the driver's.
+/// Replaces the environment and the warnings in `result`, which describe the load generator's
+/// machine (`driver`), with those of the remote hosts.
+///
+/// The first broker's host becomes the top-level environment. The key `hosts` lists all hosts, and
+/// the key `driver` keeps the load generator's facts.
 pub(crate) fn describe(
     result: &mut RunResult,
     hosts: &Hosts,
@@ -192,7 +201,8 @@ pub(crate) fn describe(
     result.add_warnings(kept.into_iter().chain(warnings));
 }
 
-/// Each warning once, with the hosts that have it. `used` has each host's number of nodes.
+/// Returns the hosts' warnings, each once and naming the hosts that it applies to. `used` pairs
+/// each host with its number of nodes.
 fn host_warnings(used: &[(&Machine, usize)], is_pinned: bool) -> Vec<warning::Warning> {
     let mut hosts_of: BTreeMap<warning::Warning, Vec<&str>> = BTreeMap::new();
     for (machine, _) in used {

@@ -41,7 +41,7 @@ pub(super) fn restore(cluster: &Cluster, stop: &AtomicBool) -> Result<(), String
     Ok(())
 }
 
-/// Returns the partitions that are led by another replica than their first.
+/// Returns the partitions whose leader is not their preferred (first) replica.
 fn displaced(partitions: &[PartitionDescription]) -> Vec<PartitionId> {
     let is_displaced = |(_, partition): &(i32, &PartitionDescription)| {
         partition.leader.is_some_and(|leader| partition.replicas.first() != Some(&leader))

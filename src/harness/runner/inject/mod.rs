@@ -1,4 +1,5 @@
-//! Runs a cell under faults. The driver gets its own thread, and the calling thread injects.
+//! Runs a cell under faults. The load generator gets its own thread, and the calling thread injects
+//! the faults.
 //!
 //! The caller must be the main thread: it restarts nodes, and the kernel kills a node when the
 //! thread that started it exits.
@@ -45,7 +46,7 @@ use super::observe::leader_watch;
 use super::progress::Progress;
 use super::run::RunError;
 
-/// How often to check whether the driver or a node has exited.
+/// How often to check whether the load generator has finished or a node has exited.
 const POLL: Duration = Duration::from_millis(20);
 /// How long to retry manual leader elections.
 const OPERATOR_TIMEOUT: Duration = Duration::from_secs(30);
@@ -59,7 +60,7 @@ const COMPLETE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Everything that the load and the faults of one cell produced.
 pub(crate) struct LoadOutcome {
     pub(crate) outcome: CellOutcome,
-    /// What the driver observed of its own load.
+    /// The load generator's observations of its own load.
     pub(crate) load: LoadEvidence,
     /// The injected faults and other cluster events.
     pub(crate) events: Vec<schema::Event>,
@@ -87,7 +88,7 @@ impl LoadOutcome {
 /// has a leader if the recovery strategy permits one.
 ///
 /// # Errors
-/// [`RunError`]: the cell could not be run, or a node does not come back.
+/// [`RunError`] if the cell could not be run, or if a node does not rejoin.
 pub(crate) fn drive(
     cluster: &mut Cluster,
     (spec, options): (&CellSpec, &Options),
@@ -125,8 +126,8 @@ pub(crate) fn drive(
     })?;
     watched.notes.into_iter().for_each(|words| injector.note("metadata-log", words));
     let decisions = &watched.decisions;
-    // The driver's leader marks are for the loaded topic, so they do not apply to the offsets
-    // topic.
+    // The load generator's observations of leader changes concern the loaded topic, so they do not
+    // apply when the offsets topic is watched.
     let marks = if group_run.is_some() { &Marks::default() } else { &outcome.leaders };
     let failovers = leader_watch::failovers(injector.losses(), decisions, marks);
     let group = match group_run {
@@ -241,7 +242,8 @@ fn elect(
     client.ask(ELECT_LEADERS_VERSION, &request)
 }
 
-/// Runs the cell, and sends the start time of its measured part once.
+/// Runs the cell's load, and sends the start time of its measured period to `start_sender` as soon
+/// as that is known.
 fn run_driver(
     bootstrap: SocketAddr,
     spec: &CellSpec,
@@ -264,7 +266,8 @@ fn run_driver(
     observe_cell(bootstrap, spec, options, halt, &mut hear)
 }
 
-/// Takes the steps that are due, then sleeps until the next step or poll.
+/// Performs the fault and consumer group steps that are due, then sleeps until the next step or
+/// poll.
 fn act(
     injector: &mut Injector<'_>,
     mut group_run: Option<&mut GroupRun<'_>>,

@@ -15,9 +15,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 /// A dynamic setting and its new value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Setting<'a> {
-    /// `min.insync.replicas` of a topic.
+    /// Sets `min.insync.replicas` of a topic.
     MinIsr { topic: &'a str, to: u64 },
-    /// `eligible.leader.replicas.version` of the cluster.
+    /// Sets the cluster's feature level `eligible.leader.replicas.version`.
     ElrLevel { to: i16 },
 }
 
@@ -74,8 +74,11 @@ impl<'a> Setting<'a> {
         Err(format!("{self}: {why}"))
     }
 
+    /// Sends the change to the broker at `address`.
+    ///
     /// # Errors
-    /// [`ClientError`]. Except after `Connect` or `Refused`, the change may still be applied.
+    /// [`ClientError`]. After any error other than `Connect` or `Refused`, the change may still
+    /// take effect.
     fn change(self, address: SocketAddr) -> Result<(), ClientError> {
         let mut client = Client::connect(&address.to_string(), REQUEST_TIMEOUT)?;
         match self {

@@ -12,11 +12,11 @@ use crate::load::client::{cluster_view, quorum};
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(crate) struct Roles<'a> {
-    /// Seeds the choice among several candidates.
+    /// The seed for the random choice among several nodes that have the role.
     pub(crate) seed: u64,
-    /// Leader and follower roles refer to the first partition of this topic.
+    /// The topic whose first partition defines the leader and follower roles.
     pub(crate) topic: &'a str,
-    /// The coordinator role refers to this group.
+    /// The consumer group that defines the coordinator role.
     pub(crate) group: Option<String>,
 }
 

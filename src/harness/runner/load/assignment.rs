@@ -1,25 +1,27 @@
-//! The replica assignment of every cell's topic on a cluster that the run starts.
+//! Gives every cell's topic the same replica assignment on a cluster that the run starts.
 //!
-//! A controller starts each new topic at another broker. Cells would then differ in the leader's
-//! disk, CPUs and distance to the controller, and a fault that names a broker would hit a leader in
-//! one cell and a follower in the next. No factor names these differences.
+//! Left to itself, a controller starts each new topic at a different broker. Cells would then
+//! differ in their leader's disk, CPUs and distance to the controller. A fault that names a broker
+//! would also hit a leader in one cell and a follower in the next. The results would not show these
+//! differences as a factor.
 
 use crate::config::workload::{Cluster, Site};
 use crate::kafka::types::BrokerId;
 
 /// Returns one replica list per broker, each spanning as many zones as it can.
 ///
-/// If the brokers `are_apart`, the first list is led from outside the first controller's zone, as most
-/// partitions of a real cluster are. Otherwise broker 1 leads it, as the controller would choose for
-/// its first topic, so that results stay comparable with those of releases that left the choice to it.
+/// With `are_apart`, the brokers have a network delay between them, and the first list's leader is
+/// outside the first controller's zone, as most leaders in a real cluster are. Otherwise broker 1
+/// is that leader. The controller would choose the same for its first topic, so results stay
+/// comparable with those of releases that left the choice to the controller.
 pub(super) fn assignment(cluster: &Cluster, are_apart: bool) -> Vec<Vec<BrokerId>> {
     let zone = |id: &BrokerId| cluster.zones.name(Site::Broker(*id));
     let in_zone_of = |id: &BrokerId, others: &[BrokerId]| {
         others.iter().filter(|other| zone(other) == zone(id)).count()
     };
     let by_id = Vec::from_iter((1..).map(BrokerId).take(cluster.brokers));
-    // Zones alternate, so that brokers get equal numbers of followers. Broker 1, which is beside
-    // the first controller, stays first.
+    // Order the brokers so that zones alternate, which gives all brokers equal numbers of follower
+    // replicas. Broker 1, which is in the first controller's zone, stays first.
     let mut brokers = by_id.clone();
     brokers.sort_by_cached_key(|id| in_zone_of(id, &by_id[..id.0 as usize]));
     let led_by = |position: usize| {

@@ -1,4 +1,4 @@
-//! Runs the driver for one cell of a block, with or without faults.
+//! Runs the load generator for one cell of a block, with or without faults.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -44,8 +44,9 @@ impl BlockRun<'_, '_> {
         let workload = &self.run.settings.workload;
         let is_local = self.system.seen().is_some() && self.run.deployment.hosts().is_none();
         let pin = is_local && workload.cluster.pin;
-        // With pinning, this thread is already confined to the driver's CPUs. Use the highest shard
-        // count of any cell, so that all cells get the same driver.
+        // Count the CPUs that local nodes take from the load generator. With pinning there are
+        // none, since this thread is already confined to its own CPUs. Use the highest shard count
+        // of any cell, so that the load generator has the same size in all cells.
         let shards = workload.matrix.shards.iter().copied().max().unwrap_or(1);
         let taken = if is_local && !pin { workload.cluster.brokers * shards + 1 } else { 0 };
         let cpus = allowed_cpus().map_or(1, |cpus| cpus.len());
@@ -74,8 +75,9 @@ impl BlockRun<'_, '_> {
         options
     }
 
-    /// A fenced broker would not get the leaderships that are assigned to it. The driver reports a
-    /// broker that has ended or never registers.
+    /// Waits until `brokers` brokers are unfenced, since a fenced broker would not become the
+    /// leader of its assigned partitions. Gives up silently, because the load generator reports a
+    /// broker that has exited or never registers.
     fn await_unfenced(&mut self, brokers: usize) {
         let (bootstrap, deadline) = (self.system.bootstrap(), Instant::now() + REGISTER_TIMEOUT);
         while unfenced(bootstrap, DESCRIBE_TIMEOUT).is_none_or(|ids| ids.len() < brokers)
@@ -87,7 +89,7 @@ impl BlockRun<'_, '_> {
         }
     }
 
-    /// Runs a measured cell with all its readers and faults.
+    /// Runs a measured cell with all its consumers and faults.
     pub(crate) fn load_and_inject(
         &mut self,
         spec: &CellSpec,
@@ -175,7 +177,7 @@ impl BlockRun<'_, '_> {
         self.drive_with(spec, options).map(LoadOutcome::undisturbed)
     }
 
-    /// Runs the driver. Retries topic creation while newly started brokers are registering.
+    /// Runs the load generator. Retries topic creation while newly started brokers are registering.
     pub(crate) fn drive(
         &mut self,
         spec: &CellSpec,
@@ -184,7 +186,8 @@ impl BlockRun<'_, '_> {
         self.drive_with(spec, options)
     }
 
-    /// As [`BlockRun::drive`], but even a few records reach all partitions.
+    /// Runs the load generator like [`BlockRun::drive`], but with round-robin partitioning, so that
+    /// even a few records reach all partitions.
     pub(crate) fn drive_every_partition(
         &mut self,
         spec: &CellSpec,
@@ -222,7 +225,8 @@ impl BlockRun<'_, '_> {
                     progress.event(&note);
                 }
                 if now.phase == Phase::WarmUp {
-                    // Forgets a window that was discarded.
+                    // Restart the CPU samples during every warm-up, which drops those of a measured
+                    // window that was discarded.
                     cpu.restart();
                 }
                 progress.cell_goes_on(now);
@@ -260,7 +264,8 @@ impl BlockRun<'_, '_> {
     }
 }
 
-/// Shows the load's progress to those who watch its cluster, and returns whether they end it.
+/// Publishes the load's topic and backlog in `gauges` for the safety checks, and returns whether
+/// those checks have asked for the load to stop.
 fn report_to(gauges: &LoadGauges, spec: &CellSpec, now: &driver::Progress) -> bool {
     gauges.topic.get_or_init(|| spec.topic.clone());
     if let (LoadMode::OpenLoop { rate, .. }, Phase::Measuring) = (spec.load, now.phase) {

@@ -28,7 +28,7 @@ use crate::harness::runner::progress::SNAPSHOT_INTERVAL;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The live view summarises larger groups instead of listing each member.
+/// The largest group whose members the live view lists one by one. It summarises larger groups.
 const MEMBERS_NAMED_MAX: usize = 16;
 
 /// The running consumer group of one cell.
@@ -42,7 +42,8 @@ pub(crate) struct GroupRun<'a> {
     paused: Vec<u32>,
     next_snapshot_at: Instant,
     steps: VecDeque<Step>,
-    /// The member number chosen for each (event, index within the event).
+    /// The number of the member that each step affected, keyed by the event's index and the step's
+    /// index within that event.
     hit: BTreeMap<(usize, usize), u32>,
     happenings: BTreeMap<usize, Happening>,
 }
@@ -107,7 +108,7 @@ impl<'a> GroupRun<'a> {
         Some(format!("group in generation {generation}, {state}; {}", shares(&members)))
     }
 
-    /// When the next step is due, relative to the start of the measured part.
+    /// Returns when the next step is due, relative to the start of the measured period.
     pub(crate) fn next_at(&self) -> Option<Duration> {
         self.steps.front().map(|step| step.at)
     }
@@ -250,7 +251,7 @@ impl<'a> GroupRun<'a> {
     }
 }
 
-/// How many partitions each member has.
+/// Describes how many partitions each member owns, or only the range for a large group.
 fn shares(members: &[(&u32, &Membership)]) -> String {
     let shares = members.iter().map(|(_, membership)| membership.partitions);
     if members.len() > MEMBERS_NAMED_MAX {

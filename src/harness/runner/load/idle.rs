@@ -11,7 +11,8 @@ use crate::load::client::topics::creatable;
 use super::BlockRun;
 use crate::harness::runner::run::RunError;
 
-/// Keeps each topic small enough that creating it does not block a broker for long.
+/// The most partitions in one idle topic. Creating a larger topic would block a broker for too
+/// long.
 const TOPIC_PARTITIONS_MAX: u32 = 1_000;
 /// The timeout for broker registration, and for the creation of each topic.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -41,7 +42,8 @@ impl BlockRun<'_, '_> {
             let deadline = Instant::now() + TIMEOUT;
             let outcome = loop {
                 match client.create_topics(vec![described.clone()]) {
-                    // A broker lists itself before a distant controller has unfenced it.
+                    // Retry, because a broker lists itself in its metadata before a distant
+                    // controller has unfenced it.
                     Err(ClientError::Refused {
                         error: ErrorCode::InvalidReplicationFactor,
                         ..

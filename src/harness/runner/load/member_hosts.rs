@@ -58,7 +58,8 @@ pub(crate) enum MemberHosts {
 }
 
 impl MemberHosts {
-    /// Starts the host without any members.
+    /// Prepares to run members as tasks on a thread or as processes, as `spec` says. No member is
+    /// started yet.
     pub(crate) fn start(
         bootstrap: SocketAddr,
         spec: &GroupSpec,
@@ -105,7 +106,7 @@ impl MemberHosts {
     }
 }
 
-/// Members that are processes.
+/// The members of a group when each runs as a child process.
 pub(crate) struct Processes {
     bootstrap: SocketAddr,
     spec: GroupSpec,
@@ -115,7 +116,8 @@ pub(crate) struct Processes {
     leaving: Vec<Child>,
     /// The observation file of each member process, in launch order.
     observation_files: Vec<(u32, PathBuf)>,
-    /// The exits of killed members, which could not record them themselves.
+    /// The exit events of killed members, which the harness records because those members could
+    /// not.
     gone: Vec<Observed>,
 }
 
@@ -180,11 +182,12 @@ impl Processes {
         self.observation_files.push((number, self.folder.join(notes)));
         let name = format!("member-{number}");
         let mut launch = Launch::node(&self.executable, "member", &name, &config);
-        // The executable may be an earlier release, which lacks the flag.
+        // Pass the flag only when it is needed, because the executable may be an earlier release
+        // that lacks it.
         if offers != Offers::Policy {
             launch.arguments.extend(["--offers".into(), offers.name().into()]);
         }
-        // Members are in the driver's zone.
+        // Members are in the load generator's zone, so they get its emulated link delays.
         launch.arguments.extend(delay::routes().into_iter().flat_map(Route::arguments));
         Ok(Child::start(launch)?)
     }

@@ -69,7 +69,8 @@ use super::run::{RunError, Settings};
 
 /// The timeout for each broker's traffic counters. It is generous because hosts may be busy.
 const TRAFFIC_TIMEOUT: Duration = Duration::from_secs(5);
-/// Longer than the controller may take for a deletion.
+/// The timeout of a request that deletes a topic. It is longer than the controller may take for the
+/// deletion.
 const DELETE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The state of a run in progress.
@@ -79,14 +80,14 @@ pub(crate) struct Run<'a> {
     pub(crate) stop: &'a AtomicBool,
     pub(crate) progress: &'a mut Progress,
     pub(crate) measurements: &'a mut Measurements,
-    /// Holds Kafka's cluster while ackmark's is measured.
+    /// The paused Kafka cluster, which is kept here while ackmark's cluster is measured.
     pub(crate) rest: Rest,
     /// The folders of stopped clusters, which have not been deleted yet.
     pub(crate) stopped_folders: Vec<PathBuf>,
     pub(crate) deleted_logs: DeletedLogs,
-    /// Set if the run is one repeat of a session.
+    /// The session's state, if this run is one repeat of a session.
     pub(crate) slices: Option<&'a mut Slices>,
-    /// Tells a session's user of a long wait.
+    /// The callback that tells a session's user about a long wait.
     pub(crate) say: &'a dyn Fn(&str),
 }
 
@@ -122,17 +123,17 @@ pub(crate) struct BlockRun<'a, 'b> {
     pub(crate) run: &'a mut Run<'b>,
     pub(crate) system: System,
     pub(crate) repeat: usize,
-    /// Whether the system was loaded in an earlier round.
+    /// Whether the cluster was already under load in an earlier round.
     pub(crate) is_warm: bool,
-    /// CPU samples of the current cell.
+    /// The CPU samples of the current cell.
     pub(crate) cpu: CpuUse,
     pub(crate) watch: Option<Watch<'b>>,
     /// The round trips between brokers on different hosts.
     pub(crate) between: Vec<Link>,
     pub(crate) clock_history: ClockHistory,
-    /// Set if the current cell reuses an existing topic.
+    /// The topic that is kept across repeats, if the current cell reuses one.
     pub(crate) topic: Option<Arc<StandingTopic>>,
-    /// That of the current cell, once one has begun.
+    /// The rule that ends the current cell's load early, once a cell has begun.
     pub(crate) cutoff: Option<slices::Cutoff>,
 }
 
@@ -164,8 +165,8 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         self.warm_up(block)
     }
 
-    /// Resolves the cell's rate and builds its driver specification. Returns `None` if the run was
-    /// stopped or the cell has no usable rate.
+    /// Resolves the cell's rate and builds its specification for the load generator. Returns `None`
+    /// if the run was stopped or the cell has no usable rate.
     pub(crate) fn plan(&mut self, cell: &Cell) -> Result<Option<(Cell, CellSpec)>, RunError> {
         if self.run.is_stopped() || !self.find_saturation(cell)? {
             return Ok(None);
@@ -188,7 +189,8 @@ impl<'a, 'b> BlockRun<'a, 'b> {
                 self.run.progress.note(&saturation::describe(&name, pacing));
                 let spec = cell::probe_spec(workload, planned, pacing, number)?;
                 let spec = self.fit(spec, planned.durability);
-                // The probe's throughput is unknown, so reserve space for an unpaced load.
+                // The probe's throughput is unknown, so reserve space for a load at maximum
+                // throughput.
                 let most = workload.planned_cell_bytes(&Cell { pacing: Pacing::Max, ..*planned });
                 self.run.make_room(most)?;
                 self.run.settle();
@@ -240,7 +242,8 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         let settings = &self.run.settings.workload.cluster;
         let is_set = settings.kafka_properties.iter().any(|(name, _)| name == SEGMENT_PROPERTY);
         if self.method().stays_warm && !is_set {
-            // The brokers were started with the segment size of an earlier workload.
+            // Set the segment size on the topic, because the reused brokers were started with that
+            // of an earlier workload.
             spec.topic_configs.push(("segment.bytes".into(), settings.segment_bytes.to_string()));
         }
         spec
@@ -405,7 +408,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         self.run.progress.cell_is_over(&name, self.repeat, p50);
         self.note_freed(planned, &measured);
         self.delete_finished_topic(&spec.topic);
-        // The driver only sees connections close, so report the node's exit as the cause.
+        // The load generator only sees connections close, so report the node's exit as the cause.
         let running = self.system.check_running();
         if let Err(error) = &running {
             measured.cut_short = Some(with_sources(error));
@@ -414,7 +417,8 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         Ok(running.map_err(ClusterError::from)?)
     }
 
-    /// `None` if the nodes are local, or a host does not respond.
+    /// Asks the remote hosts which CPUs their nodes may run on. Returns `None` if the nodes are
+    /// local, or if a host does not respond.
     fn remote_placement(&self, planned: &Cell) -> Option<PlacementEvidence> {
         let hosts = self.run.deployment.hosts()?;
         let request = HostRequest::Affinities { prefix: prefix(self.system.seen()?.folder()) };
@@ -424,7 +428,8 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         remote_placement(&each, planned.cluster.shards, self.run.settings.workload.cluster.pin)
     }
 
-    /// Each process's resource use since `before`, and its CPU load during the measured part.
+    /// Returns each process's resource usage since `before`, and its CPU load during the measured
+    /// period.
     fn nodes(&self, cluster: &Cluster, before: &[(String, ProcessUse)]) -> Vec<schema::Node> {
         let node = |(name, used): (String, ProcessUse)| {
             let before = before.iter().find(|(known, _)| *known == name).map(|(_, before)| before);
@@ -435,11 +440,13 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         usage(cluster).into_iter().map(node).collect()
     }
 
-    /// Deletes a finished topic where it would disturb later cells. A failure is a warning.
+    /// Deletes a finished cell's topic if it would disturb later cells. A failure to delete it is
+    /// only a warning.
     ///
-    /// A Kafka cluster lives for the whole run, to stay warm, and its leaders read every partition of
-    /// a fetch session for each fetch. A topic that republishes its log would do so again at a later
-    /// cell's fault, and add to that cell's traffic.
+    /// Kafka's topics are deleted because a Kafka cluster lives for the whole run, to stay warm,
+    /// and its leaders read every partition of a fetch session for each fetch. A topic that
+    /// republishes its log is deleted because it would republish again at a later cell's fault, and
+    /// add to that cell's traffic.
     fn delete_finished_topic(&mut self, topic: &str) {
         let workload = &self.run.settings.workload;
         let republishes = !workload.faults.is_empty()
@@ -464,7 +471,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
     }
 }
 
-/// The resource use of every node and of the driver, by name.
+/// Returns the resource usage of every node and of the load generator, by name.
 fn usage(cluster: &Cluster) -> Vec<(String, ProcessUse)> {
     let driver = ("driver".to_owned(), ProcessUse::of(std::process::id()));
     cluster.usage().into_iter().chain([driver]).collect()

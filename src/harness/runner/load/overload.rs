@@ -1,6 +1,8 @@
-//! Decides when a paced load has clearly failed, so that a cluster is overloaded for seconds at most.
+//! Ends a fixed-rate load early once it has clearly failed, so that a cluster is overloaded for
+//! only a few seconds.
 //!
-//! One pause must not end a run, so each sign of failure has to last for several seconds in a row.
+//! A single pause must not end a run, so each sign of failure has to last for several consecutive
+//! seconds.
 
 use std::time::Duration;
 
@@ -10,19 +12,23 @@ use crate::load::driver::load::LoadMode;
 use crate::load::driver::spec::CellSpec;
 use crate::load::driver::{Phase, Progress};
 
-/// The value is a convention. A pause of three seconds touches one second fewer.
+/// The number of consecutive bad seconds that end a load. The value is a convention: a pause of
+/// three seconds affects at most four one-second intervals, and so is not enough.
 const SECONDS_IN_A_ROW: u32 = 5;
-/// Derived: it is twice what a verdict puts down to a passing stall.
+/// The backlog, in seconds of load, above which a load that keeps falling behind is ended. It is
+/// twice the backlog that a verdict attributes to a temporary stall.
 const BACKLOG_S_MIN: f64 = 1.0;
-/// A second is late if this share of its records is. The value is a convention.
+/// The fraction of a second's records that must exceed the latency limit for that second to count
+/// as late. The value is a convention.
 const LATE_SECOND_SHARE: f64 = 0.1;
 
-/// How far a load has got, in seconds of load.
+/// The cumulative progress of a load. Record counts are divided by the offered rate, and so are in
+/// seconds of load.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Reading {
     pub(crate) due_s: f64,
     pub(crate) acknowledged_s: f64,
-    /// The records that were acknowledged after the limit.
+    /// The records whose acknowledgement latency exceeded the limit, in seconds of load.
     pub(crate) late_s: f64,
 }
 
@@ -41,12 +47,14 @@ impl Overload {
         Overload { limit, ..Overload::default() }
     }
 
-    /// The same, but a backlog of up to `stall_max` is no failure.
+    /// Returns this detector, changed so that a backlog of up to `stall_max` of load never counts
+    /// as a failure.
     pub(crate) fn allowing(self, stall_max: Duration) -> Overload {
         Overload { stall_max, ..self }
     }
 
-    /// Takes a reading once a second, and returns whether a run of `planned_s` has clearly failed.
+    /// Processes the reading `now`, and returns whether a run that is planned for `planned_s`
+    /// seconds has clearly failed. Call it once a second.
     pub(crate) fn read(&mut self, now: Reading, planned_s: f64) -> bool {
         let last = std::mem::replace(&mut self.last, now);
         let due_s = now.due_s - last.due_s;
@@ -56,14 +64,16 @@ impl Overload {
         self.late_seconds = if is_late { self.late_seconds + 1 } else { 0 };
         let is_behind =
             now.due_s - now.acknowledged_s > BACKLOG_S_MIN.max(self.stall_max.as_secs_f64());
-        // However the rest of the run went, twice the allowed share would be late.
+        // The run cannot pass any more once its late records are twice the fraction that is allowed
+        // for the whole run.
         let is_lost = now.late_s > 2.0 * LATE_SHARE_MAX * planned_s;
         self.is_clear |= (is_behind && self.short_seconds >= SECONDS_IN_A_ROW)
             || (is_lost && self.late_seconds >= SECONDS_IN_A_ROW);
         self.is_clear
     }
 
-    /// As [`Overload::read`], for each of the driver's reports.
+    /// Processes one of the load generator's progress reports, calling [`Overload::read`] at most
+    /// once a second. Returns whether the run has clearly failed.
     pub(super) fn watch(&mut self, spec: &CellSpec, now: &Progress<'_>) -> bool {
         let (LoadMode::OpenLoop { rate, .. }, Phase::Measuring) = (spec.load, now.phase) else {
             return false;
@@ -83,7 +93,8 @@ impl Overload {
 mod tests {
     use super::*;
 
-    /// `each` gives what is acknowledged and what is late in a second.
+    /// Simulates a load of 120 s, and returns the second in which it is ended, if any. `each`
+    /// returns the seconds of load that are acknowledged, and that are late, in a given second.
     fn ends_at(each: impl Fn(u32) -> (f64, f64)) -> Option<u32> {
         let (mut overload, mut now) = (Overload::default(), Reading::default());
         (1..=120).find(|second| {

@@ -1,5 +1,5 @@
-//! Gives each cell a drive that earlier cells no longer disturb. A cell's own deletions, during its
-//! load, remain part of what it measures.
+//! Cools down before each cell, so that earlier cells' writes and deletions no longer stall the
+//! disk. Deletions that a cell causes during its own load remain part of its measurement.
 
 use std::time::Duration;
 
@@ -11,14 +11,15 @@ use crate::harness::deployment::monitor::agent::HostRequest;
 use crate::harness::machine::aftermath;
 use crate::harness::runner::deploy::deployment::Deployment;
 
-/// A run has no budget, so a rest may take so many times as long as a cell. Short runs stay short.
+/// The longest cool-down outside a session, as a multiple of one cell's warm-up plus measured
+/// period. Such a run has no time budget, and this limit keeps short runs short.
 const REST_PER_LOAD: u32 = 2;
 
 pub(crate) fn rest_max(workload: &Workload) -> Duration {
     (workload.load.warmup + workload.load.duration) * REST_PER_LOAD
 }
 
-/// The time that the remaining cells of a session's repeat may rest.
+/// The cool-down budget for the remaining cells of a session's repeat.
 #[derive(Default)]
 pub(crate) struct Rests {
     left: Duration,
@@ -30,7 +31,8 @@ impl Rests {
         Rests { left: for_each * cells, cells }
     }
 
-    /// The next cell leaves one `quiet` time for each later one, as far as it gets one itself.
+    /// Returns how long the next cell may cool down. That is the remaining budget minus `quiet` for
+    /// each later cell, but at least `quiet` if the budget allows it.
     fn allowed(&self, quiet: Duration) -> Duration {
         let for_later = quiet * self.cells.saturating_sub(1);
         self.left.saturating_sub(for_later).max(quiet).min(self.left)
@@ -43,8 +45,8 @@ impl Rests {
 }
 
 impl Run<'_> {
-    /// Flushes earlier writes, and rests if much was freed. The hosts' monitors hear of a failed flush
-    /// too, and report it after the next cell.
+    /// Writes back dirty data, and cools down if a large amount of files or memory was freed. A
+    /// failed write-back is recorded by the host's monitor, and reported after the next cell.
     pub(crate) fn settle(&mut self) {
         let Deployment::Managed { launch, hosts, .. } = self.deployment else { return };
         let workload = &self.settings.workload;
@@ -68,7 +70,8 @@ impl Run<'_> {
 }
 
 impl BlockRun<'_, '_> {
-    /// Notes what retention may have deleted at the end of a load. Other hosts drop all of it from
+    /// Records the load's bytes as freed, so that a cool-down follows, if retention may have
+    /// deleted segments. On remote hosts they always count, because those hosts drop the logs from
     /// their page caches.
     pub(super) fn note_freed(&self, cell: &Cell, measured: &Measured) {
         let cluster = &self.run.settings.workload.cluster;

@@ -1,15 +1,17 @@
-//! Searches for the highest rate that a mode sustains, for cells whose rate is a percentage of it.
+//! Searches for the highest rate that a configuration sustains (its saturation rate), for cells
+//! whose rate is a percentage of that.
 //!
-//! - Run unpaced. The achieved rate is the ceiling.
-//! - Run an open loop at the ceiling. If it is sustained, the search ends.
+//! - Run at maximum throughput. The achieved rate is the ceiling.
+//! - Run an open loop at the ceiling. If that rate is sustained, the search ends.
 //! - Otherwise step down from the last achieved rate until one is sustained. Overload forms large
 //!   batches, so the achieved rate is close to an upper bound.
 //! - Bisect geometrically between the highest sustained and the lowest failed rate, until their
 //!   ratio is within [`FINAL_RATIO`].
 //!
-//! A rate is sustained if the cluster was at most [`BEHIND_MAX`] and [`BEHIND_SHARE_MAX`] of the probe
-//! behind the schedule when the probe ended, and nothing was left unsent or unanswered after that, or
-//! failed. The same holds for the high watermarks: under `acks=1` followers must keep up too.
+//! A rate is sustained if, at the end of the probe, the cluster lagged behind the schedule by at
+//! most [`BEHIND_MAX`] and at most [`BEHIND_SHARE_MAX`] of the probe's duration. No record may have
+//! failed, or be left unsent or unanswered. The high watermarks must meet the same limits, so that
+//! under `acks=1` the followers have to keep up too.
 //!
 //! A probe with only a handful of records proves nothing. If the search falls to such a rate, it
 //! fails and the cells that depend on it do not run.
@@ -27,20 +29,23 @@ const PROBES_MAX: usize = 9;
 const FINAL_RATIO: f64 = 1.05;
 /// The factor for the first step down from an overloaded rate. Later steps are larger.
 const STEP_DOWN: f64 = 0.88;
-/// The allowed lag behind the schedule, which must exceed the duration of a sync.
+/// The most that a probe may lag behind its schedule and still count as sustained. This must exceed
+/// the duration of a sync.
 const BEHIND_MAX: Duration = Duration::from_millis(50);
-/// The allowed lag as a share of the probe's duration.
+/// The most that a probe may lag behind its schedule, as a fraction of the probe's duration.
 const BEHIND_SHARE_MAX: f64 = 0.05;
 
 #[derive(Debug, Default)]
 struct Search {
-    /// Below this rate a probe has too few records to judge.
+    /// The lowest rate that is probed, in records per second. Below it, a probe has too few records
+    /// to judge.
     least_per_s: u64,
     probes: Vec<Probe>,
 }
 
 impl Search {
-    /// The next rate to probe: `Some(None)` for an unpaced probe, `None` when the search has ended.
+    /// Returns the next rate to probe in records per second, `Some(None)` for a probe at maximum
+    /// throughput, or `None` when the search has ended.
     fn next(&self) -> Option<Option<u64>> {
         let Some(ceiling) = self.ceiling() else { return Some(None) };
         let tried = self.open().count();
@@ -82,7 +87,7 @@ impl Search {
     }
 }
 
-/// Why a cell has no rate.
+/// The reason that a result gives for skipping a cell whose saturation rate was not found.
 pub(crate) const NOT_FOUND: &str =
     "its rate is a share of the saturation, and no rate was sustained";
 
@@ -94,15 +99,16 @@ pub(crate) fn describe(name: &str, pacing: Pacing) -> String {
     }
 }
 
-/// Three significant digits, rounded down.
+/// Rounds `rate` down to three significant digits.
 fn significant(rate: f64) -> u64 {
     let whole = rate.max(0.0) as u64;
     let scale = 10_u64.pow(whole.max(1).ilog10().saturating_sub(2));
     whole / scale * scale
 }
 
-/// Searches with `probe`, which runs one cell of length `duration` at a pacing; `None` from it
-/// means that the run was stopped.
+/// Searches for the saturation rate. `probe` runs one load of length `duration` with the given
+/// pacing, and returns `None` if the run was stopped, in which case this function returns `None`
+/// too.
 pub(crate) fn search<E>(
     (arrival, duration): (Arrival, Duration),
     mut probe: impl FnMut(Pacing) -> Result<Option<(CellOutcome, LoadEvidence)>, E>,
@@ -125,7 +131,8 @@ pub(crate) fn search<E>(
     Ok(Some(search.found()))
 }
 
-/// The rate at which the allowed lag of a probe amounts to one record.
+/// Returns the rate, in records per second, at which the allowed lag of a probe of `duration`
+/// amounts to one record.
 fn least_per_s(duration: Duration) -> u64 {
     let records = 1.0 / BEHIND_SHARE_MAX;
     (records / duration.as_secs_f64().max(f64::MIN_POSITIVE)).ceil() as u64
@@ -157,7 +164,8 @@ fn behind(asked_per_s: u64, achieved_per_s: f64, duration: Duration) -> Duration
 mod tests {
     use super::*;
 
-    /// A cluster that sustains up to `limit` and achieves `ceiling` with full windows.
+    /// Runs the search against a simulated cluster that sustains rates up to `limit`, and achieves
+    /// `ceiling` at maximum throughput.
     fn searched(ceiling: f64, limit: u64) -> Saturation {
         let mut search = Search::default();
         while let Some(asked_per_s) = search.next() {

@@ -1,5 +1,8 @@
-//! Extra steps for the cells of a session: warming topics, monitoring hosts, write-back and
-//! cutoffs.
+//! The measurement methods of a session, and the steps that they add to a cell: warming up topics,
+//! monitoring hosts, continuous write-back and ending a load early.
+//!
+//! A *slice* is one short repeat of a cell. A session either measures many interleaved slices, or
+//! one long, unbroken run.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,58 +35,68 @@ use crate::load::driver::standing_topic::StandingTopic;
 use crate::load::driver::{Phase, Progress};
 use crate::runtime::measure::threads::Periodic;
 
-/// How long a new topic is loaded before it is measured.
+/// The minimum time for which a new topic is loaded before it is measured.
 const WARM_UP: Duration = Duration::from_millis(50);
 const WARM_UP_MAX: Duration = Duration::from_secs(2);
 /// The minimum number of warm-up records per partition. The first one creates the logs.
 const WARM_UP_RECORDS: f64 = 2.0;
-/// A paced load is abandoned once it lags by this much and by 5 % of its duration.
+/// The backlog, in time behind the schedule, at which a fixed-rate load is abandoned. A long run
+/// may lag by 5 % of its duration if that is more.
 const BACKLOG_MAX: Duration = Duration::from_secs(8);
-/// A run that is written back all along is offered more than it can take, and only its rate counts.
-/// Its backlog gets this long to drain.
+/// How long the backlog may drain after a run with continuous write-back. This is short because
+/// such a run is deliberately overloaded, and only its throughput matters.
 pub(crate) const WRITTEN_BACK_DRAIN: Duration = Duration::from_millis(500);
 
-/// Why a repeat is partial that met [`Method::write_bytes_max`]. Stored results are searched for it.
+/// The reason given for a partial repeat that reached [`Method::write_bytes_max`]. Stored results
+/// are searched for this text, so it must not change.
 pub(crate) const WRITE_CAP_REACHED: &str = "the drive had written all of --max-write";
 
-/// How a session measures.
+/// The options that determine how a session measures its cells.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Method {
-    /// Clusters keep running between repeats.
+    /// Whether clusters keep running between repeats.
     pub(crate) keeps_clusters: bool,
-    /// Each cell has one topic for the life of its cluster, which is loaded before it is measured.
-    /// Not with faults: the audit expects a log to hold only the records of one repeat.
+    /// Whether each cell keeps one topic for the life of its cluster, and warms it up before the
+    /// first measurement. This cannot be combined with faults, because the audit expects a log to
+    /// hold only one repeat's records.
     pub(crate) warms_topics: bool,
-    /// Set for a single long run, as opposed to short slices.
+    /// The limits at which a load is abandoned. They are set if each cell is one long, unbroken run
+    /// instead of many short repeats.
     pub(crate) cutoff: Option<Cutoff>,
-    /// Set if such a run ends as soon as it has clearly failed.
+    /// The detector that ends a long run as soon as it has clearly failed, if that is wanted.
     pub(crate) overload: Option<Overload>,
-    /// Kafka's cluster keeps running after the result, for the session's next workload.
+    /// Whether Kafka's cluster keeps running after the result is taken, for the session's next
+    /// workload.
     pub(crate) stays_warm: bool,
-    /// A repeat that is stopped is kept as a partial one.
+    /// Whether an interrupted repeat is kept as a partial one instead of being discarded.
     pub(crate) keeps_partial: bool,
-    /// Records how busy the busiest thread of each process is.
+    /// Whether to record how busy the busiest thread of each process is.
     pub(crate) samples_threads: bool,
-    /// Writes the brokers' files back all along, as the kernel would under a lasting load.
+    /// Whether the brokers' files are written back continuously, as the kernel would do under a
+    /// sustained load.
     pub(crate) writes_back: bool,
-    /// The latency from which a record counts against its leader. If it is set, the cluster is also
-    /// watched from the client's side.
+    /// The latency above which a record is counted as late for its partition's leader. If this is
+    /// set, the cluster is also watched from the client's side.
     pub(crate) late_limit: Option<Duration>,
-    /// The user's limit, to which the threshold of stalls is scaled.
+    /// The user's p99 latency limit, from which the threshold for detecting stalls is derived.
     pub(crate) p99_limit: Option<Duration>,
-    /// Records the consumers' latency by the second too.
+    /// Whether the consumers' latency is also recorded for each second.
     pub(crate) times_reads: bool,
-    /// The consumer runs on the producers' thread even if CPUs are free, unless the workload chooses.
+    /// Whether the consumer shares the producers' thread even if CPUs are free. The workload's own
+    /// thread settings take precedence.
     pub(crate) has_one_thread: bool,
-    /// The most that all replicas may write while Kafka is warmed up.
+    /// The most bytes that all replicas together may write during Kafka's warm-up.
     pub(crate) warm_up_bytes_max: Option<f64>,
-    /// A load ends early once this machine's drives have written so much for the session.
+    /// The bytes that this machine's disks may write for the session. A load ends early once they
+    /// are reached.
     pub(crate) write_bytes_max: Option<f64>,
-    /// Each fault begins later than planned by a random time below this.
+    /// The upper bound of the random delay that is added to each fault's planned time.
     pub(crate) fault_jitter: Duration,
-    /// Cells that lack both the min-ISR gate and the wait for the controller are not measured.
+    /// Whether to skip the cells that disable both the min-ISR gate and the wait for the
+    /// controller, so that only one rule is disabled at a time.
     pub(crate) drops_one_rule_at_a_time: bool,
-    /// Every topic keeps KIP-966's rules, whatever its cell says. That makes a null test.
+    /// Whether every topic keeps KIP-966's rules, whatever its cell specifies. The cells then do
+    /// not differ, which makes the comparison a null (A/A) test.
     pub(crate) keeps_all_rules: bool,
 }
 
@@ -95,17 +108,20 @@ impl Method {
     }
 }
 
-/// Ends a run that has fallen too far behind its schedule, or has written too much.
+/// The limits that end a long run which has fallen too far behind its schedule, or has sent too
+/// many records.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Cutoff {
     /// The most records that a cell may send, including its warm-up.
     pub(crate) records_max: f64,
-    /// A backlog of up to this length ends no run in the page cache.
+    /// The longest expected stall in the page-cache mode. A backlog of up to this much time does
+    /// not end a run in that mode.
     pub(crate) stall_max: Duration,
 }
 
 impl Cutoff {
-    /// The cutoff for a cell in `mode`.
+    /// Returns the limits for a cell in `mode`. Only the page-cache mode keeps the allowance for
+    /// stalls.
     pub(crate) fn under(self, mode: DurabilityMode) -> Cutoff {
         match mode {
             DurabilityMode::PageCache => self,
@@ -113,7 +129,7 @@ impl Cutoff {
         }
     }
 
-    /// The backlog that ends a run of `duration`.
+    /// Returns the backlog, in time behind the schedule, that ends a run of `duration`.
     pub(crate) fn backlog_max(self, duration: Duration) -> Duration {
         BACKLOG_MAX.max(duration / 20).max(self.stall_max)
     }
@@ -128,14 +144,15 @@ impl Cutoff {
             }
             LoadMode::ClosedLoop { .. } | LoadMode::MaxThroughput => false,
         };
-        // The warm-up's records are not counted, so they are taken to have come at the same rate.
+        // The warm-up's records are not counted, so estimate them by assuming the same rate.
         let sent =
             now.records_sent as f64 * now.elapsed.div_duration_f64(measured.max(spec.warmup));
         now.phase == Phase::Measuring && (is_behind || sent > self.records_max)
     }
 }
 
-/// Treats a stopped run as a shorter one: records scheduled after the stop do not count as unsent.
+/// Corrects the counts of a run that ended early, so that records scheduled after the end do not
+/// count as unsent. The repeat stays marked as cut short only if the user interrupted it.
 pub(crate) fn end_early(measured: &mut Measured, cell: &Cell, is_interrupted: bool) {
     let counts = &mut measured.counts;
     let due = cell.pacing.rate_per_s().unwrap_or(0) as f64 * measured.measured_s;
@@ -144,12 +161,12 @@ pub(crate) fn end_early(measured: &mut Measured, cell: &Cell, is_interrupted: bo
     measured.cut_short.take_if(|_| !is_interrupted);
 }
 
-/// The name of the topic that `cell` has under [`Method::warms_topics`].
+/// Returns the name of the topic that `cell` keeps across repeats under [`Method::warms_topics`].
 pub(crate) fn standing_topic(cell: &Cell) -> String {
     format!("cell-{}-standing", cell.index)
 }
 
-/// What a session keeps between its repeats.
+/// The state that a session keeps between its repeats.
 #[derive(Default)]
 pub(crate) struct Slices {
     pub(crate) method: Method,
@@ -161,16 +178,17 @@ pub(crate) struct Slices {
     pub(crate) write_backs: Vec<Duration>,
     /// The round trips between hosts, which a session measures once.
     pub(crate) between: Option<Vec<Link>>,
-    /// What all replicas wrote while Kafka was warmed up.
+    /// The bytes that all replicas together wrote during Kafka's warm-up.
     pub(crate) warm_up_bytes: f64,
-    /// Set if the method has a cap on writes.
+    /// The meter of the bytes written to this machine's disks, if the method limits them.
     pub(crate) meter: Option<WriteMeter>,
-    /// Whether a load was ended for that cap.
+    /// Whether a load was ended because it reached the limit on written bytes.
     pub(crate) is_capped: bool,
 }
 
 impl Slices {
-    /// Whether the drives have written all that the method allows.
+    /// Checks whether the disks have written more than `write_bytes_max`. Once true, the result
+    /// stays true.
     pub(crate) fn check_cap(&mut self) -> bool {
         let both = self.meter.as_ref().zip(self.method.write_bytes_max);
         self.is_capped = self.is_capped || both.is_some_and(|(meter, bytes)| meter.exceeds(bytes));
@@ -179,7 +197,8 @@ impl Slices {
 }
 
 impl<'a> Run<'a> {
-    /// Whether the logs of a stopped run in `mode` are given up. Syncing them could take minutes.
+    /// Whether the logs are left unsynced because a long page-cache run was interrupted. Syncing
+    /// them could take minutes.
     pub(crate) fn abandons_logs(&self, mode: DurabilityMode) -> bool {
         let is_unbroken = self.slices.as_ref().is_some_and(|it| it.method.cutoff.is_some());
         is_unbroken && mode == DurabilityMode::PageCache && self.is_stopped()
@@ -208,7 +227,7 @@ impl BlockRun<'_, '_> {
         watch.transpose().map_err(RunError::Thread)
     }
 
-    /// Selects the topic of `cell`, and returns what the driver is to do on it.
+    /// Selects the topic of `cell`, and returns the specification of its load.
     pub(crate) fn begin_cell(&mut self, cell: &Cell) -> Result<CellSpec, RunError> {
         let cell = &match self.method().keeps_all_rules {
             true => Cell { hwm_gate: HwmGate::Kip966, isr_wait: IsrWait::Controller, ..*cell },
@@ -221,7 +240,8 @@ impl BlockRun<'_, '_> {
             spec.topic = standing_topic(cell);
         }
         if let Some(cutoff) = self.cutoff {
-            // A roll at the end of the load must not leave records unanswered.
+            // Wait at least as long as a stall may last, so that a segment roll at the end of the
+            // load does not leave records unanswered.
             spec.drain_timeout = spec.drain_timeout.max(cutoff.stall_max);
         }
         if self.method().writes_back && cell.pacing.rate_per_s().is_some() {
@@ -247,14 +267,15 @@ impl BlockRun<'_, '_> {
                 let topic = existing.unwrap_or_else(|| StandingTopic::new(cell.partitions));
                 slices.topics.insert(cell.index, Arc::new(topic));
             }
-            // Such a cell creates its topic itself, and the replicas find it during the wait.
+            // Skip the warm-up of a load with an agreed start time. That load creates its topic
+            // itself, and the replicas discover the topic while it waits to start.
             if external.is_some_and(|load| load.start_at.is_some()) {
                 continue;
             }
             let least = WARM_UP_RECORDS * f64::from(cell.partitions) / WARM_UP.as_secs_f64();
             let (rate_per_s, duration) = match (self.system.audited(), cell.pacing.rate_per_s()) {
-                // Other brokers may be in use or far too slow for the cell. They get only the first records,
-                // and never more than its rate.
+                // Kafka or an external cluster may be in use, or far too slow for the cell. Send
+                // only enough records to create the logs, and never exceed the cell's rate.
                 (None, Some(rate)) => (
                     rate.min(least as u64),
                     WARM_UP.mul_f64(least / rate as f64).clamp(WARM_UP, WARM_UP_MAX),

@@ -1,4 +1,5 @@
-//! Runs a cell's extra subscriptions. A backlog is evicted from the page cache and then drained.
+//! Runs a cell's additional consumers (subscriptions): those that follow the end of the log, and
+//! those that drain a backlog after it was evicted from the page cache.
 
 use std::fs;
 use std::ops::Range;
@@ -22,17 +23,19 @@ use crate::load::driver::tap::Tap;
 use crate::runtime::measure::{clock, threads};
 
 const POLL: Duration = Duration::from_millis(10);
-/// The second pass evicts what was produced while the first waited for write-back.
+/// The number of times that the backlog is evicted from the page cache. The second pass evicts the
+/// records that were produced while the first waited for write-back.
 const EVICTION_PASSES: usize = 2;
 
 pub(crate) struct Subscribers<'a> {
     load: &'a Load,
     shared: Shared<'a>,
-    /// Process and data directory of each broker on this host.
+    /// The process id and the data directory of each broker on this host.
     brokers: Vec<(u32, PathBuf)>,
 }
 
-/// Ends the subscribers on every way out of their scope.
+/// Tells the subscriber threads to stop when it is dropped, so that their scope also ends after an
+/// error or a panic.
 struct EndOnDrop<'a>(&'a OnceLock<(u64, MonotonicTime)>);
 
 impl Drop for EndOnDrop<'_> {
@@ -58,13 +61,14 @@ impl<'a> Subscribers<'a> {
         Subscribers { load, shared, brokers: brokers.collect() }
     }
 
-    /// Skips the records that earlier cells wrote to `topic`.
+    /// Makes the subscribers start after the records that earlier cells wrote to `topic`.
     pub(crate) fn on(mut self, topic: &Arc<StandingTopic>) -> Self {
         self.shared.topic = Arc::clone(topic);
         self
     }
 
-    /// Reads while `drive` runs the cell, whose recorders must write to the tap.
+    /// Runs the subscribers while `drive` runs the cell's load, and adds their measurements to its
+    /// outcome. The load must report to the same `Tap` as the subscribers.
     pub(crate) fn beside(
         &self,
         drive: impl FnOnce() -> Result<LoadOutcome, RunError>,
@@ -81,7 +85,8 @@ impl<'a> Subscribers<'a> {
                 };
                 numbers.map(one).collect::<Result<Vec<_>, _>>().map_err(RunError::Thread)
             };
-            // The first subscription is the driver's own consumer.
+            // The first subscription is the load generator's own consumer, so it needs no thread
+            // here.
             let further = load.subscriptions.saturating_sub(1);
             let all = further + if has_backlog { load.backlog_subscriptions } else { 0 };
             shared.tap.expect_subscribers(all);
@@ -116,7 +121,8 @@ impl<'a> Subscribers<'a> {
         })
     }
 
-    /// `None` if the load ended before the drain could begin.
+    /// Waits until the backlog has been produced, evicts it from the page cache, and times how long
+    /// the subscribers take to catch up. Returns `None` if the load ended before they could begin.
     fn drain(&self) -> Option<Drain> {
         let Shared { spec, tap, .. } = &self.shared;
         let records = self.load.backlog_bytes.div_ceil(spec.record_bytes as u64);
@@ -147,7 +153,8 @@ impl<'a> Subscribers<'a> {
         found()
     }
 
-    /// Drops the topic's files from the page cache. A failure shows as a drain that was not cold.
+    /// Drops the topic's files from the page cache. Errors are ignored, since the result then shows
+    /// that the backlog was not read from disk.
     fn evict(&self) {
         let prefix = format!("{}-", self.shared.spec.topic);
         for (_, data_dir) in &self.brokers {

@@ -1,5 +1,7 @@
-//! Warms up Kafka until its latency is level and its JIT compilers are idle. Level latency alone
-//! is not enough: on few CPUs the load starves the compilers, and Kafka stays evenly slow for minutes.
+//! Warms up Kafka until its latency is stable and its JIT compilers are idle.
+//!
+//! Stable latency alone is not enough: on few CPUs the load starves the compilers, and Kafka stays
+//! uniformly slow for minutes.
 
 use std::time::{Duration, Instant};
 
@@ -17,30 +19,35 @@ use super::BlockRun;
 use crate::harness::runner::plan::cell;
 use crate::harness::runner::run::RunError;
 
-/// Consecutive windows whose medians must agree.
+/// The number of consecutive load windows whose median latencies must agree for the latency to
+/// count as stable.
 const WINDOWS: usize = 3;
-/// Largest ratio between those medians.
+/// The largest ratio between the highest and the lowest of those windows' medians that counts as
+/// agreement.
 const MEDIAN_RATIO_MAX: f64 = 1.1;
-/// After this many windows the run continues with a warning, and reports show no ratios.
+/// The most warm-up windows. If Kafka is not warm by then, the run continues with a warning, and
+/// reports show no ratios to Kafka.
 const WINDOWS_MAX: usize = 40;
-/// The window limit if windows are shorter than [`WINDOW_SHORT`], as under `--quick`.
+/// The most warm-up windows if each is shorter than [`WINDOW_SHORT`], as under `--quick`.
 const SHORT_WINDOWS_MAX: usize = 16;
 const WINDOW_SHORT: Duration = Duration::from_secs(5);
-/// HotSpot's `C1 CompilerThread0` and `C2 CompilerThread0`.
+/// The common part of the names of HotSpot's compiler threads, `C1 CompilerThread0` and `C2
+/// CompilerThread0`, after the kernel has truncated them to 15 bytes.
 const COMPILER_THREADS: &str = " CompilerThre";
-/// Largest share of a window for which a compiler thread of a warm JVM is runnable. Each new topic
-/// causes some compilation; a thread with a backlog is runnable all the time.
+/// The largest fraction of a window for which a compiler thread may be runnable in a warm JVM. Each
+/// new topic causes some compilation, whereas a thread with a backlog is runnable all the time.
 const COMPILING_MAX: f64 = 0.5;
-/// A new topic's first records wait for its followers to find it.
+/// The unmeasured time at the start of each window, which covers the delay until a new topic's
+/// followers begin to fetch.
 const WINDOW_WARMUP: Duration = Duration::from_secs(1);
 
-/// What one window of load showed.
+/// The measurements of one warm-up window.
 #[derive(Default)]
 struct Window {
     p50_ns: Option<u64>,
-    /// The share of the load's time for which the busiest compiler thread was runnable.
+    /// The fraction of the window for which the busiest compiler thread was runnable.
     compiling: f64,
-    /// What all replicas wrote.
+    /// The estimated bytes that all replicas together wrote.
     bytes: f64,
 }
 
@@ -63,7 +70,8 @@ impl BlockRun<'_, '_> {
                 )?;
             }
         }
-        // The cell with the most requests per second, which drive compilation.
+        // Warm up with the cell that has the most requests per second, because requests trigger
+        // compilation.
         let request_rate_rank =
             |cell: &&Cell| (!cell.durability.is_synced(), cell.acks == Acks::All);
         let Some(cell) = block.cells.iter().max_by_key(request_rate_rank) else { return Ok(()) };
@@ -101,7 +109,8 @@ impl BlockRun<'_, '_> {
         }
     }
 
-    /// What all replicas write in one window of `cell` at this rate.
+    /// Returns the bytes that all replicas together write in one window of `cell` at
+    /// `records_per_s`.
     fn window_bytes(&self, cell: &Cell, records_per_s: f64) -> f64 {
         let workload = &self.run.settings.workload;
         let seconds = (WINDOW_WARMUP + workload.load.level_window).as_secs_f64();
@@ -113,7 +122,8 @@ impl BlockRun<'_, '_> {
         self.method().warm_up_bytes_max.is_none_or(|most| written + bytes <= most)
     }
 
-    /// Empty for a cluster that this run did not start.
+    /// Samples the runnable time of the brokers' JIT compiler threads. The sample is empty for a
+    /// cluster that this run did not start.
     fn compilers(&self) -> Demand {
         let brokers = self.system.seen().into_iter().flat_map(|cluster| cluster.brokers());
         Demand::of_named(brokers.filter_map(Member::pid), COMPILER_THREADS)
@@ -153,7 +163,8 @@ impl BlockRun<'_, '_> {
     }
 }
 
-/// The first cell of each durability mode and `acks`. The JVM compiles only the paths that have run.
+/// Returns the first cell of each combination of durability mode and `acks`. Each must be run,
+/// because the JVM compiles only the code paths that have been executed.
 fn code_paths(cells: &[Cell]) -> Vec<Cell> {
     let mut paths: Vec<Cell> = Vec::new();
     for cell in cells {
@@ -169,7 +180,8 @@ fn code_paths(cells: &[Cell]) -> Vec<Cell> {
     paths
 }
 
-/// `None` if the system is warm. `compiling` is the busiest compiler's share of the last window.
+/// Returns the reason why Kafka is not warm yet, or `None` if it is. `compiling` is the fraction of
+/// the last window for which the busiest compiler thread was runnable.
 fn why_cold(medians_ns: &[Option<u64>], compiling: f64) -> Option<String> {
     if !is_level(medians_ns) {
         return Some(not_level(medians_ns));
@@ -189,7 +201,7 @@ fn is_level(medians_ns: &[Option<u64>]) -> bool {
     low.zip(high).is_some_and(|(&low, &high)| high as f64 <= low as f64 * MEDIAN_RATIO_MAX)
 }
 
-/// The warning for a cluster whose latency did not level off.
+/// Describes a latency that has not stabilised, quoting the medians of the last windows.
 fn not_level(medians_ns: &[Option<u64>]) -> String {
     let last = medians_ns.iter().rev().take(WINDOWS).rev();
     let shown = |p50: &Option<u64>| {

@@ -1,4 +1,4 @@
-//! Waits after a load until its records are on the drives, and finds out whether they got there.
+//! Waits after a load until its records are on disk, and reports how the write-back went.
 
 use std::ops::Range;
 use std::thread;
@@ -15,7 +15,8 @@ use crate::kafka::types::{DurabilityMode, MonotonicTime};
 use crate::runtime::measure::clock;
 use crate::runtime::measure::write_back::{FinalSync, LogWriteBack};
 
-/// The pause between two readings grows with the wait, which it then measures within 2 %.
+/// The pause between two samples is the time waited so far divided by this number, so that the
+/// length of the wait is measured to within 2 %.
 const READINGS_PER_WAIT: u32 = 50;
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
@@ -23,8 +24,8 @@ const FIRST_NOTICE: Duration = Duration::from_secs(3);
 const NOTICE_INTERVAL: Duration = Duration::from_secs(20);
 
 impl BlockRun<'_, '_> {
-    /// After an unbroken run, returns the state of the logs. One in the page cache is synced first, and
-    /// also returns the span of that wait.
+    /// Returns the write-back state of the brokers' logs after a long, unbroken run. In the
+    /// page-cache mode, first syncs the logs, and also returns the period that the sync took.
     pub(super) fn finish_write_back(
         &self,
         cell: &Cell,
@@ -41,7 +42,8 @@ impl BlockRun<'_, '_> {
         }
         let began = clock::now();
         let logs = if let Some(hosts) = hosts {
-            // A host that fails here has no progress to report.
+            // Ignore errors. A host that fails to start the sync has no progress to report, and is
+            // recorded as unknown below.
             hosts.each::<()>(&HostRequest::SyncLogs { prefix: prefix(cluster.folder()) });
             let poll = |is_last| hosts.each::<LogWriteBack>(&HostRequest::SyncedLogs { is_last });
             self.await_drives(&mut || merged(poll(false).into_iter().flatten()));
@@ -55,7 +57,8 @@ impl BlockRun<'_, '_> {
         Ok((logs, Some(began..clock::now())))
     }
 
-    /// Polls until every drive is done or the run is stopped.
+    /// Calls `poll` until every disk has finished its write-back or the run is stopped, and returns
+    /// the last state.
     fn await_drives(&self, poll: &mut dyn FnMut() -> LogWriteBack) -> LogWriteBack {
         let began = Instant::now();
         let mut notice_at = FIRST_NOTICE;
@@ -69,7 +72,8 @@ impl BlockRun<'_, '_> {
                 notice_at += NOTICE_INTERVAL;
                 (self.run.say)(&notice(&logs));
             }
-            // A reading of many files takes CPU time, which the write-back needs too.
+            // Pause for at least four times as long as the poll took, because sampling many files
+            // uses CPU time that the write-back needs.
             let pause = (began.elapsed() / READINGS_PER_WAIT).max(4 * polled.elapsed());
             thread::sleep(pause.clamp(PAUSE_MIN, PAUSE_MAX));
         }

@@ -1,8 +1,9 @@
-//! Asks each broker of an existing cluster for a sign of life, on a connection of its own.
+//! Probes each broker of an existing cluster with a small request on a separate connection, to see
+//! whether it responds.
 //!
-//! Under `acks=all` one paused broker delays every partition that it replicates, and the metadata
-//! shows a dead one only after its session has expired. A request that involves no other broker
-//! tells at once which it is.
+//! Under `acks=all`, one paused broker delays every partition that it replicates, and the metadata
+//! shows a dead broker only after its session has expired. A request that involves no other broker
+//! shows at once which broker is at fault.
 
 use std::io::{self, ErrorKind};
 use std::ops::Range;
@@ -21,17 +22,19 @@ use crate::runtime::measure::clock;
 use crate::runtime::measure::threads::Periodic;
 
 const INTERVAL: Duration = Duration::from_millis(50);
-/// A larger cluster gets no more probes in all than one of so many brokers.
+/// The most brokers that are each probed every `INTERVAL`. A larger cluster is probed less often,
+/// so that the total probe rate does not grow.
 const BROKERS_AT_FULL_RATE: usize = 10;
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// Silences are measured in ticks of a thread, so a pause of this machine counts against no broker.
+/// The period of a local thread's tick counter. A broker's unresponsive time is limited to the
+/// ticks that passed, so that a pause of this machine is not blamed on a broker.
 const TICK: Duration = Duration::from_millis(10);
-/// A broker is down once it has refused or closed so many connections in a row.
+/// The number of consecutive refused or closed connections after which a broker counts as down.
 const REFUSALS_MAX: u32 = 3;
 
 pub(super) struct BrokerProbes {
     threads: Periodic,
-    /// Gets one message for each broker, when the threads end.
+    /// Receives each broker's id and probe history when the probe threads end.
     histories: Receiver<(i32, History)>,
 }
 
@@ -50,7 +53,7 @@ enum Reply {
 
 #[derive(Clone, Default)]
 struct History {
-    /// Shorter silences are not kept.
+    /// The length that a silence, meaning a period without a response, must exceed to be recorded.
     silence_min: Duration,
     round_trip: Option<Duration>,
     /// When the oldest probe without a response was sent.
@@ -70,7 +73,8 @@ impl History {
                 self.refusals = 0;
                 self.end_silence(now);
             }
-            // A broker that never admitted the probe may only be limiting its connections.
+            // Do not count the broker as down if it has never responded, because it may only be
+            // limiting its connections.
             Reply::Refused if self.round_trip.is_none() => {
                 self.refusals += 1;
                 self.waiting_since = None;
@@ -112,7 +116,8 @@ impl History {
     }
 }
 
-/// `None` if the error says nothing about the broker's health, such as a refused login.
+/// Classifies a failed probe. Returns `None` if the error says nothing about the broker's health,
+/// such as a rejected login.
 fn reply_of(error: &ClientError) -> Option<Reply> {
     use ErrorKind::{BrokenPipe, ConnectionRefused, ConnectionReset, UnexpectedEof};
     match error {
@@ -129,7 +134,8 @@ fn reply_of(error: &ClientError) -> Option<Reply> {
 }
 
 impl BrokerProbes {
-    /// Records that take longer than `late_limit` are late.
+    /// Starts one probe thread for each of `brokers`. `late_limit` is the latency above which a
+    /// record is late, and silences shorter than half of it are ignored.
     pub(super) fn start(
         access: &Access,
         brokers: &[Endpoint],
@@ -161,7 +167,8 @@ impl BrokerProbes {
                 let mut sent = now();
                 let client = kept.take().map_or_else(|| broker.connect(&access, TIMEOUT), Ok);
                 let timed = client.and_then(|mut client| {
-                    // The time of a handshake and a login is no silence.
+                    // Restart the timer, so that the handshake and the login do not count as
+                    // unresponsive time.
                     sent = now();
                     let time = client.round_trip()?;
                     kept = Some(client);
@@ -188,7 +195,9 @@ mod tests {
 
     const OK: Reply = Reply::After(Duration::ZERO);
 
-    /// Each probe takes a second, in which this machine runs for so many ticks.
+    /// Replays `probes`, and returns the fraction of the time in which the broker was silent and
+    /// the second in which it went down. Each probe takes one second, and is paired with the number
+    /// of ticks that this machine ran in that second.
     fn seen(probes: &[(Reply, u32)]) -> (f64, Option<u64>) {
         let mut history = History { silence_min: TICK, ..History::default() };
         let mut now = Moment { at: MonotonicTime::ZERO, ticks: 0 };

@@ -1,4 +1,5 @@
-//! Watches a cluster from its client's side: the topic's leaders and ISRs, and the way to the brokers.
+//! Watches a cluster from the client's side: the topic's leaders and ISRs, the brokers'
+//! responsiveness, and the bytes queued in the network.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -22,20 +23,21 @@ use crate::runtime::measure::clock;
 use crate::runtime::measure::evidence::LoadEvidence;
 use crate::runtime::measure::threads::Periodic;
 
-/// A follower that is back in its ISR within this time may be missed.
+/// The interval between Metadata requests. An ISR shrink that is reversed within this time may be
+/// missed.
 const METADATA_INTERVAL: Duration = Duration::from_millis(500);
 const QUEUE_INTERVAL: Duration = Duration::from_millis(100);
-/// After this time the next broker is asked.
+/// The timeout of a Metadata request, after which the next broker is asked.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// So many characters of a broker's error message are kept.
+/// The most characters of a broker's error message that are kept.
 const MESSAGE_LENGTH_MAX: usize = 160;
 
 pub(crate) struct ClientWatch {
     threads: Periodic,
-    /// Gets one message, when the threads end.
+    /// Receives the observed leader and ISR changes, once, when the threads end.
     changes: Receiver<Changes>,
     transit_bytes: Receiver<(MonotonicTime, u64)>,
-    /// Set on an existing cluster.
+    /// The probes of the individual brokers, which run only against an existing cluster.
     probes: Option<BrokerProbes>,
     acks: Acks,
     late_limit: Duration,
@@ -45,7 +47,8 @@ pub(crate) struct ClientWatch {
 #[derive(Default)]
 struct Changes {
     known: BTreeMap<i32, MetadataResponsePartition>,
-    /// How many partitions each broker led when they were first seen, and who followed them.
+    /// For each broker, the number of partitions that it led when they were first seen, and those
+    /// partitions' in-sync followers.
     led: BTreeMap<i32, (u32, BTreeSet<i32>)>,
     deposed: BTreeMap<i32, MonotonicTime>,
     dropped: BTreeMap<i32, MonotonicTime>,
@@ -57,7 +60,8 @@ impl Changes {
             if before.leader_id != partition.leader_id && before.leader_id.0 >= 0 {
                 self.deposed.entry(before.leader_id.0).or_insert(now);
             }
-            // A reassignment takes a broker out of the replicas too, and is no shrink.
+            // Consider only brokers that are still replicas, because removal by a reassignment is
+            // not an ISR shrink.
             let members = partition.replica_nodes.iter().filter(|id| before.isr_nodes.contains(id));
             for broker in members.filter(|id| !partition.isr_nodes.contains(id)) {
                 self.dropped.entry(broker.0).or_insert(now);

@@ -1,5 +1,5 @@
-//! Measures the CPU load of a cluster's processes during the measured part of a cell. Setup,
-//! warm-up and drain are excluded, since their cost does not depend on the rate.
+//! Measures the CPU load of a cluster's processes during a cell's measured period. Setup, warm-up
+//! and drain are excluded, since their cost does not depend on the rate.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ use crate::harness::machine::samplers::cpu_ticks::idle_time;
 use crate::harness::machine::samplers::demand::Demand;
 use crate::load::driver::{Phase, Progress};
 
-/// The first and last CPU time sample of every process within the measured part.
+/// The first and the last sample of every process's CPU time within the measured period.
 #[derive(Debug, Default)]
 pub(crate) struct CpuUse {
     first: Option<Sample>,
@@ -28,7 +28,7 @@ pub(crate) struct CpuUse {
     requests: Vec<Vec<Pending>>,
     /// The samples that each host returned.
     remote: Vec<CpuUse>,
-    /// The samples of [`AroundLoad`].
+    /// The samples that [`AroundLoad`] took before and after the load, if any.
     around: Option<Box<CpuUse>>,
 }
 
@@ -38,7 +38,7 @@ struct Sample {
     at: Duration,
     used: Vec<(String, Duration)>,
     threads: Vec<(String, Demand)>,
-    /// The idle time of the driver's machine, if threads are sampled.
+    /// The mean idle time of the CPUs on the load generator's machine, if threads are sampled.
     idle: Option<Duration>,
 }
 
@@ -55,7 +55,8 @@ impl Sample {
     }
 }
 
-/// Samples the threads before and after a load, where that delays no record.
+/// Samples the threads' scheduler times just before and after a load, when sampling cannot delay
+/// any record.
 pub(crate) struct AroundLoad {
     began: Instant,
     first: Sample,
@@ -73,7 +74,8 @@ impl AroundLoad {
 }
 
 impl CpuUse {
-    /// Sampling threads reads a file for each, which would show in tail latencies.
+    /// Creates an empty sampler. `samples_threads` is optional because sampling reads a file for
+    /// each thread, which would affect tail latencies.
     pub(crate) fn new(samples_threads: bool, hosts: Option<&Hosts>) -> CpuUse {
         let hosts = hosts.filter(|_| samples_threads).cloned();
         CpuUse { samples_threads, hosts, ..CpuUse::default() }
@@ -84,8 +86,8 @@ impl CpuUse {
         *self = CpuUse::new(self.samples_threads, self.hosts.as_ref());
     }
 
-    /// Takes a sample if the cell is in its measured part. This costs two system calls per process,
-    /// on the load's thread.
+    /// Takes a sample if the cell is in its measured period. This costs two system calls per
+    /// process, on the load generator's thread.
     pub(crate) fn look(&mut self, cluster: Option<&Cluster>, now: &Progress<'_>) {
         if now.phase != Phase::Measuring {
             return;
@@ -116,7 +118,7 @@ impl CpuUse {
             .collect();
     }
 
-    /// Adds what is known of the process `name` to its entry in a result.
+    /// Adds the CPU measurements of the process `name` to `process`, its JSON entry in a result.
     pub(crate) fn add_to(&self, name: &str, process: &mut Value) {
         let all = self.by_kernel();
         let Some((kernel, _, own)) = all.iter().find(|(_, _, it)| it.cpus(name).is_some()) else {
@@ -139,13 +141,15 @@ impl CpuUse {
             *shares.entry(*kernel).or_default() +=
                 names.filter_map(|(name, _)| host.cpus(name)).sum::<f64>() / cpus;
         }
-        // With a single machine, the share can be derived from the environment.
+        // Store the host's CPU utilisation only if there are several machines. With one, it can be
+        // derived from the environment.
         if shares.len() > 1 {
             process["host_cpu_share"] = shares[*kernel].into();
         }
     }
 
-    /// This machine and each host: its kernel, its CPUs and its samples.
+    /// Returns the kernel id, the CPU count and the samples of each remote host and of this
+    /// machine.
     fn by_kernel(&self) -> Vec<(&str, f64, &CpuUse)> {
         let machines = self.hosts.iter().flat_map(Hosts::machines).zip(&self.remote);
         let remote =
@@ -167,15 +171,16 @@ impl CpuUse {
         Some(used.as_secs_f64() / passed.as_secs_f64())
     }
 
-    /// The share of the time in which the allowed CPUs were not idle. Unlike the processes' own times, it
-    /// includes the kernel threads that do their I/O.
+    /// Returns the fraction of the time in which the allowed CPUs were not idle. Unlike the
+    /// processes' own CPU times, this includes the kernel threads that do their I/O.
     fn machine_busy(&self) -> Option<f64> {
         let (first, last) = self.first.as_ref().zip(self.last.as_ref())?;
         let idle = last.idle?.saturating_sub(first.idle?);
         Some((1.0 - idle.div_duration_f64(last.at.checked_sub(first.at)?)).max(0.0))
     }
 
-    /// The share of the sampled time that `increase` finds among the threads of `name`.
+    /// Returns the time that `increase` selects from the threads of process `name`, such as the
+    /// busiest thread's runnable time, as a fraction of the sampled period.
     fn thread_share(
         &self,
         name: &str,

@@ -1,4 +1,5 @@
-//! Collects the evidence of one repeat from the cluster and the kernel, outside the measured time.
+//! Collects facts about how a repeat really ran, such as its topic's replicas and settings and the
+//! CPU placement. They are read from the cluster and the kernel outside the measured period.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,13 +28,14 @@ use crate::runtime::measure::evidence::LoadEvidence;
 use crate::runtime::measure::store_health::{FAILURES, FALLBACK_BYTES, LAST_ERROR};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Served by Kafka 2.1 to 4.x.
+/// The version of the Metadata request, chosen because Kafka 2.1 to 4.x all support it.
 const METADATA_VERSION: i16 = 7;
 const DESCRIBE_CONFIGS_VERSION: i16 = 2;
 
 type Statuses = BTreeMap<BrokerId, BrokerStatus>;
 
-/// The state before a repeat.
+/// The brokers' counters and the emulated network's statistics before a repeat, which are
+/// subtracted from those after it.
 pub(crate) struct Baseline {
     system: SystemKind,
     shards: usize,
@@ -49,7 +51,8 @@ impl Baseline {
         Baseline { system: kind, shards, statuses, holds }
     }
 
-    /// The evidence of the repeat that loaded `topic`. Call it on the driver's thread.
+    /// Collects the evidence of the repeat that loaded `topic`. Call it on the load generator's
+    /// thread, whose CPU affinity it records.
     pub(crate) fn evidence(
         &self,
         system: &System,
@@ -110,7 +113,8 @@ fn store_since(before: &Statuses, after: &Statuses) -> StoreEvidence {
         };
         store.failures += increase(FAILURES);
         store.fallback_bytes += increase(FALLBACK_BYTES);
-        // A broker that gave the store up in an earlier cell may not have tried it in this one.
+        // Keep the last error after a mere fallback too, because a broker that abandoned the object
+        // store in an earlier cell may not have tried it in this one.
         if increase(FAILURES) > 0 || (store.last_error.is_none() && increase(FALLBACK_BYTES) > 0) {
             store.last_error = status.get(LAST_ERROR).filter(|error| !error.is_empty()).cloned();
         }
@@ -189,7 +193,8 @@ pub(crate) fn remote_placement(
     let of_host = |(_, host): &(&str, Affinities)| {
         let needs = |name: &String| if name == "controller" { 1 } else { shards };
         let needed: usize = host.cpus.keys().map(needs).sum();
-        // Alone on its host, a node shares no core whether it is pinned or not.
+        // Check for unpinned nodes separately, because a node that is alone on its host shares no
+        // core whether it is pinned or not.
         (host.cores < needed, host.shares_cores || (!pin && host.is_unconfined), host.cores, needed)
     };
     let (is_short, shares_cores, cores, cores_needed) = hosts.iter().map(of_host).max()?;

@@ -32,7 +32,7 @@ pub(super) fn in_reports(before: &StorageReports, after: &StorageReports) -> Opt
     warning(hung.map(|(id, _)| id.0).collect())
 }
 
-/// Words the warning for `brokers`, if there are any.
+/// Returns the warning that names `brokers`, or `None` if the list is empty.
 fn warning(mut brokers: Vec<i32>) -> Option<Warning> {
     brokers.sort_unstable();
     let ids: Vec<String> = brokers.iter().map(i32::to_string).collect();

@@ -12,7 +12,8 @@ use crate::harness::machine::samplers::interference::{Observation, RunProcesses}
 
 const DRIVER: &str = "driver";
 const IO_PRESSURE: &str = "io_pressure_us";
-/// The key of each figure, and the key of the detail that is copied with it.
+/// The JSON key of each interference metric, with the key of a detail that is copied from the same
+/// host, if it has one.
 const FIGURES: [(&str, Option<&str>); 10] = [
     ("steal_percent", Some("steal_level")),
     ("cpu_pressure_us", None),
@@ -26,15 +27,17 @@ const FIGURES: [(&str, Option<&str>); 10] = [
     ("other_reads_per_s", None),
 ];
 
-/// Observes the machines from its creation until [`Interference::finish`].
+/// A running observation of the interference on all of a run's machines, which
+/// [`Interference::finish`] ends.
 pub(crate) struct Interference<'a> {
     here: Observation,
     hosts: Option<&'a Hosts>,
 }
 
 impl<'a> Interference<'a> {
-    /// `is_full` adds other processes to the kernel's totals. The local data `directories` count
-    /// only without `hosts`.
+    /// Starts observing this machine and any remote `hosts`. With `is_full`, other processes are
+    /// observed in addition to the kernel's totals. The disks of the local data `directories` are
+    /// observed only if there are no `hosts`.
     pub(crate) fn start(
         directories: &[&Path],
         hosts: Option<&'a Hosts>,
@@ -51,7 +54,7 @@ impl<'a> Interference<'a> {
                 machine.remote.send(&HostRequest::Observe(run))
             });
             for pending in Vec::from_iter(requests) {
-                // A host that fails is null in the result.
+                // Ignore errors. A host that fails appears as null in the result.
                 let _ = pending.wait::<()>();
             }
         }
@@ -70,7 +73,8 @@ impl<'a> Interference<'a> {
         let Some(hosts) = self.hosts else { return self.here.finish() };
         let pending = hosts.send(&HostRequest::Observed);
         let mut driver = self.here.finish();
-        // No record touches the driver's disks.
+        // Omit the I/O pressure of the load generator's machine, since no record is written to its
+        // disks.
         driver[IO_PRESSURE] = Value::Null;
         let names = hosts.machines().iter().map(|it| it.host().address.to_string());
         let remote =
@@ -79,7 +83,8 @@ impl<'a> Interference<'a> {
     }
 }
 
-/// The highest value of each figure, with every host's own under `by_host`.
+/// Returns the highest value of each metric over all hosts, and each host's own values under the
+/// key `by_host`.
 fn worst(by_host: Vec<(String, Value)>) -> Value {
     let mut all = json!({});
     for (figure, companion) in FIGURES {

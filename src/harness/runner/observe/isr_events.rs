@@ -19,8 +19,9 @@ pub(crate) struct IsrEvents {
 }
 
 impl IsrEvents {
-    /// Reads `files`, treating a missing one as empty. Times are converted to this host's clock
-    /// with the `history` of the brokers' `clocks`.
+    /// Reads `files`, treating a missing one as empty. Event times are converted to this host's
+    /// clock: `clocks` identifies each broker's clock, and `history` has that clock's offsets over
+    /// time.
     pub(crate) fn read<'a>(
         files: impl IntoIterator<Item = &'a Path>,
         clocks: &[(BrokerId, Sighting)],
@@ -94,7 +95,7 @@ mod tests {
         fs::write(&files[0], line("t", 30) + &line("u", 5)).expect("a writable folder");
         fs::write(&files[1], line("t", 20) + &line("t", 40) + "{\"topic\":").expect("writable");
         fs::write(&files[2], broken).expect("a writable folder");
-        // A remote clock that is 5 ns ahead, and later 7 ns.
+        // Broker 1's clock is 5 ns ahead at first, and 7 ns ahead later.
         let (clock, history) = (ClockId(1), ClockHistory::default());
         let clocks = [(BrokerId(1), Sighting { clock, ahead_ns: 5, round_trip_ns: 0 })];
         history.add(MonotonicTime(0), clocks[0].1);

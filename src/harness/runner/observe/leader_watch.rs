@@ -1,5 +1,5 @@
 //! Watches leader elections during a cell, and times each failover from the metadata log, the
-//! injected faults and the driver's observations.
+//! injected faults and the load generator's observations.
 
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
@@ -16,7 +16,7 @@ use crate::runtime::measure::failover::{Decision, Failover, Marks, Ruling};
 const KNOWN_TIMEOUT: Duration = Duration::from_millis(200);
 const POLL_INTERVAL: Duration = Duration::from_micros(500);
 
-/// The decisions read from the metadata log.
+/// The controller's decisions on leaders and fencing, as read from the metadata log.
 #[derive(Debug, Default)]
 pub(crate) struct Watched {
     pub(crate) decisions: Vec<Decision>,
@@ -24,7 +24,8 @@ pub(crate) struct Watched {
     pub(crate) notes: Vec<String>,
 }
 
-/// Every decision about the first partition of `topic`, until `stop`.
+/// Follows the metadata log until `stop` is set, and returns the controller's decisions that
+/// concern the first partition of `topic`.
 pub(crate) fn watch(controllers: &[SocketAddr], topic: &str, stop: &AtomicBool) -> Watched {
     // Elections before this time are complete, so their leaders are not polled.
     let begun = clock::now();
@@ -61,7 +62,8 @@ fn await_known(address: SocketAddr, topic: &str, broker: BrokerId) -> Option<Mon
     None
 }
 
-/// Builds the failover after each of the `losses`, whether or not the lost broker was the leader.
+/// Returns a failover for each of the `losses` in which the lost broker was the leader at that
+/// time. A loss is the time at which a node was killed, stopped or paused, with the node's id.
 pub(crate) fn failovers(
     losses: &[(MonotonicTime, BrokerId)],
     decisions: &[Decision],

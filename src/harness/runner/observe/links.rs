@@ -1,4 +1,4 @@
-//! Measures round trips to remote brokers, from the driver and from other brokers.
+//! Measures the round-trip times to remote brokers, from the load generator and from other brokers.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,7 +13,8 @@ use crate::runtime::measure::clocks::Sighting;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Measures the links from this host once. Returns `None` if a broker does not report its clock.
+/// Measures the round-trip time from this host to each remote broker once. Returns `None` if a
+/// broker does not report its clock.
 pub fn from_here(bootstrap: SocketAddr) -> Option<Vec<Link>> {
     Some(links(&clocks(&Access::default(), bootstrap, TIMEOUT)?, &[], clock::clock_id()))
 }
@@ -33,8 +34,8 @@ pub(crate) fn between(
     Ok(from.collect())
 }
 
-/// All links of a repeat: the driver's, derived from the clock `offsets`, and those `between`
-/// brokers.
+/// Returns all links of a repeat: the load generator's, which are derived from the measured clock
+/// `offsets`, followed by those `between` brokers.
 pub(crate) fn seen(offsets: &[(BrokerId, Vec<Sighting>)], between: &[Link]) -> Vec<Link> {
     let mut all = Vec::new();
     for (broker, offsets) in offsets {

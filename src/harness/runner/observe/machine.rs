@@ -1,4 +1,4 @@
-//! The devices, the stalls and the steady state of a cell, repeat by repeat.
+//! Collects a cell's device usage, stalls and steady-state verdicts over its repeats.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::runtime::measure::clock;
 pub(crate) struct Watch<'a> {
     pub(crate) judge: Judge<'a>,
     pub(crate) recording: Recording,
-    /// Set once the load has ended, unless nothing is acknowledged.
+    /// The stalls of the repeat. They are set once the load has ended, except under `acks=0`.
     pub(crate) stalls: Option<ObservedStalls>,
     pub(crate) consumed_intervals: Vec<schema::Interval>,
 }
@@ -32,7 +32,8 @@ pub(crate) struct MachineUse {
 }
 
 impl Watch<'_> {
-    /// The new warm-up and a note for the user, if the window was discarded.
+    /// Passes a progress update to the steady-state test. If that discards the window, returns the
+    /// new length of the warm-up and a note for the user.
     pub(crate) fn observe(&mut self, now: &Progress<'_>) -> Option<(Duration, String)> {
         let reasons = self.judge.observe(now, |ago| {
             let then = clock::now().0.saturating_sub(ago.as_nanos() as u64);
@@ -59,7 +60,8 @@ impl Watch<'_> {
 }
 
 impl MachineUse {
-    /// Adds the counters from which a verdict tells what the drives sustain.
+    /// Adds the time series from which a verdict estimates what the disks can sustain: their writes
+    /// per second during the `load`, and their bytes and writes during the final `write_back`.
     pub(crate) fn add_limits(
         &mut self,
         recording: &Recording,

@@ -20,9 +20,10 @@ use crate::runtime::measure::threads::{self, stand_back};
 use crate::harness::runner::progress::Update;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// A slower broker may have been killed, so it is skipped until the next poll.
+/// The timeout of each request. A broker that takes longer may have been killed, and is skipped
+/// until the next poll.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
-/// The live view shows at most this many partitions.
+/// The most partitions that are requested for the live view.
 const PARTITIONS_MAX: i32 = 64;
 
 const DESCRIBE_TOPICS_VERSION: i16 = 0;
@@ -35,17 +36,17 @@ const CONSUMER: BrokerId = BrokerId(-1);
 /// The state of one partition, as the cluster reports it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
-    /// Its index.
+    /// The partition's index in its topic.
     pub index: i32,
-    /// `None` if the partition is offline.
+    /// The leader's broker id, or `None` if the partition is offline.
     pub leader: Option<i32>,
     /// The leader's epoch.
     pub leader_epoch: i32,
-    /// In-sync replicas.
+    /// The broker ids of the in-sync replicas.
     pub isr: Vec<i32>,
-    /// Eligible leader replicas.
+    /// The broker ids of the eligible leader replicas.
     pub elr: Vec<i32>,
-    /// `None` if the leader did not respond.
+    /// The high watermark, or `None` if the leader did not respond.
     pub high_watermark: Option<i64>,
 }
 
@@ -85,7 +86,8 @@ impl Watch {
     }
 }
 
-/// The brokers by id; the bootstrap address has an id that no broker has.
+/// The addresses of and the connections to a cluster's brokers, by id. The bootstrap address is
+/// stored under the id -1, which no broker has.
 struct Brokers {
     topic: TopicName,
     access: Access,

@@ -38,7 +38,8 @@ impl Rebuilds {
         self.0.push(Watched { broker, window, listening: None, bytes: None });
     }
 
-    /// Sends no request unless a rebuild is in progress.
+    /// Checks whether each rebuilding broker has rejoined all ISRs of `topic`. Sends no request
+    /// unless a rebuild is in progress.
     pub(crate) fn poll(&mut self, cluster: &Cluster, topic: &str) {
         for watched in self.0.iter_mut().filter(|it| it.window.until == NEVER) {
             let id = watched.broker;
@@ -49,8 +50,8 @@ impl Rebuilds {
                 !partitions.is_empty()
                     && partitions.iter().all(|it| it.isr.contains(&id) == it.replicas.contains(&id))
             };
-            // Until it is fenced or registers again, the ISRs still list the killed process. A
-            // broker that holds records has registered.
+            // The ISRs still list the killed process until the broker is fenced or registers again.
+            // Wait until the broker holds records, which proves that it has registered.
             let holds_records = || stored_bytes(address, topic).is_some_and(|bytes| bytes > 0);
             if holds_records() && is_in_sync() {
                 watched.window.until = clock::now();
@@ -81,7 +82,7 @@ impl Rebuilds {
     }
 }
 
-/// The size of a broker's replicas of `topic`.
+/// Returns the total size of a broker's replicas of `topic`, in bytes.
 fn stored_bytes(broker: SocketAddr, topic: &str) -> Option<u64> {
     let request = DescribeLogDirsRequest::default().with_topics(None);
     let mut client = Client::connect(&broker.to_string(), TIMEOUT).ok()?;

@@ -1,4 +1,5 @@
-//! Turns what was observed of one repeat's stalls and pauses into its result.
+//! Attributes one repeat's stalls to their causes, and stores the stalls and the machine's pauses
+//! in the result.
 
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -12,7 +13,8 @@ use crate::runtime::measure::stalls::finder::Episodes;
 use crate::runtime::measure::stalls::spans::Spans;
 use crate::runtime::measure::stalls::unpaused;
 
-/// The worst stalls that a result lists of each repeat.
+/// The most stalls that a result lists individually for one repeat. The worst ones are listed, and
+/// the others are only counted.
 const LISTED: usize = 300;
 
 pub(crate) struct ObservedStalls {

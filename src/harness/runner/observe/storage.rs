@@ -26,7 +26,8 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest assumed time between a broker reading a request and its response arriving.
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(5);
 
-/// The counters at one time.
+/// One sample of the brokers' storage counters, and of their local devices' written bytes and
+/// flushes.
 pub(crate) struct StorageSample {
     reports: StorageReports,
     device_bytes: Option<u64>,
@@ -56,9 +57,11 @@ impl BlockRun<'_, '_> {
         StorageSample { reports, device_bytes, device_flushes }
     }
 
-    /// Records what happened since `before`, splits the brokers' stalls off the stages of
-    /// `outcome`, and tells `watch` when their logs waited. Does nothing where brokers do not
-    /// report. Returns their overwrites, if known.
+    /// Records the storage activity since `before`, and returns the brokers' count of overwrites if
+    /// that is known. Does nothing if the brokers report no storage counters.
+    ///
+    /// Also moves the time of the brokers' event loop stalls into a separate latency stage of
+    /// `outcome`, and gives `watch` the periods in which their logs waited.
     pub(crate) fn record_storage(
         &mut self,
         cell: &Cell,
@@ -89,8 +92,9 @@ impl BlockRun<'_, '_> {
             let spans = report.flushes_ns.iter().map(|&(from, until)| here(from).0..here(until).0);
             flushes.insert(*broker, spans.collect());
             for read in &report.stalled_reads {
-                // A read is identified by its exact time, which the driver converted with the
-                // offset in force when the response arrived.
+                // A stalled read is matched to its request by its exact time. The load generator
+                // converted that time with the clock offset that applied when the response arrived,
+                // so try every offset that it may have used.
                 let at = MonotonicTime(read.read_ns);
                 let offsets = self.clock_history.during(*clock, at, RESPONSE_TIME_MAX);
                 reads.extend(offsets.is_empty().then_some(*read));
@@ -154,7 +158,7 @@ impl BlockRun<'_, '_> {
     }
 }
 
-/// Flushes the directories and returns the counters of their devices.
+/// Syncs the file systems of the directories, and returns the counters of their distinct devices.
 fn device_counters<'a>(
     data: &'a Path,
     others: impl Iterator<Item = &'a Path>,
@@ -168,8 +172,8 @@ fn device_counters<'a>(
     Some(by_device.into_values().collect())
 }
 
-/// The increase of each counter over all brokers; empty if a broker restarted or is gone. A broker
-/// missing from `before` counts from zero.
+/// Returns the increase of each counter, summed over all brokers, or an empty map if a broker
+/// restarted or is gone. A broker that is missing from `before` counts from zero.
 fn counts(before: &StorageReports, after: &StorageReports) -> BTreeMap<String, u64> {
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
     if before

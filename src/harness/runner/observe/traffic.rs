@@ -4,9 +4,11 @@ use crate::analysis::results::traffic::{Flow, summed};
 use crate::kafka::types::{Exchange, Purpose, Volume};
 use crate::load::client::traffic::BrokerTraffic;
 
-/// The traffic between `before` and `after`. Peers without a zone are the driver, in `home`, and
-/// the controllers, in `controllers`. Empty if a broker restarted or is gone, since its counters
-/// are lost.
+/// Returns the traffic between zones from the sample `before` to the sample `after`. The result is
+/// empty if a broker restarted or is gone, since its counters are then lost.
+///
+/// A peer that named no zone is assumed to be in the zone `controllers` if it is a controller, and
+/// otherwise to be the load generator, in the zone `home`.
 pub(crate) fn flows(
     before: &[BrokerTraffic],
     after: &[BrokerTraffic],
@@ -59,7 +61,7 @@ mod tests {
     use super::*;
     use crate::kafka::types::{BrokerEpoch, BrokerId};
 
-    /// A broker's counters for one purpose: bytes received and bytes sent.
+    /// Returns a broker's counters for one `purpose`, given the bytes received and the bytes sent.
     fn broker(
         id: i32,
         epoch: i64,

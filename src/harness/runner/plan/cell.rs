@@ -1,4 +1,5 @@
-//! Converts a planned cell to a driver specification, and the driver's outcome to a result.
+//! Converts a planned cell to a specification for the load generator, and the load generator's
+//! outcome to a result.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,12 +23,13 @@ use crate::load::driver::spec::{CellSpec, Retry};
 use crate::runtime::measure::clocks::Clocks;
 use crate::runtime::measure::failover::{Failover, Interval as FailoverInterval};
 
-/// How long to wait for outstanding responses after the measured part.
+/// How long to wait for outstanding responses after the measured period.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a new topic may take to have full ISRs. The direct modes zero-fill its segments first.
+/// How long a new topic may take to have full ISRs. This allows for brokers that zero-fill the
+/// topic's segments first.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The driver specification for repeat `repeat` of `cell`.
+/// Returns the load generator's specification for repeat `repeat` of `cell`.
 ///
 /// # Errors
 /// [`RateError`] if the rate is invalid, which cannot happen for a validated workload.
@@ -69,7 +71,8 @@ pub fn spec(workload: &Workload, cell: &Cell, repeat: usize) -> Result<CellSpec,
     })
 }
 
-/// After a fault, responses may have to wait for a session timeout and an election.
+/// Returns how long to wait for outstanding responses. The wait is longer in a workload with
+/// faults, where responses may be delayed by a session timeout and an election.
 fn drain_timeout(workload: &Workload) -> Duration {
     match workload.faults.is_empty() {
         true => DRAIN_TIMEOUT,
@@ -77,7 +80,8 @@ fn drain_timeout(workload: &Workload) -> Duration {
     }
 }
 
-/// The driver specification for probe `number` of the saturation search for `cell`.
+/// Returns the load generator's specification for probe `number` of the saturation search for
+/// `cell`.
 ///
 /// # Errors
 /// As [`spec`].
@@ -97,7 +101,7 @@ pub(crate) fn probe_spec(
     })
 }
 
-/// The topic of repeat `repeat` of `cell`.
+/// Returns the name of the topic for repeat `repeat` of `cell`.
 pub(crate) fn topic(cell: &Cell, repeat: usize) -> String {
     format!("cell-{}-{repeat}", cell.index)
 }
@@ -117,11 +121,12 @@ fn load_mode(cell: &Cell) -> Result<LoadMode, RateError> {
     })
 }
 
-/// Key of the high watermark's min ISR condition.
+/// The topic setting for the min-ISR gate, which stops the high watermark from advancing while the
+/// ISR is below min ISR.
 pub(crate) const HWM_GATE: &str = "ackmark.hwm.gate";
-/// Key of the wait for the controller's commit of an ISR change.
+/// The topic setting for whether a leader waits until the controller has committed an ISR change.
 pub(crate) const ISR_WAIT: &str = "ackmark.isr.wait";
-/// Key of the rule by which followers rejoin the ISR.
+/// The topic setting for the rule by which followers rejoin the ISR.
 pub(crate) const ISR_EXPAND: &str = "ackmark.isr.expand";
 
 /// The topic setting for which objects a new leader republishes under the remote WAL.
@@ -130,7 +135,8 @@ const LOCAL_RETENTION: &str = "local.retention.ms";
 
 /// The settings of the cell's topic.
 pub(crate) fn topic_configs(workload: &Workload, cell: &Cell) -> Vec<(String, String)> {
-    // Below the feature level that adds recovery strategies, only the older boolean key is read.
+    // Set `unclean.leader.election.enable` as well as the strategy, because below the feature level
+    // that adds recovery strategies, only that older key is read.
     let strategy = workload.cluster.unclean_recovery;
     let elects_uncleanly = strategy == UncleanRecovery::Proactive;
     let republish = (REPUBLISH, cell.republish.name().to_owned());
@@ -170,7 +176,7 @@ pub(crate) fn flushes_needed(workload: &Workload, cell: &Cell, counts: &Counts) 
 #[doc(hidden)]
 pub use self::CellObservations as Surroundings;
 
-/// What was observed outside the driver during a cell.
+/// The observations of one repeat that come from outside the load generator.
 pub struct CellObservations {
     /// The resource use of each process.
     pub nodes: Vec<schema::Node>,
@@ -184,7 +190,7 @@ pub struct CellObservations {
     pub events: Vec<schema::Event>,
     /// The failover after each lost leader.
     pub failovers: Vec<Failover>,
-    /// What the checker found.
+    /// The findings of the check for lost, duplicated and reordered records, if it ran.
     pub check: Option<schema::Check>,
     /// The consumer group's measurements.
     pub group: Option<Watched>,
@@ -194,7 +200,7 @@ pub struct CellObservations {
     pub links: Vec<Link>,
 }
 
-/// Converts the driver's outcome and the other observations to the result of one repeat.
+/// Converts the load generator's outcome and the other observations to the result of one repeat.
 pub fn measured(
     repeat: usize,
     duration: Duration,

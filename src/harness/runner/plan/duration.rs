@@ -7,11 +7,11 @@ use crate::config::workload::{Fault, Pacing, Workload};
 use crate::harness::runner::observe::floors::RunFloors;
 use crate::kafka::types::SystemKind;
 
-/// The time that a repeat of a cell takes beside its load, to start its cluster and create its topic.
-/// This and the next two constants were fitted to the published results.
+/// The overhead of one repeat of a cell, for starting its cluster and creating its topic. This and
+/// the next two constants were fitted to the published results.
 const SETUP: Duration = Duration::from_millis(300);
-/// The further time that a repeat takes after faults of its nodes, for their recovery and the audit. A
-/// link recovers at once.
+/// The additional time that a repeat with node faults takes for recovery and the audit. Network
+/// faults add none, since a link recovers at once.
 const RECOVERY: Duration = Duration::from_millis(1_200);
 /// The usual number of probes in the search for a saturation rate.
 const PROBES: u32 = 6;
@@ -50,7 +50,8 @@ impl ExpectedDuration {
         expected
     }
 
-    /// Returns the time in the unit that fits, without the phrase's qualifications.
+    /// Formats the time in seconds, minutes or hours, without the words such as "about" that
+    /// `Display` adds.
     pub(crate) fn rounded(&self) -> String {
         let seconds = self.time.as_secs_f64().ceil() as u64;
         let minutes = (seconds + 30) / 60;
@@ -91,7 +92,8 @@ fn cells(workload: &Workload) -> Duration {
         * (workload.cells().len() * load.repeats) as u32
 }
 
-/// Cells that differ only in their percentage of the saturation rate share one search.
+/// Estimates the time of the saturation searches. Cells that differ only in their percentage of the
+/// saturation rate share one search.
 fn saturation_searches(workload: &Workload) -> Duration {
     let is_percentage = |pacing: &&Pacing| matches!(pacing, Pacing::Share { .. });
     let Some(first) = workload.matrix.pacings.iter().find(is_percentage) else {

@@ -1,4 +1,5 @@
-//! The brokers' engine in a workload that names none, and what a result says about `epoll`.
+//! Chooses the brokers' engine for a workload that names none, and notes any use of `epoll` in the
+//! result.
 
 use std::time::Duration;
 
@@ -11,13 +12,16 @@ use crate::load::client::traffic::statuses;
 use crate::runtime::engine::uring;
 use crate::runtime::measure::warning::{Severity, Warning};
 
-/// Begins the note on a run in which the brokers or the load generator use epoll.
+/// The prefix of the note which says that the brokers or the load generator use epoll.
 const EPOLL_NOTE: &str = "engine epoll";
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Unless `workload` names an engine, gives it `epoll` if a broker's host denies io_uring, or if an
-/// `external` cluster runs on it. Adds a note on any use of `epoll`, and returns that.
+/// Selects `epoll` for a `workload` that names no engine, if a broker's host denies io_uring or if
+/// the `external` cluster uses `epoll`.
+///
+/// If the brokers or the load generator use `epoll`, adds a note to the workload and returns that
+/// note.
 pub(crate) fn resolve(
     workload: &mut Workload,
     hosts: Option<&Hosts>,
@@ -52,8 +56,9 @@ pub(crate) fn resolve(
     Some(note)
 }
 
-/// Gives one of a workload's notes its severity. `Workload::notes` is released as a list of texts, and
-/// all but this module's note only say which settings were chosen.
+/// Converts one of a workload's notes to a warning. The note on `epoll` is recognised by its
+/// prefix, because the released `Workload::notes` holds only strings. All other notes merely report
+/// chosen settings, and become background.
 pub(in crate::harness::runner) fn typed_note(note: &str) -> Warning {
     match note.split_once(':').filter(|_| note.starts_with(EPOLL_NOTE)) {
         Some((gist, _)) => Warning::new(Severity::Distortion, note).with_brief(gist),

@@ -1,4 +1,4 @@
-//! Checks that a workload can run, and turns its cells into driver specifications.
+//! Checks that a workload can run, and turns its cells into specifications for the load generator.
 
 pub mod cell;
 pub(super) mod duration;

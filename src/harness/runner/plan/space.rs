@@ -13,12 +13,12 @@ use crate::harness::runner::deploy::remote;
 use crate::harness::runner::progress::Progress;
 use crate::harness::runner::run::{RunError, Settings};
 
-/// The disk budget of a run that chooses its own retention limit. It is fixed unless space is
-/// scarce, so that runs choose the same limit and stay comparable.
+/// The disk budget, in bytes, of a run that chooses its own retention limit. It is fixed unless
+/// space is scarce, so that runs choose the same limit and stay comparable.
 const BUDGET_BYTES: u64 = 6_000_000_000;
 
-/// Checks that each broker's file system has room for its share of `bytes`, which all replicas
-/// together take. A broker holds at most one replica of everything.
+/// Checks that each broker's file system has room for its part of `bytes`, which is the total of
+/// all replicas. A broker holds at most one replica of each partition.
 pub(crate) fn require(
     (launch, hosts): (&LaunchOptions, Option<&Hosts>),
     workload: &Workload,
@@ -41,7 +41,8 @@ pub(crate) fn require(
     require_shares(&spaces, workload.cluster.replication_factor, bytes)
 }
 
-/// `spaces` has an entry for each broker. A tenth more than its share must be free.
+/// Checks that each file system has its brokers' part of `bytes` free, plus 10 %. `spaces` has one
+/// entry for each broker, and `replicas` is the replication factor.
 fn require_shares(
     spaces: &[(PathBuf, Space)],
     replicas: usize,
@@ -58,9 +59,11 @@ fn require_shares(
     Ok(())
 }
 
-/// What `workload` may write on so many `cpus`. An unpaced load is planned at a modest rate, so that
-/// small disks are not refused. On a fast drive each replica may write twice that rate, which takes
-/// about two CPUs for each multiple of it.
+/// Estimates the most bytes that `workload` may write on a machine with `cpus` CPUs.
+///
+/// A load without a fixed rate is planned at a modest rate, so that small disks are not rejected.
+/// With a fast disk it may write a multiple of that. The multiple is the number of CPUs divided by
+/// twice the load's threads, and at most twice the replication factor.
 fn bytes_at_most(workload: &Workload, cpus: f64) -> u64 {
     let is_paced = workload.cells().iter().all(|it| matches!(it.pacing, Pacing::Open { .. }));
     let most = if is_paced { 1 } else { 2 * workload.cluster.replication_factor };
@@ -68,7 +71,8 @@ fn bytes_at_most(workload: &Workload, cpus: f64) -> u64 {
     workload.required_bytes().saturating_mul(factor as u64)
 }
 
-/// `settings`, with a retention limit if the workload has none and fits the disk only with one.
+/// Returns `settings`, with a retention limit added if the workload has none and would not fit on
+/// the disk without one.
 pub(crate) fn with_retention(
     settings: &Settings,
     hosts: Option<&Hosts>,
@@ -110,7 +114,8 @@ pub(crate) fn with_retention(
     fitted
 }
 
-/// The run's folder in `cluster.journal_directory`, if it needs one besides its data folder.
+/// Creates the run's folder in `cluster.journal_directory`, and checks that directory's space and
+/// direct I/O. Returns `None` if no journal directory is set, or if it is the data directory.
 pub(crate) fn journal_folder(settings: &Settings) -> Result<Option<RunFolder>, RunError> {
     let workload = &settings.workload;
     let Some(directory) = &workload.cluster.journal_directory else { return Ok(None) };

@@ -36,7 +36,8 @@ pub enum Subject {
 /// Where and how nodes are started.
 #[derive(Clone, Debug)]
 pub struct LaunchOptions {
-    /// Holds the brokers' data; a folder is made in it and removed again.
+    /// The directory for the brokers' data. The run creates a folder in it, and removes that folder
+    /// afterwards.
     pub data_dir: PathBuf,
     /// The `ackmark` executable that runs each node.
     pub executable: PathBuf,
@@ -44,13 +45,13 @@ pub struct LaunchOptions {
     pub floors: bool,
     /// If set, the nodes serve metrics on the ports after this one.
     pub metrics: Option<SocketAddr>,
-    /// Apache Kafka, for workloads that start it.
+    /// The jars of Apache Kafka, for workloads that start it.
     pub kafka: Option<Jars>,
-    /// Where nodes run, if not on this machine.
+    /// The remote hosts on which the nodes run, or `None` for this machine.
     pub hosts: Option<HostFile>,
 }
 
-/// Why a workload cannot run on its subject.
+/// The reason why a workload cannot run on the system under test.
 #[derive(Debug, thiserror::Error)]
 pub enum UnfitError {
     /// The data directory is too small.
@@ -67,7 +68,8 @@ pub enum UnfitError {
     /// The configured object store is not usable.
     #[error("cluster.buckets: {0}")]
     Buckets(#[from] StoreError),
-    /// An engine that was named needs io_uring, or the rings do not fit into locked memory.
+    /// The workload names an engine that needs io_uring, which is unavailable, or the rings do not
+    /// fit into locked memory.
     #[error(transparent)]
     Uring(#[from] UringUnavailable),
     /// The workload varies a factor that is fixed when the external cluster starts.
@@ -89,7 +91,7 @@ pub enum UnfitError {
          not know the topic setting {setting}"
     )]
     Untold {
-        /// The factor.
+        /// The workload key of the factor, such as `hwm_gate`.
         key: &'static str,
         /// The number of values listed.
         count: usize,
@@ -107,9 +109,9 @@ pub enum UnfitError {
     /// The workload uses a feature that needs all nodes on one machine.
     #[error("{what}: not supported with --hosts, {why}")]
     Hosts {
-        /// The workload's key, and its value.
+        /// The workload key or the option that is not supported.
         what: &'static str,
-        /// The reason.
+        /// The reason, as a clause that continues the message.
         why: &'static str,
     },
     /// Faults need a cluster that the run starts itself.
@@ -130,7 +132,7 @@ impl LaunchOptions {
     /// [`UnfitError`], naming the directory and what is missing.
     pub(crate) fn check(&self, workload: &Workload) -> Result<(), UnfitError> {
         self.check_support(workload)?;
-        // The space of hosts is checked once they are connected.
+        // The space on remote hosts is checked later, once they are connected.
         if self.hosts.is_none() {
             super::space::require((self, None), workload, workload.planned_bytes())?;
         }
@@ -140,7 +142,8 @@ impl LaunchOptions {
     /// Makes the checks of [`LaunchOptions::check`] other than for space.
     pub(crate) fn check_support(&self, workload: &Workload) -> Result<(), UnfitError> {
         if self.hosts.is_some() {
-            // A remote node reports what it lacks.
+            // Skip the checks of the nodes' requirements, since a remote node reports what it lacks
+            // when it starts.
             check_hosts(workload)?;
             if !uring::is_denied() {
                 uring_available(1)?;
@@ -172,7 +175,7 @@ impl LaunchOptions {
     }
 }
 
-/// Whether `workload` can run on several hosts.
+/// Checks that `workload` uses no feature that needs all nodes on this machine.
 fn check_hosts(workload: &Workload) -> Result<(), UnfitError> {
     let matrix = &workload.matrix;
     let has_store = matrix.replications.iter().any(|it| it.has_store());
@@ -216,7 +219,8 @@ fn check_hosts(workload: &Workload) -> Result<(), UnfitError> {
     }
 }
 
-/// The io_uring instances of one cluster: one per shard. Glommio's are checked separately.
+/// Returns the number of io_uring instances that one cluster's brokers need: one per shard, or none
+/// with only `epoll`. Glommio's needs are checked separately.
 pub(crate) fn broker_rings(workload: &Workload) -> usize {
     if workload.engines().all(|it| it == Engine::Epoll) {
         return 0;
@@ -259,23 +263,24 @@ pub fn check_external(workload: &Workload, bootstrap: &str) -> Result<(), UnfitE
     Err(UnfitError::Faults { bootstrap: bootstrap() })
 }
 
-/// What a run asks of its topics on an external cluster, beyond its workload.
+/// The options for a run's topics on an external cluster that do not come from the workload.
 #[derive(Debug, Default)]
 pub(crate) struct TopicWishes {
-    /// How long they keep their records.
+    /// The retention time of the topics, if one is to be set.
     pub(crate) expiry: Option<Duration>,
-    /// None will be created, so only a validation at full size shows whether the cluster takes one.
+    /// Whether this is a dry run. No topic is created then, so the topic must be validated at its
+    /// full size to show that the cluster accepts it.
     pub(crate) is_dry_run: bool,
-    /// They set `cleanup.policy`, since the cluster's default may be to compact.
+    /// Whether to set `cleanup.policy=delete`, since the cluster's default may be compaction.
     pub(crate) avoids_compaction: bool,
-    /// The replica lists that their partitions take in turn.
+    /// The replica lists that are assigned round-robin to the topics' partitions.
     pub(crate) assignment: Vec<Vec<BrokerId>>,
-    /// The settings that the user gave them.
+    /// The topic settings that the user gave.
     pub(crate) settings: BTreeMap<String, String>,
 }
 
-/// Connects to the brokers of the cluster at `bootstrap`, and validates the workload's topic settings
-/// there. `run_id` makes the names unique.
+/// Connects to the brokers of the cluster at `bootstrap`, and validates the workload's topic
+/// settings there. `run_id` makes the name of the validated topic unique.
 pub(crate) fn probe_external(
     bootstrap: (SocketAddr, &Access),
     workload: &Workload,
@@ -334,7 +339,8 @@ pub(crate) fn warnings(external: &External) -> Vec<Warning> {
     let encrypted = external.access().tls.as_ref().map(|_| {
         format!("connections to {bootstrap} are encrypted (TLS), which is part of every latency")
     });
-    // Without these two, the mode and acks=all promise only what the cluster's defaults give them.
+    // If `flush.messages` or `min.insync.replicas` was rejected, the durability mode and `acks=all`
+    // guarantee only what the cluster's defaults provide.
     let changes_promise = external
         .left_out()
         .iter()

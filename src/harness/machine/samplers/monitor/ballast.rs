@@ -1,4 +1,5 @@
-//! Preconditioning: a file that fills the free space and is overwritten with incompressible bytes.
+//! Preconditions a disk with the ballast: a file that fills the free space and is overwritten with
+//! incompressible bytes.
 //!
 //! The file is unlinked at once, so its space is freed however the process ends.
 
@@ -21,7 +22,8 @@ use crate::runtime::measure::threads;
 
 const WRITE_BYTES: u64 = 4 << 20;
 
-/// Both sizes are whole writes.
+/// The size of the ballast file, and the total bytes to write to it. Both are multiples of
+/// `WRITE_BYTES`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BallastPlan {
     pub(crate) ballast_bytes: u64,
@@ -29,8 +31,9 @@ pub(crate) struct BallastPlan {
 }
 
 impl BallastPlan {
-    /// Leaves `reserved_bytes` and a tenth of the free space. Writes twice the size of the file
-    /// system, or twice `limit_bytes` if that is less.
+    /// Plans a ballast file that leaves `reserved_bytes` plus a tenth of the free space unused, and
+    /// is no larger than `limit_bytes`. The total to write is twice the file system's size, or
+    /// twice `limit_bytes` if that is less.
     pub(crate) fn new(
         directory: &Directory,
         reserved_bytes: u64,
@@ -53,7 +56,8 @@ impl BallastPlan {
     }
 }
 
-/// Dropping it stops the writer and frees the space.
+/// A ballast file and the thread that writes it. Dropping this value stops the writer and frees the
+/// space.
 #[derive(Debug)]
 pub(super) struct Ballast {
     shared: Arc<Shared>,
@@ -68,7 +72,7 @@ struct Shared {
 
 impl Ballast {
     pub(super) fn start(folder: &Path, plan: BallastPlan) -> io::Result<Ballast> {
-        // The page cache would absorb overwrites.
+        // Require direct I/O, because the page cache would absorb the overwrites.
         direct_io(folder).map_err(io::Error::other)?;
         let path = scratch::trial_path(folder);
         let file = File::options()
@@ -96,7 +100,8 @@ fn write(shared: &Weak<Shared>, plan: BallastPlan) -> io::Result<()> {
     let mut data = AlignedBytes::random(WRITE_BYTES as usize, random.random());
     for written in (0..plan.written_bytes).step_by(WRITE_BYTES as usize) {
         let Some(shared) = shared.upgrade() else { break };
-        // Defeats deduplication at a fraction of the cost of new data.
+        // Changing eight bytes in every sector defeats deduplication, and costs much less than
+        // generating new data.
         for sector in data.as_mut_slice().chunks_mut(512) {
             sector[..8].copy_from_slice(&random.random::<u64>().to_le_bytes());
         }

@@ -17,7 +17,8 @@ use crate::harness::machine::{
 };
 use crate::kafka::types::{DurabilityMode, Preparation};
 
-/// Each write size is timed until this duration or the write limit is reached.
+/// The time after which the timing of one write size ends, unless `PROBE_WRITES` writes were done
+/// earlier. At least three writes are always timed.
 const PROBE_TIME: Duration = Duration::from_millis(200);
 const PROBE_WRITES: u64 = 32;
 
@@ -27,23 +28,24 @@ pub(crate) struct Directory {
     pub(crate) filesystem: Option<(u32, u32)>,
     pub(crate) free_bytes: u64,
     pub(crate) total_bytes: u64,
-    /// Kernel name of the whole block device.
+    /// The kernel's name for the whole block device.
     pub(crate) device: Option<String>,
-    /// Kernel names of the drives below it.
+    /// The kernel's names for the physical disks below that device.
     pub(crate) drives: Vec<String>,
     pub(crate) write_limits: WriteLimits,
     pub(crate) capacity_bytes: Option<u64>,
     pub(crate) drops_flushes: bool,
     /// Whether the file system allocates new blocks for every write.
     pub(crate) copies_on_write: bool,
-    /// Why trial syncs were not shown to reach the medium.
+    /// The reason to doubt that the trial syncs reached stable storage, if there is one.
     pub(crate) doubt: Option<String>,
     /// The facts to store in the result.
     pub(crate) facts: Value,
 }
 
 impl Directory {
-    /// Finds only the file system and the drives of `folder`, which takes no trial file.
+    /// Identifies the file system, the disks and the write limits of `folder`, without writing a
+    /// trial file.
     pub(crate) fn locate(folder: &Path) -> Directory {
         let (status, sensors) =
             (system_calls::file_system_status(folder).ok(), Sensors::below(folder));
@@ -58,7 +60,8 @@ impl Directory {
         }
     }
 
-    /// `folder` is the run's own in the directory.
+    /// Probes a data directory through `folder`, the run's own folder in it. With `flushes`, also
+    /// checks that syncs reach the device. With `speed`, also times synced writes.
     pub(crate) fn probe(folder: &Path, flushes: bool, speed: bool) -> Directory {
         let mut filesystem = FilesystemFacts::capture(folder);
         filesystem.directory.pop();
@@ -66,7 +69,8 @@ impl Directory {
         let capacity_bytes = sensors.as_ref().and_then(Sensors::capacity_bytes);
         let mut write_through = sensors.as_ref().map(Sensors::write_through).unwrap_or_default();
         if write_through.is_empty() {
-            // A container may show a device without those below it.
+            // Fall back to the device's own mode, because a container may not see the devices below
+            // it.
             let dropping = device.iter().filter(|device| device.drops_flushes());
             write_through.extend(dropping.map(|device| device.name.clone()));
         }
@@ -90,15 +94,15 @@ impl Directory {
         }
     }
 
-    /// Whether two directories of one host compete for a drive.
+    /// Whether two directories of one host share a file system or a disk.
     pub(crate) fn overlaps(&self, other: &Directory) -> bool {
         self.filesystem == other.filesystem
             || self.drives.iter().any(|it| other.drives.contains(it))
     }
 }
 
-/// Median of a write and its fdatasync. The file stays until the run ends: removing it could send
-/// discards during the first cell.
+/// Returns the median latency of a write of `write_bytes` with its fdatasync, in nanoseconds. The
+/// file is kept until the run ends, since removing it could cause discards during the first cell.
 fn synced_write_ns(folder: &Path, write_bytes: usize) -> io::Result<Option<u64>> {
     let mut file = PatternFile::create(Pattern {
         path: trial_path(folder),

@@ -22,48 +22,52 @@ use crate::harness::machine::device::telemetry::Sensors;
 use crate::harness::machine::{DeviceCounters, SyncPath, system_calls, text};
 use crate::kafka::types::DurabilityMode;
 
-/// `folder` is an index into the monitor's folders.
+/// A request to a host's monitor. A `folder` field is an index into the monitor's folders.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) enum Request {
-    /// Responds with a [`Directory`].
+    /// Probes a data directory, and responds with a [`Directory`].
     Probe { folder: usize, flushes: bool, speed: bool },
-    /// Starts writing ballast.
+    /// Starts preconditioning the disk by writing a large filler file, the ballast.
     Precondition { folder: usize, plan: BallastPlan },
     /// Responds with the bytes of ballast still to be written.
     Remaining,
-    /// Writes all dirty data back. A failure is kept for [`Request::WriteError`].
+    /// Writes back all dirty data. A failure is stored until [`Request::WriteError`] asks for it.
     WriteBack,
     /// Responds with the first failure of a write-back since the last such request, if there was one.
     WriteError,
-    /// Responds with a [`Sample`].
+    /// Samples the devices' counters, and responds with a [`Sample`].
     Sample { with_health: bool },
-    /// Responds as [`SyncPath::doubt`].
+    /// Responds with the result of [`SyncPath::doubt`], given the number of syncs `needed` and the
+    /// device's `writes` and `flushes`.
     Doubt { folder: usize, is_dsync: bool, needed: u64, writes: u64, flushes: Option<u64> },
 }
 
-/// A host at one instant.
+/// One sample of a host's dirty bytes and of its devices' counters.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Sample {
-    /// Dirty or under write-back, on all file systems.
+    /// The bytes that are dirty or under write-back, on all of the host's file systems.
     pub(crate) dirty_bytes: Option<u64>,
     /// Each device's reading, by kernel name.
     pub(crate) devices: BTreeMap<String, Reading>,
 }
 
-/// Dropping it frees the ballast.
+/// Serves the requests about one host's data directories. Dropping it frees the disk space of the
+/// preconditioning files (the ballast).
 #[derive(Debug)]
 pub(crate) struct Monitor {
     folders: Vec<PathBuf>,
     devices: BTreeMap<String, Sensors>,
     ballast: Vec<Ballast>,
-    /// The folders stay open, because syncfs(2) reports every failed write since its descriptor was
-    /// opened. A new one would miss those that any other sync has reported.
+    /// An open descriptor of each folder. syncfs(2) reports every write error since its descriptor
+    /// was opened, whereas a new descriptor would miss errors that another sync has already
+    /// reported.
     handles: Vec<File>,
     write_error: Option<String>,
 }
 
 impl Monitor {
-    /// `folders` are the run's own, one in each data directory.
+    /// Creates a monitor for `folders`, which are the run's own folders, one in each data
+    /// directory.
     pub(crate) fn new(folders: Vec<PathBuf>) -> Monitor {
         let sensors = folders.iter().filter_map(|folder| Sensors::below(folder));
         let devices = sensors.map(|sensors| (sensors.name(), sensors)).collect();

@@ -1,4 +1,4 @@
-//! The limits and counters of a process's control groups and their ancestors, in version 1 or 2.
+//! Reads the limits and counters of a process's cgroups and their ancestors, in cgroup v1 or v2.
 
 use std::path::{Path, PathBuf};
 
@@ -9,7 +9,7 @@ use crate::harness::machine::samplers::write_limit::{BYTES, REQUESTS, limit_file
 
 #[derive(Default)]
 pub(super) struct Groups {
-    /// The text of /proc/PID/cgroup, from which the paths follow.
+    /// The text of /proc/PID/cgroup from which the paths below were derived.
     pub(super) membership: String,
     cpu_stats: Vec<PathBuf>,
     byte_limits: Vec<PathBuf>,
@@ -24,7 +24,8 @@ impl Groups {
         Groups { membership: membership.to_owned(), ..groups }
     }
 
-    /// `directories` lists a controller's groups, from the process's own upwards.
+    /// Finds the files of limits and counters. `directories` lists a controller's cgroups, from the
+    /// process's own upwards.
     fn among(directories: &dyn Fn(&str) -> Vec<PathBuf>) -> Groups {
         let existing = |files: &[(&str, &str)]| {
             let paths = files.iter().flat_map(|&(controller, name)| {
@@ -43,7 +44,8 @@ impl Groups {
             byte_limits: limits("blkio.throttle.write_bps_device"),
             request_limits: limits("blkio.throttle.write_iops_device"),
             memory_events: existing(&[
-                // An ancestor's `memory.events` also counts the limits of all its other children.
+                // Use the local file, because an ancestor's `memory.events` also counts the limit
+                // hits of all its other children.
                 ("", "memory.events.local"),
                 ("memory", "memory.failcnt"),
                 ("memory", "memory.memsw.failcnt"),
@@ -57,7 +59,8 @@ impl Groups {
         parse_throttled(stats).map(|time| time.as_nanos() as u64)
     }
 
-    /// The lowest limit on `devices` in bytes per second, or `u64::MAX` if only requests are limited.
+    /// Returns the lowest write limit on `devices` in bytes per second, or `u64::MAX` if only IOPS
+    /// are limited.
     pub(super) fn write_limit(&self, devices: &[String], files: &mut Files) -> Option<u64> {
         let mut lowest = |paths: &[PathBuf]| {
             paths.iter().filter_map(|path| write_limit(files.read(path)?, devices)).min()
@@ -69,7 +72,8 @@ impl Groups {
         self.memory_events.iter().filter_map(|path| limit_hits(files.read(path)?)).sum()
     }
 
-    /// Version 1 has only the whole machine's pressure.
+    /// Returns the total time for which the cgroup's tasks waited for memory, in nanoseconds. Under
+    /// cgroup v1, only the whole machine's value is available.
     pub(super) fn memory_wait_ns(&self, files: &mut Files) -> Option<u64> {
         let path = self.memory_pressure.as_deref().unwrap_or(Path::new("/proc/pressure/memory"));
         let (_, total_us) = files.read(path)?.lines().next()?.split_once("total=")?;
@@ -77,12 +81,14 @@ impl Groups {
     }
 }
 
-/// Reads `io.max`, or a write limit's file of version 1.
+/// Parses the write limit on `devices` from `io.max` or from a cgroup v1 throttle file. Returns
+/// `u64::MAX` if `io.max` limits only IOPS.
 fn write_limit(rules: &str, devices: &[String]) -> Option<u64> {
     lowest(rules, devices, BYTES).or_else(|| lowest(rules, devices, REQUESTS).map(|_| u64::MAX))
 }
 
-/// Reads `memory.events.local`, or a `failcnt` of version 1.
+/// Parses how often a memory limit was hit, from `memory.events.local` or from a cgroup v1
+/// `failcnt` file.
 fn limit_hits(events: &str) -> Option<u64> {
     events.parse().ok().or_else(|| Some(value(events, "high ")? + value(events, "max ")?))
 }

@@ -1,7 +1,9 @@
-//! Samples the threads, control groups and drives of the local brokers while a stall lasts.
+//! Samples the threads, cgroups and disks of the local brokers during a stall, so that its cause
+//! can be named.
 //!
-//! Between stalls the thread only polls the finders' signals and takes an occasional baseline. It
-//! reads nothing but /proc and /sys, needs no privilege, and works while the brokers cannot.
+//! Between stalls, the sampler's thread only polls the stall detectors (`Finders`) and takes an
+//! occasional baseline sample. The thread reads only /proc and /sys, needs no privilege, and keeps
+//! working while the brokers are blocked.
 
 mod groups;
 mod pauses;
@@ -27,31 +29,38 @@ use crate::runtime::measure::stalls::sample::Sample;
 use crate::runtime::measure::stalls::thinning::Thinning;
 use crate::runtime::measure::{clock, threads};
 
-/// The budget of so much time can be spent at once.
+/// The burst size of the sampler's CPU budget: the budget that accrues in this time may be spent at
+/// once.
 const SAVINGS_MAX: Duration = Duration::from_secs(2);
-/// Bounds the memory to about 10 MB. Beyond it, the shortest stalls lose their samples.
+/// The most thread samples that are kept, which limits their memory to about 10 MB. Beyond this
+/// number, the samples of the shortest stalls are dropped.
 const THREAD_SAMPLES_MAX: usize = 100_000;
-/// The unit of /proc/stat.
+/// The length of a clock tick in /proc/stat, in nanoseconds.
 const TICK_NS: u64 = 10_000_000;
-/// Fitted: memory is low if less than one part in so many is available.
+/// Memory counts as low if the available memory is less than the total divided by this number. The
+/// value was chosen empirically.
 const LOW_MEMORY_PARTS: u64 = 10;
 
-/// How closely a load is watched. Each wake-up takes CPU time from it.
+/// The intervals and the CPU budget of the stall sampler. More frequent samples show more, but each
+/// wake-up takes CPU time from the load.
 #[derive(Clone, Copy)]
 pub(crate) struct Effort {
-    /// The sleep of the threads that watch for pauses.
+    /// The sleep period of the threads that detect pauses of the machine.
     sleep: Duration,
-    /// The sampler's sleep between stalls, and the shortest gap between samples.
+    /// The interval at which the sampler polls for stalls, which is also the shortest interval
+    /// between samples.
     poll: Duration,
-    /// The gap between samples grows with the stall, up to this. No budget makes it longer.
+    /// The longest interval between samples. The interval grows with the length of the stall, and
+    /// even an exhausted CPU budget does not extend it beyond this.
     gap_max: Duration,
     baseline_every: Duration,
-    /// Samples may take one part in so many of one CPU's time.
+    /// The inverse of the sampler's CPU budget. With 50, sampling may use 1/50 of one CPU's time.
     time_per_cost: u32,
 }
 
 impl Effort {
-    /// Derived: it sees half of the shortest stall that is sampled.
+    /// The settings for a load at a fixed rate. The intervals are about half as long as the
+    /// shortest stall that is to be sampled.
     pub(crate) const PACED: Effort = Effort {
         sleep: Duration::from_millis(4),
         poll: Duration::from_millis(5),
@@ -59,7 +68,8 @@ impl Effort {
         baseline_every: Duration::from_millis(250),
         time_per_cost: 50,
     };
-    /// Fitted to take less than 1 % of the CPU time of a run on two virtual CPUs.
+    /// The settings for a load at maximum throughput, tuned to use less than 1 % of a run's CPU
+    /// time on two virtual CPUs.
     pub(crate) const FLAT_OUT: Effort = Effort {
         sleep: Duration::from_millis(100),
         poll: Duration::from_millis(100),
@@ -73,11 +83,11 @@ impl Effort {
 pub(crate) struct LocalBroker {
     pub(crate) id: BrokerId,
     pub(crate) pid: u32,
-    /// Those of its logs and its journal.
+    /// The directories of the broker's logs and of its journal.
     pub(crate) directories: Vec<PathBuf>,
 }
 
-/// Dropping it ends its threads.
+/// A running stall sampler. Dropping it ends its threads.
 pub(crate) struct StallSampler {
     running: Sender<()>,
     thread: JoinHandle<Vec<Sample>>,
@@ -107,7 +117,8 @@ impl StallSampler {
         })
     }
 
-    /// The evidence still lacks what the brokers report.
+    /// Stops sampling and returns the collected evidence. The caller must add what the brokers
+    /// themselves report.
     pub(crate) fn finish(self) -> Evidence {
         drop(self.running);
         let delays = self.pauses.finish();
@@ -161,7 +172,8 @@ impl Sampler {
             }
             let stalled = now.since(stalled_since.unwrap_or(now));
             gap = (stalled / 4).max(self.budget.wait(now)).clamp(poll, gap_max);
-            // Being held up while sampling is lateness too.
+            // Compute the next wake-up from the sample's CPU time, so that any time for which
+            // sampling was blocked also counts as lateness.
             due = now.plus(busy + gap);
         }
         let (last, _) = self.take(clock::now().since(due), false);
@@ -171,7 +183,7 @@ impl Sampler {
         all
     }
 
-    /// A sample, and the CPU time that it took.
+    /// Takes a sample, and returns it with the CPU time that it cost.
     fn take(&mut self, late: Duration, is_baseline: bool) -> (Sample, Duration) {
         let Sampler { targets, finders, files, budget } = self;
         let (used, now) = (clock::thread_cpu_time(), clock::now());
@@ -205,7 +217,7 @@ impl Sampler {
 /// A token bucket for the CPU time of samples.
 struct Budget {
     effort: Effort,
-    /// When the samples so far will have been earned.
+    /// The time at which the budget will have paid for all samples so far.
     earned: MonotonicTime,
 }
 
@@ -219,18 +231,19 @@ impl Budget {
         self.earned = self.earned.max(now).plus(price);
     }
 
-    /// The time until the next sample is affordable.
+    /// Returns how long the sampler must wait until its budget allows another sample.
     fn wait(&self, now: MonotonicTime) -> Duration {
         self.earned.since(now.plus(SAVINGS_MAX))
     }
 }
 
-/// The samples of each stall, with the baseline before it.
+/// The samples that are kept: those of each stall, preceded by the last baseline sample before it.
 #[derive(Default)]
 struct Kept {
     stalls: Vec<Vec<Sample>>,
     size: usize,
-    /// An even sample of the other baselines, for the stalls that end before they are sampled.
+    /// An evenly thinned selection of the other baseline samples. These serve as evidence for
+    /// stalls that end before they can be sampled.
     baselines: Vec<Sample>,
     thinning: Thinning,
 }
@@ -251,7 +264,8 @@ impl Kept {
         self.stalls.push(current);
     }
 
-    /// Thins out the long stalls, and drops the shortest until half of the room is free.
+    /// Drops every second sample of the long stalls, and then drops the shortest stalls until about
+    /// half of `THREAD_SAMPLES_MAX` is free.
     fn shrink(&mut self, current: &mut Vec<Sample>) {
         const ENOUGH: usize = 64;
         for stall in self.stalls.iter_mut().chain([&mut *current]).filter(|it| it.len() > ENOUGH) {

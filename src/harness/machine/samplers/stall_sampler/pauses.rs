@@ -1,7 +1,8 @@
-//! Finds the periods in which the machine did not run, with threads that only sleep.
+//! Detects the periods in which the machine did not run, using threads that only sleep (sleepers).
 //!
 //! A sleeper wakes late if its timer fired late, or if it then waited for a CPU. The scheduler
-//! counts the second, so the rest is a pause. This needs no real-time priority.
+//! reports the wait for a CPU, so the remaining lateness is a pause of the machine. This needs no
+//! real-time priority.
 
 use std::fs::File;
 use std::io;
@@ -16,25 +17,28 @@ use crate::runtime::engine::affinity;
 use crate::runtime::measure::stalls::spans::Spans;
 use crate::runtime::measure::{clock, threads};
 
-/// Derived: a driver and three brokers use each of so many CPUs, so a pause of any one counts.
+/// The most CPUs for which every CPU gets a sleeper. A load generator and three brokers use all of
+/// four CPUs, so a pause of any single CPU counts.
 const SMALL_MACHINE_CPUS: usize = 4;
-/// On a larger machine only so many CPUs are woken, and a pause must stop them all.
+/// The number of sleepers on a larger machine, each on its own CPU. A pause counts only if it
+/// delays all of them.
 const LARGE_MACHINE_SLEEPERS: usize = 2;
-/// Derived: a CPU leaves its deepest idle state in less.
+/// The least lateness that counts as a delay, in nanoseconds. A CPU leaves even its deepest idle
+/// state in less time.
 const LATE_MIN_NS: u64 = 1_000_000;
 
-/// What kept the sleepers from waking on time.
+/// The periods in which the sleepers woke late, by cause.
 #[derive(Default)]
 pub(super) struct Delays {
-    /// The machine did not run.
+    /// The periods in which the machine did not run.
     pub(super) pauses: Spans,
-    /// The machine ran, but this process was stopped or throttled.
+    /// The periods in which the machine ran, but this process was stopped or throttled.
     pub(super) stops: Spans,
-    /// A sleeper waited for a CPU.
+    /// The periods in which a sleeper waited for a CPU.
     pub(super) crowded: Spans,
 }
 
-/// Dropping it ends the threads.
+/// The running sleeper threads. Dropping this value ends them.
 pub(super) struct PauseWatch {
     running: Arc<()>,
     sleepers: Vec<JoinHandle<Option<Delays>>>,
@@ -57,7 +61,8 @@ impl PauseWatch {
         Ok(PauseWatch { running, sleepers, watches_every_cpu })
     }
 
-    /// Returns `None` if the kernel does not count the waits for a CPU, or refuses to pin a thread.
+    /// Stops the sleepers and returns their combined delays. Returns `None` if the kernel has no
+    /// scheduler statistics, or if a thread could not be pinned.
     pub(super) fn finish(self) -> Option<Delays> {
         drop(self.running);
         self.sleepers.iter().for_each(|sleeper| sleeper.thread().unpark());
@@ -105,8 +110,8 @@ fn sleep_on(cpu: usize, period: Duration, running: &Weak<()>) -> Option<Delays> 
     Some(Delays { pauses, stops, crowded })
 }
 
-/// A thread that took several `turns` on its CPU within one sleep was stopped, throttled or blocked
-/// in between, while the machine ran.
+/// Whether a sleeper was stopped, throttled or blocked while the machine ran. That is the case if
+/// it was scheduled more than once (`turns`) during one sleep.
 fn is_stopped(turns: u64) -> bool {
     turns > 1
 }

@@ -1,4 +1,4 @@
-//! One sampled process, and where the kernel describes its threads and drives.
+//! Samples one process for the stall sampler: its threads, its cgroups and its disks.
 
 use std::collections::HashMap;
 use std::fs;
@@ -15,20 +15,24 @@ use crate::kafka::types::{BrokerId, MonotonicTime};
 use crate::runtime::measure::stalls::finder::Finders;
 use crate::runtime::measure::stalls::sample::{Drives, Process, Role, State, Thread, WriteLimit};
 
-/// A process can be moved to other control groups at any time.
+/// How often a process's cgroup membership is read again, since the process can be moved at any
+/// time.
 const GROUPS_EVERY: Duration = Duration::from_millis(100);
 
 #[derive(Default)]
 pub(super) struct Target {
     broker: Option<BrokerId>,
-    /// Its directory in /proc.
+    /// The process's directory in /proc.
     directory: PathBuf,
-    /// By thread id; `None` for threads that no record waits for.
+    /// The process's threads by id. The value is `None` for a thread that is not sampled because no
+    /// record ever waits for it.
     tasks: HashMap<u32, Option<Task>>,
-    /// The link count of its `task` directory, which follows the number of threads.
+    /// The link count of the process's `task` directory, which changes with the number of threads
+    /// and so shows when to list them again.
     task_links: Option<u64>,
     drives: DriveSet,
-    /// The brokers that write to its drives, itself included, with their `io` files.
+    /// The brokers that write to this process's disks, including this one, each with the path of
+    /// its `io` file in /proc.
     sharers: Vec<(BrokerId, PathBuf)>,
     groups: Groups,
     groups_due_ns: u64,
@@ -36,12 +40,12 @@ pub(super) struct Target {
 
 struct Task {
     role: Role,
-    /// Its `stat`, `schedstat` and `wchan`.
+    /// The paths of the thread's `stat`, `schedstat` and `wchan` files.
     paths: [PathBuf; 3],
 }
 
 impl Target {
-    /// The brokers, and then the driver.
+    /// Returns a target for each broker, followed by one for the load generator (this process).
     pub(super) fn all(brokers: &[LocalBroker]) -> Vec<Target> {
         let mut all = Vec::from_iter(brokers.iter().map(Target::of_broker));
         for index in 0..all.len() {
@@ -63,7 +67,8 @@ impl Target {
         self.sharers.iter().map(|(broker, _)| *broker).collect()
     }
 
-    /// Finds its control groups, and its threads: writers start when they are first needed.
+    /// Updates the process's cgroups and its list of threads. The list can change because a broker
+    /// starts its writer threads on demand.
     pub(super) fn refresh(&mut self, now: MonotonicTime, files: &mut Files) {
         if now.0 >= self.groups_due_ns {
             self.groups_due_ns = now.plus(GROUPS_EVERY).0;
@@ -109,7 +114,8 @@ impl Target {
         for (id, task) in tasks.filter(|(_, task)| !is_baseline || task.role == Role::EventLoop) {
             match task.sample(id, files) {
                 Some(thread) => threads.push(thread),
-                // Another thread may have taken its place in the count.
+                // The thread has exited. Force a new listing, because a new thread may have left
+                // the link count unchanged.
                 None => self.task_links = None,
             }
         }
@@ -142,7 +148,7 @@ impl Task {
         Task { role, paths: ["stat", "schedstat", "wchan"].map(path) }
     }
 
-    /// `None` if the thread has ended.
+    /// Reads the thread's state and scheduler times. Returns `None` if the thread has exited.
     fn sample(&self, id: u32, files: &mut Files) -> Option<Thread> {
         let [stat, schedstat, wchan] = &self.paths;
         let state = match files.read(stat)?.rsplit_once(')')?.1.chars().nth(1)? {
@@ -159,7 +165,8 @@ impl Task {
     }
 }
 
-/// Apache Kafka's request handlers, network threads and fetchers count as event loops.
+/// Classifies a thread by its name, or returns `None` if it is not sampled. Apache Kafka's request
+/// handlers, network threads and fetchers count as event loops.
 fn role(thread_name: &str) -> Option<Role> {
     if thread_name.starts_with("iou-wrk") || thread_name.contains(" help") {
         return Some(Role::Writer);

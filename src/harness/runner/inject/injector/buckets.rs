@@ -7,7 +7,8 @@ use crate::harness::deployment::embedded::Cluster;
 use crate::kafka::types::{BrokerId, MonotonicTime};
 use crate::runtime::measure::clock;
 
-/// The fault-control command for `kind`, and its description for the result.
+/// Returns the command that makes a broker inject the bucket fault `kind`, and the fault's
+/// description for the result. Returns `None` for other kinds of fault.
 pub(super) fn for_fault(kind: FaultKind) -> Option<(String, String)> {
     match kind {
         FaultKind::BucketDown => Some(("down".to_owned(), "is down".to_owned())),

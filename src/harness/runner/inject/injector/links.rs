@@ -82,7 +82,7 @@ impl Injector<'_> {
     }
 }
 
-/// `state` with a fault of `kind` on top.
+/// Returns `state` with a fault of `kind` added to it.
 fn changed(kind: FaultKind, state: LinkState) -> LinkState {
     match kind {
         FaultKind::Cut => LinkState { is_cut: true, ..state },

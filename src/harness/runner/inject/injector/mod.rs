@@ -40,16 +40,16 @@ pub(crate) struct Injector<'a> {
     faults: &'a [Fault],
     progress: &'a Progress,
     roles: Roles<'a>,
-    /// The configured settings, which are restored after a fault has changed them.
+    /// The workload's cluster settings, whose values are restored after a fault has changed them.
     cluster: &'a workload::Cluster,
-    /// The length of the measured part.
+    /// The length of the measured period.
     length: Duration,
     /// The remaining steps, earliest first.
     steps: std::collections::VecDeque<Step>,
     /// Faults that were injected and not yet reverted.
     open: Vec<ActiveFault>,
     events: Vec<Event>,
-    /// When each broker was killed, stopped or paused.
+    /// The time and the id of each node that was killed, stopped or paused.
     losses: Vec<(MonotonicTime, BrokerId)>,
     happenings: Vec<Happening>,
     pub(crate) rebuilds: Rebuilds,
@@ -65,7 +65,7 @@ struct ActiveFault {
 /// The node or links that a fault affects.
 enum Affected {
     Node(BrokerId),
-    /// Directed links.
+    /// The affected links, each as a sender and a receiver.
     Links(Vec<(End, End)>),
 }
 
@@ -93,7 +93,8 @@ struct Event {
 }
 
 impl Event {
-    /// When the lost node was unfenced after the fault ended.
+    /// Returns the time at which the controller first unfenced the affected node after the fault
+    /// ended.
     fn back(&self, decisions: &[Decision]) -> Option<MonotonicTime> {
         let (lost, until) = self.lost.zip(self.until)?;
         let is_back = |one: &&Decision| one.seen >= until && one.what == Ruling::Unfenced(lost);
@@ -144,15 +145,15 @@ impl<'a> Injector<'a> {
         &self.losses
     }
 
-    /// When the next step is due, relative to the start of the measured part.
+    /// Returns when the next step is due, relative to the start of the measured period.
     pub(crate) fn next_at(&self) -> Option<Duration> {
         self.steps.front().map(|step| step.at)
     }
 
-    /// Carries out the next step, which is due; `zero` is when the measured part began.
+    /// Performs the next step, which must be due. `zero` is the start of the measured period.
     ///
     /// # Errors
-    /// [`ClusterError`] if a process cannot be started again.
+    /// [`ClusterError`] if a node cannot be restarted.
     pub(crate) fn step(
         &mut self,
         cluster: &mut Cluster,
@@ -175,13 +176,13 @@ impl<'a> Injector<'a> {
         left.iter().try_for_each(|step| self.recover(cluster, step))
     }
 
-    /// The node faults, as events for the consumer group's result.
+    /// Returns the injected faults, as events for the consumer group's result.
     pub(crate) fn happenings(&self) -> Vec<Happening> {
         self.happenings.clone()
     }
 
-    /// The events in order, with times relative to `zero`. `decisions` show when nodes were
-    /// unfenced.
+    /// Returns the events in order, with times relative to `zero`. The controller's `decisions`
+    /// supply the times at which nodes were unfenced.
     pub(crate) fn into_events(
         self,
         zero: MonotonicTime,
@@ -318,7 +319,8 @@ impl<'a> Injector<'a> {
         Ok((at, Affected::Node(id), format!("{name} {done}").replace(" :", ":")))
     }
 
-    /// The configured value of the setting that `kind` changes, if it changes one.
+    /// Returns the setting that a fault of `kind` changes, with the workload's own value, or `None`
+    /// if the fault changes no setting.
     fn configured_setting(&self, kind: FaultKind) -> Option<Setting<'a>> {
         match Setting::for_fault(kind, self.roles.topic)? {
             Setting::MinIsr { topic, .. } => {
@@ -330,8 +332,8 @@ impl<'a> Injector<'a> {
         }
     }
 
-    /// Restores every changed setting again once all brokers are up. A change that timed out may
-    /// have been applied after the request that reverted it.
+    /// Restores every changed setting once more, after all brokers are up. This is needed because a
+    /// change that timed out may have been applied after the request that reverted it.
     pub(crate) fn restore_settings(&mut self, cluster: &Cluster) {
         let mut own: Vec<Setting<'a>> =
             self.faults.iter().filter_map(|fault| self.configured_setting(fault.kind)).collect();

@@ -1,4 +1,5 @@
-//! Faults that replace something under the same name while a broker is down: its disk, or a topic.
+//! Injects the faults that replace something under the same name while a broker is down: the
+//! broker's disk, or a topic.
 //!
 //! The topic under load is never deleted, as its records could not be checked then.
 
@@ -24,10 +25,12 @@ const TIMEOUT: Duration = Duration::from_millis(500);
 const PRODUCE_VERSION: i16 = 9;
 const DELETE_TOPICS_VERSION: i16 = 5;
 
-/// When the broker was killed, and what was done.
+/// The result of an injection: the time at which the broker was killed, and a description of what
+/// was done.
 type Injected = Result<(MonotonicTime, String), NotInjected>;
 
-/// The function that injects `kind`. It takes the broker and the topic under load.
+/// Returns the function that injects `kind`, or `None` if that is not a replacement fault. The
+/// function takes the cluster, the broker's id and the topic under load.
 pub(super) fn injection(kind: FaultKind) -> Option<fn(&mut Cluster, BrokerId, &str) -> Injected> {
     match kind {
         FaultKind::ReplaceDisk => Some(replace_disk),
@@ -36,7 +39,8 @@ pub(super) fn injection(kind: FaultKind) -> Option<fn(&mut Cluster, BrokerId, &s
     }
 }
 
-/// The topic that `recreate-topic` replaces in the cell that loads `topic`.
+/// Returns the name of the side topic that the fault `recreate-topic` deletes and recreates while
+/// `topic` is under load.
 pub(crate) fn recreated_topic(topic: &str) -> String {
     format!("{topic}-recreated")
 }
@@ -45,7 +49,8 @@ fn kill(cluster: &mut Cluster, id: BrokerId) -> Result<MonotonicTime, NotInjecte
     Ok(cluster.member_mut(id).ok_or("the target is not a node")?.kill())
 }
 
-/// Waits until all replicas are in sync, so that the disk is not the only one with a record.
+/// Kills broker `id` and empties its data directory. The fault is postponed until all replicas are
+/// in sync, so that no record exists only on that disk.
 fn replace_disk(cluster: &mut Cluster, id: BrokerId, topic: &str) -> Injected {
     let is_remote = cluster.broker(id).is_some_and(Member::is_remote);
     if !is_remote && cluster.broker(id).and_then(Member::pid).is_none() {
@@ -80,8 +85,8 @@ fn empty(directory: &Path) -> io::Result<()> {
     })
 }
 
-/// Keeps `meta.properties`, which Kafka needs to start, but drops the directory id so that Kafka
-/// assigns a new one.
+/// Empties a Kafka broker's `directory`. Keeps `meta.properties`, which Kafka needs to start, but
+/// removes the directory id from it so that Kafka assigns a new one.
 fn empty_and_format(directory: &Path) -> io::Result<()> {
     let file = directory.join("meta.properties");
     let old = fs::read_to_string(&file)?;
@@ -100,7 +105,8 @@ fn recreate_topic(cluster: &mut Cluster, id: BrokerId, loaded: &str) -> Injected
         NotInjected::NotReady("no record of the topic to recreate could be written to it");
     let Some(described) = describe(admin, Some(&topic), TIMEOUT) else { return Err(unprepared) };
     let Some(partition) = described.partitions.first() else {
-        // The next attempt sees whether it was created.
+        // Ignore the result, because the next attempt to inject the fault checks whether the topic
+        // exists.
         let _ = connect(admin).and_then(|mut client| create(&mut client, &topic, &replicas));
         return Err(unprepared);
     };
@@ -136,7 +142,8 @@ fn create(client: &mut Client, topic: &str, replicas: &[BrokerId]) -> Result<(),
     client.create_topics(vec![topic])
 }
 
-/// Whether one record was written to the whole ISR.
+/// Produces one record to partition 0 of `topic` with `acks=all`, and returns whether it was
+/// acknowledged.
 fn produce(leader: SocketAddr, topic: &str) -> bool {
     let mut batch = BatchBuilder::default();
     batch.start(0);

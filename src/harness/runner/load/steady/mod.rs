@@ -1,7 +1,9 @@
-//! Decides whether a cell's measurement window is in a steady state, and postpones it until it is.
+//! Decides whether a cell's measurement window is in a steady state, and postpones the window until
+//! it is.
 //!
-//! Level rounds are not enough: a drive that writes to its cache is level too. The window must also
-//! begin after every buffer was filled. No I/O and no clock.
+//! The window is divided into rounds, whose throughput and latency must be stable. That alone is
+//! not enough, since a disk that is still filling its cache is stable too. The window must
+//! therefore also begin after every buffer was filled. This module does no I/O and reads no clock.
 
 mod rounds;
 #[cfg(test)]
@@ -20,9 +22,10 @@ use crate::load::driver::{Phase, Progress};
 use crate::runtime::measure::histogram::LatencyHistogram;
 
 const ROUNDS: u32 = Load::STEADY_ROUNDS;
-/// The last round closes this early, so that the window can be moved before the load ends.
+/// How long before the end of the window its last round is closed, which leaves time to postpone
+/// the window before the load ends.
 const NOTICE: Duration = Duration::from_millis(400);
-/// The kernel's default `dirty_expire_centisecs`.
+/// The age at which the kernel writes back dirty pages by default (`vm.dirty_expire_centisecs`).
 const DIRTY_EXPIRY: Duration = Duration::from_secs(30);
 
 const SEGMENT_ROLL: &str = "segment-roll";
@@ -31,7 +34,7 @@ const RETENTION: &str = "retention";
 const DEVICE_CACHE: &str = "device-cache";
 const DEVICE_CAPACITY: &str = "device-capacity";
 
-/// The bytes written to a broker's device since the load began.
+/// The bytes written to a broker's device since the load began, and that device's capacity.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Written {
     pub(crate) bytes: u64,
@@ -45,7 +48,7 @@ pub(crate) struct Judge<'a> {
     /// The start of the window, relative to the start of the load.
     pub(crate) warmup: Duration,
     pub(crate) window: Duration,
-    /// Records and time of the rounds that were discarded.
+    /// The number of records and the total time of the windows that were discarded as not steady.
     discarded: (u64, Duration),
     rounds: Vec<SteadyRound>,
     last: Totals,
@@ -78,7 +81,7 @@ impl<'a> Judge<'a> {
         self.last = Totals { elapsed: self.warmup, ..Totals::default() };
     }
 
-    /// The reason why this cell is not judged, if any.
+    /// Returns the reason why this cell is exempt from the steady-state test, if it is.
     fn exemption(&self) -> Option<String> {
         let round = self.workload.load.steady_round;
         if !self.workload.faults.is_empty() || self.cell.group.is_some() {
@@ -88,8 +91,9 @@ impl<'a> Judge<'a> {
             .then(|| format!("shorter than {ROUNDS} rounds of {}", show_duration(round)))
     }
 
-    /// Handles a progress update. If this discards the window and extends the warm-up, returns the
-    /// reason. `written` returns the device counters as of the given time ago.
+    /// Processes a progress update. If the window turns out not to be steady, extends the warm-up
+    /// past it and returns the reason. `written` returns the device counters as they were a given
+    /// time ago.
     pub(crate) fn observe(
         &mut self,
         now: &Progress<'_>,
@@ -125,8 +129,8 @@ impl<'a> Judge<'a> {
         Some(reasons.join("; "))
     }
 
-    /// The thresholds, such as a segment roll, that the load has passed after `elapsed`. Warm-up
-    /// records are not counted, so they are estimated from the window's rate.
+    /// Returns the names of the thresholds, such as a segment roll, that the load has passed after
+    /// `elapsed`. Warm-up records are not counted, so they are estimated from the window's rate.
     fn crossed(
         &self,
         elapsed: Duration,
@@ -140,11 +144,13 @@ impl<'a> Judge<'a> {
         let log_bytes = bytes / u64::from(self.cell.partitions);
         let has_rolled = log_bytes > cluster.segment_bytes;
         let stored: u64 = devices.iter().map(|device| device.bytes).sum();
-        // The counters include other processes, so they decide only once write-back is due.
+        // The device counters include other processes' writes, so trust them only once a segment
+        // has rolled or dirty pages have expired.
         let is_written_back = (has_rolled || elapsed > DIRTY_EXPIRY)
             && 2 * stored > bytes * cluster.replication_factor as u64;
         let cache_bytes = self.workload.load.device_cache_bytes;
-        // A broker without a replica never fills its device.
+        // Require only the devices that hold a replica to be filled, since the others get no
+        // writes.
         let loaded = devices.len().min(self.cell.partitions as usize * cluster.replication_factor);
         let filled = |limit: &dyn Fn(u64) -> u64| {
             devices.iter().filter(|it| it.bytes >= limit(it.capacity_bytes)).count()
@@ -164,7 +170,8 @@ impl<'a> Judge<'a> {
         all.into_iter().filter_map(|(name, is_crossed)| is_crossed.then_some(name)).collect()
     }
 
-    /// The reasons why the window is not steady. `devices` are the counters at its start.
+    /// Returns the reasons why the window is not steady, of which there are none if it is.
+    /// `devices` are the counters at the window's start.
     fn reasons(&self, records_per_s: f64, devices: &[Written]) -> Vec<String> {
         if self.rounds.len() < ROUNDS as usize {
             return vec![
@@ -175,7 +182,8 @@ impl<'a> Judge<'a> {
         let mut reasons = Vec::from_iter(rounds::unevenness(&self.rounds, tracks_latency));
         let crossed = self.crossed(self.warmup, records_per_s, devices);
         let mut missing = vec![SEGMENT_ROLL];
-        // Without device counters write-back cannot be confirmed, so the user's setting decides.
+        // Write-back cannot be confirmed without device counters, so it is not required then. The
+        // user's `load.device_cache_bytes` decides instead.
         if !devices.is_empty() {
             missing.push(WRITE_BACK);
         }
@@ -196,7 +204,8 @@ impl<'a> Judge<'a> {
         reasons
     }
 
-    /// The verdict on the repeat, given the devices at the start and the end of its measured part.
+    /// Returns whether the repeat was in a steady state, and why not. `before` and `after` are the
+    /// device counters at the start and the end of its measured period.
     pub(crate) fn verdict(
         self,
         repeat: usize,
@@ -209,7 +218,8 @@ impl<'a> Judge<'a> {
         if !self.rounds.is_empty() && self.cell.acks == Acks::Leader {
             reasons.extend(follower_lag(&acknowledged.response, &committed.response, self.window));
         }
-        // A backlog that has grown for hours grows by little within one window.
+        // Check for unsent records too. A backlog that has grown for hours changes little within
+        // one window, so its latency can look stable.
         if reasons.is_empty() && outcome.counts.records_unsent > 0 {
             reasons.push("the rate was not sustained".to_owned());
         }
@@ -224,7 +234,8 @@ impl<'a> Judge<'a> {
     }
 }
 
-/// Under `acks=1` a leader can be level while its followers fall behind.
+/// Returns a reason if the followers did not keep up, judging by the commit latencies. Under
+/// `acks=1`, the leader's latency can be stable while its followers fall behind.
 fn follower_lag(
     acknowledged: &LatencyHistogram,
     committed: &LatencyHistogram,

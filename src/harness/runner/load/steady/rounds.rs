@@ -5,17 +5,19 @@ use std::time::Duration;
 use crate::analysis::results::steady::SteadyRound;
 use crate::runtime::measure::histogram::{LatencyHistogram, PERCENTILES};
 
-/// Limits on the range of the rounds, and on the rise of their least-squares line, over their mean.
+/// The largest range (maximum minus minimum) of the rounds' values in a steady state, as a fraction
+/// of their mean. `DRIFT_MAX` likewise limits the total rise or fall of their least-squares line.
 const RANGE_MAX: f64 = 0.2;
 const DRIFT_MAX: f64 = 0.1;
 
-/// The driver's totals at the end of a round.
+/// The load generator's cumulative counts at the end of a round.
 #[derive(Default)]
 pub(super) struct Totals {
     pub(super) elapsed: Duration,
     pub(super) records: u64,
     pub(super) batches: u64,
-    /// As [`LatencyHistogram::buckets`].
+    /// The cumulative latency histogram, as pairs of nanoseconds and count: see
+    /// [`LatencyHistogram::buckets`].
     pub(super) buckets: Vec<(u64, u64)>,
 }
 
@@ -44,7 +46,8 @@ impl Totals {
     }
 }
 
-/// Why `rounds` are not level. p99 counts only if every round has enough batches for it.
+/// Returns the reason why `rounds` are not stable, or `None` if they are. Latency is tested only
+/// with `tracks_latency`, and the p99 only if every round has enough batches for one.
 pub(super) fn unevenness(rounds: &[SteadyRound], tracks_latency: bool) -> Option<String> {
     let rate = uneven("the rate", &Vec::from_iter(rounds.iter().map(|it| it.records_per_s)));
     if rate.is_some() || !tracks_latency {

@@ -5,8 +5,9 @@ use super::*;
 const TICK: Duration = Duration::from_millis(100);
 const UNPACED: &str = "mode = 'max'";
 
-/// Runs a cell of at most 25 minutes on a 1 TB drive. `disk` gives the MB/s and the latency by the
-/// seconds and bytes so far. Returns the start of the window in seconds, its MB/s and the reasons.
+/// Simulates a cell of at most 25 minutes on a 1 TB disk. `disk` returns the throughput in MB/s and
+/// the latency, given the seconds and the bytes so far. Returns the window's start in seconds, its
+/// throughput in MB/s, and the reasons why it is not steady.
 fn run(load: &str, disk: impl Fn(u64, u64) -> (u64, u64)) -> (u64, u64, Vec<String>) {
     let text = format!(
         "name = 't'\nmatrix.record_bytes = [1000]\ncluster.replication_factor = 1\n\
@@ -45,7 +46,7 @@ fn run(load: &str, disk: impl Fn(u64, u64) -> (u64, u64)) -> (u64, u64, Vec<Stri
 
 #[test]
 fn a_disk_that_slows_down_midway_is_not_called_steady_before_it_does() {
-    // Perfectly level for 700 s, until its cache of 280 GB is full.
+    // This disk is perfectly stable for 700 s, until its cache of 280 GB is full.
     let disk = |_, bytes| (if bytes < 280_000_000_000 { 400 } else { 130 }, 1_000);
     assert_eq!(run(UNPACED, disk), (1_200, 130, vec![]));
     let (start, rate, reasons) = run("mode = 'max'\nduration_max = '11m'", disk);

@@ -9,7 +9,8 @@ use crate::kafka::types::cold::ColdCollect;
 use crate::kafka::types::{Acks, DurabilityMode, LogLayout, Preparation};
 
 impl Devices {
-    /// Why the probe's syncs may not survive power loss. This applies to every synced cell.
+    /// Returns the reason to doubt that the initial probe's trial syncs would survive a power loss,
+    /// if there is one. The doubt applies to every cell in a syncing mode.
     pub(super) fn trial_doubt(&self) -> Option<String> {
         let mut data = self.volumes().filter(|(_, volume)| !volume.is_journals());
         data.find_map(|(host, volume)| Some(located(host, volume, volume.probe.doubt.clone()?)))
@@ -17,8 +18,11 @@ impl Devices {
 }
 
 impl Recording {
-    /// Why `cell` is not proven to survive power loss, given that it `needed` this many flushes.
-    /// `overwrites` is the brokers' count, which a restart loses.
+    /// Returns the reason to doubt that the writes of `cell` would survive a power loss, if there
+    /// is one.
+    ///
+    /// `needed` is the fewest flushes that the cell's syncs required. `overwrites` is the brokers'
+    /// count of writes over existing blocks, or `None` if it is unknown, as after a restart.
     pub(crate) fn power_loss_doubt(
         &self,
         workload: &Workload,
@@ -66,8 +70,8 @@ impl Recording {
     }
 }
 
-/// How many of a device's writes can have been FUA writes. The kernel uses FUA only over written
-/// blocks; any other synced write needs a flush.
+/// Returns how many of a device's writes may have been FUA writes. The kernel uses FUA only to
+/// overwrite existing blocks, and any other synced write needs a flush.
 fn forced_writes_max(method: (LogLayout, Preparation), overwrites: Option<u64>) -> u64 {
     overwrites.unwrap_or(match method {
         (LogLayout::Segments, Preparation::Fallocate | Preparation::Growing) => 0,
@@ -75,7 +79,7 @@ fn forced_writes_max(method: (LogLayout, Preparation), overwrites: Option<u64>) 
     })
 }
 
-/// Names the directory if there is more than one that could be meant.
+/// Prefixes `doubt` with the directory's path, unless that is the only directory and is local.
 fn located(host: &Host, volume: &Volume, doubt: String) -> String {
     match host.name.is_some() || host.volumes.len() > 1 {
         true => format!("{}: {doubt}", volume.path),

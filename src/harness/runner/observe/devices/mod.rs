@@ -28,10 +28,13 @@ use crate::runtime::measure::warning::Warning;
 
 pub(crate) use precondition::precondition;
 
-/// Stands for `cluster.journal_directory` among the users of a device.
+/// The name under which `cluster.journal_directory` appears in the list of the nodes that use a
+/// device.
 const JOURNALS: &str = "journals";
 
-/// Empty for an external cluster. Dropping it frees the ballast and removes the folders it made.
+/// The data directories of a run and their devices, by host. There are none for an external
+/// cluster. Dropping this value frees the preconditioning files and removes the folders that it
+/// created.
 #[derive(Default)]
 pub(crate) struct Devices {
     hosts: Vec<Host>,
@@ -40,13 +43,13 @@ pub(crate) struct Devices {
 
 #[derive(Clone)]
 struct Host {
-    /// `None` for the local host.
+    /// The host's address, or `None` for the local host.
     name: Option<String>,
     connection: Arc<Mutex<Connection>>,
     volumes: Vec<Volume>,
 }
 
-/// A data directory that is in use.
+/// A data directory that at least one node or the journals use.
 #[derive(Clone, Default)]
 struct Volume {
     /// The directory's index in requests to the monitor.
@@ -72,12 +75,14 @@ impl Host {
         self.connection.lock().unwrap_or_else(PoisonError::into_inner).call(*request)
     }
 
-    /// The name of a device or directory, unique among hosts.
+    /// Returns the name of a device or directory, prefixed with the host's address if the host is
+    /// remote.
     fn qualified(&self, name: &str) -> String {
         self.name.as_ref().map_or(name.to_owned(), |host| format!("{host}:{name}"))
     }
 
-    /// Assigns `slots` to `directories`; returns a warning for each directory that gets none.
+    /// Assigns the nodes in `slots` to `directories`. Returns a warning for each directory that
+    /// gets no node.
     fn assign(&mut self, directories: &[&Path], slots: &[&Slot]) -> Vec<String> {
         let mut unused = Vec::new();
         for (folder, directory) in directories.iter().enumerate() {
@@ -96,7 +101,8 @@ impl Host {
         unused
     }
 
-    /// Describes each group of brokers that share a drive.
+    /// Describes each group of brokers that share a disk, as in `2 brokers on dm-0`. `brokers` is
+    /// the cluster's size, which applies to the journal directory.
     fn shared(&self, brokers: usize) -> Vec<String> {
         let mut groups = Vec::new();
         let mut rest: Vec<&Volume> = self.volumes.iter().filter(|it| it.brokers > 0).collect();
@@ -114,7 +120,8 @@ impl Host {
     }
 }
 
-/// Makes the run's folders in the further data directories and probes all of them.
+/// Creates the run's folders in the additional data directories, probes all data directories, and
+/// stores the devices and their warnings in the run's measurements.
 pub(crate) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
     let Deployment::Managed { launch, folder, hosts } = run.deployment else { return Ok(()) };
     let workload = &run.settings.workload;
@@ -146,7 +153,8 @@ pub(crate) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
         }));
         devices.hosts.push(host);
     }
-    // The floors time a single local directory.
+    // Time a synced write in each directory only where the floors cannot, since those measure a
+    // single local directory.
     let speed = launch.floors && (hosts.is_some() || devices.volumes().count() > 1);
     devices.probe(workload, speed)?;
     warnings.iter().for_each(|warning| run.progress.note(warning));
@@ -196,7 +204,8 @@ impl Devices {
         of_devices.into_iter().chain(located).collect()
     }
 
-    /// For each directory that commit groups are written to, whether its file system copies on write.
+    /// Returns, for each directory that commit groups are written to, whether its file system is
+    /// copy-on-write.
     pub(crate) fn copy_on_write(&self, has_journal: bool) -> Vec<bool> {
         let volumes = || self.volumes().map(|(_, volume)| volume);
         let is_apart = has_journal && volumes().any(Volume::is_journals);
@@ -210,7 +219,7 @@ impl Devices {
         let path = directory.join(first.file_name().unwrap_or_default());
         match RunFolder::at(path.clone()) {
             Ok(folder) => self.folders.push(folder),
-            // The directory was named twice.
+            // The same directory is listed twice, so the folder exists already.
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
             Err(source) => {
                 return Err(RunError::DataDirectory { directory: directory.to_owned(), source });
@@ -233,15 +242,15 @@ impl Devices {
         Ok(())
     }
 
-    /// Flushes all data directories. Each host keeps a failure for [`Devices::write_error`], and one that is
-    /// lost shows in its nodes.
+    /// Syncs all data directories. Errors are ignored: each host keeps a failed write for
+    /// [`Devices::write_error`], and a lost host is noticed through its nodes.
     pub(crate) fn write_back(&self) {
         for host in &self.hosts {
             let _ = host.call::<()>(&Request::WriteBack);
         }
     }
 
-    /// Flushes all data directories, and returns the first failed write since the last call.
+    /// Syncs all data directories, and returns the first write error since the last call.
     pub(crate) fn write_error(&self) -> Option<String> {
         self.write_back();
         let of_host = |host: &Host| {
@@ -250,7 +259,7 @@ impl Devices {
         self.hosts.iter().map(of_host).fold(None, Option::or)
     }
 
-    /// `environment` with the probe of each data directory.
+    /// Returns `environment` with the facts of each data directory added under `data_directories`.
     pub(crate) fn added_to(&self, mut environment: Value) -> Value {
         let described = |(_, volume): (&Host, &Volume)| {
             let mut facts = volume.probe.facts.clone();
@@ -267,7 +276,8 @@ impl Devices {
 mod tests {
     use super::*;
 
-    /// One broker in each volume, given by device and drives.
+    /// Returns a host with one broker in each of `volumes`, which are given as a device and its
+    /// underlying disks.
     pub(super) fn host(volumes: &[(&str, &[&str])]) -> Host {
         let volume = |(minor, (device, drives)): (u32, &(&str, &[&str]))| Volume {
             brokers: 1,

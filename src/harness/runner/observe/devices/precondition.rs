@@ -16,7 +16,8 @@ use crate::kafka::types::cold::ColdCollect;
 
 const POLL: Duration = Duration::from_millis(100);
 
-/// Returns early if the run is stopped. The ballast stays until the run ends.
+/// Preconditions the disks if the workload asks for that, and waits until it is done or the run is
+/// stopped. The filler files (the ballast) stay until the run ends.
 pub(crate) fn precondition(run: &mut Run<'_>) -> Result<(), ClusterError> {
     let workload = &run.settings.workload;
     let Some(limit_bytes) = workload.cluster.precondition_bytes else { return Ok(()) };
@@ -65,7 +66,9 @@ pub(crate) fn precondition(run: &mut Run<'_>) -> Result<(), ClusterError> {
     Ok(())
 }
 
-/// Room for two clusters; a share of an unknown saturation counts as an unpaced load.
+/// Returns the bytes that preconditioning must leave free: enough for two clusters and the
+/// journals. A rate that is a percentage of the still unknown saturation rate is planned as maximum
+/// throughput.
 fn reserved_bytes(workload: &Workload) -> u64 {
     let mut most = workload.clone();
     for pacing in most.matrix.pacings.iter_mut().filter(|it| it.percent().is_some()) {

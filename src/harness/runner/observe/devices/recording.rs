@@ -1,4 +1,4 @@
-//! Samples every host during one repeat of a cell, off the load's threads.
+//! Samples every host's devices during one repeat of a cell, on threads other than the load's.
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,10 +12,11 @@ use crate::runtime::measure::clock;
 use crate::runtime::measure::threads::Periodic;
 
 const PERIOD: Duration = Duration::from_millis(250);
-/// Drive health is read only every 10 s, because the admin command stalls I/O on some drives.
+/// The number of samples between two readings of the disks' health, which is 10 s. Health is read
+/// rarely because the admin command stalls I/O on some disks.
 const SAMPLES_PER_HEALTH: usize = 40;
 
-/// Stamped by the driver's clock, in ascending order.
+/// A host's samples in time order, each with its time on the load generator's clock.
 pub(super) type Samples = Vec<(MonotonicTime, Sample)>;
 
 /// The samples of one host.
@@ -31,7 +32,8 @@ pub(crate) struct Recording {
 }
 
 impl Devices {
-    /// Returns once each host has its first sample. Dropping the threads takes a last one.
+    /// Starts a sampler thread for each host, and returns once each has its first sample. Dropping
+    /// the returned threads takes a final sample.
     pub(crate) fn record(&self) -> io::Result<(Recording, Periodic)> {
         let (mut tracks, mut samplers) = (Vec::new(), Periodic::default());
         for host in &self.hosts {

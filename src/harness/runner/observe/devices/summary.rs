@@ -1,4 +1,5 @@
-//! Reduces the samples of a repeat to its measured part: totals per device, and series by the second.
+//! Reduces the device samples of a repeat to its measured period, as totals for each device and as
+//! time series with one value per second.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,7 +14,7 @@ const SECOND: Duration = Duration::from_secs(1);
 
 type Span = Range<MonotonicTime>;
 
-/// The last one may be shorter.
+/// Splits `span` into intervals of one second, of which the last may be shorter.
 fn seconds(span: &Span) -> Vec<Span> {
     std::iter::successors(Some(span.start), |at| Some(at.plus(SECOND)))
         .take_while(|at| *at < span.end)
@@ -22,7 +23,8 @@ fn seconds(span: &Span) -> Vec<Span> {
 }
 
 impl Recording {
-    /// One figure of every device, for each second of `span`.
+    /// Returns a time series named `metric` for every device, with the value that `of` computes for
+    /// each second of `span`.
     pub(crate) fn series(
         &self,
         repeat: usize,
@@ -100,7 +102,8 @@ struct Device<'a> {
 }
 
 impl Device<'_> {
-    /// `None` if the counter wrapped around.
+    /// Returns the increase over `span` of the counter that `of` selects, or `None` if the span was
+    /// not sampled or the counter wrapped around.
     fn increase(&self, span: &Span, of: impl Fn(&Reading) -> Option<u64>) -> Option<f64> {
         let at = |time| value_at(self.samples, time, |it| of(it.devices.get(self.name)?));
         Some(at(span.end)? - at(span.start)?).filter(|increase| *increase >= 0.0)
@@ -124,8 +127,9 @@ impl Device<'_> {
         })
     }
 
-    /// Temperature and throttling by the second. The readings next to the measured part count for
-    /// its first and last second.
+    /// Returns the temperature and the throttling flag for each of `seconds`. A temperature from
+    /// before the measured period is assigned to its first second, and any reading after it to its
+    /// last second.
     fn health(&self, seconds: &[Span]) -> (Vec<Option<f64>>, Vec<Option<f64>>) {
         let (mut celsius, mut throttled) = (vec![None; seconds.len()], vec![None; seconds.len()]);
         let mut previous = None;
@@ -164,7 +168,8 @@ mod tests {
     use super::super::recording::Track;
     use super::*;
 
-    /// Ten seconds at 1,000 bytes each; the drive throttles once, in the fifth.
+    /// Summarises the given part of ten seconds of samples, in which a disk writes 1,000 bytes per
+    /// second and throttles once, in the fifth second.
     fn summary(from_ms: u64, until_ms: u64) -> (Vec<DeviceUse>, Vec<TimeSeries>) {
         let time = |ms: u64| MonotonicTime(ms * 1_000_000);
         let sample = |n: u64| {

@@ -7,7 +7,8 @@ use crate::analysis::results::schema::Floor;
 use crate::config::workload::{Site, Zones};
 use crate::kafka::types::{Acks, BrokerId};
 
-/// The zone crossings of the median partition, given each partition's leader and replicas.
+/// Returns how many round trips between zones an acknowledgement needs in the median partition, for
+/// `acks=1` and for `acks=all`. `partitions` yields each partition's leader and replicas.
 pub(crate) fn crossings(
     zones: &Zones,
     partitions: impl Iterator<Item = (BrokerId, Vec<BrokerId>)>,
@@ -26,7 +27,8 @@ pub(crate) fn crossings(
     Crossings { leader: lower_median(leader), all: lower_median(all) }
 }
 
-/// `floor` with the round trips between zones that every one of `repeats` had to wait for.
+/// Adds the emulated round trips between zones to `floor`. Uses the lowest count among `repeats`,
+/// so that the floor stays a lower bound for all of them.
 pub(crate) fn with_distance(
     mut floor: Floor,
     acks: Acks,
@@ -35,7 +37,8 @@ pub(crate) fn with_distance(
     repeats: impl Iterator<Item = Crossings>,
 ) -> Floor {
     let trips = |it: Crossings| match acks {
-        // A follower in another zone crosses once more, to the leader's bucket.
+        // With an object store, a follower in another zone makes one more round trip, to the
+        // leader's bucket.
         Acks::All => it.all + u32::from(has_store && it.all > it.leader),
         _ => it.leader,
     };

@@ -1,6 +1,9 @@
-//! Measures floors: the lowest latency that this machine allows. They are measured before the first
-//! cell and after the last, at the cells' rates and on similarly prepared files. Batch sizes are
-//! known only afterwards, so a cell with multi-record batches uses only the second measurement.
+//! Measures a run's floors, which are the lowest acknowledgement latencies that this machine
+//! allows.
+//!
+//! The floors are measured before the first cell and after the last, at the cells' rates and on
+//! files that are prepared like the cells' logs. Batch sizes are known only afterwards, so a cell
+//! with multi-record batches uses only the second measurement.
 
 pub(crate) mod distance;
 mod objects;
@@ -26,26 +29,30 @@ use crate::kafka::types::{
 
 use self::objects::{ObjectFloor, ObjectSettings};
 
-/// No sync keeps up with this rate, so a higher one would only prolong the measurement.
+/// The highest rate at which a floor is measured, in operations per second. Syncs cannot keep up
+/// with this rate, so a higher one would only prolong the measurement.
 const RATE_PER_S_MAX: u32 = 4_000;
-/// Bounds on the time spent on each component of a floor, per measurement.
+/// The shortest time for which each component of a floor is measured. `PART_MAX` is the longest.
 const PART_MIN: Duration = Duration::from_millis(100);
 const PART_MAX: Duration = Duration::from_secs(1);
-/// Share of a cell's measured time spent on each part.
+/// Each component of a floor is measured for a cell's measured period divided by this number,
+/// within `PART_MIN` and `PART_MAX`.
 const PART_DIVISOR: u32 = 10;
 
-/// One floor measurement per rate and record size. Closed-loop and unpaced cells have no rate, and
-/// so no floor.
+/// The floors of a run, with one measurement for each rate, batch size and kind of file. Cells with
+/// a closed loop or at maximum throughput have no fixed rate, and so no floor.
 #[derive(Debug, Default)]
 pub struct RunFloors {
     by_pace: Vec<(Files, Floors)>,
-    /// By cell index; empty before the cells have run.
+    /// The observed batching of each cell, by cell index. The list is empty before the cells have
+    /// run.
     batching: Vec<Option<Batching>>,
-    /// One for each kind of object that followers read.
+    /// The object store's PUT and GET times, for each store profile and object size that followers
+    /// read.
     objects: Vec<ObjectFloor>,
 }
 
-/// The files that a cell's acknowledgements wait for.
+/// The kind of file whose writes a cell's acknowledgements wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Files {
     /// Segment files; `None` selects the durability mode's default preparation.
@@ -68,7 +75,8 @@ impl Files {
     fn preparation(self, mode: DurabilityMode) -> Preparation {
         match self {
             Files::Segments(chosen) => match chosen.unwrap_or(Preparation::default_for(mode)) {
-                // A floor's file is written once, like a log's before retention begins.
+                // Nothing can be recycled, because a floor's file is written only once, like a log
+                // before retention begins.
                 Preparation::Recycle => Preparation::Fallocate,
                 preparation => preparation,
             },
@@ -77,8 +85,8 @@ impl Files {
     }
 }
 
-/// How a cell's records were batched. Rounded down to three significant bits: the floor stays a
-/// lower bound, and similar cells share one measurement.
+/// A cell's mean records per batch and batches per second. Both are rounded down to three
+/// significant bits, so that the floor stays a lower bound and similar cells share one measurement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Batching {
     records: u64,
@@ -86,7 +94,8 @@ struct Batching {
 }
 
 impl Batching {
-    /// `None` below two records a batch.
+    /// Computes the batching from a cell's totals. Returns `None` if batches averaged fewer than
+    /// two records.
     fn new(records: u64, batches: u64, seconds: f64) -> Option<Batching> {
         let coarse = |value: u64| value - value % (1 << value.ilog2().saturating_sub(2));
         let records = records.checked_div(batches).filter(|records| *records > 1)?;
@@ -128,13 +137,14 @@ impl RunFloors {
                 }
             }
         }
-        // Every pace has two round trips and a page-cache write. A synced mode adds a durable write
-        // with one writer and one with all brokers writing.
+        // Each rate needs three parts: two round trips and a page-cache write. A syncing mode adds
+        // two more: a durable write by one writer, and one by all brokers at once.
         let count = |mode: Option<DurabilityMode>| if mode.is_some() { 2 } else { 3 };
         parts.iter().map(|(_, settings, mode)| settings.part_duration * count(*mode)).sum()
     }
 
-    /// As [`RunFloors::measure`], with the batch sizes of each cell's `repeats`.
+    /// Measures like [`RunFloors::measure`], but with the batch sizes that were observed in each
+    /// cell's `repeats`.
     pub(crate) fn measure_observed(
         workload: &Workload,
         repeats: &[Vec<Measured>],
@@ -186,7 +196,8 @@ impl RunFloors {
         })
     }
 
-    /// Both measurements' samples pooled.
+    /// Returns the `later` floors, each pooled with the samples of this earlier measurement if it
+    /// had the same settings.
     pub fn merged(self, later: RunFloors) -> RunFloors {
         let pooled = |(files, after): (Files, Floors)| match self.find(files, after.settings) {
             Some(before) => (files, before.clone().merged(after)),
@@ -207,7 +218,8 @@ impl RunFloors {
         found.map(|(_, floors)| floors)
     }
 
-    /// The lower bound on the acknowledgement latency of `cell`. Its ratio is left unset.
+    /// Returns the lower bound on the acknowledgement latency of `cell`, if it has one. The floor's
+    /// `ratio` field is left unset.
     pub fn of(&self, workload: &Workload, cell: &Cell) -> Option<schema::Floor> {
         let settings = settings_of(workload, cell, &self.batching)?;
         let floors = self.find(Files::of(workload, cell), settings)?;
@@ -232,8 +244,8 @@ impl RunFloors {
         }
     }
 
-    /// Adds the object store's share to `floor`: half the upload interval, a PUT, the notification
-    /// of the brokers if there is one, and a GET.
+    /// Adds the object store's latency to `floor`: half the upload interval, a PUT, the
+    /// notification of the brokers if there is one, and a GET.
     fn with_object(
         &self,
         mut floor: schema::Floor,
@@ -257,7 +269,8 @@ impl RunFloors {
         Some(floor)
     }
 
-    /// Everything measured: one entry per pace, then one per kind of object.
+    /// Returns all measurements as JSON: one entry for each rate and batch size, then one for each
+    /// kind of object.
     pub fn to_json(&self) -> Vec<Value> {
         let objects = self.objects.iter().map(ObjectFloor::to_json);
         let pace = |(files, floors): &(Files, Floors)| {

@@ -24,7 +24,7 @@ const COUNT_MIN: u64 = 15;
 pub(super) struct ObjectSettings {
     profile: StoreProfile,
     bytes: usize,
-    /// How long to measure.
+    /// The minimum duration of the measurement.
     duration: Duration,
 }
 
