@@ -267,9 +267,9 @@ fn a_run_on_three_hosts_loses_nothing_and_says_how_sure_it_is() {
         let is_between = between.contains(&stage.name.as_str());
         assert_eq!(stage.uncertainty_ns.is_some(), is_between, "{}", stage.name);
     }
-    assert!(report.contains("round trips: driver to broker 2"), "{report}");
+    assert!(report.contains("round trips: load generator to broker 2"), "{report}");
 
-    assert!(report.contains("3 hosts of ") && report.contains("; driver on "), "{report}");
+    assert!(report.contains("3 hosts of ") && report.contains("; load generator on "), "{report}");
     assert_eq!(result.environment["hosts"][2]["address"], "10.99.0.3");
     let directory = result.environment["filesystem"]["directory"].as_str().unwrap();
     assert!(directory.ends_with("disk 1"), "{directory}");

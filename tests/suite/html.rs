@@ -243,7 +243,7 @@ fn isr_changes_and_stalls_are_shown_for_a_cell_without_outages() {
 fn load_curves_show_the_knee() {
     let page = page_of(&synthetic::with_events());
     assert_eq!(page.matches("Latency against offered rate").count(), 1);
-    assert!(page.contains("records per second there: 16.0k for page-cache"), "no knee in words");
+    assert!(page.contains("The knee in records/s is 16.0k for page-cache"), "no knee in words");
     assert!(
         page.contains("/knee/rate_per_s") || page.contains("\"knee/rate_per_s\""),
         "nor as a figure"

@@ -16,7 +16,7 @@ pub(crate) fn obstacles(
     new: &CapacityFigure,
     excused: &[String],
 ) -> Vec<Obstacle> {
-    let mut values = vec![("the figure", Some(&base.name), Some(&new.name))];
+    let mut values = vec![("the metric", Some(&base.name), Some(&new.name))];
     let added = new.settings.keys().filter(|key| !base.settings.contains_key(*key));
     let keys = base.settings.keys().chain(added).filter(|key| !excused.contains(key));
     values.extend(keys.map(|key| (key.as_str(), base.settings.get(key), new.settings.get(key))));
@@ -48,7 +48,7 @@ pub(crate) fn judge(
     };
     let reason = match decision {
         Decision::Inconclusive => {
-            Some("NEW did not fail at a load that BASE held; give that load a verdict".to_owned())
+            Some("NEW did not fail at a load that BASE held; run a verdict at that load to decide".to_owned())
         }
         Decision::Regression => {
             excuse.map(|excuse| excuse.reason(base.holds_per_s, new.holds_per_s, true))

@@ -18,7 +18,7 @@ use super::cluster::Cluster;
 
 /// The load settings that may differ between comparable results, because they do not change what is
 /// measured.
-const LOAD_FREE: [&str; 2] = ["repeats", "seed"];
+const IGNORED_LOAD_KEYS: [&str; 2] = ["repeats", "seed"];
 
 /// The setting that marks a run as slowed down on purpose.
 pub const SLOWDOWN_KEY: &str = "injected_slowdown";
@@ -217,7 +217,7 @@ pub fn settings(result: &RunResult) -> BTreeMap<String, String> {
         entries.iter().map(move |(key, value)| (table, key.as_str(), value))
     });
     entries
-        .filter(|(table, key, _)| *table != "load" || !LOAD_FREE.contains(key))
+        .filter(|(table, key, _)| *table != "load" || !IGNORED_LOAD_KEYS.contains(key))
         // A key that is also a factor is a deprecated copy. Cells are matched by their factors.
         .filter(|(_, key, _)| !workload.matrix.contains_key(*key))
         .filter(|(_, key, _)| result.series_setting(key) != Some(&Value::Null))

@@ -41,7 +41,7 @@ pub(super) fn objection(
     // The `max` load mode keeps the in-flight window full. That measures throughput, but the
     // latency is then mostly queueing.
     reason(is_latency && own.factors.load_mode == "max", "both saturated")
-        .or_else(|| reason(either(|cell| cell.differs_in("driver")), "driver saturated"))
+        .or_else(|| reason(either(|cell| cell.differs_in("driver")), "load generator saturated"))
         .or_else(|| sides(is_saturated, "saturated"))
         .or_else(|| reason(either(|cell| complete_repeats(cell).count() < 2), "one repeat"))
         .or_else(|| reason(!was_warmed_up(result), "Kafka not warmed up"))
@@ -58,7 +58,7 @@ fn is_saturated(cell: &Cell) -> bool {
 }
 
 fn was_warmed_up(result: &RunResult) -> bool {
-    let ended_early = |it: &String| it.contains(NOT_LEVEL) || it.contains(STILL_COMPILING);
+    let ended_early = |warning: &String| warning.contains(NOT_LEVEL) || warning.contains(STILL_COMPILING);
     result.workload.load.get("level_window").is_none_or(|window| window != "0s")
         && !result.warnings.iter().any(ended_early)
 }
@@ -70,7 +70,7 @@ fn was_restarted(cell: &Cell) -> bool {
 
 fn is_unsettled(cell: &Cell) -> bool {
     let medians = || {
-        complete_repeats(cell).filter_map(|it| it.acknowledged.percentiles_ns.get("p50").copied())
+        complete_repeats(cell).filter_map(|repeat| repeat.acknowledged.percentiles_ns.get("p50").copied())
     };
     medians().min().zip(medians().max()).is_some_and(|(low, high)| high > SPREAD_MAX * low)
 }

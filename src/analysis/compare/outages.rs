@@ -18,10 +18,10 @@ type Cost = fn(&Outage) -> Option<u64>;
 /// The costs of an outage. Each has a name, the latency that it contributes to, and a function that
 /// returns it in nanoseconds. Histories store the names.
 const COSTS: [(&str, Endpoint, Cost); 4] = [
-    ("writes held", Endpoint::Acknowledged, |it| Some(it.writes.as_ref()?.held_ns)),
-    ("reads held", Endpoint::Consumed, |it| Some(it.reads.as_ref()?.held_ns)),
-    ("recovery", Endpoint::Consumed, |it| Some(it.reads.as_ref()?.after_return_ns)),
-    ("controller wait", Endpoint::Committed, |it| Some(it.causes?.controller_ns())),
+    ("writes held", Endpoint::Acknowledged, |outage| Some(outage.writes.as_ref()?.held_ns)),
+    ("reads held", Endpoint::Consumed, |outage| Some(outage.reads.as_ref()?.held_ns)),
+    ("recovery", Endpoint::Consumed, |outage| Some(outage.reads.as_ref()?.after_return_ns)),
+    ("controller wait", Endpoint::Committed, |outage| Some(outage.causes?.controller_ns())),
 ];
 
 /// The samples of one cost of one kind of event, grouped into blocks.

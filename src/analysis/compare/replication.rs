@@ -23,7 +23,7 @@ pub fn bars(result: &RunResult, seed: u64) -> Vec<Bar> {
     let of_cell = |cell: &Cell| {
         if cell.is_steady() && cell.differs_in("replication") {
             let measured =
-                cell.observation("replication").map(|it| it.detail.clone()).unwrap_or_default();
+                cell.observation("replication").map(|seen| seen.detail.clone()).unwrap_or_default();
             return Vec::from_iter(bar(
                 cell,
                 "followers read from the store".to_owned(),
@@ -71,7 +71,7 @@ fn parts(cell: &Cell) -> Option<Bar> {
     // Repeats do not store their service time, so the spread between them is taken from the
     // acknowledgement latency.
     let p50 = |latency: &Latency| latency.percentiles_ns.get("p50").map(|ns| *ns as f64);
-    let medians = Vec::from_iter(cell.repeats.iter().filter_map(|it| p50(&it.acknowledged)));
+    let medians = Vec::from_iter(cell.repeats.iter().filter_map(|repeat| p50(&repeat.acknowledged)));
     let mean = medians.iter().sum::<f64>() / medians.len() as f64;
     let ratios = Vec::from_iter(medians.iter().map(|median| ratio * median / mean));
     Some(TARGETS.remote_wal.floor.judge(&cell.name, Measured::Repeats(ratio, &ratios), measured))

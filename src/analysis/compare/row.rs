@@ -14,7 +14,7 @@ use super::verdict::Verdict;
 
 /// The [`Row::reason`] of a rate whose interval lacks the error of the saturation search.
 pub(super) const ONE_SEARCH: &str =
-    "the rate is a share of the saturation, which a run searches once";
+    "the rate is a percentage of the saturation rate, which each run measures only once";
 
 /// The lowest quantile that counts as tail latency, to which the regression gate applies its tail
 /// limit.

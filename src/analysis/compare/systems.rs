@@ -84,7 +84,7 @@ impl Sides<'_> {
 
 /// Returns a row for every metric that both systems have.
 pub fn rows(result: &RunResult, seed: u64) -> Vec<Row> {
-    compared(result, seed).into_iter().map(|it| it.row).collect()
+    compared(result, seed).into_iter().map(|compared| compared.row).collect()
 }
 
 /// Judges those of the project's targets for the comparison with Kafka that apply to `result`.
@@ -92,10 +92,10 @@ pub(crate) fn bars(result: &RunResult, seed: u64) -> Vec<Bar> {
     let judge = |Compared { row, objection, .. }: Compared| {
         let figure = format!("{} {}", row.figure, row.percentile).trim_end().to_owned();
         let cell = row.cell.replace(" ackmark", "");
-        let kafka = TARGETS.kafka.iter().find(|it| {
-            it.workload == result.workload.name
-                && cell.contains(&it.cell)
-                && it.figures.contains(&figure)
+        let kafka = TARGETS.kafka.iter().find(|target| {
+            target.workload == result.workload.name
+                && cell.contains(&target.cell)
+                && target.figures.contains(&figure)
         })?;
         if let Some(reason) = objection {
             let shown = format!("{figure}: no ratio: {reason}");

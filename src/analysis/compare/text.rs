@@ -32,7 +32,7 @@ fn heading(report: &Report) -> Block {
         Block::Paragraph(format!("{label} {name}, {started}{runs}, ackmark {version}"))
     };
     let allowed =
-        Block::Warnings(report.allowed.iter().map(|it| format!("allowed, {it}")).collect());
+        Block::Warnings(report.allowed.iter().map(|obstacle| format!("allowed, {obstacle}")).collect());
     Block::group(vec![side("base", &report.base), side("new ", &report.new), allowed])
 }
 

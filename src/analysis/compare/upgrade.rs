@@ -26,7 +26,7 @@ const NEW_BASELINE: &str = "; record a new baseline";
 
 /// The settings that are derived from a producer configuration file. Some are derived only by the
 /// releases that have `load.client`.
-const OF_FILE: [&str; 16] = [
+const PRODUCER_FILE_SETTINGS: [&str; 16] = [
     "batch_bytes",
     "batch_records_max",
     "buffer_bytes",
@@ -45,7 +45,7 @@ const OF_FILE: [&str; 16] = [
     "--linger",
 ];
 /// The settings that follow from how a payload file is read.
-const OF_PAYLOAD: [&str; 1] = ["payload_file"];
+const PAYLOAD_FILE_SETTINGS: [&str; 1] = ["payload_file"];
 
 /// What is known about the load of one cell.
 #[derive(Clone, Copy, Debug)]
@@ -153,7 +153,7 @@ impl Excuse {
     pub(crate) fn exceeded(&self, base: f64, is_rate: bool) -> String {
         let bound = numbers::rate_or_latency(self.bound(base, is_rate), is_rate);
         let side = if is_rate { "less" } else { "more" };
-        format!("{}, but that excuses no {side} than {bound}", self.description())
+        format!("{}, but that excuses a value of no {side} than {bound}", self.description())
     }
 
     /// Returns the reason for a metric that is worse than a stored baseline.
@@ -249,8 +249,8 @@ pub(crate) fn client_mark(method: &str) -> Option<String> {
 /// same files. Returns `None` if `result` itself comes from such a release.
 pub(crate) fn reread_settings(result: &RunResult) -> Option<Vec<String>> {
     let load = &result.workload.load;
-    let of_file = OF_FILE.iter().filter(|_| result.has_producer_file());
-    let of_payload = OF_PAYLOAD.iter().filter(|_| load.contains_key(PAYLOAD_DIGEST));
+    let of_file = PRODUCER_FILE_SETTINGS.iter().filter(|_| result.has_producer_file());
+    let of_payload = PAYLOAD_FILE_SETTINGS.iter().filter(|_| load.contains_key(PAYLOAD_DIGEST));
     load.contains_key("client")
         .then(|| of_file.chain(of_payload).map(|key| (*key).to_owned()).collect())
 }
@@ -258,7 +258,7 @@ pub(crate) fn reread_settings(result: &RunResult) -> Option<Vec<String>> {
 /// Returns whether only the later of two methods reads a framework's configuration file, such as
 /// Spring Boot's, by the rules of that framework.
 pub(crate) fn reads_application_anew([before, after]: [Option<String>; 2]) -> bool {
-    let has_mark = |method: Option<String>| method.is_some_and(|it| it.contains(APPLICATION));
+    let has_mark = |method: Option<String>| method.is_some_and(|method| method.contains(APPLICATION));
     !has_mark(before) && has_mark(after)
 }
 

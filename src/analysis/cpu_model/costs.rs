@@ -12,10 +12,10 @@ use crate::analysis::statistics::t_95;
 const SPARE_CELLS: usize = 2;
 /// The relative tolerance within which collinear terms must keep their fitted relation in a
 /// prediction.
-const SAME_RELATION: f64 = 0.1;
+const COLLINEARITY_TOLERANCE: f64 = 0.1;
 /// The number of bisection steps, enough to narrow the search range of `crossing` to the precision
 /// of an `f64`.
-const HALVINGS: usize = 60;
+const BISECTION_STEPS: usize = 60;
 
 /// Why there is no model, or no prediction.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
@@ -79,7 +79,7 @@ struct Prices {
 
 /// The parameters that determine how often requests overlap on an event loop.
 #[derive(Clone, Copy, Debug)]
-struct Way {
+struct RequestOverlap {
     /// The time for which a request is in flight, in seconds.
     seconds: f64,
     /// The number of brokers that share the requests.
@@ -88,19 +88,19 @@ struct Way {
     shards: f64,
 }
 
-impl Way {
+impl RequestOverlap {
     /// Takes the time in flight from the cell of `seen` with the lowest median service time,
     /// because the others include more queueing.
-    fn of(seen: &[Observed]) -> Option<Way> {
+    fn of(seen: &[Observed]) -> Option<RequestOverlap> {
         let seconds = seen.iter().filter_map(|cell| cell.way_s).min_by(f64::total_cmp)?;
         let first = seen.first()?;
-        Some(Way { seconds, brokers: first.brokers, shards: first.shards })
+        Some(RequestOverlap { seconds, brokers: first.brokers, shards: first.shards })
     }
 
     /// Returns these parameters with one event loop for each of `cpus` CPUs, and at least one per
     /// broker.
-    fn over(self, cpus: f64) -> Way {
-        Way { shards: (cpus / self.brokers).max(1.0), ..self }
+    fn over(self, cpus: f64) -> RequestOverlap {
+        RequestOverlap { shards: (cpus / self.brokers).max(1.0), ..self }
     }
 
     /// Returns the fraction of requests that find their event loop idle. By Little's law, rate
@@ -114,7 +114,7 @@ impl Way {
 /// The cost model fitted to a run's cells.
 #[derive(Clone, Debug)]
 pub struct Costs {
-    way: Way,
+    way: RequestOverlap,
     prices: Prices,
     /// The leave-one-out fits, whose spread gives the prices' uncertainty.
     without: Vec<Prices>,
@@ -132,7 +132,7 @@ impl Costs {
     /// # Errors
     /// [`Refusal`] if the cells are too few, or too much alike.
     pub fn of(seen: &[Observed]) -> Result<Costs, Refusal> {
-        let way = Way::of(seen).ok_or(Refusal::NoWay)?;
+        let way = RequestOverlap::of(seen).ok_or(Refusal::NoWay)?;
         let (apart, explained) = Sums::of(&rows(seen, way, |busy| busy.brokers)).apart();
         // Term 1 is the cost per produce request.
         if !apart.contains(&1) {
@@ -205,7 +205,7 @@ impl Costs {
         for Explained { column, by } in &self.explained {
             let Term { name, count, key } = &TERMS[*column];
             let (is, expected) = (count(demand, asleep), sum(by, demand, asleep));
-            if (is - expected).abs() > SAME_RELATION * is.abs().max(expected.abs()) {
+            if (is - expected).abs() > COLLINEARITY_TOLERANCE * is.abs().max(expected.abs()) {
                 return Err(Refusal::NotVaried { what: name, key });
             }
         }
@@ -227,7 +227,7 @@ impl Costs {
 }
 
 impl Prices {
-    fn of(seen: &[Observed], way: Way, apart: &[usize]) -> Prices {
+    fn of(seen: &[Observed], way: RequestOverlap, apart: &[usize]) -> Prices {
         let prices = |part: fn(&Busy) -> f64| Sums::of(&rows(seen, way, part)).prices(apart);
         Prices {
             brokers: prices(|busy| busy.brokers),
@@ -243,7 +243,7 @@ impl Prices {
         brokers * (cpus / (brokers + others)).min(1.0)
     }
 
-    fn saturation(&self, load: &Load, way: Way, cpus: f64) -> f64 {
+    fn saturation(&self, load: &Load, way: RequestOverlap, cpus: f64) -> f64 {
         crossing(|rate| {
             let demand = Load { rate, ..*load }.demand();
             let asleep = way.asleep(&demand);
@@ -251,7 +251,7 @@ impl Prices {
         })
     }
 
-    fn needed(&self, demand: &Demand, way: Way, busy: f64) -> f64 {
+    fn needed(&self, demand: &Demand, way: RequestOverlap, busy: f64) -> f64 {
         crossing(|cpus| sum(&self.brokers, demand, way.over(cpus).asleep(demand)) > busy * cpus)
     }
 }
@@ -259,7 +259,7 @@ impl Prices {
 /// Finds the value at which `is_below` becomes false, by bisection on a logarithmic scale.
 fn crossing(is_below: impl Fn(f64) -> bool) -> f64 {
     let (mut low, mut high) = (1e-6, 1e12);
-    for _ in 0..HALVINGS {
+    for _ in 0..BISECTION_STEPS {
         let middle = f64::sqrt(low * high);
         *(if is_below(middle) { &mut low } else { &mut high }) = middle;
     }
@@ -271,7 +271,7 @@ fn sum(prices: &[f64], demand: &Demand, asleep: f64) -> f64 {
     TERMS.iter().zip(prices).map(|(term, price)| (term.count)(demand, asleep) * price).sum()
 }
 
-fn rows(cells: &[Observed], way: Way, part: fn(&Busy) -> f64) -> Vec<(Vec<f64>, f64)> {
+fn rows(cells: &[Observed], way: RequestOverlap, part: fn(&Busy) -> f64) -> Vec<(Vec<f64>, f64)> {
     let row = |cell: &Observed| {
         let asleep = way.asleep(&cell.demand);
         let counts = TERMS.iter().map(|term| (term.count)(&cell.demand, asleep));

@@ -5,7 +5,7 @@
 
 /// A column counts as independent if the earlier columns leave more than this fraction of its norm
 /// unexplained.
-const TOLD_APART: f64 = 0.03;
+const UNEXPLAINED_FRACTION_MIN: f64 = 0.03;
 /// The smallest pivot of the Cholesky decomposition. At or below it, the system of equations counts
 /// as singular.
 const PIVOT_MIN: f64 = 1e-9;
@@ -53,7 +53,7 @@ impl Sums {
             let by = self.solve(&apart, target).unwrap_or_default();
             let covered: f64 =
                 apart.iter().zip(&by).map(|(&other, price)| price * target[other]).sum();
-            if whole > 0.0 && whole - covered > whole * TOLD_APART * TOLD_APART {
+            if whole > 0.0 && whole - covered > whole * UNEXPLAINED_FRACTION_MIN * UNEXPLAINED_FRACTION_MIN {
                 apart.push(column);
             } else {
                 explained.push(Explained { column, by: self.spread(&apart, &by) });

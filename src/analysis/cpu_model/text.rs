@@ -10,10 +10,10 @@ use super::terms::Term;
 use super::trial::{ERROR_MAX, Figure, Prediction};
 
 /// The target CPU utilisation as a fraction, which leaves headroom for bursts.
-const BUSY: f64 = 0.7;
+const TARGET_UTILISATION: f64 = 0.7;
 
 /// A cell counts as saturated if it achieved less than this fraction of the offered rate.
-const KEPT_UP: f64 = 0.95;
+const ACHIEVED_FRACTION_MIN: f64 = 0.95;
 
 const SATURATED: &str = "some cells did not reach the offered rate, so the fit is unreliable: a \
     process was saturated or the host was busy; lower matrix.rate or use an idle host";
@@ -23,7 +23,7 @@ pub fn group(group: &Group, costs: &Costs, predictions: &[Prediction]) -> String
     let title = format!("{}: CPU costs fitted to {} cells", group.name, group.seen.len());
     let mut blocks = vec![Block::Headline(title)];
     let mut cells = group.seen.iter().chain(&group.held_out);
-    if cells.any(|cell| cell.demand.records < KEPT_UP * cell.load.rate) {
+    if cells.any(|cell| cell.demand.records < ACHIEVED_FRACTION_MIN * cell.load.rate) {
         blocks.push(Block::Warnings(vec![SATURATED.to_owned()]));
     }
     blocks.push(prices(costs));
@@ -111,11 +111,11 @@ pub fn answer(group: &Group, costs: &Costs, load: &Load) -> String {
         load.batch_records(),
         numbers::megabytes(demand.bytes),
     )];
-    lines.push(match costs.needed(&demand, BUSY) {
+    lines.push(match costs.needed(&demand, TARGET_UTILISATION) {
         Err(refusal) => format!("no prediction: {refusal}"),
         Ok(Estimate { value, low, high }) => {
             let [value, low, high] = [value, low, high].map(numbers::significant);
-            format!("{value} CPUs ({low} to {high}) for all brokers, {:.0} % busy", 100.0 * BUSY)
+            format!("{value} CPUs ({low} to {high}) for all brokers, {:.0} % busy", 100.0 * TARGET_UTILISATION)
         }
     });
     let beyond = beyond(load, &group.seen);

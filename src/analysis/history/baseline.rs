@@ -18,7 +18,7 @@ const RANKED_RUNS: usize = 90;
 /// In the ranking, an earlier run counts as being as extreme as the new run if it got this fraction
 /// of the way from the limit to the new run's value. Spikes differ in height, so an exact tie is
 /// not required. The value was tuned empirically.
-const TIE_SHARE: f64 = 0.4;
+const TIE_FRACTION: f64 = 0.4;
 /// The cap on a run's distance from the baseline, in standard deviations, so that a spike does not
 /// inflate the noise estimate. Normal noise exceeds it once in 16,000 runs.
 const RESIDUAL_DEVIATIONS_MAX: f64 = 4.0;
@@ -177,7 +177,7 @@ impl<'a> Baseline<'a> {
         let variance = self.variance_with_prior(assumed, ASSUMED_FREEDOM);
         let standard_error = self.standard_error(variance, sample);
         let estimate = Estimate { log: excess.abs(), standard_error, freedom };
-        estimate.probability_above(0.0).max(self.share_reaching(excess, rules))
+        estimate.probability_above(0.0).max(self.fraction_reaching(excess, rules))
     }
 
     /// Pools the variance between runs with a prior `noise` that has `freedom` degrees of freedom.
@@ -198,8 +198,8 @@ impl<'a> Baseline<'a> {
 
     /// Returns the fraction of the ranked runs that lay about as far from the baseline as `excess`,
     /// on the same side, with a continuity correction.
-    fn share_reaching(&self, excess: f64, rules: &Rules) -> f64 {
-        let reach = rules.allowed + TIE_SHARE * (excess.abs() - rules.allowed);
+    fn fraction_reaching(&self, excess: f64, rules: &Rules) -> f64 {
+        let reach = rules.allowed + TIE_FRACTION * (excess.abs() - rules.allowed);
         let costs = self.ordinary_costs(rules).into_iter();
         let count = costs.filter(|cost| (cost - self.level) * excess.signum() >= reach).count();
         (count as f64 - 0.5).max(0.0) / self.ranked.len() as f64

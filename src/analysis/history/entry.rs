@@ -59,7 +59,7 @@ pub struct EntryCell {
     /// The cell's metrics, in the result's order.
     pub figures: Vec<Figure>,
     /// A description of how the cell was measured, such as its log layout and segment preparation.
-    /// It is absent if the method is that of the releases that did not record one.
+    /// The field is absent if the method is that of the releases that did not record one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
 }
@@ -245,7 +245,7 @@ mod tests {
             ["brokers", "replication_factor", "min_isr"].map(|key| (key.to_owned(), 4.into())),
         );
         assert!(
-            [&many, &replicated].iter().all(|it| first(it).settings != first(&earlier).settings)
+            [&many, &replicated].iter().all(|result| first(result).settings != first(&earlier).settings)
         );
 
         many.continue_series_of_threads(1);

@@ -21,7 +21,7 @@ const SETTINGS: &str = "filesystem.mount_options cpu.governor device.scheduler d
 const VERSIONS: [&str; 2] = ["device.firmware", "cpu.microcode"];
 
 fn is_setting(key: &str) -> bool {
-    (key.starts_with("kernel.") && key != MEMORY) || SETTINGS.split(' ').any(|it| it == key)
+    (key.starts_with("kernel.") && key != MEMORY) || SETTINGS.split(' ').any(|setting| setting == key)
 }
 
 /// Maps the digest of each machine in `runs` to the digest of the first machine with the same
@@ -46,7 +46,7 @@ pub(super) fn hosts<'a>(runs: &[&'a Run]) -> BTreeMap<&'a str, &'a str> {
     let mut first_of = BTreeMap::new();
     for host in 0..hosts.len() {
         let machines = runs.iter().copied().map(|run| run.entry.machine.as_str());
-        let machines = Vec::from_iter(machines.filter(|it| host_of.get(it) == Some(&host)));
+        let machines = Vec::from_iter(machines.filter(|machine| host_of.get(machine) == Some(&host)));
         if !alternates(&machines) {
             first_of.extend(machines.iter().map(|machine| (*machine, machines[0])));
         }

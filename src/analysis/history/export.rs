@@ -185,7 +185,7 @@ fn prometheus(entry: &Entry) -> String {
         ("started_at", &entry.started_at),
         ("version", &entry.version),
     ]);
-    add("ackmark_run_info", "The run these figures are from; always 1.", run, 1.0);
+    add("ackmark_run_info", "The run that these metrics are from; always 1.", run, 1.0);
     let group = |(name, (help, lines)): (&str, (&str, Vec<String>))| {
         format!("# HELP {name} {help}\n# TYPE {name} gauge\n{}", lines.concat())
     };
@@ -221,16 +221,16 @@ fn csv(entries: &[Entry]) -> String {
                 figure.interval.map_or(String::new(), |ends| pick(ends).to_string())
             };
             text.push_str(&row([
-                inert(&entry.started_at),
-                inert(&entry.commit),
-                inert(&entry.run_id),
-                inert(&entry.version),
-                inert(&entry.fingerprint),
-                inert(&entry.machine),
-                inert(&entry.workload),
-                inert(&cell.name),
-                inert(&figure.name),
-                inert(&figure.unit),
+                spreadsheet_safe(&entry.started_at),
+                spreadsheet_safe(&entry.commit),
+                spreadsheet_safe(&entry.run_id),
+                spreadsheet_safe(&entry.version),
+                spreadsheet_safe(&entry.fingerprint),
+                spreadsheet_safe(&entry.machine),
+                spreadsheet_safe(&entry.workload),
+                spreadsheet_safe(&cell.name),
+                spreadsheet_safe(&figure.name),
+                spreadsheet_safe(&figure.unit),
                 figure.value.to_string(),
                 end(|(low, _)| low),
                 end(|(_, high)| high),
@@ -242,7 +242,7 @@ fn csv(entries: &[Entry]) -> String {
 
 /// Prefixes an apostrophe to text that a spreadsheet would evaluate as a formula. The same is done
 /// after a semicolon or a tab, where some locales start a new cell.
-fn inert(text: &str) -> String {
+fn spreadsheet_safe(text: &str) -> String {
     let guarded = |part: &str| {
         let start = part.trim_start_matches(|c: char| c.is_whitespace() || c == '"');
         let is_formula = start.starts_with(['=', '+', '-', '@']);

@@ -1,4 +1,4 @@
-//! Judges the runs of one metric, in order, against its accepted baseline (a `Level`).
+//! Judges the runs of one metric, in order, against its accepted baseline.
 //!
 //! A run is *slow* if it is worse than the baseline by more than the limit. It fails in two cases:
 //!
@@ -34,10 +34,10 @@ pub(super) const LASTING_RUNS: usize = 20;
 const LASTING_WINDOW: usize = 25;
 /// The CUSUM allowance, which each run subtracts from the accumulated evidence. An unchanged run
 /// adds 1 on average. The value was tuned empirically.
-const ALLOWANCE: f64 = 1.4;
+const CUSUM_ALLOWANCE: f64 = 1.4;
 /// The fraction of the accumulated evidence that is kept after a run that is not slow. The value
 /// was tuned empirically.
-const KEPT_SHARE: f64 = 0.5;
+const EVIDENCE_KEPT_FRACTION: f64 = 0.5;
 /// The cap on the accumulated evidence, as a multiple of the threshold at which a run fails. It was
 /// tuned so that a fixed regression is forgotten after a few runs.
 const EVIDENCE_MAX: f64 = 3.0;
@@ -90,7 +90,7 @@ struct Best<'a> {
     commit: &'a str,
 }
 
-pub(super) struct Level<'a> {
+pub(super) struct MetricGate<'a> {
     rules: Rules,
     baseline: Baseline<'a>,
     best: Option<Best<'a>>,
@@ -102,9 +102,9 @@ pub(super) struct Level<'a> {
     evidence: f64,
 }
 
-impl<'a> Level<'a> {
-    pub(super) fn new(rules: Rules) -> Level<'a> {
-        Level {
+impl<'a> MetricGate<'a> {
+    pub(super) fn new(rules: Rules) -> MetricGate<'a> {
+        MetricGate {
             rules,
             baseline: Baseline::default(),
             best: None,
@@ -117,7 +117,7 @@ impl<'a> Level<'a> {
     /// Judges `sample` against the baseline without recording it. Returns `None` if there is no
     /// baseline yet.
     pub(super) fn assess(&self, sample: &Sample<'_>) -> Option<Assessment<'a>> {
-        let Level { baseline, rules, .. } = self;
+        let MetricGate { baseline, rules, .. } = self;
         baseline.runs.first()?;
         let is_slow = self.side(sample) == Side::Slow;
         let steal =
@@ -178,7 +178,7 @@ impl<'a> Level<'a> {
     pub(super) fn is_change(&self, sample: &Sample<'_>) -> bool {
         let side = self.side(sample);
         let carried = if side == Side::Slow { self.evidence } else { 0.0 };
-        self.assess(sample).is_none_or(|it| it.decision == Decision::Regression)
+        self.assess(sample).is_none_or(|assessment| assessment.decision == Decision::Regression)
             || (side != Side::Within && !self.baseline.knows_noise())
             || carried + self.evidence_of(sample) > -ACCEPTED_SIGNIFICANCE.ln()
     }
@@ -198,8 +198,8 @@ impl<'a> Level<'a> {
         }
         let side = self.side(&sample);
         if side != Side::Slow && self.evidence > 0.0 {
-            let kept = if self.is_established() { KEPT_SHARE } else { 0.0 };
-            self.evidence = (kept * self.evidence - ALLOWANCE).max(0.0);
+            let kept = if self.is_established() { EVIDENCE_KEPT_FRACTION } else { 0.0 };
+            self.evidence = (kept * self.evidence - CUSUM_ALLOWANCE).max(0.0);
             self.settle();
         } else if self.streak(side).is_empty() {
             self.settle();
@@ -263,7 +263,7 @@ impl<'a> Level<'a> {
     fn gain(&self, sample: &Sample<'_>) -> f64 {
         let weight = self.baseline.runs.len() as f64 / WINDOW as f64;
         let capped = self.evidence_of(sample).min(self.threshold());
-        weight * self.baseline.independence(&self.rules) * (capped - ALLOWANCE)
+        weight * self.baseline.independence(&self.rules) * (capped - CUSUM_ALLOWANCE)
     }
 
     /// Returns whether `sample` and nearly all the latest runs are slower than the cost `level` by
@@ -276,7 +276,7 @@ impl<'a> Level<'a> {
 
     fn has_improved(&self) -> bool {
         let fast = self.streak(Side::Fast);
-        let gains = fast.iter().map(|run| self.evidence_of(&run.sample) - ALLOWANCE);
+        let gains = fast.iter().map(|run| self.evidence_of(&run.sample) - CUSUM_ALLOWANCE);
         let evidence: f64 = gains.map(|gain| gain.min(self.threshold())).sum();
         // Without this rule, noisy first runs would keep every better run out of the baseline, and
         // the gate would stay insensitive.

@@ -71,7 +71,7 @@ fn machine_of_each(lines: &[Run]) -> Vec<Option<usize>> {
             }
             let mut wanted: BTreeMap<u64, &str> = digests
                 .iter()
-                .filter_map(|it| Some((u64::from_str_radix(it, 16).ok()?, *it)))
+                .filter_map(|hex| Some((u64::from_str_radix(hex, 16).ok()?, *hex)))
                 .cold_collect();
             for earlier in earlier_facts(entry, facts, name) {
                 let mut search = earlier.clone();

@@ -18,7 +18,7 @@ pub(super) const NORMAL_PER_MEDIAN_DEVIATION: f64 = 1.4826;
 pub(super) const NOISE_MIN: f64 = 0.001;
 /// The number of candidate standard deviations of the noise. Each is the square root of two times
 /// the previous one. The value was tuned empirically.
-const SIZES: usize = 21;
+const CANDIDATE_DEVIATIONS: usize = 21;
 /// The cap on the misfit of a step or a spike, in squared standard deviations. The value was tuned
 /// empirically.
 const OUTLIER_COST: f64 = 9.0;
@@ -44,7 +44,7 @@ const MISS_DEVIATIONS: f64 = 3.0;
 pub(super) fn deviations(logs: &[f64]) -> Vec<f64> {
     let distances = distances(logs);
     let misfits = Vec::from_iter(distances.iter().map(|distance| misfits(*distance)));
-    let path = cheapest_path(distances.len(), SIZES, &|at, from, to| {
+    let path = cheapest_path(distances.len(), CANDIDATE_DEVIATIONS, &|at, from, to| {
         misfits[at][to] + if from == to { 0.0 } else { CHANGE_COST }
     });
     let mut between = Vec::new();
@@ -59,11 +59,11 @@ pub(super) fn deviations(logs: &[f64]) -> Vec<f64> {
 
 /// Returns twice the negative log-likelihood of the difference `distance` under each candidate
 /// standard deviation.
-fn misfits(distance: f64) -> [f64; SIZES] {
+fn misfits(distance: f64) -> [f64; CANDIDATE_DEVIATIONS] {
     // Equal values come from rounding as often as from a quiet machine, so they favour no
     // candidate.
     if distance == 0.0 {
-        return [0.0; SIZES];
+        return [0.0; CANDIDATE_DEVIATIONS];
     }
     std::array::from_fn(|index| {
         let size = NOISE_MIN * SQRT_2.powi(index as i32);
@@ -142,7 +142,7 @@ fn gap_between_modes(logs: &[f64]) -> Option<(f64, f64)> {
     let in_order = distances(logs);
     let mut distances = in_order.clone();
     distances.sort_unstable_by(f64::total_cmp);
-    let split = |gap: f64| distances.split_at(distances.partition_point(|it| *it < gap / 2.0));
+    let split = |gap: f64| distances.split_at(distances.partition_point(|distance| *distance < gap / 2.0));
     let first_guess = *distances.iter().rev().nth(SWITCHES_MIN - 1)?;
     let gap = (0..3).fold(first_guess, |gap, _| median(split(gap).1));
     let (small, large) = split(gap);
@@ -150,7 +150,7 @@ fn gap_between_modes(logs: &[f64]) -> Option<(f64, f64)> {
     let mixed = in_order.windows(2).filter(|pair| (pair[0] < gap / 2.0) != (pair[1] < gap / 2.0));
     let beside = Vec::from_iter(mixed.map(|pair| pair[0].min(pair[1])));
     let within = deviation(small).max(deviation(&beside)).max(NOISE_MIN);
-    let spread = deviation(&Vec::from_iter(large.iter().map(|it| (it - gap).abs())));
+    let spread = deviation(&Vec::from_iter(large.iter().map(|distance| (distance - gap).abs())));
     (gap > GAP_DEVIATIONS * within.max(spread) && spread < 3.0 * within).then_some((gap, within))
 }
 

@@ -184,7 +184,7 @@ impl Run {
     }
 
     pub(super) fn steal_percent(&self, cell: &str) -> Option<f64> {
-        *self.steal_percents.get(self.entry.cells.iter().position(|it| it.name == cell)?)?
+        *self.steal_percents.get(self.entry.cells.iter().position(|own| own.name == cell)?)?
     }
 
     /// Describes the machine and, if the cluster is external, the cluster.

@@ -101,7 +101,7 @@ impl Fit {
     pub(super) fn of(logs: &[f64]) -> Fit {
         let deviations = noise::deviations(logs);
         let noise = deviations.iter().copied().fold(f64::INFINITY, f64::min);
-        let weights = Vec::from_iter(deviations.iter().map(|it| (noise / it).powi(2)));
+        let weights = Vec::from_iter(deviations.iter().map(|deviation| (noise / deviation).powi(2)));
         let logs = without_spikes(logs, &deviations);
         let (sums, boundaries) = (Sums::of(&logs, &weights), boundaries(&logs, &deviations));
         let unit = (logs.len().max(CHARGED_RUNS_MIN) as f64).ln();
@@ -129,8 +129,8 @@ impl Fit {
             best = better;
         }
         let (_, mut segments) = best;
-        let is_flat = |segments: &[Segment]| segments.iter().all(|it| it.slope.is_none());
-        let staircases = candidates.into_iter().filter(|(_, it)| it.len() > 2 && is_flat(it));
+        let is_flat = |segments: &[Segment]| segments.iter().all(|segment| segment.slope.is_none());
+        let staircases = candidates.into_iter().filter(|(_, candidate)| candidate.len() > 2 && is_flat(candidate));
         if let Some((_, stairs)) = staircases.min_by(lower)
             && !is_flat(&segments)
             && median_jump(&stairs) >= STAIR_DEVIATIONS * noise

@@ -12,7 +12,7 @@ use super::{environment, trend};
 
 /// The percentiles that are tracked over time. Higher percentiles of a short run are mostly noise,
 /// and appear only in exports.
-const FOLLOWED: [&str; 2] = ["p50", "p99"];
+const TRACKED_PERCENTILES: [&str; 2] = ["p50", "p99"];
 
 /// One run's value in a series.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -114,7 +114,7 @@ pub(super) fn collect(runs: &[Run]) -> Vec<(Series, Vec<&Run>)> {
         let machine = hosts.get(entry.machine.as_str()).copied().unwrap_or(&entry.machine);
         for cell in &entry.cells {
             let method = cell.method.as_deref().unwrap_or(method::original(&cell.name));
-            for figure in cell.figures.iter().filter(|figure| is_followed(figure)) {
+            for figure in cell.figures.iter().filter(|figure| is_tracked(figure)) {
                 let is_it = |(series, _): &(Series, _)| {
                     series.machine == machine
                         && series.cell == cell.name
@@ -163,8 +163,8 @@ pub(super) fn collect(runs: &[Run]) -> Vec<(Series, Vec<&Run>)> {
     all
 }
 
-fn is_followed(figure: &Figure) -> bool {
+fn is_tracked(figure: &Figure) -> bool {
     figure.bigger_is_better
         || outages::split_name(&figure.name).is_some()
-        || figure.name.rsplit(' ').next().is_some_and(|percentile| FOLLOWED.contains(&percentile))
+        || figure.name.rsplit(' ').next().is_some_and(|percentile| TRACKED_PERCENTILES.contains(&percentile))
 }

@@ -126,7 +126,7 @@ pub(super) fn what(overview: &Overview<'_>, event: &Event<'_>) -> String {
         Kind::Method(..) => {
             let cells = event.findings.iter().map(|finding| &overview.titles[finding.series].whole);
             let cells = listed(cells, CELLS_NAMED_MAX, "cell");
-            format!("each side is searched separately, for {cells}")
+            format!("the runs before and after it are analysed separately, for {cells}")
         }
         _ if parts.is_empty() => "no step was found".to_owned(),
         _ => parts.join("; "),
@@ -241,7 +241,7 @@ pub fn value(series: &Series, value: f64) -> String {
 /// Abbreviates a full commit id. Any other label is returned whole, since its end may be what
 /// distinguishes it.
 pub fn commit(commit: &str) -> &str {
-    let is_id = commit.len() >= COMMIT_ID_DIGITS && commit.bytes().all(|it| it.is_ascii_hexdigit());
+    let is_id = commit.len() >= COMMIT_ID_DIGITS && commit.bytes().all(|byte| byte.is_ascii_hexdigit());
     if is_id { &commit[..COMMIT_WIDTH] } else { commit }
 }
 

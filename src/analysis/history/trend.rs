@@ -72,7 +72,7 @@ pub(super) struct EnvironmentChange {
 impl From<Series> for Trend {
     fn from(series: Series) -> Trend {
         Trend {
-            step_ranges: series.steps.iter().map(|it| range(&series, (it.at, it.at))).collect(),
+            step_ranges: series.steps.iter().map(|step| range(&series, (step.at, step.at))).collect(),
             series,
             drifts: Vec::new(),
             environment_changes: Vec::new(),
@@ -161,7 +161,7 @@ impl Trend {
             is_worse: (change.ratio() > 1.0) != series.bigger_is_better,
         };
         let marks = self.environment_changes.iter_mut();
-        let near = marks.filter(|it| it.step.is_none() && (earliest..=latest).contains(&it.at));
+        let near = marks.filter(|mark| mark.step.is_none() && (earliest..=latest).contains(&mark.at));
         if let Some(mark) = near.min_by_key(|mark| mark.at.abs_diff(change.at)) {
             mark.step = Some(step(mark.at));
             return;
@@ -173,7 +173,7 @@ impl Trend {
 }
 
 fn range(series: &Series, (earliest, latest): (usize, usize)) -> StepRange {
-    let commit = |at: usize| series.points.get(at).map(|it| it.commit.clone()).unwrap_or_default();
+    let commit = |at: usize| series.points.get(at).map(|point| point.commit.clone()).unwrap_or_default();
     let (last_before, first_after) = (commit(earliest.saturating_sub(1)), commit(latest));
     StepRange { earliest, latest, last_before, first_after, steal: None }
 }

@@ -219,8 +219,8 @@ impl Month {
             [counted.total(), requests, bytes, counted.exchange, *modelled, *direct]
                 .map(|dollars| format!("${}", numbers::significant(dollars)));
         format!(
-            "{all} by what was counted (requests {requests}, their bytes {bytes}, between brokers \
-             {exchange}), {modelled} by the model; fetched from the leaders {direct}"
+            "{all} from the measured traffic (requests {requests}, their bytes {bytes}, between \
+             brokers {exchange}), {modelled} by the model; {direct} if fetched from the leaders"
         )
     }
 }

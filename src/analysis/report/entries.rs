@@ -15,19 +15,19 @@ pub(super) fn count(value: u64, path: &str) -> Entry {
 }
 
 pub(super) fn latency(value_ns: Option<u64>, path: &str) -> Entry {
-    value_ns.map_or_else(Entry::missing, |it| Entry::stored(numbers::latency(it), path, it))
+    value_ns.map_or_else(Entry::missing, |value_ns| Entry::stored(numbers::latency(value_ns), path, value_ns))
 }
 
 pub(super) fn mean(value_ns: Option<f64>, path: &str) -> Entry {
-    value_ns.map_or_else(Entry::missing, |it| Entry::stored(numbers::latency(it as u64), path, it))
+    value_ns.map_or_else(Entry::missing, |value_ns| Entry::stored(numbers::latency(value_ns as u64), path, value_ns))
 }
 
 pub(super) fn rate(per_s: Option<f64>, path: &str) -> Entry {
-    per_s.map_or_else(Entry::missing, |it| Entry::stored(numbers::count(it), path, it))
+    per_s.map_or_else(Entry::missing, |per_s| Entry::stored(numbers::count(per_s), path, per_s))
 }
 
 pub(super) fn decimal(value: Option<f64>, path: &str) -> Entry {
-    value.map_or_else(Entry::missing, |it| Entry::stored(format!("{it:.2}"), path, it))
+    value.map_or_else(Entry::missing, |value| Entry::stored(format!("{value:.2}"), path, value))
 }
 
 /// Returns the entry for `name`, which is `samples`, `mean`, `max` or a percentile of the

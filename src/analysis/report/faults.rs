@@ -41,7 +41,7 @@ pub fn failover(cell: &Cell) -> Option<String> {
     let totals: Vec<String> =
         totals.iter().filter_map(|(name, label)| shown(name, label)).collect();
     let parts: Vec<String> = PARTS.iter().filter_map(|name| shown(name, name)).collect();
-    let mut text = format!("{} lost, successors: {}", losses.len(), successors.join(", "));
+    let mut text = format!("leaders lost: {}, successors by origin: {}", losses.len(), successors.join(", "));
     for group in [totals, parts].into_iter().filter(|group| !group.is_empty()) {
         text.push_str("; ");
         text.push_str(&group.join(", "));
@@ -58,12 +58,12 @@ pub fn kept(cell: &Cell) -> Option<String> {
     let sum = |of: fn(&Check) -> u64| checks.iter().map(|check| of(check)).sum::<u64>();
     let lossy = checks.iter().filter(|check| check.lost > 0).count();
     let promise = match promised.iter().any(|what| what == "acknowledged") {
-        true => "promised to be kept",
-        false => "not promised to be kept",
+        true => "durability guaranteed",
+        false => "durability not guaranteed",
     };
     let mut text = format!(
-        "{} acknowledged ({promise}), {} lost in {lossy} of {} repeats, {} elsewhere, {} duplicated, \
-         {} seen and gone, {} partitions diverge",
+        "{} acknowledged ({promise}), {} lost in {lossy} of {} repeats, {} at another offset, {} \
+         duplicated, {} consumed and then lost, {} partitions diverge",
         sum(|check| check.acknowledged),
         sum(|check| check.lost),
         checks.len(),

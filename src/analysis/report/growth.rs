@@ -51,8 +51,8 @@ pub struct Measure {
 pub const MEASURES: [Measure; 4] = [
     Measure { heading: ["ack", "p50"], of: |_, cell| percentile(cell, "p50") },
     Measure { heading: ["ack", "p99"], of: |_, cell| percentile(cell, "p99") },
-    Measure { heading: ["CPU time", "a record"], of: cpu_us },
-    Measure { heading: ["memory", "a broker"], of: |_, cell| memory_bytes(cell) },
+    Measure { heading: ["CPU time", "per record"], of: cpu_us },
+    Measure { heading: ["memory", "per broker"], of: |_, cell| memory_bytes(cell) },
 ];
 
 /// Cells that differ in only one scaled quantity.

@@ -13,12 +13,12 @@ pub fn host(result: &RunResult) -> String {
         None => machine(environment),
         Some(hosts) => {
             let all = Vec::from_iter(hosts.iter().map(machine));
-            let kinds = all.iter().enumerate().filter(|(at, it)| !all[..*at].contains(it));
-            let kinds = kinds.map(|(_, kind)| match all.iter().filter(|it| *it == kind).count() {
+            let kinds = all.iter().enumerate().filter(|(at, kind)| !all[..*at].contains(kind));
+            let kinds = kinds.map(|(_, kind)| match all.iter().filter(|other| *other == kind).count() {
                 1 => format!("1 host of {kind}; "),
                 count => format!("{count} hosts of {kind}; "),
             });
-            format!("{}driver on {}", kinds.collect::<String>(), processor(&environment["driver"]))
+            format!("{}load generator on {}", kinds.collect::<String>(), processor(&environment["driver"]))
         }
     };
     format!("{machines}, ackmark {} ({})", result.tool.version, result.tool.build)
@@ -26,7 +26,7 @@ pub fn host(result: &RunResult) -> String {
 
 fn machine(environment: &Value) -> String {
     let [kernel, filesystem, device] =
-        ["/kernel/release", "/filesystem/kind", "/device/name"].map(|it| fact(environment, it));
+        ["/kernel/release", "/filesystem/kind", "/device/name"].map(|pointer| fact(environment, pointer));
     format!("{}, Linux {kernel}, {filesystem} on {device}", processor(environment))
 }
 

@@ -108,7 +108,7 @@ fn start(cell: &Cell) -> Option<Bar> {
     }
     let judge = |value, shown| Some(TARGETS.scale.start.judge(&cell.name, value, shown));
     let Some(all_us) = took.into_iter().collect::<Option<Vec<u64>>>() else {
-        return judge(Measured::Missing, "one was not seen to come back".to_owned());
+        return judge(Measured::Missing, "a broker was not seen to come back".to_owned());
     };
     let longest_us = all_us.into_iter().max()?;
     let measured = numbers::latency(1_000 * longest_us);
@@ -121,7 +121,7 @@ fn elections(cell: &Cell) -> Option<Bar> {
     let lost: usize = cell.repeats.iter().map(|repeat| repeat.failovers.len()).sum();
     let judge = |value, shown| Some(TARGETS.scale.elections.judge(&cell.name, value, shown));
     if interval.latency.count < lost as u64 {
-        return judge(Measured::Missing, "one was not seen to lose them all".to_owned());
+        return judge(Measured::Missing, "a failed broker was not seen to lose all its leaderships".to_owned());
     }
     judge(Measured::Exact(longest_ns as f64 / 1e9), numbers::latency(longest_ns))
 }

@@ -141,7 +141,7 @@ fn table(cells: &[(&str, &Cell)], rows: usize) -> Option<Table> {
 /// Returns whether `stall` was caused by a `pause` fault that the workload injected into the
 /// broker.
 fn is_planned(cell: &Cell, stall: &Stall) -> bool {
-    let Some(repeat) = cell.repeats.iter().find(|it| it.repeat == stall.repeat) else {
+    let Some(repeat) = cell.repeats.iter().find(|repeat| repeat.repeat == stall.repeat) else {
         return false;
     };
     let end_us = stall.at_us.saturating_add(stall.duration_ns / 1_000);

@@ -3,7 +3,7 @@
 use comfy_table::{CellAlignment, ContentArrangement, Row, Table};
 
 /// Lays out `rows` below `header`, and ends each line with `\n`. The columns whose index satisfies
-/// `is_number` are aligned to the right.
+/// `is_number` are right-aligned.
 pub fn laid_out<R: Into<Row>>(
     header: impl Into<Row>,
     rows: impl IntoIterator<Item = R>,

@@ -6,7 +6,8 @@ use super::topics::{self, conclusion, overview, warnings};
 use super::{origin, outages};
 use crate::analysis::results::schema::RunResult;
 
-const COLUMNS: &str = "ack: until the response; commit: until the ISR has it; x: times the page cache's p50, and the hardware's";
+const COLUMNS: &str = "ack: until the response; commit: until the ISR has the record; x: p50 relative to \
+     page-cache, or to the hardware floor";
 
 /// Renders one table of the outages of all `results`, followed by caveats about its values. The
 /// text is empty if there were no outages.
@@ -15,10 +16,10 @@ pub(crate) fn events(results: &[RunResult]) -> String {
     let mut doubts = Vec::new();
     for result in results.iter().filter(|_| !section.is_empty()) {
         let name = &result.workload.name;
-        doubts.extend(result.status_reason.iter().map(|it| format!("{name} is partial: {it}")));
+        doubts.extend(result.status_reason.iter().map(|reason| format!("{name} is partial: {reason}")));
         for cell in &result.cells {
-            let marked = cell.observed.iter().filter(|it| it.is_marked());
-            doubts.extend(marked.map(|it| format!("{name}, {}: {}", cell.name, it.warning())));
+            let marked = cell.observed.iter().filter(|seen| seen.is_marked());
+            doubts.extend(marked.map(|seen| format!("{name}, {}: {}", cell.name, seen.warning())));
         }
     }
     // The extra width keeps entries with long lower bounds from splitting the table.

@@ -43,7 +43,7 @@ pub(crate) struct ClientView {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) driver_cpus: Option<f64>,
     /// The number of acknowledged records in partitions that other shares (`--share`) consume.
-    /// Their end-to-end latency was not measured.
+    /// The end-to-end latency of those records was not measured.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) records_for_other_readers: Option<u64>,
 }
@@ -113,7 +113,7 @@ impl ClientView {
     pub(crate) fn main_refusal(&self) -> Option<&Refusal> {
         self.refusals
             .iter()
-            .max_by_key(|it| (self.first_loss.as_ref() == Some(&it.error), it.batches))
+            .max_by_key(|refusal| (self.first_loss.as_ref() == Some(&refusal.error), refusal.batches))
     }
 }
 

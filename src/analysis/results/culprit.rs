@@ -17,14 +17,14 @@ pub(crate) const LATE_SHARE_MAX: f64 = 0.01;
 const LONG_SILENCE_MS: f64 = 4_000.0;
 /// The fraction of a run spent waiting for probes from which a broker counts as overloaded rather
 /// than paused. A broker that only pauses responds at once between its pauses.
-const OVERLOADED_SHARE: f64 = 0.9;
+const OVERLOADED_FRACTION: f64 = 0.9;
 /// The minimum number of distinct seconds in which a leader must have been late to be blamed. A
 /// single stall of the whole cluster delays only the partition that a sticky producer was filling,
 /// and so could look like one slow leader.
 const LATE_SECONDS_MIN: u64 = 4;
 /// The additional round-trip time, as a fraction of the latency limit, from which a leader's
 /// distance may itself explain its late records.
-const DISTANCE_SHARE: f64 = 0.05;
+const DISTANCE_FRACTION: f64 = 0.05;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Culprit {
@@ -109,13 +109,13 @@ impl Culprit {
                 format!("read the log of {names}, which stopped or died, and start it")
             }
             Fault::Paused { .. } => {
-                format!("check the garbage collection, drive, host and network of {names}")
+                format!("check the garbage collection, disk, host and network of {names}")
             }
-            Fault::Overloaded { .. } => format!("check the drive, CPUs and other load of {names}"),
+            Fault::Overloaded { .. } => format!("check the disk, CPUs and other load of {names}"),
             Fault::LeftIsr { .. } | Fault::Slow { role: Role::Follower, .. } => {
-                format!("check the network, drive and replica fetchers of {names}")
+                format!("check the network, disk and replica fetchers of {names}")
             }
-            Fault::Slow { .. } => format!("check the drive, network and other load of {names}"),
+            Fault::Slow { .. } => format!("check the disk, network and other load of {names}"),
         }
     }
 }
@@ -158,7 +158,7 @@ fn pausing(view: &ClientView) -> Option<Culprit> {
     let late = late_share(&view.leaders);
     let explains = is_used && late > LATE_SHARE_MAX && GAP * worst.silent_share >= late;
     let longest_ms = worst.longest_silence_ms;
-    let fault = if worst.silent_share >= OVERLOADED_SHARE {
+    let fault = if worst.silent_share >= OVERLOADED_FRACTION {
         Fault::Overloaded { longest_ms }
     } else {
         Fault::Paused { longest_ms }
@@ -218,7 +218,7 @@ fn fit(view: &ClientView, suspect: i32, role: Role) -> Option<(f64, Culprit)> {
         .all(|leader| leader.late_seconds >= LATE_SECONDS_MIN);
     let round_trip_ms = |leader: &LeaderRecords| seen(leader.broker)?.round_trip_ms;
     let near_ms = others.iter().filter_map(round_trip_ms).fold(0.0, f64::max)
-        + DISTANCE_SHARE * view.late_limit_ms;
+        + DISTANCE_FRACTION * view.late_limit_ms;
     let is_distance =
         role != Role::Leader && affected.iter().all(|leader| round_trip_ms(leader) > Some(near_ms));
     if least <= LATE_SHARE_MAX.max(GAP * most) || !is_lasting || is_distance {
@@ -324,7 +324,7 @@ mod tests {
         for mut view in [ring(&[100], 0), ring(&[100, 100, 100], 2)] {
             (view.brokers[0].longest_silence_ms, view.brokers[0].silent_share) = (1_780.0, 1.0);
             assert_eq!(named(&view), "broker 1 was slow throughout");
-            assert!(culprit(&view).unwrap().advice().starts_with("check the drive"));
+            assert!(culprit(&view).unwrap().advice().starts_with("check the disk"));
             view.brokers[0].silent_share = 0.5;
             assert_eq!(named(&view), "broker 1 paused");
         }

@@ -63,7 +63,7 @@ pub fn workload(workload: &Workload) -> schema::Workload {
 fn add_presets(workload: &Workload, described: &mut schema::Workload) {
     let (cluster, presets) = (&workload.cluster, workload.cluster.presets());
     described.cluster.remove(PRESET);
-    described.matrix.insert(PRESET.to_owned(), presets.iter().map(|it| it.name()).collect());
+    described.matrix.insert(PRESET.to_owned(), presets.iter().map(|preset| preset.name()).collect());
     let keys = presets.iter().flat_map(|preset| preset.keys());
     for key in keys.filter(|key| !cluster.later_settings().preset_overrides.contains(key)) {
         let mut values = Vec::new();
@@ -175,14 +175,14 @@ pub(super) fn mode_name(workload: &Workload, cell: &Planned) -> String {
         "engine" if is_epoll => true,
         // The default is never named, so its series continues when a matrix adds another preset.
         PRESET => workload.preset_of(cell) != Preset::Default,
-        _ => ALWAYS.contains(&key) || workload.varies(key),
+        _ => ALWAYS_NAMED.contains(&key) || workload.varies(key),
     };
     let said = keys::factors().filter(|factor| is_said(factor.key));
     said.filter_map(|factor| factor.name(&factors)).collect::<Vec<_>>().join(" ")
 }
 
 /// Factors that are part of a cell's name even if they do not vary.
-const ALWAYS: [&str; 2] = ["acks", "durability"];
+const ALWAYS_NAMED: [&str; 2] = ["acks", "durability"];
 
 /// Returns all factors of a cell, in their form in a result.
 pub(super) fn factors(workload: &Workload, cell: &Planned) -> schema::Factors {

@@ -54,8 +54,8 @@ impl RunResult {
 impl Cell {
     /// Yields the keys and values of `[load]` that this cell ran with instead of its workload's.
     pub(crate) fn own_load(&self) -> impl Iterator<Item = (String, String)> {
-        let own = self.observed.iter().filter(|it| it.factor.starts_with("load."));
-        own.map(|it| (it.factor.clone(), it.asked.clone()))
+        let own = self.observed.iter().filter(|seen| seen.factor.starts_with("load."));
+        own.map(|seen| (seen.factor.clone(), seen.asked.clone()))
     }
 }
 

@@ -30,7 +30,7 @@ pub fn knee(points: &[Point]) -> Result<usize, String> {
         })
         .collect();
     if powers.len() < POINTS_MIN {
-        return Err(format!("needs {POINTS_MIN} rates with samples, there are {}", powers.len()));
+        return Err(format!("needs {POINTS_MIN} rates with samples, but has {}", powers.len()));
     }
     let greatest = powers.iter().enumerate().max_by(|(_, (_, a)), (_, (_, b))| a.total_cmp(b));
     let Some((position, &(index, _))) = greatest else {
@@ -76,7 +76,7 @@ mod tests {
         assert_eq!(error, "latency grows faster than throughput from the lowest rate on");
         assert_eq!(
             knee(&curve(&rising[..3])).expect_err("too few"),
-            "needs 4 rates with samples, there are 3"
+            "needs 4 rates with samples, but has 3"
         );
     }
 

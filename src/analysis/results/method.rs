@@ -138,7 +138,7 @@ impl RunResult {
         let mut differs = false;
         for &key in keys {
             let [own, other] =
-                [&self.workload, other].map(|it| it.cluster.get(key).or(it.load.get(key)));
+                [&self.workload, other].map(|workload| workload.cluster.get(key).or(workload.load.get(key)));
             if let Some(value) = other
                 && own != other
             {
@@ -180,7 +180,7 @@ impl Cell {
     /// Returns the name of the cell's measurement method, or `None` if each repeat created its own
     /// topic.
     pub(crate) fn method(&self) -> Option<&str> {
-        self.observation(FACTOR).map(|it| it.asked.as_str())
+        self.observation(FACTOR).map(|seen| seen.asked.as_str())
     }
 
     pub(crate) fn is_unbroken_run(&self) -> bool {
@@ -188,7 +188,7 @@ impl Cell {
     }
 
     pub(crate) fn set_method(&mut self, method: &str) {
-        self.observed.retain(|it| it.factor != FACTOR);
+        self.observed.retain(|seen| seen.factor != FACTOR);
         self.observed.push(Observation::confirmed(
             FACTOR,
             method,

@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 use super::schema::{RunResult, SCHEMA_VERSION, Workload};
 
 /// The warning for cells whose samples are batches.
-pub const BY_BATCH: &str = "counted by batch, as version 1 of the schema did: records that a stall \
-                            held back count as the few batches they left in, so that its \
-                            percentiles are too low; not to be set against newer figures";
+pub const BY_BATCH: &str = "counted by batch, as in version 1 of the schema: records that a stall delayed count as the \
+     few batches that carried them, so the percentiles are too low; do not compare them with \
+     newer results";
 
 /// Upgrades a result of an older version. Returns `false` if the version is unknown.
 pub(super) fn bring_up_to_date(result: &mut Value) -> bool {

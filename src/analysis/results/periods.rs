@@ -70,7 +70,7 @@ pub(super) fn summarised(
     let period = |index: usize| {
         let mut own = PeriodSamples::default();
         let taken = if index + 1 == count { usize::MAX } else { 1 };
-        samples.iter().skip(index).take(taken).for_each(|it| own.merge(it.clone()));
+        samples.iter().skip(index).take(taken).for_each(|part| own.merge(part.clone()));
         Period {
             repeat,
             length_s: period_s.min(measured_s - index as f64 * period_s),
@@ -108,7 +108,7 @@ mod tests {
         let periods = summarised(0, 18.0, &samples, false);
         let found = periods
             .iter()
-            .map(|it| (it.length_s, it.acknowledged.count, it.acknowledged.ns["mean"]));
+            .map(|period| (period.length_s, period.acknowledged.count, period.acknowledged.ns["mean"]));
         assert_eq!(Vec::from_iter(found), [(10.0, 1, 10), (8.0, 3, 30)]);
         assert!(periods[0].consumed.ns.is_empty());
     }

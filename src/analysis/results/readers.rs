@@ -16,7 +16,7 @@ use crate::runtime::measure::periods::PeriodSamples;
 
 /// A drain counts as cold (not served from a cache) if the brokers read at least this fraction of
 /// the backlog from disk.
-const COLD_SHARE_MIN: f64 = 0.8;
+const COLD_FRACTION_MIN: f64 = 0.8;
 
 /// What a cell's additional readers received, and how they affected the producers' latency.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -120,13 +120,13 @@ pub(crate) struct ReadersMeasured {
 pub(crate) fn apply(load: &Load, cell: &mut Cell, repeats: &[ReadersMeasured]) {
     let subscription = |index: usize| {
         let mut all = LatencyHistogram::new();
-        repeats.iter().filter_map(|it| it.subscriptions.get(index)).for_each(|it| all.merge(it));
+        repeats.iter().filter_map(|repeat| repeat.subscriptions.get(index)).for_each(|histogram| all.merge(histogram));
         latency(&all)
     };
     let mut readers = Readers {
         subscriptions: (0..load.subscriptions.saturating_sub(1)).map(subscription).collect(),
-        drain_latency: merged(repeats.iter().filter_map(|it| it.drain_impact.as_ref())),
-        rebuild_latency: merged(repeats.iter().filter_map(|it| it.rebuild_impact.as_ref())),
+        drain_latency: merged(repeats.iter().filter_map(|repeat| repeat.drain_impact.as_ref())),
+        rebuild_latency: merged(repeats.iter().filter_map(|repeat| repeat.rebuild_impact.as_ref())),
         ..Readers::default()
     };
     let (mut of_subscriptions, mut of_backlog) = (Vec::new(), Vec::new());
@@ -139,8 +139,8 @@ pub(crate) fn apply(load: &Load, cell: &mut Cell, repeats: &[ReadersMeasured]) {
             &measured.periods,
             is_unbroken,
         ));
-        readers.drains.extend(measured.drain.iter().map(|it| Drain { repeat, ..*it }));
-        readers.rebuilds.extend(measured.rebuilds.iter().map(|it| Rebuild { repeat, ..*it }));
+        readers.drains.extend(measured.drain.iter().map(|drain| Drain { repeat, ..*drain }));
+        readers.rebuilds.extend(measured.rebuilds.iter().map(|rebuild| Rebuild { repeat, ..*rebuild }));
         if stored.status == Status::Complete {
             of_subscriptions.extend(observe_subscriptions(measured));
             of_backlog
@@ -148,8 +148,8 @@ pub(crate) fn apply(load: &Load, cell: &mut Cell, repeats: &[ReadersMeasured]) {
         }
     }
     for found in [of_subscriptions, of_backlog] {
-        let worst = found.into_iter().max_by_key(|it| it.verdict);
-        cell.warnings.extend(worst.iter().filter(|it| it.is_marked()).map(Observation::warning));
+        let worst = found.into_iter().max_by_key(|seen| seen.verdict);
+        cell.warnings.extend(worst.iter().filter(|seen| seen.is_marked()).map(Observation::warning));
         cell.observed.extend(worst);
     }
     cell.readers = (readers != Readers::default()).then_some(readers);
@@ -177,7 +177,7 @@ fn observe_subscriptions(measured: &ReadersMeasured) -> Option<Observation> {
     let fewest = measured.subscriptions.iter().map(LatencyHistogram::count).min()?;
     let expected = measured.expected_records;
     let observed = if fewest >= expected { ASKED } else { "missing records" };
-    let detail = format!("the slowest received {fewest} of {expected}");
+    let detail = format!("the slowest subscription received {fewest} of {expected} records");
     Some(observation("subscriptions", ASKED, observed, detail))
 }
 
@@ -187,7 +187,7 @@ fn observe_backlog(drain: Option<&Drain>) -> Observation {
     let (observed, detail) = match drain {
         None => ("no drain", TOO_SHORT.to_owned()),
         Some(Drain { expired_records: expired @ 1.., .. }) => {
-            ("missing records", format!("retention deleted {expired} before they were read"))
+            ("missing records", format!("retention deleted {expired} records before they were read"))
         }
         Some(Drain { caught_up: false, .. }) => ("an unfinished drain", TOO_SHORT.to_owned()),
         Some(Drain { disk_read_bytes: None, .. }) => (
@@ -200,7 +200,7 @@ fn observe_backlog(drain: Option<&Drain>) -> Observation {
             let [read, backlog] = [read, backlog_bytes].map(|bytes| *bytes as f64 / 1e6);
             let detail =
                 format!("brokers read {read:.1} MB from disk for a backlog of {backlog:.1} MB");
-            match read >= COLD_SHARE_MIN * backlog && backlog > 0.0 {
+            match read >= COLD_FRACTION_MIN * backlog && backlog > 0.0 {
                 true => (ASKED, detail),
                 false => (
                     "a cached drain",
@@ -246,6 +246,6 @@ mod tests {
         whole.record_n_ns(1, 5);
         let subscriptions = vec![whole, LatencyHistogram::new()];
         let measured = ReadersMeasured { expected_records: 5, subscriptions, ..Default::default() };
-        assert!(observe_subscriptions(&measured).is_some_and(|it| it.is_marked()));
+        assert!(observe_subscriptions(&measured).is_some_and(|seen| seen.is_marked()));
     }
 }

@@ -23,7 +23,7 @@ use crate::runtime::measure::stalls::finder::{Episode, SAMPLED_MIN_NS};
 
 /// The fraction of the time for which the machine must have paused for this to be reported. Pauses
 /// begin to move a p99 when they affect a tenth of the 1 % of records above it.
-const PAUSED_SHARE_MIN: f64 = 0.001;
+const PAUSED_FRACTION_MIN: f64 = 0.001;
 /// The minimum number of batches for a p99, which puts ten batches above it.
 const P99_BATCHES_MIN: f64 = 1_000.0;
 
@@ -194,7 +194,7 @@ pub(crate) fn complete(cell: &mut Cell, acks: Acks, repeats: &[Measured]) {
 fn outages(measured: &Measured, acks: Acks) -> Vec<(Range<u64>, Cause, Option<i32>)> {
     let failovers = measured.failovers.iter().enumerate().map(|(index, failover)| {
         let from_ns = failover.at_us * 1_000;
-        let next_ns = measured.failovers.get(index + 1).map_or(u64::MAX, |it| it.at_us * 1_000);
+        let next_ns = measured.failovers.get(index + 1).map_or(u64::MAX, |next| next.at_us * 1_000);
         let took_ns = failover.took_ns.get(Interval::Acknowledged.name());
         let until_ns = took_ns.map_or(next_ns, |took_ns| from_ns + took_ns);
         (from_ns..until_ns, Cause::Failover, Some(failover.lost_broker))
@@ -244,7 +244,7 @@ impl Cell {
         let encoded = self.latency.acknowledged.histogram_v2_deflate_base64.as_deref();
         let histogram = encoded.and_then(|text| LatencyHistogram::from_base64(text).ok());
         let limit_ns = u64::try_from(limit.as_nanos()).ok()?;
-        shares_over(self.windows(), &histogram.map(|it| it.buckets()).unwrap_or_default(), limit_ns)
+        shares_over(self.windows(), &histogram.map(|histogram| histogram.buckets()).unwrap_or_default(), limit_ns)
     }
 
     /// Returns the effect of the machine's pauses on this cell, or `None` if it hardly paused or
@@ -258,7 +258,7 @@ impl Cell {
             let encoded = &pauses.unpaused_histogram_v2_deflate_base64;
             rest.merge(&LatencyHistogram::from_base64(encoded).ok()?);
         }
-        let time_share = Some(paused_ns / watched_ns).filter(|share| *share >= PAUSED_SHARE_MIN)?;
+        let time_share = Some(paused_ns / watched_ns).filter(|share| *share >= PAUSED_FRACTION_MIN)?;
         let (all, counts) = (&self.latency.acknowledged, &self.counts);
         let batches = all.events() as f64 * rest.count() as f64 / all.count.max(1) as f64;
         let missing = [counts.unanswered_records, counts.unsent_records, counts.failed_records];
@@ -275,7 +275,7 @@ fn shares_over(
     latencies: &[(u64, u64)],
     limit_ns: u64,
 ) -> Option<Shares> {
-    let over = |ns: u64| latencies.iter().filter(|it| it.0 > ns).map(|it| it.1 as f64).sum::<f64>();
+    let over = |ns: u64| latencies.iter().filter(|bucket| bucket.0 > ns).map(|bucket| bucket.1 as f64).sum::<f64>();
     let threshold_ns = windows.iter().filter_map(|window| window.stall_threshold_ns).min()?;
     // Records arrive evenly during a stall, so their latencies are spread evenly up to the worst.
     let late = |(cause, records, worst_ns): (Cause, u64, u64)| {

@@ -139,7 +139,7 @@ impl SteadyState {
     pub(crate) fn summary(&self) -> String {
         let detail = match self.reasons.is_empty() {
             true => {
-                let longest = self.windows.iter().map(|it| it.warmup_s).fold(0.0, f64::max);
+                let longest = self.windows.iter().map(|window| window.warmup_s).fold(0.0, f64::max);
                 format!("after {longest:.0} s")
             }
             false => format!("({})", self.reasons.join("; ")),

@@ -18,7 +18,7 @@ const CORRELATED_MAX: f64 = 4.0;
 const ROUNDS_ENOUGH: usize = 8;
 /// The distance from the mean, in median absolute deviations, at which a round's weight falls to
 /// zero. It equals 4.7 standard deviations of normal noise.
-const REACH_MADS: f64 = 7.0;
+const ZERO_WEIGHT_MADS: f64 = 7.0;
 const ITERATIONS: usize = 6;
 /// The lower limit of the mean slope of the biweight's influence function, by which the range is
 /// divided. It keeps the range finite when the rounds fall into two groups.
@@ -33,17 +33,17 @@ pub(crate) fn biweight(values: &[f64]) -> Option<(f64, Option<(f64, f64)>)> {
         return Some((middle, None));
     }
     // The median absolute deviation of a few rounds is often small by chance, so it is inflated.
-    let deviation = n / (n - 2.0) * median(values.iter().map(|it| (it - middle).abs()))?;
-    let reach = (REACH_MADS * deviation).max(f64::MIN_POSITIVE);
+    let deviation = n / (n - 2.0) * median(values.iter().map(|value| (value - middle).abs()))?;
+    let reach = (ZERO_WEIGHT_MADS * deviation).max(f64::MIN_POSITIVE);
     // Yields each round's deviation from `middle`, and the square root of its weight.
     let around = |middle: f64| {
-        values.iter().map(move |it| (it - middle, (1.0 - ((it - middle) / reach).powi(2)).max(0.0)))
+        values.iter().map(move |value| (value - middle, (1.0 - ((value - middle) / reach).powi(2)).max(0.0)))
     };
     let pulls = |middle: f64| around(middle).map(|(off, root)| off * root * root);
     for _ in 0..ITERATIONS {
-        middle += pulls(middle).sum::<f64>() / around(middle).map(|it| it.1 * it.1).sum::<f64>();
+        middle += pulls(middle).sum::<f64>() / around(middle).map(|round| round.1 * round.1).sum::<f64>();
     }
-    let squares: f64 = pulls(middle).map(|it| it * it).sum();
+    let squares: f64 = pulls(middle).map(|pull| pull * pull).sum();
     let neighbours: f64 = pulls(middle).zip(pulls(middle).skip(1)).map(|(a, b)| a * b).sum();
     // Subtracts the correlation that independent rounds show by chance.
     let correlation = (neighbours / squares - 0.5 / n.sqrt()).max(0.0);
@@ -54,6 +54,6 @@ pub(crate) fn biweight(values: &[f64]) -> Option<(f64, Option<(f64, f64)>)> {
     // The variance counts twice, because both this measurement and its repetition vary.
     let half = t * (2.0 * correlated * squares / (n - 1.0) / n).sqrt() / slope.max(SLOPE_MIN);
     let included = values.iter().filter(|_| values.len() < ROUNDS_ENOUGH);
-    let widen = |(low, high): (f64, f64), it: &f64| (low.min(*it), high.max(*it));
+    let widen = |(low, high): (f64, f64), value: &f64| (low.min(*value), high.max(*value));
     Some((middle, Some(included.fold((middle - half, middle + half), widen))))
 }

@@ -249,7 +249,7 @@ fn a_sweep_finds_what_is_sustained_and_runs_shares_of_it() {
 fn assert_shares(ended: &Ended, result: &RunResult, found: u64) {
     assert_eq!(ended.status, Some(0), "{}\n{}", ended.errors, ended.output);
     let reason = result.sweeps[0].knee_absent_reason.as_deref();
-    assert_eq!(reason, Some("needs 4 rates with samples, there are 2"));
+    assert_eq!(reason, Some("needs 4 rates with samples, but has 2"));
     for (cell, percent) in result.cells.iter().zip([10, 5]) {
         assert_eq!(cell.name, format!("acks=all page-cache {percent}%"));
         assert_eq!(cell.factors.rate_percent, Some(percent));

@@ -31,7 +31,7 @@ fn is_met(result: &RunResult, words: &str) -> Option<bool> {
 
 #[test]
 fn a_leader_alone_answers_as_fast_as_with_direct_fetch() {
-    let words = "of direct fetch's, 95 % sure";
+    let words = "of direct fetch's, with 95 % confidence";
     assert_eq!(is_met(&twins("1", 1.01), words), Some(true));
     assert_eq!(is_met(&twins("1", 1.1), words), Some(false));
     assert_eq!(is_met(&twins("all", 1.1), words), None, "it waits for followers");
@@ -149,6 +149,6 @@ fn followers_that_read_objects_keep_up_with_a_good_part_of_the_load() {
     // 620 is above 0.6 x 1,000, but direct fetch may sustain up to 1,100.
     for (rate_per_s, expected) in [(700, true), (620, false), (500, false)] {
         result.sweeps = vec![sweep(0, 1_000), sweep(1, rate_per_s)];
-        assert_eq!(is_met(&result, "it sustains"), Some(expected));
+        assert_eq!(is_met(&result, "the remote WAL sustains"), Some(expected));
     }
 }

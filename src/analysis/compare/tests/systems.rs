@@ -44,25 +44,25 @@ fn no_ratio_is_printed_for_a_saturated_unsettled_or_single_run() {
         assert!(words.ends_with(&format!("us - {expected}")), "{line}");
         assert_eq!((bar.is_met, bar.measured), (false, format!("ack p99: {expected}")));
     };
-    check("one repeat", |it| *it = both(1));
-    check("Kafka saturated", |it| mark(&mut it.cells[1], "mode"));
-    check("Kafka saturated", |it| it.cells[1].rate.achieved_per_s /= 2.0);
-    check("ackmark saturated", |it| mark(&mut it.cells[0], "rate"));
-    check("both saturated", |it| it.cells.iter_mut().for_each(|cell| mark(cell, "followers")));
-    check("driver saturated", |it| mark(&mut it.cells[0], "driver"));
-    check("Kafka unsettled", |it| set_levels(&mut it.cells[1], &[7.0, 2.0, 2.0, 2.0, 2.0], 2_000));
-    check("Kafka not warmed up", |it| {
-        it.workload.load.insert("level_window".to_owned(), json!("0s"));
+    check("one repeat", |result| *result = both(1));
+    check("Kafka saturated", |result| mark(&mut result.cells[1], "mode"));
+    check("Kafka saturated", |result| result.cells[1].rate.achieved_per_s /= 2.0);
+    check("ackmark saturated", |result| mark(&mut result.cells[0], "rate"));
+    check("both saturated", |result| result.cells.iter_mut().for_each(|cell| mark(cell, "followers")));
+    check("load generator saturated", |result| mark(&mut result.cells[0], "driver"));
+    check("Kafka unsettled", |result| set_levels(&mut result.cells[1], &[7.0, 2.0, 2.0, 2.0, 2.0], 2_000));
+    check("Kafka not warmed up", |result| {
+        result.workload.load.insert("level_window".to_owned(), json!("0s"));
     });
-    check("Kafka not warmed up", |it| {
-        it.warnings.push("kafka: after 16 windows of load its p50 was still not level".to_owned());
+    check("Kafka not warmed up", |result| {
+        result.warnings.push("kafka: after 16 windows of load its p50 was still not level".to_owned());
     });
-    check("Kafka not warmed up", |it| {
-        it.warnings.push("kafka: its JIT compiler was still busy, 97 % of the time".to_owned());
+    check("Kafka not warmed up", |result| {
+        result.warnings.push("kafka: its JIT compiler was still busy, 97 % of the time".to_owned());
     });
-    check("Kafka restarted cold", |it| {
+    check("Kafka restarted cold", |result| {
         let kill = json!({ "at_us": 1, "kind": "kill", "what": "" });
-        it.cells[1].repeats[0].events.push(serde_json::from_value(kill).unwrap());
+        result.cells[1].repeats[0].events.push(serde_json::from_value(kill).unwrap());
     });
 }
 

@@ -68,7 +68,7 @@ fn another_cluster_size_or_encryption_is_another_environment() {
         (released("c:1"), false),
         (local.clone(), false),
     ] {
-        let kinds = Vec::from_iter(obstacles(&base, &new).iter().map(|it| it.kind));
+        let kinds = Vec::from_iter(obstacles(&base, &new).iter().map(|obstacle| obstacle.kind));
         let expected = Vec::from_iter((!is_same).then_some(Kind::Environment));
         assert_eq!(kinds, expected, "{} {:?}", new.environment["cluster"], new.warnings);
     }

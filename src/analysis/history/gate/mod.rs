@@ -17,7 +17,7 @@ use crate::runtime::measure::histogram::Percentile;
 
 use super::baseline::{Rules, Sample, WINDOW};
 use super::entry::{EntryCell, Figure};
-use super::level::{Assessment, Level};
+use super::level::{Assessment, MetricGate};
 use super::run::Run;
 use super::{environment, mismatch, text};
 
@@ -103,7 +103,7 @@ struct Change {
 }
 
 /// A metric that the regression gate judges, with its thresholds.
-struct Guarded {
+struct GatedMetric {
     name: String,
     limit: f64,
     assumed_noise: f64,
@@ -125,7 +125,7 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
             && (one.settings == other.settings || allows(Kind::Workload) || run.continues(earlier))
     };
     let is_measured = |earlier: &Run, cell: &EntryCell| {
-        run.entry.cells.iter().any(|it| are_twins(earlier, it, cell))
+        run.entry.cells.iter().any(|own| are_twins(earlier, own, cell))
     };
     let hosts = environment::hosts(&Vec::from_iter(history.iter().chain([run])));
     let host = |run: &Run| hosts.get(run.entry.machine.as_str()).copied();
@@ -140,7 +140,7 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
     let (mut planned, mut notes) = (Vec::new(), Vec::new());
     for cell in &run.entry.cells {
         let earlier = Vec::from_iter(comparable.iter().filter_map(|run| {
-            Some((*run, run.entry.cells.iter().find(|it| are_twins(run, it, cell))?))
+            Some((*run, run.entry.cells.iter().find(|candidate| are_twins(run, candidate, cell))?))
         }));
         let Some((_, latest)) = earlier.last() else {
             notes.push(format!("{}: no earlier run on {}", cell.name, run.place()));
@@ -151,15 +151,15 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         if before != after {
             notes.push(format!("change of method in {}: {before} -> {after}", cell.name));
         }
-        planned.push((cell, guarded(latest, options), earlier));
+        planned.push((cell, gated(latest, options), earlier));
     }
     let count =
-        planned.iter().flat_map(|(_, guarded, _)| guarded).filter(|it| !it.shares_noise).count();
+        planned.iter().flat_map(|(_, gated, _)| gated).filter(|metric| !metric.shares_noise).count();
     let significance = SIGNIFICANCE / count.max(1) as f64;
     let mut figures: Vec<Row> = Vec::new();
-    for (cell, guarded, earlier) in &planned {
-        let row = |figure: &Guarded| row((run, cell), figure, earlier, significance, options);
-        figures.extend(guarded.iter().map(row));
+    for (cell, gated, earlier) in &planned {
+        let row = |figure: &GatedMetric| row((run, cell), figure, earlier, significance, options);
+        figures.extend(gated.iter().map(row));
     }
     for row in figures.iter().filter(|row| row.change.as_ref().is_some_and(|change| change.excused))
     {
@@ -188,7 +188,7 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
             mismatch::between(latest, run)
         )),
         None => history.last().map(|latest| {
-            format!("the history is of other machines or clusters, last of {}", latest.place())
+            format!("the history has only runs of other machines or clusters, most recently {}", latest.place())
         }),
     };
     notes.extend(warning.clone());
@@ -205,13 +205,13 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
 
 /// Returns the metrics of `cell` that are judged: the latencies that clients observe, the rate and
 /// the costs of outages.
-fn guarded(cell: &EntryCell, options: &Options<'_>) -> Vec<Guarded> {
-    let has = |it: &Endpoint| find(cell, &format!("{} p50", it.name())).is_some();
+fn gated(cell: &EntryCell, options: &Options<'_>) -> Vec<GatedMetric> {
+    let has = |endpoint: &Endpoint| find(cell, &format!("{} p50", endpoint.name())).is_some();
     let endpoints = [Endpoint::Acknowledged, Endpoint::Consumed, Endpoint::Paused];
     let latencies = endpoints.into_iter().filter(has).flat_map(|endpoint| {
-        options.percentiles.iter().map(move |it| Metric::Latency(endpoint, it))
+        options.percentiles.iter().map(move |percentile| Metric::Latency(endpoint, percentile))
     });
-    let of_load = latencies.chain([Metric::Rate]).map(|metric| Guarded {
+    let of_load = latencies.chain([Metric::Rate]).map(|metric| GatedMetric {
         name: metric.name(),
         limit: options.limits.of(metric),
         assumed_noise: if metric.is_tail() { ASSUMED_NOISE.1 } else { ASSUMED_NOISE.0 },
@@ -219,8 +219,8 @@ fn guarded(cell: &EntryCell, options: &Options<'_>) -> Vec<Guarded> {
         shares_noise: matches!(metric, Metric::Latency(Endpoint::Consumed, _))
             && has(&Endpoint::Acknowledged),
     });
-    let of_outages = cell.figures.iter().filter(|it| outages::split_name(&it.name).is_some());
-    let of_outages = of_outages.map(|figure| Guarded {
+    let of_outages = cell.figures.iter().filter(|figure| outages::split_name(&figure.name).is_some());
+    let of_outages = of_outages.map(|figure| GatedMetric {
         name: figure.name.clone(),
         limit: options.limits.max_regression,
         assumed_noise: ASSUMED_NOISE.1,
@@ -232,16 +232,16 @@ fn guarded(cell: &EntryCell, options: &Options<'_>) -> Vec<Guarded> {
 
 fn row(
     (run, cell): (&Run, &EntryCell),
-    guarded: &Guarded,
+    gated: &GatedMetric,
     earlier: &Earlier<'_>,
     significance: f64,
     options: &Options<'_>,
 ) -> Row {
-    let (name, limit) = (guarded.name.clone(), guarded.limit);
-    let mut level = Level::new(Rules {
+    let (name, limit) = (gated.name.clone(), gated.limit);
+    let mut level = MetricGate::new(Rules {
         allowed: limit.max(options.same_within).ln_1p(),
-        assumed_noise: guarded.assumed_noise,
-        is_tail: guarded.is_tail,
+        assumed_noise: gated.assumed_noise,
+        is_tail: gated.is_tail,
         significance,
     });
     let baseline_run = replay(&mut level, &name, earlier);
@@ -302,7 +302,7 @@ fn row(
 /// A run that exceeds its excuse leaves the baseline as it is, so the next run has the same excuse and the
 /// same bound. A baseline that an earlier release started always stays, since later runs relied on it.
 fn replay<'a>(
-    level: &mut Level<'a>,
+    level: &mut MetricGate<'a>,
     name: &str,
     earlier: &Earlier<'a>,
 ) -> Option<(&'a Run, &'a EntryCell)> {
@@ -362,16 +362,16 @@ fn sample<'a>(run: &'a Run, cell: &EntryCell, figure: &Figure) -> Sample<'a> {
 
 fn reason(assessment: &Assessment<'_>, is_beyond_limit: bool) -> Option<String> {
     let steal = assessment.steal.map(|steal| format!("{steal}; run again"));
-    match (assessment.decision, reason_by_level(assessment, is_beyond_limit), steal) {
+    match (assessment.decision, reason_by_baseline(assessment, is_beyond_limit), steal) {
         (Decision::Regression, Some(since), Some(steal)) => Some(format!("{since}, but {steal}")),
         (_, reason, steal) => steal.or(reason),
     }
 }
 
-fn reason_by_level(assessment: &Assessment<'_>, is_beyond_limit: bool) -> Option<String> {
+fn reason_by_baseline(assessment: &Assessment<'_>, is_beyond_limit: bool) -> Option<String> {
     Some(match assessment.decision {
         Decision::Regression if assessment.has_crept => {
-            format!("worsened gradually since the level at {}", text::commit(assessment.since?))
+            format!("worsened gradually since the baseline at {}", text::commit(assessment.since?))
         }
         Decision::Regression => format!("slow since {}", text::commit(assessment.since?)),
         Decision::Inconclusive if is_beyond_limit => {

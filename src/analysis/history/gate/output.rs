@@ -71,7 +71,7 @@ impl Judgement {
 
     fn accepted_metrics(&self) -> String {
         let is_moved = |row: &&Row| row.change.as_ref().is_some_and(|change| change.accepted);
-        let line = |row: &Row| format!("new level    {}: {}\n", row.judged.cell, row.judged.figure);
+        let line = |row: &Row| format!("new baseline {}: {}\n", row.judged.cell, row.judged.figure);
         let lines: String = self.figures.iter().filter(is_moved).map(line).collect();
         lines + "Metrics that stayed within their own noise keep their baselines.\n"
     }
@@ -96,7 +96,7 @@ impl Judgement {
     /// Renders a table of the metrics that noise left inconclusive, if there are any.
     fn noisy_metrics(&self) -> Option<String> {
         self.doubted(Doubt::Noise).next()?;
-        let mut table = Table::new(&["too noisy to guard at the limit", "this run"])
+        let mut table = Table::new(&["too noisy to judge at the limit", "this run"])
             .numbers(&["limit", "detects"]);
         let percent = |fraction: f64| format!("{:.0} %", 100.0 * fraction);
         for Row { judged: Judged { cell, figure, limit, .. }, change } in self.doubted(Doubt::Noise)

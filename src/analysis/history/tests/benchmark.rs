@@ -8,7 +8,7 @@ use rand_distr::{Distribution, StandardNormal, StudentT};
 use crate::analysis::compare::gate::Decision;
 use crate::analysis::history::baseline::{Rules, Sample};
 use crate::analysis::history::changes::analyse;
-use crate::analysis::history::level::Level;
+use crate::analysis::history::level::MetricGate;
 
 const RUNS: usize = 120;
 const HISTORIES: usize = 40;
@@ -214,11 +214,11 @@ fn failures(costs: &[f64]) -> Vec<bool> {
     let commits = Vec::from_iter((0..costs.len()).map(|run| run.to_string()));
     let rules =
         Rules { is_tail: false, allowed: 1.1_f64.ln(), assumed_noise: 0.05, significance: 0.001 };
-    let mut level = Level::new(rules);
+    let mut level = MetricGate::new(rules);
     let mut failed = Vec::new();
     for (&cost, commit) in costs.iter().zip(&commits) {
         let sample = Sample { cost, error: None, steal_percent: None, commit };
-        failed.push(level.assess(&sample).is_some_and(|it| it.decision == Decision::Regression));
+        failed.push(level.assess(&sample).is_some_and(|assessment| assessment.decision == Decision::Regression));
         level.add(sample, false);
     }
     failed

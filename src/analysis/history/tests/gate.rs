@@ -8,7 +8,7 @@ use crate::analysis::compare::gate::Limits;
 use crate::analysis::compare::summary::Detail::{EveryMetric, FailedMetrics};
 use crate::analysis::history::baseline::{Rules, Sample};
 use crate::analysis::history::gate::{Judgement, Options, Outcome, judge};
-use crate::analysis::history::level::Level;
+use crate::analysis::history::level::MetricGate;
 use crate::analysis::history::run::Run;
 use crate::runtime::measure::histogram::PERCENTILES;
 
@@ -121,12 +121,12 @@ fn noise_rarely_fails_a_job_and_a_slowdown_of_a_quarter_fails_twice() {
                 assumed_noise: 0.05,
                 significance: 0.0025,
             };
-            let mut level = Level::new(rules);
+            let mut level = MetricGate::new(rules);
             let failed = Vec::from_iter(commits.iter().enumerate().map(|(job, commit)| {
                 let cost = noise() + if job < 30 { 0.0 } else { 1.25_f64.ln() };
                 let sample =
                     Sample { cost, error: Some(deviation / 3.0), steal_percent: None, commit };
-                let decision = level.assess(&sample).map(|it| it.decision);
+                let decision = level.assess(&sample).map(|assessment| assessment.decision);
                 level.add(sample, false);
                 decision == Some(Regression)
             }));
@@ -204,7 +204,7 @@ fn a_noisy_figure_is_listed_with_the_change_that_would_fail_it() {
     let judgement = judged(&history, &run(21, 100.0));
     let text = judgement.text(EveryMetric);
     assert!(
-        text.contains("too noisy to guard") && text.contains("1 of 3 figures; 2 passed"),
+        text.contains("too noisy to judge") && text.contains("1 of 3 figures; 2 passed"),
         "{text}"
     );
     let detectable = serde_json::json!(judgement)["figures"][1]["detectable"].as_f64().unwrap();
@@ -253,7 +253,7 @@ fn an_acceptance_changes_no_later_decision_on_another_figure() {
         let mut accepted = plain.clone();
         accepted[accepted_at].accepted = true;
         let text = judged(&accepted[..accepted_at], &accepted[accepted_at]).text(EveryMetric);
-        let moved = Vec::from_iter(text.lines().filter(|line| line.starts_with("new level")));
+        let moved = Vec::from_iter(text.lines().filter(|line| line.starts_with("new baseline")));
         assert!(moved.len() == 1 && moved[0].ends_with("p99"), "{text}");
         let later = |runs: &[Run], figure: usize| {
             let decision =

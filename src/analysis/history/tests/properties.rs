@@ -5,7 +5,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::analysis::compare::gate::Decision::{Inconclusive, Pass, Regression};
 use crate::analysis::history::baseline::{Rules, Sample};
-use crate::analysis::history::level::{LASTING_RUNS, Level};
+use crate::analysis::history::level::{LASTING_RUNS, MetricGate};
 
 const HISTORIES: u64 = 300;
 
@@ -16,10 +16,10 @@ fn sample(cost: f64, random: &mut ChaCha8Rng) -> Sample<'static> {
 
 /// Replays periods that differ in their mean, drift, noise and second mode, with a few accepted
 /// runs. Returns the regression gate, its accepted baseline and its limit.
-fn after_any_history(random: &mut ChaCha8Rng) -> (Level<'static>, f64, f64) {
+fn after_any_history(random: &mut ChaCha8Rng) -> (MetricGate<'static>, f64, f64) {
     let allowed = random.random_range(0.03..0.3);
     let significance = 0.01 / random.random_range(1.0..40.0);
-    let mut gate = Level::new(Rules { is_tail: false, allowed, assumed_noise: 0.05, significance });
+    let mut gate = MetricGate::new(Rules { is_tail: false, allowed, assumed_noise: 0.05, significance });
     for _ in 0..random.random_range(1..6) {
         let [level, drift, noise, gap] = [0.7, 0.01, 0.4, 1.5].map(|most: f64| {
             if random.random_bool(0.5) { random.random_range(-most..most) } else { 0.0 }
@@ -70,7 +70,7 @@ fn a_slower_run_never_gets_a_better_outcome() {
 
 #[test]
 fn better_runs_replace_a_short_and_noisy_level() {
-    let mut level = Level::new(Rules {
+    let mut level = MetricGate::new(Rules {
         is_tail: false,
         allowed: 1.1_f64.ln(),
         assumed_noise: 0.05,

@@ -100,7 +100,7 @@ fn clusters_have_separate_series_and_the_first_continues_an_earlier_release() {
         append_run(folder.path(), run).unwrap();
     }
     let (runs, _) = load_runs(&path(folder.path(), &workload)).unwrap();
-    let first = |run: &Run| runs.iter().position(|it| it.entry.machine == run.entry.machine);
+    let first = |run: &Run| runs.iter().position(|other| other.entry.machine == run.entry.machine);
     assert_eq!(Vec::from_iter(runs.iter().filter_map(first)), [0, 0, 2, 3, 0]);
 }
 

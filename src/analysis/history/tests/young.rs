@@ -9,7 +9,7 @@ use crate::analysis::compare::gate::Decision::{Inconclusive, Regression};
 use crate::analysis::compare::summary::Detail;
 use crate::analysis::history::baseline::{Rules, Sample};
 use crate::analysis::history::changes::median;
-use crate::analysis::history::level::Level;
+use crate::analysis::history::level::MetricGate;
 
 const HISTORIES: usize = 300;
 const RUNS: usize = 6;
@@ -48,8 +48,8 @@ fn outages_with_strays(random: &mut ChaCha8Rng) -> Sample<'static> {
 }
 
 /// Returns the regression gate of a median after runs with these values.
-fn after(values: &[f64]) -> Level<'static> {
-    let mut level = Level::new(Rules {
+fn after(values: &[f64]) -> MetricGate<'static> {
+    let mut level = MetricGate::new(Rules {
         is_tail: false,
         allowed: 1.1_f64.ln(),
         assumed_noise: 0.05,
@@ -61,7 +61,7 @@ fn after(values: &[f64]) -> Level<'static> {
     level
 }
 
-fn fails(level: &Level<'_>, sample: &Sample<'_>) -> bool {
+fn fails(level: &MetricGate<'_>, sample: &Sample<'_>) -> bool {
     level.assess(sample).is_some_and(|assessment| assessment.decision == Regression)
 }
 
@@ -84,7 +84,7 @@ fn a_tripled_metric_fails_from_the_second_run_and_an_unchanged_one_rarely_does()
     for (name, assumed_noise, draw) in kinds {
         let (mut caught, mut false_alarms) = ([0; RUNS], 0);
         for _ in 0..HISTORIES {
-            let mut level = Level::new(Rules {
+            let mut level = MetricGate::new(Rules {
                 is_tail: false,
                 allowed: 1.1_f64.ln(),
                 assumed_noise,
@@ -127,7 +127,7 @@ fn a_slow_run_that_only_the_short_history_spares_is_not_called_noisy() {
 fn a_tripled_tail_fails_unless_one_stalled_repeat_explains_it() {
     let rules =
         Rules { allowed: 1.25_f64.ln(), assumed_noise: 0.15, significance: 0.0005, is_tail: true };
-    let mut level = Level::new(rules);
+    let mut level = MetricGate::new(rules);
     level.add(sample(0.0, Some(0.02)), false);
     for (factor, error, expected) in [(2.5, 0.38, false), (4.1, 0.77, false), (3.0, 0.3, true)] {
         assert_eq!(fails(&level, &sample(f64::ln(factor), Some(error))), expected, "{factor}");
@@ -152,7 +152,7 @@ fn a_first_run_that_was_fast_by_chance_does_not_stay_the_whole_history() {
 #[test]
 fn a_gross_slowdown_of_a_noisy_metric_keeps_failing() {
     for runs in 1..12 {
-        let mut level = Level::new(Rules {
+        let mut level = MetricGate::new(Rules {
             is_tail: false,
             allowed: 1.1_f64.ln(),
             assumed_noise: 0.15,

@@ -39,12 +39,12 @@ pub(crate) fn article(id: &str, source: &str, title: &str, blocks: &[Block]) -> 
 /// Renders `blocks` as markup. The outermost sections get the heading level `level`, such as 2 for
 /// `h2`.
 fn fragment(blocks: &[Block], level: usize) -> String {
-    blocks.iter().filter(|it| !it.is_empty()).map(|it| block(it, level) + "\n").collect()
+    blocks.iter().filter(|item| !item.is_empty()).map(|item| block(item, level) + "\n").collect()
 }
 
 fn block(block: &Block, level: usize) -> String {
     match block {
-        Block::Section(it) => section(it, level),
+        Block::Section(inner) => section(inner, level),
         Block::Headline(text) => plain("p", "headline", text),
         Block::Paragraph(text) => plain("p", "", text),
         Block::Note(text) => plain("p", "note", text),
@@ -62,8 +62,8 @@ fn block(block: &Block, level: usize) -> String {
             element("nav", &[], &links)
         }
         Block::Legend(keys) => legend(keys),
-        Block::Table(it) => table(it),
-        Block::Picture(it) => picture(it),
+        Block::Table(inner) => table(inner),
+        Block::Picture(inner) => picture(inner),
         Block::Gallery(blocks) => element("div", &[("class", "gallery")], &fragment(blocks, level)),
         Block::Html(markup) => markup.clone(),
     }
@@ -119,7 +119,7 @@ fn table(table: &Table) -> String {
             rows += &element("tr", &[], &cell);
         }
         let cells =
-            row.entries.iter().zip(&table.columns).map(|(it, column)| cell(it, column.kind));
+            row.entries.iter().zip(&table.columns).map(|(entry, column)| cell(entry, column.kind));
         let at = if row.at == shared { "" } else { row.at.as_str() };
         rows += &element("tr", &[("data-at", at)], &String::from_iter(cells));
     }
@@ -209,7 +209,7 @@ fn plain(name: &str, class: &str, text: &str) -> String {
 /// Renders an element around `markup`. Attributes with an empty value are left out.
 fn element(name: &str, attributes: &[(&str, &str)], markup: &str) -> String {
     let given = attributes.iter().filter(|(_, value)| !value.is_empty());
-    let given = String::from_iter(given.map(|(key, it)| format!(" {key}=\"{}\"", escaped(it))));
+    let given = String::from_iter(given.map(|(key, value)| format!(" {key}=\"{}\"", escaped(value))));
     format!("<{name}{given}>{markup}</{name}>")
 }
 

@@ -56,14 +56,14 @@ fn a_section_with_nothing_to_say_is_left_out() {
 
 #[test]
 fn no_text_becomes_markup() {
-    let it = "\"><script>";
-    let own = || it.to_owned();
-    let mut table = Table::new(&[it]).group(it, &[it]).titled(it).with_note(it).with_id(it);
-    let label = Entry { aside: own(), hint: own(), link: own(), swatch: own(), ..it.into() };
-    table.push_at(own(), vec![label, Entry::stored(own(), it, it)]);
+    let markup = "\"><script>";
+    let own = || markup.to_owned();
+    let mut table = Table::new(&[markup]).group(markup, &[markup]).titled(markup).with_note(markup).with_id(markup);
+    let label = Entry { aside: own(), hint: own(), link: own(), swatch: own(), ..markup.into() };
+    table.push_at(own(), vec![label, Entry::stored(own(), markup, markup)]);
     let lists = vec![Block::Labelled(vec![(own(), own())]), Block::Warnings(vec![own()])];
     let blocks =
-        [Block::section(it, vec![table.into(), Block::note(it)]), Block::folded(it, lists)];
-    let page = page(it, &blocks);
+        [Block::section(markup, vec![table.into(), Block::note(markup)]), Block::folded(markup, lists)];
+    let page = page(markup, &blocks);
     assert!(!page.contains("<script") && !page.contains("\"&gt;"), "{page}");
 }

@@ -17,7 +17,7 @@ use super::groups::Slice;
 use super::ladder::p;
 
 /// The percentiles whose latency is broken down into stages.
-const TAKEN_APART: [&str; 2] = ["p50", "p99"];
+const BREAKDOWN_PERCENTILES: [&str; 2] = ["p50", "p99"];
 
 /// Returns the nanoseconds that the records around `percentile` spent in each stage, in the order
 /// of the stages.
@@ -66,7 +66,7 @@ fn legend(kind: Kind) -> &'static str {
 /// Returns the stacked bars of the cells of `slice`, or `None` if no cell has stage timings.
 pub fn stacks(slice: &Slice<'_>) -> Option<Block> {
     let mut blocks =
-        Vec::from_iter(TAKEN_APART.into_iter().filter_map(|it| stack_table(slice, it)));
+        Vec::from_iter(BREAKDOWN_PERCENTILES.into_iter().filter_map(|percentile| stack_table(slice, percentile)));
     let key = |kind: Kind| (format!("box {}", class(kind)), legend(kind).to_owned());
     blocks.push(Block::Legend(Kind::ALL.map(key).into()));
     (blocks.len() > 1).then(|| Block::group(blocks))
@@ -123,7 +123,7 @@ fn class(kind: Kind) -> String {
 /// Returns the waterfall charts of one cell, for p50 and then p99. The list is empty if the cell
 /// has no stage timings.
 pub fn waterfalls(cell: &Cell) -> Vec<Block> {
-    TAKEN_APART.into_iter().filter_map(|percentile| waterfall(cell, percentile)).collect()
+    BREAKDOWN_PERCENTILES.into_iter().filter_map(|percentile| waterfall(cell, percentile)).collect()
 }
 
 fn waterfall(cell: &Cell, percentile: &str) -> Option<Block> {

@@ -13,7 +13,7 @@ use crate::kafka::types::cold::ColdSort;
 
 /// The percentile that the table omits, because it adds little to p90 and p99. It is still in
 /// `result.json`.
-const LEFT_OUT: &str = "p95";
+const OMITTED_PERCENTILE: &str = "p95";
 
 #[derive(Template)]
 #[template(path = "timeline.html")]
@@ -67,7 +67,7 @@ fn gist(cell: &Cell) -> String {
     };
     let shown: Vec<String> = ["p50", "p99"].into_iter().filter_map(percentile).collect();
     let shown = if shown.is_empty() { "no percentiles".to_owned() } else { shown.join(", ") };
-    cell.steady_state.iter().fold(shown, |shown, it| format!("{shown}, {}", it.state))
+    cell.steady_state.iter().fold(shown, |shown, steady| format!("{shown}, {}", steady.state))
 }
 
 fn facts(cell: &Cell) -> Vec<(String, String)> {
@@ -92,9 +92,9 @@ fn facts(cell: &Cell) -> Vec<(String, String)> {
     let observed = cell
         .observed
         .iter()
-        .filter_map(|it| Some(format!("{} {}", it.factor, it.observed.as_ref()?)));
+        .filter_map(|seen| Some(format!("{} {}", seen.factor, seen.observed.as_ref()?)));
     let unobserved =
-        cell.observed.iter().filter(|it| it.observed.is_none()).map(|it| it.factor.clone());
+        cell.observed.iter().filter(|seen| seen.observed.is_none()).map(|seen| seen.factor.clone());
     for (label, list) in
         [("observed", Vec::from_iter(observed)), ("not observed", Vec::from_iter(unobserved))]
     {
@@ -114,7 +114,7 @@ fn distributions(cell: &Cell) -> Block {
         ("failed", "failed", &latency.failed),
     ];
     let percentiles = latency.acknowledged.percentiles_ns.keys().map(String::as_str);
-    let mut percentiles = Vec::from_iter(percentiles.filter(|name| *name != LEFT_OUT));
+    let mut percentiles = Vec::from_iter(percentiles.filter(|name| *name != OMITTED_PERCENTILE));
     percentiles.cold_sort_by(|a, b| depth(a).total_cmp(&depth(b)));
     let names = [vec!["samples", "mean"], percentiles, vec!["max"]].concat();
     let mut table = Table::new(&["latency"]).numbers(&names);
@@ -132,8 +132,8 @@ fn repeats(cell: &Cell) -> Block {
         let label = repeat.repeat.to_string().into();
         let mut row = entries::statistics(label, &repeat.acknowledged, &names, "acknowledged");
         row.push(entries::rate(Some(repeat.achieved_per_s), "achieved_per_s"));
-        row.push(match repeat.contamination.get("steal_percent").and_then(|it| it.as_f64()) {
-            Some(it) => Entry::stored(format!("{it:.1} %"), "contamination/steal_percent", it),
+        row.push(match repeat.contamination.get("steal_percent").and_then(|steal| steal.as_f64()) {
+            Some(steal) => Entry::stored(format!("{steal:.1} %"), "contamination/steal_percent", steal),
             None => "unknown".into(),
         });
         table.push_at(format!("{}/repeats/{index}", pointer(cell)), row);
@@ -157,7 +157,7 @@ fn counts(cell: &Cell) -> Block {
     ];
     let mut table = Table::new(&[""]).numbers(&[""]);
     let mut add = |label: &str, entry| table.push_at(pointer(cell), vec![label.into(), entry]);
-    add("asked per second", entries::rate(cell.rate.asked_per_s, "rate/asked_per_s"));
+    add("target rate, records/s", entries::rate(cell.rate.asked_per_s, "rate/asked_per_s"));
     for (index, (label, value, key)) in all.into_iter().enumerate() {
         if index < always || value > 0 {
             add(label, entries::count(value, &format!("counts/{key}")));
@@ -167,5 +167,5 @@ fn counts(cell: &Cell) -> Block {
         let batches = entries::count(failed.batches, &format!("errors/{name}/batches"));
         add(&format!("batches failed with {name}"), batches);
     }
-    table.titled("Records of the measured part (what is not listed is zero)").into()
+    table.titled("Records in the measured interval (counts that are not listed are zero)").into()
 }

@@ -41,11 +41,11 @@ fn picture(
     let points_max = (POINTS_OF_ALL_MAX / cells.max(1)).clamp(12, POINTS_MAX);
     let step = (x.high as usize).div_ceil(points_max);
     let of = |metric: &'static str| {
-        cell.timeline.iter().filter(move |it| it.metric == metric && it.values.len() > 1)
+        cell.timeline.iter().filter(move |series| series.metric == metric && series.values.len() > 1)
     };
     // Each point is the mean of `step` seconds.
     let points = |series: &TimeSeries| -> Vec<(f64, f64)> {
-        let index = cell.repeats.iter().position(|it| it.repeat == series.repeat);
+        let index = cell.repeats.iter().position(|repeat| repeat.repeat == series.repeat);
         let point = |(number, chunk): (usize, &[Option<f64>])| {
             let known = || chunk.iter().flatten().copied();
             let at_s = starts[index?] + (number * step) as f64 + chunk.len() as f64 / 2.0;
@@ -59,7 +59,7 @@ fn picture(
     let sources: BTreeSet<&String> = of(metric).map(|series| &series.source).cold_collect();
     let legend: Vec<(String, String)> = (0..)
         .zip(sources)
-        .map(|(n, it)| (format!("c{} d{}", n % 4, n / 4 % 3), it.clone()))
+        .map(|(n, source)| (format!("c{} d{}", n % 4, n / 4 % 3), source.clone()))
         .collect();
     let line = |(class, source): &(String, String)| {
         let repeats = of(metric).filter(|series| series.source == *source).map(points);

@@ -87,7 +87,7 @@ const DASHES: usize = 3;
 /// The factor that makes the lines of a chart if it varies.
 const DURABILITY: &str = "durability";
 /// The factors that every group's label names, even if all cells share them.
-const ALWAYS: [&str; 2] = ["acks", DURABILITY];
+const ALWAYS_NAMED: [&str; 2] = ["acks", DURABILITY];
 
 /// Divides a run's cells into groups, in matrix order.
 pub fn of(cells: &[Cell]) -> Vec<Group<'_>> {
@@ -102,7 +102,7 @@ pub fn of(cells: &[Cell]) -> Vec<Group<'_>> {
     let series: Vec<&Factor> = factors().filter(|factor| in_series(factor)).collect();
     // Labels omit the factors that all cells share, except acks and durability.
     let in_label =
-        |factor: &&Factor| !in_series(factor) && (varies(factor) || ALWAYS.contains(&factor.key));
+        |factor: &&Factor| !in_series(factor) && (varies(factor) || ALWAYS_NAMED.contains(&factor.key));
     let label: Vec<&Factor> = factors().filter(in_label).collect();
 
     let mut groups: Vec<Group<'_>> = Vec::new();
@@ -160,7 +160,7 @@ impl Slice<'_> {
             (Offered::Share(percent), _) => format!("{percent} % of saturation offered"),
             (Offered::Rate(rate), _) => format!("{rate} records/s offered"),
             (Offered::Unpaced, "closed") => "closed loop".to_owned(),
-            (Offered::Unpaced, _) => "as fast as possible".to_owned(),
+            (Offered::Unpaced, _) => "maximum throughput".to_owned(),
         }
     }
 

@@ -45,9 +45,10 @@ const SLICES_OPEN_MAX: usize = 2;
 /// The largest number of cells for which the topics under "Details" start expanded.
 const CELLS_OPEN_MAX: usize = 24;
 
-const COLUMNS: &str = "ack: from the intended send time to the acknowledgement. commit: until the \
-    high watermark passed the record. x page-cache: ack p50 over that of the same cell with \
-    page-cache. x floor: ack p50 from the actual send, over a lower bound measured in this run.";
+const COLUMNS: &str = "ack: from the intended send time to the acknowledgement. commit: until the high watermark \
+     passed the record. x page-cache: ack p50 divided by that of the same cell with page-cache. \
+     x floor: ack p50 from the actual send time, divided by a hardware lower bound measured in \
+     this run.";
 
 const FOOTER: &str = "Made by ackmark from result files alone. Numbers carry their place in \
     result.json in the attributes data-at and data-of.";
@@ -61,9 +62,9 @@ pub fn render(sources: &[Source<'_>]) -> String {
     let links = sources.iter().enumerate().filter(|_| sources.len() > 1).map(link);
     let mut blocks = vec![Block::Links(links.collect())];
     if sources.len() > 1 {
-        blocks.push(outages::section(&Vec::from_iter(sources.iter().map(|it| it.result))));
+        blocks.push(outages::section(&Vec::from_iter(sources.iter().map(|source| source.result))));
     }
-    blocks.extend(sources.iter().enumerate().map(|(index, it)| Block::Html(article(index, it))));
+    blocks.extend(sources.iter().enumerate().map(|(index, source)| Block::Html(article(index, source))));
     blocks.push(Block::note(FOOTER));
     document::page_of_articles(&format!("ackmark: {}", names.join(", ")), &blocks)
 }
@@ -78,7 +79,7 @@ pub(crate) fn article(index: usize, source: &Source<'_>) -> String {
         Block::note(format!("{} · {}", started_at(result), origin::host(result))),
         Block::note(source.name),
         overview::status(result),
-        Block::Links(sections.iter().map(|it| (it.id.clone(), it.title.clone())).collect()),
+        Block::Links(sections.iter().map(|section| (section.id.clone(), section.title.clone())).collect()),
     ];
     blocks.extend(sections.into_iter().map(Block::Section));
     document::article(&run, source.name, &result.workload.name, &blocks)

@@ -34,13 +34,13 @@ pub fn owners(cell: &Cell) -> Option<Block> {
     let chart = Chart {
         description: format!("Owners of the partitions of {}", cell.name),
         y_title: "partition".to_owned(),
-        x_title: "seconds since the measured part began".to_owned(),
+        x_title: "seconds since the measured interval began".to_owned(),
         y_ticks: y_ticks.collect(),
         x_ticks: thin_labels(x.x_ticks(|value| value.to_string())),
         lines,
         marks: marks(group, &x),
     };
-    let mut legend = Vec::from_iter(members.iter().map(|it| (colour(*it), format!("member {it}"))));
+    let mut legend = Vec::from_iter(members.iter().map(|member| (colour(*member), format!("member {member}"))));
     legend.push(("pause".to_owned(), "pause".to_owned()));
     let picture = Picture { title: "Who read which partition".to_owned(), chart, legend };
     Some(Block::group(vec![picture.into(), Block::Note(caption(repeat, group, shown.len()))]))

@@ -12,7 +12,7 @@ use crate::analysis::report::numbers;
 const STAGES_NAMED: usize = 2;
 
 /// The smallest fraction of the median latency at which a stage is mentioned.
-const STAGE_SHARE_MIN: f64 = 0.1;
+const STAGE_FRACTION_MIN: f64 = 0.1;
 
 /// Returns up to four passages about `group`: its latency, the stages that dominate it, the knees
 /// of its lines, and any incomplete cells or failed records.
@@ -22,7 +22,7 @@ pub fn sentences(group: &Group<'_>, knees: &[(&str, u64)]) -> Vec<String> {
         .iter()
         .find(|slice| slice.entries.iter().any(|entry| p(entry.cell, "p50").is_some()));
     let Some(slice) = measured else {
-        return vec!["Nothing here has samples enough for a median.".to_owned()];
+        return vec!["No cell here has enough samples for a median.".to_owned()];
     };
     let mut sentences = vec![cost(slice)];
     sentences.extend(spent(slice));
@@ -52,9 +52,9 @@ fn cost(slice: &Slice<'_>) -> String {
         (Some(synced), Some(cached)) if several_modes(slice) => format!(
             "{lead}an acknowledgement that waited for the device to flush took {} ({}); one from \
              the page cache took {}. {}",
-            middle_and_tail(synced),
+            median_and_p99(synced),
             slice.series(synced).name,
-            middle_and_tail(cached),
+            median_and_p99(cached),
             match slice.is_of_one_rate() {
                 true => price(synced, cached),
                 false => "Each ran at its own rate.".to_owned(),
@@ -72,7 +72,7 @@ fn price(synced: &Entry<'_>, cached: &Entry<'_>) -> String {
     let sides = p(synced.cell, "p50").zip(p(cached.cell, "p50"));
     sides.map_or(String::new(), |(synced, cached)| {
         format!(
-            "Durability costs {} at the median: {:.1} times.",
+            "Durability adds {} to the median latency, a factor of {:.1}.",
             micros(synced.saturating_sub(cached)),
             synced as f64 / cached.max(1) as f64
         )
@@ -88,18 +88,18 @@ fn extremes(slice: &Slice<'_>, lead: &str) -> String {
     match fastest.zip(slowest) {
         Some((fastest, slowest)) if with_median.count() > 1 => format!(
             "{lead}an acknowledgement took {} with {}, the fastest, and {} with {}, the slowest.",
-            middle_and_tail(fastest),
+            median_and_p99(fastest),
             slice.series(fastest).name,
-            middle_and_tail(slowest),
+            median_and_p99(slowest),
             slice.series(slowest).name,
         ),
-        Some((only, _)) => format!("{lead}an acknowledgement took {}.", middle_and_tail(only)),
+        Some((only, _)) => format!("{lead}an acknowledgement took {}.", median_and_p99(only)),
         None => String::new(),
     }
 }
 
 /// Formats the entry's latency, as in `281 µs at the median and 2.25 ms at p99`.
-fn middle_and_tail(entry: &Entry<'_>) -> String {
+fn median_and_p99(entry: &Entry<'_>) -> String {
     let p50 = p(entry.cell, "p50").map_or(String::new(), micros);
     match p(entry.cell, "p99") {
         Some(p99) => format!("{p50} at the median and {} at p99", micros(p99)),
@@ -115,7 +115,7 @@ fn spent(slice: &Slice<'_>) -> Option<String> {
     let stages = breakdown::largest(entry.cell, STAGES_NAMED);
     let named: Vec<String> = stages
         .iter()
-        .filter(|(_, _, share)| *share >= STAGE_SHARE_MIN)
+        .filter(|(_, _, share)| *share >= STAGE_FRACTION_MIN)
         .map(|(name, part, share)| {
             format!("{} ({}, {:.0} %)", as_noun(name), micros(*part), 100.0 * share)
         })
@@ -150,7 +150,7 @@ fn scaling(knees: &[(&str, u64)]) -> Option<String> {
         format!("{} for {}", numbers::count(*knee_per_s as f64), listed(names))
     };
     let clauses: Vec<String> = clauses.iter().map(clause).collect();
-    let lead = "Beyond the knee latency grows faster than throughput; records per second there:";
+    let lead = "Beyond the knee, latency grows faster than throughput. The knee in records/s is";
     (!clauses.is_empty()).then(|| format!("{lead} {}.", clauses.join("; ")))
 }
 

@@ -24,9 +24,9 @@ fn added(group: &Group<'_>, rule: Rule, client: Client) -> Option<Added> {
 /// rule.
 pub(super) fn table(groups: &[Group<'_>]) -> Table {
     let note = format!(
-        "Each value is KIP-966 less the same cluster without that rule, timed from the leader's \
-         proposal or the follower's return. A finding needs {EVENTS_MIN} events on each side, which \
-         `ackmark isr-cost` collects."
+        "Each value is KIP-966 minus the same cluster without that rule, timed from the leader's \
+         proposal or the follower's return. A finding needs {EVENTS_MIN} events on each side, \
+         which `ackmark isr-cost` collects."
     );
     let mut table = Table::new(&[""])
         .group("added by each rule, ms (95 % interval)", &Client::ALL.map(Client::label))

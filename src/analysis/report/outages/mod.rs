@@ -16,7 +16,7 @@ use crate::kafka::types::cold::ColdSort;
 const TITLE: &str = "The cost of each event";
 const CONTROLS: &str = ", with and without the min-ISR gate and the wait for the controller";
 /// The title that sets the table of totals off from that of the differences above it.
-const TOTALS: &str = "The total time for which each event held clients up:";
+const TOTALS: &str = "The total time for which each event delayed clients:";
 
 const CLIENTS: [&str; 3] = ["writes", "reads", "worst\nwait"];
 /// The causes' labels, in the order of `Causes::parts_ns`.
@@ -65,7 +65,7 @@ pub(crate) fn section(results: &[&RunResult]) -> Block {
     blocks.extend(groups.iter().map(pictures::of));
     let mut cells = results.iter().flat_map(|result| &result.cells);
     let has_controls =
-        cells.any(|it| it.factors.hwm_gate == "legacy" || it.factors.isr_wait == "none");
+        cells.any(|cell| cell.factors.hwm_gate == "legacy" || cell.factors.isr_wait == "none");
     Block::section([TITLE, if has_controls { CONTROLS } else { "" }].concat(), blocks)
 }
 
@@ -125,29 +125,29 @@ fn rules(result: &RunResult, factors: &Factors) -> String {
 /// factor that varies in `result`.
 fn conditions(result: &RunResult, cell: &Cell) -> Vec<String> {
     let (factors, workload) = (&cell.factors, &result.workload);
-    let setting = |key: &str| workload.cluster.get(key).and_then(|it| it.as_str()).unwrap_or("0s");
+    let setting = |key: &str| workload.cluster.get(key).and_then(|value| value.as_str()).unwrap_or("0s");
     let time = |value: &str, name: &str| (value != "0s").then(|| format!("{name} {value}"));
-    let voters = workload.cluster.get("controllers").and_then(|it| it.as_u64());
-    let compat = workload.election.get("compat").and_then(|it| it.as_str());
+    let voters = workload.cluster.get("controllers").and_then(|value| value.as_u64());
+    let compat = workload.election.get("compat").and_then(|value| value.as_str());
     // A refusal hits a whole batch, so the linger decides how many records are refused.
-    let linger = workload.load.get("linger").and_then(|it| it.as_str());
+    let linger = workload.load.get("linger").and_then(|value| value.as_str());
     let always = [
         Some(factors.durability.clone()),
-        cell.rate.asked_per_s.map(|it| format!("{} records/s", numbers::count(it))),
+        cell.rate.asked_per_s.map(|per_s| format!("{} records/s", numbers::count(per_s))),
         (factors.partitions > 1).then(|| format!("{} partitions", factors.partitions)),
-        linger.and_then(|it| time(it, "producer linger")),
+        linger.and_then(|linger| time(linger, "producer linger")),
         time(setting("replica_lag_time_max"), "lag limit"),
-        voters.filter(|it| *it > 1).map(|it| format!("{it} voters")),
+        voters.filter(|count| *count > 1).map(|count| format!("{count} voters")),
         time(setting("metadata_append_linger"), "controller linger"),
         time(&factors.commit_delay, "commit delay"),
         time(&factors.zone_rtt, "zone RTT"),
         time(setting("controller_rtt"), "controller RTT"),
-        compat.filter(|it| *it != "kip").map(|it| format!("{it} rules")),
+        compat.filter(|name| *name != "kip").map(|name| format!("{name} rules")),
     ];
-    let others = keys::factors().filter(|it| !SHOWN.contains(&it.key)).filter_map(|factor| {
+    let others = keys::factors().filter(|factor| !SHOWN.contains(&factor.key)).filter_map(|factor| {
         let own = factor.words(factors);
-        let mut peers = result.cells.iter().filter(|it| it.factors.system == factors.system);
-        let varies = peers.any(|it| factor.words(&it.factors) != own);
+        let mut peers = result.cells.iter().filter(|peer| peer.factors.system == factors.system);
+        let varies = peers.any(|peer| factor.words(&peer.factors) != own);
         own.filter(|_| varies)
     });
     always.into_iter().flatten().chain(others).collect()
@@ -161,7 +161,7 @@ impl Group<'_> {
     }
 
     fn fault_ns(&self) -> f64 {
-        median(self.cells().flatten().map(|it| it.fault_ns as f64)).unwrap_or(0.0)
+        median(self.cells().flatten().map(|outage| outage.fault_ns as f64)).unwrap_or(0.0)
     }
 
     fn heading(&self) -> String {
@@ -210,7 +210,7 @@ fn table(groups: &[Group<'_>]) -> Table {
                 entries.push(refused.map(numbers::count).into());
             }
             let outages = if has_all { &acks_all } else { &acks_1 };
-            let part = |index: usize| time(outages, &|it| Some(it.causes?.parts_ns()[index]));
+            let part = |index: usize| time(outages, &|outage| Some(outage.causes?.parts_ns()[index]));
             table.push(entries.into_iter().chain((0..CAUSES.len()).map(part)));
         }
     }
@@ -231,9 +231,9 @@ fn clients(outages: &[&Outage]) -> [Entry; 3] {
     let entries = [
         held(Side::Writes),
         held(Side::Reads),
-        time(outages, &|it| it.writes.iter().chain(&it.reads).map(|it| it.worst_ns).max()),
+        time(outages, &|outage| outage.writes.iter().chain(&outage.reads).map(|hold_up| hold_up.worst_ns).max()),
     ];
-    let is_open = 2 * outages.iter().filter(|it| !it.recovered).count() >= outages.len().max(1);
+    let is_open = 2 * outages.iter().filter(|outage| !outage.recovered).count() >= outages.len().max(1);
     let bound = if is_open { ">=" } else { "" };
     let mark = if are_all_paused(outages) { "*" } else { "" };
     entries.map(|entry| Entry { text: format!("{bound}{}{mark}", entry.text), ..entry })
@@ -243,7 +243,7 @@ fn clients(outages: &[&Outage]) -> [Entry; 3] {
 /// The entry is missing unless most outages have the value. The lower median is used, so that a
 /// chart can show that very outage.
 fn time(outages: &[&Outage], figure_ns: &dyn Fn(&Outage) -> Option<u64>) -> Entry {
-    let values = Vec::from_iter(outages.iter().filter_map(|it| Some(figure_ns(it)? as f64 / 1e6)));
+    let values = Vec::from_iter(outages.iter().filter_map(|outage| Some(figure_ns(outage)? as f64 / 1e6)));
     let Some(middle) = lower_median(values.clone()).filter(|_| 2 * values.len() > outages.len())
     else {
         return Entry::missing();

@@ -45,7 +45,7 @@ fn by_repeat(row: &EventRow<'_>, figure: impl Fn(&EventRow<'_>) -> Option<f64>) 
 }
 
 fn divided(these: &[f64], by: &[f64]) -> Vec<f64> {
-    these.iter().zip(by).map(|(one, other)| one / other).filter(|it| it.is_finite()).collect()
+    these.iter().zip(by).map(|(one, other)| one / other).filter(|ratio| ratio.is_finite()).collect()
 }
 
 fn p99(waits_us: &[u64]) -> Option<f64> {

@@ -23,8 +23,8 @@ pub const COLUMNS: [&str; 12] = [
     "trans-\nfers",
     "revo-\ncations",
     "lost\npart-s",
-    "world\nstood",
-    "KB a\nround",
+    "all\npaused",
+    "KB per\nround",
     "events",
 ];
 

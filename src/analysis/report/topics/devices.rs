@@ -37,25 +37,25 @@ pub(super) fn section(result: &RunResult) -> Block {
             table.push(labels.into_iter().chain(figures(device).map(Entry::from)));
         }
     }
-    Block::section("devices during the measured part, other processes included", vec![table.into()])
+    Block::section("device activity during the measured interval, other processes included", vec![table.into()])
 }
 
 /// Lists the path and the probe results of each data directory. A single directory is listed only
 /// if it was preconditioned.
 pub(super) fn directories(result: &RunResult) -> Block {
     let all = result.environment["data_directories"].as_array().map_or(&[][..], Vec::as_slice);
-    let describe = |it: &Value| {
-        let nodes: Vec<&str> = it["nodes"].as_array()?.iter().filter_map(Value::as_str).collect();
-        let [device, kind] = [&it["device"]["name"], &it["filesystem"]["kind"]]
+    let describe = |directory: &Value| {
+        let nodes: Vec<&str> = directory["nodes"].as_array()?.iter().filter_map(Value::as_str).collect();
+        let [device, kind] = [&directory["device"]["name"], &directory["filesystem"]["kind"]]
             .map(|value| value.as_str().unwrap_or(UNKNOWN));
         let mut parts = vec![nodes.join(", "), format!("{kind}, device {device}")];
         for size in ["4KiB", "1MiB"] {
-            let time = it["synced_write_p50_ns"][size].as_u64().map(numbers::latency);
+            let time = directory["synced_write_p50_ns"][size].as_u64().map(numbers::latency);
             parts.extend(time.map(|time| format!("{size} synced in {time}")));
         }
-        let fill = it["preconditioning"]["fill"].as_f64();
+        let fill = directory["preconditioning"]["fill"].as_f64();
         parts.extend(fill.map(|fill| format!("preconditioned, {:.0} % full", 100.0 * fill)));
-        let path = it["path"].as_str().filter(|_| all.len() > 1 || fill.is_some())?;
+        let path = directory["path"].as_str().filter(|_| all.len() > 1 || fill.is_some())?;
         Some((path.to_owned(), parts.join("; ")))
     };
     listing("data directories", all.iter().filter_map(describe).collect(), "")

@@ -25,7 +25,7 @@ pub(super) fn changes(result: &RunResult) -> Block {
         let (expands, shrinks, _) = isr::changes(seen);
         let counts = [expands, shrinks].map(|count| Entry::from(count.to_string()));
         let times =
-            INTERVALS.map(|name| shown(isr::interval(seen, name).map(|it| &it.latency), "p50"));
+            INTERVALS.map(|name| shown(isr::interval(seen, name).map(|interval| &interval.latency), "p50"));
         Vec::from_iter(counts.into_iter().chain(times))
     };
     let cells = isr::cells(result).filter(|(cell, _)| cell.outages().is_empty());
@@ -52,8 +52,10 @@ pub(crate) fn of_cell(result: &RunResult, cell: &Cell) -> Option<Block> {
         times.push_at(at("intervals", index), row);
     }
     for (index, around) in seen.around_stalls.iter().enumerate() {
-        for (side, latency) in [("met", &around.met), ("outside", &around.outside)] {
-            let label = format!("{} latency, {side} a stall", around.latency).into();
+        for (side, when, latency) in
+            [("met", "during", &around.met), ("outside", "outside", &around.outside)]
+        {
+            let label = format!("{} latency, {when} a stall", around.latency).into();
             let row = entries::statistics(label, latency, &names, side);
             times.push_at(at("around_stalls", index), row);
         }

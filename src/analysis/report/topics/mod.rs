@@ -80,7 +80,7 @@ fn per_cell(result: &RunResult, text: &dyn Fn(&Cell) -> Option<String>) -> Vec<(
 /// Returns the texts as [`per_cell`] does, but gives a text that all cells share only once.
 fn merged(result: &RunResult, text: &dyn Fn(&Cell) -> Option<String>) -> Vec<(String, String)> {
     let texts = per_cell(result, text);
-    let is_shared = texts.len() == result.cells.len() && texts.iter().all(|it| it.1 == texts[0].1);
+    let is_shared = texts.len() == result.cells.len() && texts.iter().all(|named| named.1 == texts[0].1);
     if is_shared && texts.len() > 1 {
         vec![("all cells".into(), texts[0].1.clone())]
     } else {
@@ -99,7 +99,7 @@ fn by_cell(result: &RunResult, columns: &[&str], rows: Vec<(&Cell, Vec<Entry>)>)
     let mut table = labels.numbers(asked.as_slice()).numbers(columns);
     for (cell, figures) in rows {
         let names =
-            [&cell.factors.acks, &cell.factors.durability].map(|it| Entry::from(it.clone()));
+            [&cell.factors.acks, &cell.factors.durability].map(|name| Entry::from(name.clone()));
         let rate = asked.map(|_| Entry::from(cell.rate.asked_per_s.map(numbers::count)));
         table.push([&names[..leading], &varying.values(cell), rate.as_slice(), &figures].concat());
     }

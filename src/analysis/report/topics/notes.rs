@@ -9,7 +9,7 @@ use crate::analysis::results::clocks;
 use crate::analysis::results::schema::{Cell, RunResult, Stage};
 
 /// Stages that take less than this fraction of the p50 are summed up as `rest`.
-const STAGE_SHARE_MIN: f64 = 0.04;
+const STAGE_FRACTION_MIN: f64 = 0.04;
 
 /// The difference, in percent, between the sum of the stages' medians and the overall median above
 /// which the report points it out. Medians need not add up.
@@ -48,7 +48,7 @@ pub(super) fn observed(result: &RunResult) -> Block {
         .into_iter()
         .filter_map(|(factor, default)| {
             cell.observation(factor)
-                .filter(|it| it.asked != default && it.observed.is_some() && !it.is_marked())
+                .filter(|seen| seen.asked != default && seen.observed.is_some() && !seen.is_marked())
         })
         .map(|observation| observation.detail.as_str())
         .collect();
@@ -58,7 +58,7 @@ pub(super) fn observed(result: &RunResult) -> Block {
 }
 
 pub(super) fn steady_state(result: &RunResult) -> Block {
-    let line = |cell: &Cell| cell.steady_state.as_ref().map(|it| it.summary());
+    let line = |cell: &Cell| cell.steady_state.as_ref().map(|state| state.summary());
     listing("burst or steady", merged(result, &line), "")
 }
 
@@ -90,7 +90,7 @@ fn stage_line(cell: &Cell) -> Option<String> {
     let sum_ns = cell.reconciliation.stage_p50_sum_ns?;
     let p50_ns = cell.reconciliation.acknowledged_p50_ns?;
     let p50 = |stage: &Stage| stage.latency.percentiles_ns.get("p50").copied().unwrap_or(0);
-    let large = |stage: &&Stage| p50(stage) as f64 >= STAGE_SHARE_MIN * sum_ns as f64;
+    let large = |stage: &&Stage| p50(stage) as f64 >= STAGE_FRACTION_MIN * sum_ns as f64;
     let on_path: Vec<&Stage> = cell.stages.iter().filter(|stage| stage.on_path).collect();
     let mut parts: Vec<String> = on_path
         .iter()
@@ -124,7 +124,7 @@ pub(super) fn links(result: &RunResult) -> Block {
     let shown = links.iter().map(|link| {
         let [round_trip, off] = [link.round_trip_ns, link.uncertainty_ns].map(numbers::latency);
         match link.from_broker {
-            None => format!("driver to broker {} {round_trip} (its clock +/-{off})", link.broker),
+            None => format!("load generator to broker {} {round_trip} (its clock +/-{off})", link.broker),
             Some(from) => format!("broker {from} to {} {round_trip}", link.broker),
         }
     });
@@ -135,7 +135,7 @@ pub(super) fn links(result: &RunResult) -> Block {
 /// formulas.
 pub(super) fn floors(result: &RunResult) -> Block {
     let mut lines = per_cell(result, &|cell| {
-        cell.floor.as_ref().map(|it| format!("{} = {}", it.formula, numbers::latency(it.floor_ns)))
+        cell.floor.as_ref().map(|floor| format!("{} = {}", floor.formula, numbers::latency(floor.floor_ns)))
     });
     let floors = result.cells.iter().filter_map(|cell| cell.floor.as_ref());
     let used = Vec::from_iter(floors.flat_map(|floor| floor_symbols(&floor.formula)));

@@ -31,7 +31,7 @@ pub(crate) fn shape(result: &RunResult) -> String {
     };
     let load = match result.cells.first().map(|cell| cell.factors.load_mode.as_str()) {
         Some("closed") => "closed loop".to_owned(),
-        Some("max") => "as fast as possible".to_owned(),
+        Some("max") => "maximum throughput".to_owned(),
         _ => format!("open loop, {} arrivals", setting(&workload.load, "arrival")),
     };
     let engines: BTreeSet<&str> =

@@ -26,9 +26,9 @@ fn facts(cell: &Cell) -> Vec<(String, String)> {
     let producers = |when: &str, latency: &Option<CatchUpLatency>| {
         latency.as_ref().map(|latency| (format!("ack latency {when}"), impact(latency)))
     };
-    facts.extend(readers.drains.iter().map(|it| (label("drain", it.repeat), drain(it))));
+    facts.extend(readers.drains.iter().map(|drained| (label("drain", drained.repeat), drain(drained))));
     facts.extend(producers("while draining", &readers.drain_latency));
-    facts.extend(readers.rebuilds.iter().map(|it| (label("rebuild", it.repeat), rebuild(it))));
+    facts.extend(readers.rebuilds.iter().map(|rebuilt| (label("rebuild", rebuilt.repeat), rebuild(rebuilt))));
     facts.extend(producers("while rebuilding", &readers.rebuild_latency));
     facts
 }
@@ -38,7 +38,7 @@ fn too_few(percentile: &str) -> String {
 }
 
 fn range(all: &[&Latency], percentile: &str) -> String {
-    let values = || all.iter().map(|it| it.percentiles_ns.get(percentile).copied());
+    let values = || all.iter().map(|latency| latency.percentiles_ns.get(percentile).copied());
     match values().min().flatten().zip(values().max().flatten()) {
         Some((least, most)) => {
             format!("{percentile} {} to {}", numbers::latency(least), numbers::latency(most))

@@ -8,7 +8,7 @@ use crate::analysis::results::schema::RunResult;
 const LEGEND: &str = "Each partition's longest pause in ms: records were available but not \
     consumed. untouched: never revoked. returned: revoked, then reassigned to the same member. \
     transferred: moved to another. lost: its member left. quiet: the same without an event. lost \
-    part-s: pauses above 10 ms, summed over partitions. world stood: every partition paused. The \
+    part-s: pauses above 10 ms, summed over partitions. all paused: no partition was read. The \
     columns from rounds on are means over the events.";
 
 pub(super) fn section(result: &RunResult) -> Block {

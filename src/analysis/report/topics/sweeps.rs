@@ -7,9 +7,8 @@ use crate::analysis::report::{entries, numbers};
 use crate::analysis::results::schema::{Cell, RunResult};
 use crate::analysis::results::sweeps::Sweep;
 
-const LEGEND: &str = "sustained: the highest rate found that left no backlog. knee: the rate with \
-    the most records per second for the mean latency, beyond which latency grows faster than \
-    throughput.";
+const LEGEND: &str = "sustained: the highest rate found that left no backlog. knee: the rate with the highest \
+     ratio of throughput to mean latency, beyond which latency grows faster than throughput.";
 
 pub(super) fn section(result: &RunResult) -> Block {
     let mut table = Table::new(&[""])
@@ -19,7 +18,7 @@ pub(super) fn section(result: &RunResult) -> Block {
     let mut legend = LEGEND.to_owned();
     for (index, sweep) in result.sweeps.iter().enumerate() {
         table.push_at(format!("/sweeps/{index}"), row(sweep, &result.cells));
-        let reason = sweep.knee_absent_reason.as_ref().filter(|it| !legend.contains(*it));
+        let reason = sweep.knee_absent_reason.as_ref().filter(|text| !legend.contains(*text));
         legend.extend(reason.map(|reason| format!(" No knee: {reason}.")));
     }
     Block::section("load sweeps", vec![table.with_note(legend).into()])

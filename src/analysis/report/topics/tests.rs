@@ -36,7 +36,7 @@ fn twins(change: impl FnOnce(&mut Cell)) -> RunResult {
 #[test]
 fn tables_by_cell_have_a_durability_column_where_it_varies() {
     let table = |result: RunResult| {
-        let rows = result.cells.iter().map(|it| (it, vec!["1".into()])).collect();
+        let rows = result.cells.iter().map(|cell| (cell, vec!["1".into()])).collect();
         text(&[by_cell(&result, &["x"], rows).into()], WIDTH)
     };
     let varied = table(twins(|cell| cell.factors.durability = "direct-dsync".to_owned()));
@@ -106,10 +106,10 @@ fn a_clean_audit_is_one_line_and_any_anomaly_names_its_cell() {
     );
     for (check, words) in [
         (Check { lost: 1, ..clean.clone() }, "1 lost"),
-        (Check { moved: 1, ..clean.clone() }, "1 elsewhere"),
+        (Check { moved: 1, ..clean.clone() }, "1 at another offset"),
         (Check { duplicated: 1, ..clean.clone() }, "1 duplicated"),
         (Check { reordered: 1, ..clean.clone() }, "1 reordered"),
-        (Check { visible_lost: 1, ..clean.clone() }, "1 seen and gone"),
+        (Check { visible_lost: 1, ..clean.clone() }, "1 consumed and then lost"),
         (Check { phantom: 1, ..clean.clone() }, "1 never sent"),
         (Check { damaged: 1, ..clean.clone() }, "1 damaged"),
         (Check { divergent_partitions: 1, ..clean.clone() }, "1 partitions diverge"),

@@ -24,7 +24,7 @@ const CROSSING: [Purpose; 5] =
 /// Returns the section on cross-zone traffic, which is empty if the brokers have no zones.
 pub(super) fn section(result: &RunResult) -> Block {
     let rows = traffic::cells(result).map(|cell| (cell, figures(cell))).collect();
-    let note = "The ratio sets them against all that was produced.";
+    let note = "The ratio is the replication bytes that crossed zones, divided by all produce bytes.";
     let table = by_cell(result, &COLUMNS, rows).with_note(note);
     Block::section("bytes that crossed zones, warm-up included", vec![table.into()])
 }
@@ -61,7 +61,7 @@ pub(super) fn store(result: &RunResult) -> Block {
             .map(|purpose| (traffic::messages(cell, purpose), traffic::all(cell, purpose)));
         uses_store(cell).then(|| asked(counted))
     });
-    listing("asked of the object store, warm-up included, without failed PUTs", lines, "")
+    listing("requests to the object store, warm-up included, without failed PUTs", lines, "")
 }
 
 /// Formats the count and the bytes of the PUTs, the GETs and, if there were any, the damaged

@@ -122,8 +122,8 @@ fn clock(result: &RunResult) -> Option<String> {
     let total: u64 = cells.iter().map(|cell| of_cell(cell)).sum();
     (total > 0).then(|| {
         format!(
-            "{}: the clock jumped back or instants were out of order {total} times; those samples \
-             are left out",
+            "{}: the clock jumped back or timestamps were out of order {total} times; those \
+             samples are left out",
             whose(&cells, result.cells.len())
         )
     })

@@ -39,14 +39,14 @@ pub(crate) fn merge(runs: &[&RunResult], has_one_topic: bool) -> Result<RunResul
 }
 
 fn cell(cells: &[&Cell], has_one_topic: bool) -> Result<Cell, HistogramError> {
-    let merged = |of: fn(&CellLatency) -> &Latency| latency(cells.iter().map(|it| of(&it.latency)));
+    let merged = |of: fn(&CellLatency) -> &Latency| latency(cells.iter().map(|cell| of(&cell.latency)));
     let latency = CellLatency {
-        acknowledged: merged(|it| &it.acknowledged)?,
-        committed: merged(|it| &it.committed)?,
-        consumed: merged(|it| &it.consumed)?,
-        acknowledged_service: merged(|it| &it.acknowledged_service)?,
-        schedule_lag: merged(|it| &it.schedule_lag)?,
-        failed: merged(|it| &it.failed)?,
+        acknowledged: merged(|all| &all.acknowledged)?,
+        committed: merged(|all| &all.committed)?,
+        consumed: merged(|all| &all.consumed)?,
+        acknowledged_service: merged(|all| &all.acknowledged_service)?,
+        schedule_lag: merged(|all| &all.schedule_lag)?,
+        failed: merged(|all| &all.failed)?,
     };
     let repeat = repeat(&Vec::from_iter(cells.iter().map(|cell| &cell.repeats[0])))?;
     let total = |of: fn(&Rate) -> f64| cells.iter().map(|cell| of(&cell.rate)).sum();
@@ -80,17 +80,17 @@ fn cell(cells: &[&Cell], has_one_topic: bool) -> Result<Cell, HistogramError> {
 /// full load lasted only until then.
 fn repeat(repeats: &[&Repeat]) -> Result<Repeat, HistogramError> {
     let all = || repeats.iter().copied();
-    let measured_s = all().map(|it| it.measured_s).fold(f64::INFINITY, f64::min);
-    let partial = all().find(|it| it.status == Status::Partial);
+    let measured_s = all().map(|repeat| repeat.measured_s).fold(f64::INFINITY, f64::min);
+    let partial = all().find(|repeat| repeat.status == Status::Partial);
     Ok(Repeat {
         measured_s,
-        achieved_per_s: all().map(|it| series::rate_until(it, measured_s)).sum(),
-        counts: total_counts(all().map(|it| it.counts)),
-        errors: total_errors(all().flat_map(|it| &it.errors)),
-        acknowledged: latency(all().map(|it| &it.acknowledged))?,
-        committed: latency(all().map(|it| &it.committed))?,
-        consumed: latency(all().map(|it| &it.consumed))?,
-        intervals: series::seconds(all().flat_map(|it| &it.intervals)),
+        achieved_per_s: all().map(|repeat| series::rate_until(repeat, measured_s)).sum(),
+        counts: total_counts(all().map(|repeat| repeat.counts)),
+        errors: total_errors(all().flat_map(|repeat| &repeat.errors)),
+        acknowledged: latency(all().map(|repeat| &repeat.acknowledged))?,
+        committed: latency(all().map(|repeat| &repeat.committed))?,
+        consumed: latency(all().map(|repeat| &repeat.consumed))?,
+        intervals: series::seconds(all().flat_map(|repeat| &repeat.intervals)),
         ..partial.unwrap_or(repeats[0]).clone()
     })
 }
@@ -100,16 +100,16 @@ fn repeat(repeats: &[&Repeat]) -> Result<Repeat, HistogramError> {
 fn latency<'a>(parts: impl Iterator<Item = &'a Latency>) -> Result<Latency, HistogramError> {
     let parts = Vec::from_iter(parts);
     let total = |of: fn(&Latency) -> u64| parts.iter().map(|part| of(part)).sum();
-    let merged = histogram(parts.iter().filter_map(|it| it.histogram_v2_deflate_base64.as_ref()))?;
-    let count: u64 = total(|it| it.count);
-    let sums_ns = parts.iter().filter_map(|it| Some(it.mean_ns? * it.count as f64));
+    let merged = histogram(parts.iter().filter_map(|part| part.histogram_v2_deflate_base64.as_ref()))?;
+    let count: u64 = total(|part| part.count);
+    let sums_ns = parts.iter().filter_map(|part| Some(part.mean_ns? * part.count as f64));
     Ok(Latency {
         count,
-        overflow_count: total(|it| it.overflow_count),
-        clock_anomaly_count: total(|it| it.clock_anomaly_count),
-        min_ns: parts.iter().filter_map(|it| it.min_ns).min(),
+        overflow_count: total(|part| part.overflow_count),
+        clock_anomaly_count: total(|part| part.clock_anomaly_count),
+        min_ns: parts.iter().filter_map(|part| part.min_ns).min(),
         mean_ns: (count > 0).then(|| sums_ns.sum::<f64>() / count as f64),
-        max_ns: parts.iter().filter_map(|it| it.max_ns).max(),
+        max_ns: parts.iter().filter_map(|part| part.max_ns).max(),
         ..measured::latency(&merged.with_event_count(total(Latency::events)))
     })
 }
@@ -129,23 +129,23 @@ fn histogram<'a>(
 fn window(windows: &[&SteadyWindow], has_one_topic: bool) -> Result<SteadyWindow, HistogramError> {
     let all = || windows.iter().copied();
     let mut whole = SteadyWindow {
-        warmup_s: all().map(|it| it.warmup_s).fold(0.0, f64::max),
-        client_view: views::merge(all().filter_map(|it| it.client_view.as_ref()), has_one_topic),
-        consumed_intervals: series::seconds(all().flat_map(|it| &it.consumed_intervals)),
-        stall_threshold_ns: all().filter_map(|it| it.stall_threshold_ns).min(),
-        stall_count: all().map(|it| it.stall_count).sum(),
-        stalls: all().flat_map(|it| &it.stalls).cloned().collect(),
+        warmup_s: all().map(|window| window.warmup_s).fold(0.0, f64::max),
+        client_view: views::merge(all().filter_map(|window| window.client_view.as_ref()), has_one_topic),
+        consumed_intervals: series::seconds(all().flat_map(|window| &window.consumed_intervals)),
+        stall_threshold_ns: all().filter_map(|window| window.stall_threshold_ns).min(),
+        stall_count: all().map(|window| window.stall_count).sum(),
+        stalls: all().flat_map(|window| &window.stalls).cloned().collect(),
         ..SteadyWindow::default()
     };
     whole.stalls.cold_sort_by_key(|stall| stall.at_us);
-    for (cause, records) in all().flat_map(|it| &it.unlisted_late_records) {
+    for (cause, records) in all().flat_map(|window| &window.unlisted_late_records) {
         *whole.unlisted_late_records.entry(cause.clone()).or_default() += records;
     }
-    if let Some(pauses) = all().map(|it| it.pauses.as_ref()).collect::<Option<Vec<_>>>() {
-        let unpaused = histogram(pauses.iter().map(|it| &it.unpaused_histogram_v2_deflate_base64))?;
+    if let Some(pauses) = all().map(|window| window.pauses.as_ref()).collect::<Option<Vec<_>>>() {
+        let unpaused = histogram(pauses.iter().map(|part| &part.unpaused_histogram_v2_deflate_base64))?;
         whole.pauses = Some(Pauses {
-            watched_ns: pauses.iter().map(|it| it.watched_ns).sum(),
-            paused_ns: pauses.iter().map(|it| it.paused_ns).sum(),
+            watched_ns: pauses.iter().map(|part| part.watched_ns).sum(),
+            paused_ns: pauses.iter().map(|part| part.paused_ns).sum(),
             unpaused_histogram_v2_deflate_base64: unpaused.to_base64(),
         });
     }

@@ -14,10 +14,10 @@ pub(super) fn seconds<'a>(all: impl Iterator<Item = &'a Interval>) -> Vec<Interv
     all.cold_sort_by_key(|interval| interval.second);
     let merged = |same: &[Interval]| Interval {
         second: same[0].second,
-        records: same.iter().map(|it| it.records).sum(),
-        p50_ns: median(same.iter().filter_map(|it| Some(it.p50_ns? as f64))).map(|ns| ns as u64),
-        p99_ns: same.iter().filter_map(|it| it.p99_ns).max(),
-        max_ns: same.iter().filter_map(|it| it.max_ns).max(),
+        records: same.iter().map(|interval| interval.records).sum(),
+        p50_ns: median(same.iter().filter_map(|interval| Some(interval.p50_ns? as f64))).map(|ns| ns as u64),
+        p99_ns: same.iter().filter_map(|interval| interval.p99_ns).max(),
+        max_ns: same.iter().filter_map(|interval| interval.max_ns).max(),
     };
     all.chunk_by(|a, b| a.second == b.second).map(merged).collect()
 }
@@ -29,8 +29,8 @@ pub(super) fn rate_until(repeat: &Repeat, length_s: f64) -> f64 {
     if repeat.measured_s <= length_s || seconds == 0 {
         return repeat.achieved_per_s;
     }
-    let within = repeat.intervals.iter().filter(|it| it.second < seconds);
-    within.map(|it| it.records as f64).sum::<f64>() / seconds as f64
+    let within = repeat.intervals.iter().filter(|interval| interval.second < seconds);
+    within.map(|interval| interval.records as f64).sum::<f64>() / seconds as f64
 }
 
 /// Merges the periods that all runs have, summing the counts and keeping the highest value of each

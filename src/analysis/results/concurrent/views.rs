@@ -13,7 +13,7 @@ pub(super) fn merge<'a>(
 
 fn add(whole: &mut ClientView, part: &ClientView, has_one_topic: bool) {
     for other in &part.leaders {
-        match whole.leaders.iter_mut().find(|it| it.broker == other.broker) {
+        match whole.leaders.iter_mut().find(|known| known.broker == other.broker) {
             Some(leader) => {
                 leader.records += other.records;
                 leader.late_records += other.late_records;
@@ -22,13 +22,13 @@ fn add(whole: &mut ClientView, part: &ClientView, has_one_topic: bool) {
         }
     }
     for other in &part.brokers {
-        match whole.brokers.iter_mut().find(|it| it.broker == other.broker) {
+        match whole.brokers.iter_mut().find(|known| known.broker == other.broker) {
             Some(broker) => add_broker(broker, other, has_one_topic),
             None => whole.brokers.push(other.clone()),
         }
     }
     for other in &part.refusals {
-        match whole.refusals.iter_mut().find(|it| it.error == other.error) {
+        match whole.refusals.iter_mut().find(|known| known.error == other.error) {
             Some(refusal) => refusal.batches += other.batches,
             None => whole.refusals.push(other.clone()),
         }
@@ -64,7 +64,7 @@ fn add_broker(whole: &mut BrokerView, part: &BrokerView, has_one_topic: bool) {
 /// Keeps the first event of each broker.
 fn add_events(whole: &mut Vec<BrokerEvent>, part: &[BrokerEvent]) {
     for other in part {
-        match whole.iter_mut().find(|it| it.broker == other.broker) {
+        match whole.iter_mut().find(|known| known.broker == other.broker) {
             Some(event) => event.second = event.second.min(other.second),
             None => whole.push(*other),
         }

@@ -166,8 +166,8 @@ pub fn cell(
     cell.warnings = warnings(&cell);
     cell.warnings.extend(group::warnings(repeats.iter().filter_map(|one| one.group.as_ref())));
     if repeats.iter().any(|repeat| repeat.is_commit_a_consumers) {
-        let words = "the leader does not tell when it commits: a record counts as committed once a \
-                     consumer has it";
+        let words = "the leader does not report when it commits, so a record counts as committed once a \
+             consumer has it";
         cell.warnings.push(words.to_owned());
     }
     cell

@@ -45,7 +45,7 @@ fn a_doubt_withdraws_the_promise_of_synced_cells_and_of_no_others() {
     }
     let sound = Measured { power_loss_doubt: None, ..doubtful };
     let one = std::slice::from_ref(&sound);
-    let mut cells: Vec<_> = planned.iter().map(|it| cell(&workload, it, one, None)).collect();
+    let mut cells: Vec<_> = planned.iter().map(|one_cell| cell(&workload, one_cell, one, None)).collect();
     assert_eq!(power_loss_doubts(&mut cells, None), None);
     assert!(cells.iter().any(|cell| cell.guarantee.contains("survives power loss")));
     assert!(power_loss_doubts(&mut cells, Some("no device")).is_some(), "the run's own doubt");
@@ -298,7 +298,7 @@ fn a_cell_s_events_are_pooled_over_its_repeats_and_kept_up_to_a_bound() {
     let interval = &isr.intervals[0];
     assert_eq!((&*interval.name, interval.symbol.as_deref()), ("under_min_isr", Some("U")));
     assert_eq!(interval.latency.count, EVENTS_MAX as u64 + 3);
-    assert!(cell.warnings.iter().any(|warning| warning.starts_with("2 events of ISRs were lost")));
+    assert!(cell.warnings.iter().any(|warning| warning.starts_with("2 ISR events were lost")));
     let json = serde_json::to_string(isr).expect("plain values");
     assert_eq!(serde_json::from_str::<super::super::isr::Isr>(&json).expect("as written"), *isr);
 }

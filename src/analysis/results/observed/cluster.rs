@@ -133,7 +133,7 @@ pub(super) fn replication(context: &Context<'_>) -> Observation {
     if traffic.is_empty() {
         return context.unobserved("a broker restarted, so its use of the store was not counted");
     }
-    let flows = |purpose: Purpose| traffic.iter().filter(move |it| it.purpose == purpose.name());
+    let flows = |purpose: Purpose| traffic.iter().filter(move |flow| flow.purpose == purpose.name());
     let puts: u64 = flows(Purpose::Put).map(|flow| flow.messages).sum();
     let read_bytes: u64 = flows(Purpose::Get).map(|flow| flow.bytes).sum();
     let error = store.last_error.as_ref().map(|error| format!(" ({error})")).unwrap_or_default();

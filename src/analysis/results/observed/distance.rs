@@ -22,7 +22,7 @@ pub(super) fn round_trip(context: &Context<'_>) -> Observation {
         (Some(_), true) => return context.compared(context.asked, "no delay is injected"),
         (None, true) => return context.unobserved("does not apply: the network is real"),
         (None, false) => {
-            let detail = "only nodes that the run starts on this machine can be put at a distance";
+            let detail = "round trips can be emulated only for nodes that the run starts on this machine";
             return context.found(Verdict::Invalid, "0s", detail);
         }
     };
@@ -36,7 +36,7 @@ pub(super) fn round_trip(context: &Context<'_>) -> Observation {
     let worst = each.max_by_key(|(_, achieved)| achieved.abs_diff(asked));
     let all = || Some(("all processes", pooled.round_trip(links, POOLED_FRAMES_MIN)?));
     let Some((name, achieved)) = worst.or_else(all) else {
-        let found = context.unobserved("too few frames crossed at this distance to measure it");
+        let found = context.unobserved("too few frames were delayed to measure this round trip");
         let is_idle = setting == Setting::ZoneRtt && pooled.round_trip(links, 1).is_none();
         let verdict = if is_idle { Verdict::NotExercised } else { Verdict::Unobserved };
         return Observation { verdict, ..found };

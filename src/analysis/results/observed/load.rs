@@ -6,14 +6,14 @@ use crate::analysis::results::warnings::ACHIEVED_SHARE_MIN;
 /// The fraction of a CPU from which a load generator thread counts as saturated.
 const DRIVER_CPUS_MAX: f64 = 0.9;
 /// The fraction of a CPU that an always-runnable thread must use to count as starved of CPU time. A
-/// thread that uses less is runnable for so long only because it is woken often.
+/// thread that uses less is nearly always runnable only because it is woken often.
 const STARVED_CPUS_MIN: f64 = 0.3;
 /// The median schedule lag, in nanoseconds, up to which the lag is attributed to timer and wake-up
 /// latency.
 const LAG_NOTED_NS: u64 = 1_000_000;
 /// The fraction of the acknowledged rate at which the high watermarks must advance for the
 /// followers to count as keeping up.
-const COMMITTED_SHARE_MIN: f64 = 0.95;
+const COMMITTED_FRACTION_MIN: f64 = 0.95;
 
 const NO_CONSUMER: &str = "the cell has no measuring consumer";
 const NOT_READ: &str = "no record was read back";
@@ -103,7 +103,7 @@ pub(super) fn reused_bodies(context: &Context<'_>) -> Observation {
     let reuse = context.evidence.load.producer.reuse;
     let percent = 100.0 * reuse.reused_batches as f64 / reuse.batches.max(1) as f64;
     let observed = format!("reused in {percent:.1} % of the batches");
-    context.judged(true, observed, "a real producer adds its time to compress")
+    context.judged(true, observed, "a real producer would add its compression time")
 }
 
 pub(super) fn idempotent(context: &Context<'_>) -> Observation {
@@ -141,7 +141,7 @@ pub(super) fn linger(context: &Context<'_>) -> Observation {
         return context.unobserved("does not apply: only an open loop lingers");
     }
     let records = counts.sent_records as f64 / counts.sent_batches.max(1) as f64;
-    context.judged(true, format!("{records:.1} records per batch"), "counted by the driver")
+    context.judged(true, format!("{records:.1} records per batch"), "counted by the load generator")
 }
 
 /// Returns whether `records` is below the fraction `share` of `expected`, by more than the batches
@@ -160,12 +160,12 @@ pub(super) fn rate(context: &Context<'_>) -> Observation {
         (measured.achieved_per_s * measured.measured_s, measured.counts.due_records);
     let is_paced = context.cell.factors.rate_per_s.is_some();
     if !is_paced || !falls_short(context, records, due as f64, ACHIEVED_SHARE_MIN) {
-        return context.judged(true, achieved, "counted by the driver");
+        return context.judged(true, achieved, "counted by the load generator");
     }
     let cause = if context.evidence.load.producer.throttle.responses > 0 {
         "throttled by a quota"
     } else if driver(context).is_marked() {
-        "the driver was the limit"
+        "the load generator was the limit"
     } else if measured.counts.failed_records > 0 {
         "records failed"
     } else if context.evidence.load.producer.disconnects > 0 {
@@ -179,8 +179,8 @@ pub(super) fn rate(context: &Context<'_>) -> Observation {
 pub(super) fn quota(context: &Context<'_>) -> Observation {
     let load = &context.evidence.load;
     let sides = [("produce", load.producer.throttle), ("fetch", load.consumer.throttle)];
-    let throttled = sides.iter().filter(|(_, it)| it.responses > 0).map(|(api, it)| {
-        format!("{} {api} responses were throttled, by up to {} ms", it.responses, it.longest_ms)
+    let throttled = sides.iter().filter(|(_, throttle)| throttle.responses > 0).map(|(api, throttle)| {
+        format!("{} {api} responses were throttled, by up to {} ms", throttle.responses, throttle.longest_ms)
     });
     match throttled.collect::<Vec<_>>().join("; ") {
         none if none.is_empty() => context.compared(context.asked, "throttle_time_ms was always 0"),
@@ -199,7 +199,7 @@ pub(super) fn consumer(context: &Context<'_>) -> Observation {
     };
     let observed = format!("{} of {expected}", counts.consumed_records);
     if counts.consumed_records >= expected {
-        return context.judged(true, observed, "counted by the driver");
+        return context.judged(true, observed, "counted by the load generator");
     }
     let lost = context.measured.check.as_ref().map_or(0, |check| check.lost);
     let cause = if counts.consumed_records + lost >= expected {
@@ -215,7 +215,7 @@ pub(super) fn consumer(context: &Context<'_>) -> Observation {
     } else if consumer.fetched_records > 0 && !consumer.has_own_records {
         "the fetched records are not those that were sent".to_owned()
     } else {
-        "the high watermark was not seen to pass the rest".to_owned()
+        "the high watermark was not seen to pass the remaining records".to_owned()
     };
     context.judged(false, observed, cause)
 }
@@ -241,7 +241,7 @@ pub(super) fn followers(context: &Context<'_>) -> Observation {
     let [committed, acknowledged] =
         [committed_per_s, measured.achieved_per_s].map(|rate| rate * measured.measured_s);
     if context.cell.factors.acks == "1"
-        && falls_short(context, committed, acknowledged, COMMITTED_SHARE_MIN)
+        && falls_short(context, committed, acknowledged, COMMITTED_FRACTION_MIN)
     {
         let rate = measured.achieved_per_s;
         let detail = format!("they fell behind, so the {rate:.0}/s acknowledged are not sustained");
@@ -283,17 +283,17 @@ pub(super) fn driver(context: &Context<'_>) -> Observation {
         context.judged(
             false,
             observed,
-            "the driver is the limit: a thread was saturated (see load.threads)",
+            "the load generator is the limit: a thread was saturated (see load.threads)",
         )
     } else if is_starved && is_late {
         context.judged(
             false,
             observed,
-            "the driver is the limit: a thread was always busy or waiting for a CPU",
+            "the load generator is the limit: a thread was always busy or waiting for a CPU",
         )
     } else if was_free && is_late {
-        context.judged(false, observed, "the driver is the limit: it sent late with a free window")
+        context.judged(false, observed, "the load generator is the limit: it sent late although its window had room")
     } else {
-        context.judged(true, observed, "measured by the driver")
+        context.judged(true, observed, "measured by the load generator")
     }
 }

@@ -115,7 +115,7 @@ impl Cell {
 
     /// Returns whether `factor` was observed to differ from what was requested.
     pub(crate) fn differs_in(&self, factor: &str) -> bool {
-        self.observation(factor).is_some_and(|it| it.verdict >= Verdict::Differs)
+        self.observation(factor).is_some_and(|seen| seen.verdict >= Verdict::Differs)
     }
 
     /// Returns the bytes of the sent record values divided by the bytes of their batches, or `None`
@@ -137,13 +137,13 @@ impl Cell {
         let other = self
             .observed
             .iter()
-            .filter(|it| it.verdict >= Verdict::Differs && table::is_setting(&it.factor));
-        other.filter_map(|it| Some((it.factor.as_str(), it.observed.as_deref()?))).collect()
+            .filter(|seen| seen.verdict >= Verdict::Differs && table::is_setting(&seen.factor));
+        other.filter_map(|seen| Some((seen.factor.as_str(), seen.observed.as_deref()?))).collect()
     }
 
     /// Returns the factors because of which reports mark the cell.
     pub(crate) fn marks(&self) -> Vec<&str> {
-        self.observed.iter().filter(|it| it.is_marked()).map(|it| it.factor.as_str()).collect()
+        self.observed.iter().filter(|seen| seen.is_marked()).map(|seen| seen.factor.as_str()).collect()
     }
 
     /// Returns whether all requested connections were used. Older releases recorded no observation
@@ -220,17 +220,17 @@ pub(crate) fn apply(
     }
     cell.observed = observations(workload, cell, repeats, evidence);
     let is_explained = ["quota", "driver"].iter().any(|cause| cell.differs_in(cause));
-    if is_explained || cell.observation("rate").is_some_and(|it| it.verdict == Verdict::Confirmed) {
+    if is_explained || cell.observation("rate").is_some_and(|seen| seen.verdict == Verdict::Confirmed) {
         cell.warnings.retain(|warning| warning != OVERLOADED);
     }
     let is_overloaded = cell.warnings.iter().any(|warning| warning == OVERLOADED);
-    let marked = cell.observed.iter().filter(|it| it.is_marked());
-    let unsaid = marked.filter(|it| !(is_overloaded && it.factor == "rate"));
+    let marked = cell.observed.iter().filter(|seen| seen.is_marked());
+    let unsaid = marked.filter(|seen| !(is_overloaded && seen.factor == "rate"));
     cell.warnings.extend(unsaid.map(Observation::warning));
     if cell.differs_in("durability") {
         "NOT SHOWN: the brokers ran in another durability mode".clone_into(&mut cell.guarantee);
     }
-    if let Some(invalid) = cell.observed.iter().find(|it| it.verdict == Verdict::Invalid) {
+    if let Some(invalid) = cell.observed.iter().find(|seen| seen.verdict == Verdict::Invalid) {
         let reason = match invalid.factor.as_str() {
             "acks" => NOTHING_DELIVERED.to_owned(),
             factor => format!("invalid: {factor} was not {}", invalid.asked),
@@ -264,21 +264,21 @@ fn observations(
 ) -> Vec<Observation> {
     let worst = |(key, asked): (&'static str, String)| {
         let rule = table::rule(key)?;
-        let complete = repeats.iter().zip(evidence).filter(|(it, _)| it.cut_short.is_none());
+        let complete = repeats.iter().zip(evidence).filter(|(repeat, _)| repeat.cut_short.is_none());
         let found = complete.map(|(measured, evidence)| {
             rule.apply(&Context { key, asked: &asked, workload, cell, measured, evidence })
         });
         let mut found = Vec::from_iter(found);
         found.cold_sort_by_key(|observation| observation.verdict);
-        if let Some((_, share)) = TRANSIENT.iter().find(|it| is_sliced(workload) && it.0 == key) {
-            let marked = found.iter().filter(|it| it.verdict == Verdict::Differs).count();
+        if let Some((_, share)) = TRANSIENT.iter().find(|entry| is_sliced(workload) && entry.0 == key) {
+            let marked = found.iter().filter(|seen| seen.verdict == Verdict::Differs).count();
             if (marked as f64) < share * found.len() as f64 {
-                found.retain(|it| it.verdict != Verdict::Differs);
+                found.retain(|seen| seen.verdict != Verdict::Differs);
             }
         }
         found.pop()
     };
-    let reuses = evidence.iter().any(|it| it.load.producer.reuse.batches > 0);
+    let reuses = evidence.iter().any(|facts| facts.load.producer.reuse.batches > 0);
     let reuse = reuses.then(|| (REUSED_BODIES, "reused".to_owned()));
     table::asked(workload, &cell.factors).into_iter().chain(reuse).filter_map(worst).collect()
 }

@@ -31,7 +31,7 @@ fn observed_in(
     let workload = Workload::from_text(Path::new("t.toml"), &text).unwrap();
     let planned = workload.cells()[0];
     let factors = measured::cell(&workload, &planned, &[], None).factors;
-    let setting = |(key, value): (&'static str, String)| match table::rule(key).map(|it| it.1) {
+    let setting = |(key, value): (&'static str, String)| match table::rule(key).map(|rule| rule.1) {
         Some(Source::Topic(setting)) => (setting.to_owned(), value),
         _ => (key.to_owned(), value),
     };
@@ -230,30 +230,30 @@ fn each_departure_is_marked_with_its_cause() {
             "5 needed and 3 available (CPUs: broker-1 0-1,3;",
         ),
         ("[matrix]\nisr_wait = [\"controller\", \"none\"]", |_, _| {}, "isr_wait", "compare noise"),
-        ("", |_, it| it.topic.as_mut().unwrap().in_sync = 2, "replication_factor", "smallest ISR"),
-        ("", |_, it| it.load.producer.window_full = 900, "mode", "paced by responses"),
-        ("", |_, it| it.load.threads.busy = Some(0.97), "driver", "load.threads"),
-        ("", |_, it| it.driver_cpus = Some(0.97), "driver", "saturated"),
+        ("", |_, evidence| evidence.topic.as_mut().unwrap().in_sync = 2, "replication_factor", "smallest ISR"),
+        ("", |_, evidence| evidence.load.producer.window_full = 900, "mode", "paced by responses"),
+        ("", |_, evidence| evidence.load.threads.busy = Some(0.97), "driver", "load.threads"),
+        ("", |_, evidence| evidence.driver_cpus = Some(0.97), "driver", "saturated"),
         (
             "",
-            |measured, it| {
+            |measured, evidence| {
                 (0..9).for_each(|_| measured.schedule_lag.record_ns(1 << 24));
-                it.placement = None;
-                it.load.threads.busy = Some(0.54);
-                it.load.threads.runnable = Some(0.98);
+                evidence.placement = None;
+                evidence.load.threads.busy = Some(0.54);
+                evidence.load.threads.runnable = Some(0.98);
             },
             "driver",
             "waiting for a CPU",
         ),
         (
             "",
-            |it, _| (0..9).for_each(|_| it.schedule_lag.record_ns(1 << 24)),
+            |measured, _| (0..9).for_each(|_| measured.schedule_lag.record_ns(1 << 24)),
             "driver",
             "sent late",
         ),
         (
             "[matrix]\nacks = [1]",
-            |_, it| it.load.consumer.committed_per_s = Some(600.0),
+            |_, evidence| evidence.load.consumer.committed_per_s = Some(600.0),
             "followers",
             "not sustained",
         ),
@@ -304,11 +304,11 @@ fn lost_records_are_not_blamed_on_a_failed_fetch() {
 fn a_consumer_that_gets_nothing_always_has_a_cause() {
     type Change = fn(&mut ConsumerEvidence);
     let cases: [(Change, &str); 6] = [
-        (|it| it.problems = ["unreadable batch".to_owned()].into(), "unreadable batch"),
-        (|it| it.throttle.record(5), "fetches were throttled"),
-        (|it| it.committed_per_s = None, "no fetch was answered"),
-        (|it| it.committed_records = 9, "had not caught up"),
-        (|it| (it.fetched_records, it.has_own_records) = (9, false), "not those that were sent"),
+        (|consumer| consumer.problems = ["unreadable batch".to_owned()].into(), "unreadable batch"),
+        (|consumer| consumer.throttle.record(5), "fetches were throttled"),
+        (|consumer| consumer.committed_per_s = None, "no fetch was answered"),
+        (|consumer| consumer.committed_records = 9, "had not caught up"),
+        (|consumer| (consumer.fetched_records, consumer.has_own_records) = (9, false), "not those that were sent"),
         (|_| {}, "high watermark"),
     ];
     for (change, words) in cases {
@@ -382,6 +382,6 @@ fn the_linger_scope_is_recorded_where_requests_depend_on_it() {
         ("linger = '5ms'\nlinger_scope = 'partition'", Some("partition")),
     ] {
         let cell = observed(tables, |_, _| {});
-        assert_eq!(cell.observation("linger_scope").map(|it| it.asked.as_str()), expected);
+        assert_eq!(cell.observation("linger_scope").map(|seen| seen.asked.as_str()), expected);
     }
 }

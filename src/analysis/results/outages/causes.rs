@@ -48,15 +48,15 @@ pub(super) fn of(
     };
     let overlaps =
         |event: &&&IsrEvent| event.began_ns() < held.end && event.ended_ns() > held.start;
-    let last = events.iter().filter(blocks).filter(overlaps).max_by_key(|it| it.ended_ns())?;
+    let last = events.iter().filter(blocks).filter(overlaps).max_by_key(|event| event.ended_ns())?;
     let resumed_ns = last.ended_ns().min(held.end);
-    let own = events.iter().filter(|it| it.partition == last.partition);
-    let own = Vec::from_iter(own.filter(|it| it.began_ns() <= resumed_ns).copied());
+    let own = events.iter().filter(|event| event.partition == last.partition);
+    let own = Vec::from_iter(own.filter(|event| event.began_ns() <= resumed_ns).copied());
     let mut proposals = Vec::from_iter(own.iter().copied().filter_map(Proposal::of));
-    proposals.cold_sort_by_key(|it| it.submitted_ns);
-    let shrunk_ns = proposals.iter().rfind(|it| it.is_shrink).map(|it| it.submitted_ns);
-    let fenced = own.iter().find(|it| matches!(it.kind, IsrEventKind::UnderMinIsr { .. }));
-    let detected_ns = shrunk_ns.or(fenced.map(|it| it.began_ns())).unwrap_or(return_ns);
+    proposals.cold_sort_by_key(|proposal| proposal.submitted_ns);
+    let shrunk_ns = proposals.iter().rfind(|proposal| proposal.is_shrink).map(|proposal| proposal.submitted_ns);
+    let fenced = own.iter().find(|event| matches!(event.kind, IsrEventKind::UnderMinIsr { .. }));
+    let detected_ns = shrunk_ns.or(fenced.map(|event| event.began_ns())).unwrap_or(return_ns);
 
     let mut causes = Causes { backlog_ns: held.end - resumed_ns, ..Causes::default() };
     let mut now_ns = held.start;
@@ -69,11 +69,11 @@ pub(super) fn of(
     };
     causes.detection_ns = until(detected_ns.min(return_ns));
     // If only an expansion ended the stall, a shrink that was committed meanwhile cost nothing.
-    if proposals.iter().any(|it| !it.is_shrink) {
+    if proposals.iter().any(|proposal| !proposal.is_shrink) {
         causes.away_ns = until(return_ns);
     }
     // Nobody waited for an expansion that was committed after the partition had resumed.
-    for proposal in proposals.iter().filter(|it| it.is_shrink || it.settled_ns <= resumed_ns) {
+    for proposal in proposals.iter().filter(|proposal| proposal.is_shrink || proposal.settled_ns <= resumed_ns) {
         causes.catch_up_ns += until(proposal.submitted_ns);
         causes.queue_ns += until(proposal.sent_ns.min(proposal.settled_ns));
         causes.commit_ns += until(proposal.settled_ns);

@@ -40,8 +40,8 @@ pub(super) fn injected(planned: &[Fault], events: &[Event], length_ns: u64) -> V
 /// `broker-2 (follower)`, or with `broker-2` alone if the fault named that broker.
 fn plan_of<'a>(event: &Event, planned: &'a [Fault]) -> Option<&'a Fault> {
     let of_kind = || planned.iter().filter(|fault| fault.kind.name() == event.kind);
-    let by_role = of_kind().find(|it| event.what.contains(&format!("({})", it.target)));
-    let by_id = of_kind().find(|it| event.what.starts_with(&format!("{} ", it.target)));
+    let by_role = of_kind().find(|fault| event.what.contains(&format!("({})", fault.target)));
+    let by_id = of_kind().find(|fault| event.what.starts_with(&format!("{} ", fault.target)));
     by_role.or(by_id).or(of_kind().next())
 }
 

@@ -64,7 +64,7 @@ impl Waits {
     pub(super) fn held(&self, outage: &Range<u64>, limit_ns: u64) -> Option<Range<u64>> {
         let first = self.periods.partition_point(|period| period.end <= outage.start);
         let periods = self.periods[first..].iter().take_while(|period| period.start < outage.end);
-        periods.map(|it| it.start.max(outage.start)..it.end.min(limit_ns)).max_by_key(length)
+        periods.map(|period| period.start.max(outage.start)..period.end.min(limit_ns)).max_by_key(length)
     }
 
     /// Returns the end of the period in which late records were waiting at `at_ns`, if any were.
@@ -99,7 +99,7 @@ impl Waits {
         let step_ns = length(fault) / TIMELINE_STEPS;
         let ends = (1..=2 * TIMELINE_STEPS).map(|step| fault.start + step * step_ns);
         let oldest_us = |end: u64| {
-            let ages = self.during(end - step_ns..end).map(|it| it.start..it.end.min(end));
+            let ages = self.during(end - step_ns..end).map(|wait| wait.start..wait.end.min(end));
             ages.map(|age| length(&age) / 1_000).max().unwrap_or(0)
         };
         ends.take_while(|end| *end <= limit_ns).map(oldest_us).collect()

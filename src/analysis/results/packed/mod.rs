@@ -30,7 +30,7 @@ pub enum PackError {
     #[error(transparent)]
     Write(#[from] WriteError),
     /// A packed file with different contents already exists.
-    #[error("{}: is there already and holds another result", packed.display())]
+    #[error("{}: already exists and holds another result", packed.display())]
     Taken {
         /// The packed file.
         packed: PathBuf,

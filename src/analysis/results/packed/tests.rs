@@ -57,7 +57,7 @@ fn one_that_was_stopped_half_way_is_finished_and_nothing_else_is_replaced() {
     let packed = folder.path().join("result.json.gz");
     fs::write(&packed, b"another").expect("writable");
     let refused = pack(folder.path()).expect_err("another one is there").to_string();
-    assert_eq!(refused, format!("{}: is there already and holds another result", packed.display()));
+    assert_eq!(refused, format!("{}: already exists and holds another result", packed.display()));
     assert!(folder.path().join(RESULT_FILE).exists());
 
     fs::write(&packed, compressed).expect("writable");

@@ -57,7 +57,7 @@ pub(crate) fn added_to_p99(client: Client, cells: [&Cell; 2]) -> Option<Added> {
     let difference_ms = |weights: &[u64]| {
         with.quantile_ms(p99.quantile, weights) - without.quantile_ms(p99.quantile, weights)
     };
-    // A few slices decide a p99, and a plain bootstrap over so few would be too narrow.
+    // A few slices decide a p99, and a plain bootstrap over them would be too narrow.
     let (low, high) = prediction_interval(pairs.len(), &difference_ms);
     let added_ms = difference_ms(&vec![1; pairs.len()]);
     let interval_ms = (low.min(added_ms), high.max(added_ms));

@@ -78,7 +78,7 @@ fn factor_compared(result: &RunResult) -> Option<Block> {
 fn ranges(result: &RunResult) -> Block {
     let cells: Vec<&Cell> = result.cells.iter().filter(|cell| is_complete(cell)).collect();
     if cells.is_empty() {
-        return Block::paragraph("No cell ran to its end.");
+        return Block::paragraph("No cell ran to completion.");
     }
     let (metrics, count) = (metrics::of(result), metrics::count_shown(result, 0));
     Block::Paragraph(sentences(&metrics, count, |metric| range(metric, &cells)))

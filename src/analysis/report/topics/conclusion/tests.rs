@@ -147,7 +147,7 @@ fn partial_cells_are_left_out_and_mislabelled_ones_are_marked() {
          causes.\n"
     );
     result.cells[0].status = Status::Partial;
-    assert_eq!(concluded(&result), "No cell ran to its end.\n");
+    assert_eq!(concluded(&result), "No cell ran to completion.\n");
 }
 
 #[test]
