@@ -71,7 +71,7 @@ pub(crate) struct BrokerView {
     /// The length of the longest silence, in milliseconds.
     pub(crate) longest_silence_ms: f64,
     /// The time at which the broker began to refuse connections, in seconds since the measured
-    /// interval began.
+    /// period began.
     pub(crate) down_second: Option<u64>,
 }
 
@@ -103,7 +103,7 @@ pub(crate) struct LeaderRecords {
 pub(crate) struct BrokerEvent {
     /// The broker's id.
     pub(crate) broker: i32,
-    /// The time at which the change was seen, in seconds since the measured interval began.
+    /// The time at which the change was seen, in seconds since the measured period began.
     pub(crate) second: u64,
 }
 

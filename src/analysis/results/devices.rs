@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The activity of one block device during the measured intervals of all repeats. The counts
+/// The activity of one block device during the measured periods of all repeats. The counts
 /// include other processes, and are interpolated between samples that are 250 ms apart.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
@@ -34,7 +34,7 @@ pub struct DeviceUse {
     pub throttled: Option<bool>,
 }
 
-/// The values of one host or device metric in each second of a repeat's measured interval.
+/// The values of one host or device metric in each second of a repeat's measured period.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct TimeSeries {

@@ -38,7 +38,7 @@ pub struct Watched {
     pub group: Group,
 }
 
-/// Summarises the group's observations in one repeat, whose measured interval lasted from `from_ns`
+/// Summarises the group's observations in one repeat, whose measured period lasted from `from_ns`
 /// to `until_ns`.
 pub(super) fn repeat(watched: &Watched, from_ns: u64, until_ns: u64) -> GroupRepeat {
     let account = &watched.account;

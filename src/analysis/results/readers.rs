@@ -57,7 +57,7 @@ pub struct CatchUpLatency {
 pub struct Drain {
     /// The repeat's index, from 0.
     pub repeat: usize,
-    /// The time at which the drain began, in seconds since the measured interval began.
+    /// The time at which the drain began, in seconds since the measured period began.
     pub at_s: f64,
     /// The seconds spent before the drain on writing back the logs and evicting them from the page
     /// cache.
@@ -76,7 +76,7 @@ pub struct Drain {
     /// The bytes that the kernel read from storage for the brokers during the drain; null if
     /// unknown.
     pub disk_read_bytes: Option<u64>,
-    /// The number of records of the measured interval that the draining subscriptions received in
+    /// The number of records of the measured period that the draining subscriptions received in
     /// the whole repeat.
     pub consumed_records: u64,
     /// The number of records that retention deleted before they were read.
@@ -91,7 +91,7 @@ pub struct Rebuild {
     pub repeat: usize,
     /// The broker's id.
     pub broker: i32,
-    /// The time at which the broker's process was started, in seconds since the measured interval
+    /// The time at which the broker's process was started, in seconds since the measured period
     /// began.
     pub at_s: f64,
     /// The seconds from the start of the process until the broker listened for connections.

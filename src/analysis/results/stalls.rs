@@ -36,7 +36,7 @@ pub struct Stall {
     /// The repeat's index, from 0.
     pub repeat: usize,
     /// The time at which the stall's first record was due, in microseconds since the measured
-    /// interval began.
+    /// period began.
     pub at_us: u64,
     /// The nanoseconds from `at_us` until the stall's last record was acknowledged or given up.
     pub duration_ns: u64,
@@ -58,13 +58,13 @@ pub struct Stall {
     pub kernel_wait: Option<String>,
 }
 
-/// The time for which the load generator's machine was not running, during the measured interval of
+/// The time for which the load generator's machine was not running, during the measured period of
 /// a repeat.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 #[schemars(rename = "MachinePauses")]
 pub struct Pauses {
-    /// The length of the measured interval, in nanoseconds.
+    /// The length of the measured period, in nanoseconds.
     pub watched_ns: u64,
     /// The total length of the pauses, in nanoseconds. On a machine with up to four CPUs, a pause
     /// of any one CPU counts.
@@ -149,7 +149,7 @@ impl Stall {
     }
 
     /// Returns whether `outage` covers at least half of the stall's longest wait. `outage` is in
-    /// nanoseconds since the measured interval began, and `load_ns` is that interval's length.
+    /// nanoseconds since the measured period began, and `load_ns` is that interval's length.
     fn is_explained_by(&self, outage: &Range<u64>, load_ns: u64) -> bool {
         let from_ns = self.at_us * 1_000;
         let until_ns = outage.end.min(from_ns + self.duration_ns);

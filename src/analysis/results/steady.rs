@@ -31,20 +31,20 @@ pub struct SteadyState {
     pub crossed: Vec<String>,
     /// The reasons why the first repeat that was not steady counts as a burst.
     pub reasons: Vec<String>,
-    /// The details of each repeat's measured interval.
+    /// The details of each repeat's measured period.
     pub windows: Vec<SteadyWindow>,
 }
 
-/// The details of one repeat's measured interval.
+/// The details of one repeat's measured period.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct SteadyWindow {
     /// The repeat's index, from 0.
     pub repeat: usize,
-    /// The seconds of load before the measured interval, including earlier measurement windows that
+    /// The seconds of load before the measured period, including earlier measurement windows that
     /// were discarded.
     pub warmup_s: f64,
-    /// The throughput and latency in each fifth of the measured interval. The list is empty if the
+    /// The throughput and latency in each fifth of the measured period. The list is empty if the
     /// interval was too short to be judged.
     pub rounds: Vec<SteadyRound>,
     /// What the clients observed of the brokers. It is present only in a verdict on Apache Kafka or
@@ -90,7 +90,7 @@ pub struct SteadyWindow {
     pub outages: Vec<Outage>,
 }
 
-/// The throughput and latency in one fifth of a measured interval.
+/// The throughput and latency in one fifth of a measured period.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct SteadyRound {

@@ -21,7 +21,7 @@ pub struct Storage {
     pub log_layout: String,
     /// How new segment files were prepared: `zero-fill`, `fallocate`, `growing` or `recycle`.
     pub segment_preparation: String,
-    /// How commit groups were written in the measured interval: `overwrite` if all went to blocks
+    /// How commit groups were written in the measured period: `overwrite` if all went to blocks
     /// that had been written before, `allocating` if none did, and otherwise `mixed`. Only an
     /// overwrite can be a single FUA write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -54,7 +54,7 @@ pub struct Storage {
     /// is shorter than this may contain stall time that is missing from the stage
     /// `event_loop_stall`.
     pub stall_resolution_ns: u64,
-    /// The segment rolls, checkpoints and deletions in the measured interval, by second.
+    /// The segment rolls, checkpoints and deletions in the measured period, by second.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub marks: Vec<StorageMark>,
 }
@@ -65,7 +65,7 @@ pub struct Storage {
 pub struct StorageMark {
     /// The repeat's index, from 0.
     pub repeat: usize,
-    /// The second in which the events happened, counted from the start of the measured interval.
+    /// The second in which the events happened, counted from the start of the measured period.
     pub second: u64,
     /// The kind of event: `rolls`, `checkpoints` or `deletions`.
     pub kind: String,

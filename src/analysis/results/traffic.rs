@@ -1,5 +1,5 @@
 //! The result types for the traffic between zones during a cell. The counts cover more than the
-//! measured interval, so compare them with each other, such as `replication` with `produce`, and
+//! measured period, so compare them with each other, such as `replication` with `produce`, and
 //! not with the measured records.
 
 use std::collections::BTreeMap;

@@ -167,5 +167,5 @@ fn counts(cell: &Cell) -> Block {
         let batches = entries::count(failed.batches, &format!("errors/{name}/batches"));
         add(&format!("batches failed with {name}"), batches);
     }
-    table.titled("Records in the measured interval (counts that are not listed are zero)").into()
+    table.titled("Records in the measured period (counts that are not listed are zero)").into()
 }

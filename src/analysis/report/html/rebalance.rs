@@ -34,7 +34,7 @@ pub fn owners(cell: &Cell) -> Option<Block> {
     let chart = Chart {
         description: format!("Owners of the partitions of {}", cell.name),
         y_title: "partition".to_owned(),
-        x_title: "seconds since the measured interval began".to_owned(),
+        x_title: "seconds since the measured period began".to_owned(),
         y_ticks: y_ticks.collect(),
         x_ticks: thin_labels(x.x_ticks(|value| value.to_string())),
         lines,

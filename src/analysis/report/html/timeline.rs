@@ -130,7 +130,7 @@ pub(crate) fn view_beside(
         description: format!("Latency of {} by the second", cell.name),
         y_title: "acknowledged (log)".to_owned(),
         x_title: match cell.repeats.len() {
-            1 => "seconds since the measured interval began".to_owned(),
+            1 => "seconds since the measured period began".to_owned(),
             _ => "measured seconds, repeats one after another".to_owned(),
         },
         y_ticks: y.y_ticks(round_latency),

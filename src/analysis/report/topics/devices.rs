@@ -37,7 +37,7 @@ pub(super) fn section(result: &RunResult) -> Block {
             table.push(labels.into_iter().chain(figures(device).map(Entry::from)));
         }
     }
-    Block::section("device activity during the measured interval, other processes included", vec![table.into()])
+    Block::section("device activity during the measured period, other processes included", vec![table.into()])
 }
 
 /// Lists the path and the probe results of each data directory. A single directory is listed only

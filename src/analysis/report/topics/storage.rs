@@ -29,7 +29,7 @@ pub(super) fn activity(result: &RunResult) -> Block {
 }
 
 pub(super) fn write_path(result: &RunResult) -> Block {
-    let mut table = Table::new(&["cell", "measured\npart"])
+    let mut table = Table::new(&["cell", "measured\nperiod"])
         .numbers(&["over-\nwrites", "allocating\nwrites", "device flushes\nper sync"])
         .with_note("Counts include the warm-up. Only an overwrite can be a single FUA write.");
     for (name, storage) in cells(result).filter(|(_, storage)| storage.write_path.is_some()) {

@@ -124,7 +124,7 @@ fn histogram<'a>(
     Ok(merged)
 }
 
-/// Merges the details of the runs' measured intervals. A stall of the cluster is listed once for
+/// Merges the details of the runs' measured periods. A stall of the cluster is listed once for
 /// each run that it affected, with that run's records.
 fn window(windows: &[&SteadyWindow], has_one_topic: bool) -> Result<SteadyWindow, HistogramError> {
     let all = || windows.iter().copied();

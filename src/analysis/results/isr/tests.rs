@@ -15,7 +15,7 @@ fn told(partition: i32, kind: IsrEventKind) -> IsrEvent {
     IsrEvent { topic, partition, broker: 1, leader_epoch: 1, lost_before: 0, kind }
 }
 
-/// Builds the event of a partition that falls below min ISR at `at_us` of the measured interval.
+/// Builds the event of a partition that falls below min ISR at `at_us` of the measured period.
 fn under(at_us: u64) -> IsrEvent {
     told(0, IsrEventKind::UnderMinIsr { since_ns: FROM_NS + 1_000 * at_us, until_ns: None })
 }

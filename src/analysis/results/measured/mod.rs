@@ -44,11 +44,11 @@ pub struct Measured {
     pub repeat: usize,
     /// The reason why the repeat ended early; `None` if it ran to completion.
     pub cut_short: Option<String>,
-    /// The start of the measured interval, in nanoseconds on the load generator's monotonic clock.
+    /// The start of the measured period, in nanoseconds on the load generator's monotonic clock.
     pub measured_from_ns: Option<u64>,
-    /// The actual length of the measured interval, in seconds.
+    /// The actual length of the measured period, in seconds.
     pub measured_s: f64,
-    /// The records acknowledged per second in the measured interval.
+    /// The records acknowledged per second in the measured period.
     pub achieved_per_s: f64,
     /// The counts of the measured records that were sent, acknowledged, failed and so on.
     pub counts: schema::Counts,

@@ -145,7 +145,7 @@ pub(super) fn linger(context: &Context<'_>) -> Observation {
 }
 
 /// Returns whether `records` is below the fraction `share` of `expected`, by more than the batches
-/// that linger across the ends of the measured interval can explain.
+/// that linger across the ends of the measured period can explain.
 fn falls_short(context: &Context<'_>, records: f64, expected: f64, share: f64) -> bool {
     let linger_s = context.workload.load.linger.as_secs_f64();
     let lingering = (linger_s / context.measured.measured_s).min(0.5);

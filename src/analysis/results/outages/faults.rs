@@ -5,7 +5,7 @@ use std::ops::Range;
 use crate::analysis::results::schema::Event;
 use crate::config::workload::{Fault, FaultKind, Role, Target};
 
-/// A group of overlapping faults. Its times are nanoseconds since the measured interval began.
+/// A group of overlapping faults. Its times are nanoseconds since the measured period began.
 pub(super) struct Injected {
     pub(super) event: String,
     pub(super) first_ns: Range<u64>,

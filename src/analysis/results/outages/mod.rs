@@ -44,7 +44,7 @@ pub struct Outage {
     /// What happened, such as `one follower stops`. Only outages of the same event are comparable.
     pub event: String,
     /// The time at which the outage's first fault began, in microseconds since the measured
-    /// interval began.
+    /// period began.
     pub at_us: u64,
     /// The duration of the outage's first fault, in nanoseconds.
     pub fault_ns: u64,

@@ -70,7 +70,7 @@ pub struct GroupRepeat {
 pub struct EventCost {
     /// The event's kind as in the workload, with its target if that is a role.
     pub kind: String,
-    /// The time of the event, in microseconds since the repeat's measured interval began.
+    /// The time of the event, in microseconds since the repeat's measured period began.
     pub at_us: u64,
     /// The end of the period in which the event's effects were measured, on the same clock as
     /// `at_us`. It is one second after the group's last change.
@@ -124,7 +124,7 @@ pub struct PartitionTimeline {
     /// The partition's owners, in order of time.
     pub owners: Vec<Owner>,
     /// The start and end of each pause of more than 10 ms, in microseconds since the measured
-    /// interval began.
+    /// period began.
     pub pauses_us: Vec<(u64, u64)>,
     /// The longest time from a record's commit to its processing in each quarter of a second, in
     /// microseconds; 0 where nothing was processed.
@@ -136,8 +136,8 @@ pub struct PartitionTimeline {
 pub struct Owner {
     /// The member's number, which it keeps when it rejoins.
     pub member: u32,
-    /// The start of the ownership, in microseconds since the measured interval began.
+    /// The start of the ownership, in microseconds since the measured period began.
     pub from_us: u64,
-    /// The end of the ownership, in microseconds since the measured interval began.
+    /// The end of the ownership, in microseconds since the measured period began.
     pub until_us: u64,
 }

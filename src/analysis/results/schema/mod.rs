@@ -172,7 +172,7 @@ pub struct Cell {
     /// Why the cell is partial, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status_reason: Option<String>,
-    /// The counts of the records of the measured interval, summed over all repeats.
+    /// The counts of the records of the measured period, summed over all repeats.
     pub counts: Counts,
     /// The failed produce attempts, by Kafka error name or as `DISCONNECTED`, `NO_ANSWER` or
     /// `MALFORMED_ANSWER`.
@@ -270,7 +270,7 @@ pub enum Samples {
     Batches,
 }
 
-/// The counts of the records whose intended send time lies in the measured interval, by what became
+/// The counts of the records whose intended send time lies in the measured period, by what became
 /// of them. `due = sent + unsent` and, unless `acks=0`, `sent = acknowledged + failed +
 /// unanswered`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -319,7 +319,7 @@ pub struct Rate {
     /// The offered rate in records per second; absent unless the load is an open loop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub asked_per_s: Option<f64>,
-    /// The records acknowledged (under `acks=0`, delivered) per second of the measured interval. It
+    /// The records acknowledged (under `acks=0`, delivered) per second of the measured period. It
     /// is the mean over the repeats, weighted by their duration.
     pub achieved_per_s: f64,
     /// The achieved rate in bytes of record values per second.

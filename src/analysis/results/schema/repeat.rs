@@ -19,15 +19,15 @@ pub struct Repeat {
     /// Why the repeat is partial, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status_reason: Option<String>,
-    /// The start of the measured interval, in nanoseconds on the same clock as the ISR events'
+    /// The start of the measured period, in nanoseconds on the same clock as the ISR events'
     /// timestamps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub measured_from_ns: Option<u64>,
-    /// The actual length of the measured interval, in seconds.
+    /// The actual length of the measured period, in seconds.
     pub measured_s: f64,
-    /// The records acknowledged (under `acks=0`, delivered) per second of the measured interval.
+    /// The records acknowledged (under `acks=0`, delivered) per second of the measured period.
     pub achieved_per_s: f64,
-    /// The counts of the records of the measured interval.
+    /// The counts of the records of the measured period.
     pub counts: Counts,
     /// The failed produce attempts, by Kafka error name or as `DISCONNECTED`, `NO_ANSWER` or
     /// `MALFORMED_ANSWER`.
@@ -67,7 +67,7 @@ pub struct Repeat {
 /// One second of a repeat. A record belongs to the second in which it was acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Interval {
-    /// The index of the second, counted from the start of the measured interval.
+    /// The index of the second, counted from the start of the measured period.
     pub second: u64,
     /// The number of records that were acknowledged in this second.
     pub records: u64,
@@ -85,7 +85,7 @@ pub struct Interval {
 /// A fault or other event in the cluster during a repeat.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Event {
-    /// The time at which the event began, in microseconds since the repeat's measured interval
+    /// The time at which the event began, in microseconds since the repeat's measured period
     /// began.
     pub at_us: u64,
     /// A stable name for programs: a fault's kind as workloads write it, or `skipped`.
@@ -107,7 +107,7 @@ pub struct Event {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Failover {
     /// The time at which the fault was injected, in microseconds since the repeat's measured
-    /// interval began.
+    /// period began.
     pub at_us: u64,
     /// The id of the broker that was the leader before the fault.
     pub lost_broker: i32,
