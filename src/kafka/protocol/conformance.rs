@@ -20,17 +20,17 @@ const REBALANCING: &str =
 const REMOTE_WAL: &str =
     include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/vectors/remote-wal.json"));
 
-/// The consumer group vectors.
+/// Returns the consumer group vectors.
 fn rebalancing() -> Vec<Value> {
     serde_json::from_str(REBALANCING).expect("the vectors are JSON")
 }
 
-/// The specification's vectors.
+/// Returns the specification's vectors.
 pub(super) fn shared() -> Vec<Value> {
     serde_json::from_str(SHARED).expect("the vectors are JSON")
 }
 
-/// This project's additional vectors, in the same format.
+/// Returns this project's additional vectors, in the same format.
 pub(super) fn own() -> Vec<Value> {
     serde_json::from_str(OWN).expect("the vectors are JSON")
 }
@@ -40,7 +40,7 @@ pub(super) fn check_scope(scope: &str, run: impl Fn(&Value) -> Result<(), String
     check(scope, [shared(), own(), rebalancing()].concat().iter(), run);
 }
 
-/// As [`check_scope`], for the remote WAL vectors.
+/// Runs the remote WAL vectors of `scope`, like [`check_scope`].
 pub(super) fn check_remote_wal(scope: &str, run: impl Fn(&Value) -> Result<(), String>) {
     let all: Vec<Value> = serde_json::from_str(REMOTE_WAL).expect("the vectors are JSON");
     check(scope, all.iter(), run);
@@ -78,7 +78,7 @@ pub(super) fn compat(vector: &Value) -> Option<Compat> {
     }
 }
 
-/// The vector's events, in order.
+/// Returns the vector's events, in order.
 pub(super) fn steps(vector: &Value) -> Vec<&Value> {
     match vector["event"]["steps"].as_array() {
         Some(steps) => {

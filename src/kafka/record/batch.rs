@@ -86,13 +86,14 @@ pub struct BatchHeader {
 }
 
 impl BatchHeader {
-    /// Offset after the last record (exclusive end). Saturates on absurd headers.
+    /// Returns the offset after the batch's last record. The sum saturates if the header is
+    /// malformed.
     pub fn end_offset(&self) -> Offset {
         let last = self.base_offset.0.saturating_add(i64::from(self.last_offset_delta));
         Offset(last.saturating_add(1))
     }
 
-    /// How the records are compressed.
+    /// Returns how the records are compressed.
     pub fn compression(&self) -> Result<Compression, BatchError> {
         match self.attributes & COMPRESSION_BITS {
             0 => Ok(Compression::None),
@@ -157,7 +158,7 @@ pub fn parse_batch(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
 /// Validates the bytes that a producer sent for one partition, as Kafka 4.1 does, and returns the
 /// header.
 ///
-/// They must be exactly one whole client batch of magic 2, of at most `batch_bytes_max` bytes
+/// The bytes must be exactly one whole client batch of magic 2, of at most `batch_bytes_max` bytes
 /// (`max.message.bytes`), with a correct CRC and consistent counts. Individual records are not
 /// checked (see `validate_records`). Nothing is decompressed, but a compressed batch must start
 /// with its codec's magic bytes.
@@ -226,7 +227,7 @@ pub fn declared_bytes(bytes: &[u8]) -> i64 {
     i64::from(length) + LENGTH_PREFIX_BYTES as i64
 }
 
-/// The `N` bytes at `at`, which the caller knows to be there.
+/// Returns the `N` bytes at `at`, which the caller knows to be there.
 fn array<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
     let mut out = [0; N];
     out.copy_from_slice(&bytes[at..at + N]);

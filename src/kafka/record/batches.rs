@@ -8,8 +8,8 @@ use super::{BatchError, BatchHeader, parse_batch};
 
 /// Returns an iterator over the batches in `bytes`, each with its byte range.
 ///
-/// It ends without an error at a truncated last batch, which fetch responses may contain, and it
-/// ends after the first error. CRCs are not checked: see `check_crc`.
+/// The iterator ends without an error at a truncated last batch, which fetch responses may contain,
+/// and it ends after the first error. CRCs are not checked: see `check_crc`.
 pub fn batches(bytes: &[u8]) -> Batches<'_> {
     Batches { bytes, at: 0 }
 }
@@ -45,7 +45,7 @@ impl Iterator for Batches<'_> {
     }
 }
 
-/// Whether `rest` holds no whole batch because its end is missing.
+/// Returns whether `rest` holds no whole batch because its end is missing.
 fn is_cut_off(rest: &[u8]) -> bool {
     rest.len() < LENGTH_PREFIX_BYTES || declared_bytes(rest) > rest.len() as i64
 }

@@ -16,8 +16,8 @@ const LENGTH_BYTES_MAX: usize = 5;
 pub(super) const XERIAL_MAGIC: &[u8] = b"\x82SNAPPY\0";
 const XERIAL_HEADER_BYTES: usize = 16;
 
-/// The value of the first record; `None` for a tombstone or an empty batch. Allocates only for a
-/// compressed batch.
+/// Returns the value of the first record; `None` for a tombstone or an empty batch. Allocates only
+/// for a compressed batch.
 pub(crate) fn first_value(batch: &[u8]) -> Result<Option<Cow<'_, [u8]>>, BatchError> {
     let header = parse_batch(batch)?;
     if header.record_count <= 0 {
@@ -41,7 +41,7 @@ pub(super) fn decompress(body: &[u8], compression: Compression) -> Option<Vec<u8
     })
 }
 
-/// `batch` without its compression.
+/// Returns `batch` without its compression.
 #[cfg(test)]
 pub(crate) fn decompressed(batch: &[u8]) -> bytes::Bytes {
     let header = parse_batch(batch).unwrap();

@@ -50,7 +50,7 @@ impl Compressor {
         Compressor { compression, encoder, packed: Vec::new() }
     }
 
-    /// The codec's bits in a batch header.
+    /// Returns the codec's bits in a batch header.
     pub(super) fn attributes(&self) -> i16 {
         self.compression as i16
     }

@@ -52,7 +52,7 @@ impl Producers {
         Producers { known: known.collect(), end_offset, forgotten_below }
     }
 
-    /// All batches below this offset have been recorded.
+    /// Returns the offset below which all batches have been recorded.
     pub fn end_offset(&self) -> Offset {
         self.end_offset
     }
@@ -75,12 +75,12 @@ impl Producers {
         self.forgotten_below = self.forgotten_below.min(first_unissued);
     }
 
-    /// Each producer's latest batches, ordered by id.
+    /// Returns each producer's latest batches, ordered by id.
     pub fn batches(&self) -> impl Iterator<Item = (ProducerId, &LastBatches)> {
         self.known.iter().map(|(&id, producer)| (id, &producer.last))
     }
 
-    /// The state of producer `id`.
+    /// Returns the state of producer `id`.
     pub fn get(&self, id: ProducerId) -> KnownProducer {
         match self.known.get(&id) {
             Some(producer) => KnownProducer::Known(producer.last),

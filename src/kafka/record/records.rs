@@ -67,7 +67,7 @@ pub fn validate_records(batch: &[u8], header: &BatchHeader) -> Result<(), BatchE
     Ok(())
 }
 
-/// The record at the start of `bytes`.
+/// Returns the record at the start of `bytes`.
 pub(super) fn first_record(bytes: &[u8]) -> Result<Record<'_>, BatchError> {
     Cursor { rest: bytes }.record().map_err(|problem| BatchError::Record { index: 0, problem })
 }

@@ -27,7 +27,7 @@ fn batch_of(values: &[&[u8]]) -> Bytes {
     builder.finish()
 }
 
-/// A batch with one field replaced and the CRC made right again.
+/// Returns a batch with one field replaced and the CRC made right again.
 fn forged(at: usize, value: &[u8]) -> Vec<u8> {
     let mut batch = batch_of(&[b"one", b"two", b"three"]).to_vec();
     batch[at..at + value.len()].copy_from_slice(value);
@@ -40,7 +40,7 @@ fn sign(batch: &mut [u8]) {
     batch[CRC_AT..ATTRIBUTES_AT].copy_from_slice(&crc.to_be_bytes());
 }
 
-/// A batch with good CRC around these record bytes.
+/// Returns a batch with good CRC around these record bytes.
 fn batch_around(record_count: i32, last_offset_delta: i32, records: &[u8]) -> Vec<u8> {
     let mut batch = batch_of(&[b""])[..HEADER_BYTES].to_vec();
     batch.extend_from_slice(records);
@@ -244,7 +244,7 @@ fn timestamps_thirty_days_apart_round_trip() {
     assert_eq!(decoded.records[1].timestamp, 1_700_000_000_000 + thirty_days_ms);
 }
 
-/// Body bytes of a record: attributes, timestamp delta 0, offset delta, no key, then `rest`.
+/// Encodes a record with timestamp delta 0, this offset delta and no key, followed by `rest`.
 fn record_bytes(offset_delta: u8, rest: &[u8]) -> Vec<u8> {
     let body = [&[0, 0, offset_delta * 2, 1], rest].concat();
     let mut out = Vec::new();

@@ -8,8 +8,8 @@ use super::{BatchHeader, HEADER_BYTES};
 /// `message.timestamp.after.max.ms`. Retention by age waits for the largest timestamp.
 pub(crate) const TIMESTAMP_AHEAD_MS_MAX: i64 = 3_600_000;
 
-/// The largest timestamp in `batch`. Some producers leave that field of the header unset, because
-/// Kafka fills it in; only then are the records read.
+/// Returns the largest timestamp in `batch`. Some producers leave that field of the header unset,
+/// because Kafka fills it in; only then are the records read.
 pub(crate) fn largest_timestamp_ms(batch: &[u8], header: &BatchHeader) -> i64 {
     let BatchHeader { base_timestamp_ms, max_timestamp_ms, .. } = *header;
     if max_timestamp_ms >= base_timestamp_ms {

@@ -74,12 +74,12 @@ pub(super) fn put_i64(out: &mut [u8], value: i64) -> &mut [u8] {
     &mut out[at + 1..]
 }
 
-/// How many bytes [`write_i64`] appends for `value`.
+/// Returns how many bytes [`write_i64`] appends for `value`.
 pub fn size_of_i64(value: i64) -> usize {
     size_of_u64(zigzag(value))
 }
 
-/// How many bytes [`write_u64`] appends for `value`.
+/// Returns how many bytes [`write_u64`] appends for `value`.
 pub fn size_of_u64(value: u64) -> usize {
     let bits = 64 - (value | 1).leading_zeros() as usize;
     bits.div_ceil(7)

@@ -79,7 +79,7 @@ impl BucketUrl {
         is_right.then(|| if has_zone { url } else { url.within(ZONE) })
     }
 
-    /// The same bucket, with `folder` appended to the prefix.
+    /// Returns the same bucket, with `folder` appended to the prefix.
     fn within(&self, folder: &str) -> BucketUrl {
         let prefix = format!("{}/{folder}", self.prefix);
         BucketUrl { prefix: prefix.trim_matches('/').to_owned(), ..self.clone() }
@@ -95,7 +95,7 @@ impl BucketUrl {
         self.of_run(folder.parent().unwrap_or(folder)).of_run(folder)
     }
 
-    /// The bucket of a zone.
+    /// Returns the bucket of a zone.
     pub fn of_zone(&self, zone: &str) -> BucketUrl {
         let [bucket, prefix] = [&self.bucket, &self.prefix].map(|part| part.replace(ZONE, zone));
         BucketUrl { bucket, prefix, ..self.clone() }

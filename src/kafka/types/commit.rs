@@ -55,7 +55,7 @@ impl Head {
     }
 }
 
-/// The bytes after the first `separator`; empty if there is none.
+/// Returns the bytes after the first `separator`; empty if there is none.
 const fn after(separator: u8, mut bytes: &[u8]) -> &[u8] {
     while let [first, rest @ ..] = bytes {
         bytes = rest;
@@ -66,12 +66,12 @@ const fn after(separator: u8, mut bytes: &[u8]) -> &[u8] {
     bytes
 }
 
-/// The abbreviated commit, with `-dirty` if the sources may differ from it, or `unknown`.
+/// Returns the abbreviated commit, with `-dirty` if the sources may differ from it, or `unknown`.
 pub(crate) fn current() -> &'static str {
     STAMPED.get().map_or(LIBRARY, String::as_str)
 }
 
-/// The package's version and the commit.
+/// Returns the package's version and the commit.
 pub(crate) fn version() -> &'static str {
     static VERSION: LazyLock<String> =
         LazyLock::new(|| format!("{} ({})", env!("CARGO_PKG_VERSION"), current()));

@@ -23,7 +23,7 @@ static SHIFTS: [[u32; 256]; 4] = {
     shifts
 };
 
-/// The product of two polynomials modulo [`POLYNOMIAL`].
+/// Returns the product of two polynomials modulo [`POLYNOMIAL`].
 const fn multiply(mut left: u32, mut right: u32) -> u32 {
     let mut product = 0;
     while left != 0 {
@@ -34,7 +34,7 @@ const fn multiply(mut left: u32, mut right: u32) -> u32 {
     product
 }
 
-/// The checksum of `bytes`.
+/// Returns the checksum of `bytes`.
 #[inline]
 pub(crate) fn crc32c(bytes: &[u8]) -> u32 {
     crc_fast::crc32_iscsi(bytes)

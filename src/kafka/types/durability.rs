@@ -88,7 +88,7 @@ pub enum CommitRoute {
 }
 
 impl DurabilityMode {
-    /// The mode's name in workloads, reports and topic configs.
+    /// Returns the mode's name in workloads, reports and topic configs.
     pub fn name(self) -> &'static str {
         match self {
             DurabilityMode::PageCache => "page-cache",
@@ -116,7 +116,7 @@ impl DurabilityMode {
         }
     }
 
-    /// Whether segments are opened with O_DIRECT.
+    /// Returns whether segments are opened with O_DIRECT.
     pub fn is_direct(self) -> bool {
         matches!(
             self,
@@ -124,7 +124,7 @@ impl DurabilityMode {
         )
     }
 
-    /// Whether an acknowledged record has been through a device flush.
+    /// Returns whether an acknowledged record has been through a device flush.
     pub fn is_synced(self) -> bool {
         matches!(
             self,
@@ -132,8 +132,8 @@ impl DurabilityMode {
         )
     }
 
-    /// How segments are prepared: zero-filled wherever a sync or O_DIRECT would otherwise pay for
-    /// extent metadata (spec/io.md finding 2).
+    /// Returns how segments are prepared: zero-filled wherever a sync or O_DIRECT would otherwise
+    /// pay for extent metadata (spec/io.md finding 2).
     pub fn preparation(self) -> FilePreparation {
         match self {
             DurabilityMode::PageCache | DurabilityMode::PageCacheFlush(_) => {
@@ -151,7 +151,7 @@ impl fmt::Display for DurabilityMode {
 }
 
 impl CommitRoute {
-    /// The route's name in configuration and reports.
+    /// Returns the route's name in configuration and reports.
     pub fn name(self) -> &'static str {
         match self {
             CommitRoute::Async => "async",
@@ -174,7 +174,7 @@ impl Idle {
 }
 
 impl EngineKind {
-    /// The engine's name in configuration and reports.
+    /// Returns the engine's name in configuration and reports.
     pub fn name(self) -> &'static str {
         match self {
             EngineKind::Uring => "uring",

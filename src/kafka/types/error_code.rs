@@ -13,7 +13,7 @@ macro_rules! error_codes {
         }
 
         impl ErrorCode {
-            /// The wire value.
+            /// Returns the wire value.
             pub fn code(self) -> i16 {
                 match self {
                     $(ErrorCode::$variant => $code,)*
@@ -21,7 +21,7 @@ macro_rules! error_codes {
                 }
             }
 
-            /// From the wire value; unnamed codes become [`ErrorCode::Other`].
+            /// Converts a wire value. Codes without a variant become [`ErrorCode::Other`].
             pub fn from_code(code: i16) -> ErrorCode {
                 match code {
                     $($code => ErrorCode::$variant,)*
@@ -29,7 +29,7 @@ macro_rules! error_codes {
                 }
             }
 
-            /// Kafka's name for the code.
+            /// Returns Kafka's name for the code.
             pub fn name(self) -> &'static str {
                 match self {
                     $(ErrorCode::$variant => $name,)*

@@ -57,7 +57,7 @@ impl Offset {
     /// The first offset of a log.
     pub const ZERO: Offset = Offset(0);
 
-    /// The offset `records` further on.
+    /// Returns the offset `records` further on.
     pub fn plus(self, records: i64) -> Offset {
         Offset(self.0 + records)
     }

@@ -23,7 +23,7 @@ impl LogLayout {
         LogLayout::ALL[self as usize].0
     }
 
-    /// The layout that `mode` runs with. The page-cache modes do not use a journal.
+    /// Returns the layout that `mode` runs with. The page-cache modes do not use a journal.
     pub fn under(self, mode: DurabilityMode) -> LogLayout {
         if mode.is_synced() || mode.is_direct() { self } else { LogLayout::Segments }
     }
@@ -57,7 +57,7 @@ impl Preparation {
         Preparation::ALL[self as usize].0
     }
 
-    /// What a broker uses under `mode` unless it is configured otherwise.
+    /// Returns what a broker uses under `mode` unless it is configured otherwise.
     pub fn default_for(mode: DurabilityMode) -> Preparation {
         match mode {
             DurabilityMode::Direct => Preparation::Recycle,

@@ -95,7 +95,7 @@ impl Acks {
         }
     }
 
-    /// Inverse of [`Acks::from_wire`].
+    /// Returns the wire value, which [`Acks::from_wire`] parses.
     pub fn to_wire(self) -> i16 {
         match self {
             Acks::None => 0,

@@ -29,12 +29,12 @@ const NO_BATCH: SequencedBatch = SequencedBatch {
 };
 
 impl SequencedBatch {
-    /// Offset after its last record.
+    /// Returns the offset after the batch's last record.
     pub fn end_offset(&self) -> Offset {
         self.base_offset.plus(self.record_count.into())
     }
 
-    /// The sequence number after the batch's last record. It wraps to 0 after `i32::MAX`.
+    /// Returns the sequence number after the batch's last record. It wraps to 0 after `i32::MAX`.
     pub fn next_sequence(&self) -> i32 {
         self.base_sequence.wrapping_add(self.record_count) & i32::MAX
     }
@@ -58,17 +58,18 @@ impl LastBatches {
         LastBatches { batches: [NO_BATCH; BATCHES_KEPT], count: 0, older }
     }
 
-    /// The remembered batches. Empty if they were all truncated and only older ones remain.
+    /// Returns the remembered batches. Empty if they were all truncated and only older ones remain.
     pub fn batches(&self) -> &[SequencedBatch] {
         &self.batches[..self.count.into()]
     }
 
-    /// Epoch of the newest batch in the log; of an older one if none is remembered.
+    /// Returns the epoch of the producer's newest remembered batch or, if none is remembered, that
+    /// of an older one.
     pub fn epoch(&self) -> Option<ProducerEpoch> {
         self.batches().last().map(|batch| batch.epoch).or(self.older)
     }
 
-    /// Epoch of the newest batch that is too old to be remembered, if any.
+    /// Returns the epoch of the newest batch that is too old to be remembered, if any.
     pub fn older(&self) -> Option<ProducerEpoch> {
         self.older
     }

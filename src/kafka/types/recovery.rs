@@ -88,7 +88,7 @@ impl UncleanRecovery {
         ))
     }
 
-    /// The strategy that stands for a value of `unclean.leader.election.enable`.
+    /// Returns the strategy that stands for a value of `unclean.leader.election.enable`.
     pub fn of_unclean_election(enabled: bool) -> UncleanRecovery {
         if enabled { UncleanRecovery::Proactive } else { UncleanRecovery::Balanced }
     }

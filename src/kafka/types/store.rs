@@ -20,7 +20,7 @@ impl Replication {
         ("remote-wal-topic", Replication::RemoteWalTopic),
     ];
 
-    /// The name used in configuration files and results.
+    /// Returns the name used in configuration files and results.
     pub fn name(self) -> &'static str {
         match self {
             Replication::Direct => "direct",
@@ -29,7 +29,7 @@ impl Replication {
         }
     }
 
-    /// Whether there is an object store.
+    /// Returns whether there is an object store.
     pub fn has_store(self) -> bool {
         self != Replication::Direct
     }
@@ -57,17 +57,17 @@ impl Republish {
         ("optimized", Republish::Optimized),
     ];
 
-    /// The name used in configuration files and results.
+    /// Returns the name used in configuration files and results.
     pub fn name(self) -> &'static str {
         Republish::ALL.iter().find(|(_, it)| *it == self).map_or("", |(name, _)| name)
     }
 
-    /// The policy that applies as soon as a follower lacks records.
+    /// Returns the policy that applies as soon as a follower lacks records.
     pub fn for_a_follower(self) -> Republish {
         if self == Republish::None { self } else { Republish::Minimal }
     }
 
-    /// Whether the policy needs the topic that announces earlier leaders' objects.
+    /// Returns whether the policy needs the topic that announces earlier leaders' objects.
     pub fn needs_topic(self) -> bool {
         matches!(self, Republish::Comprehensive | Republish::Optimized)
     }
@@ -92,7 +92,7 @@ impl StoreProfile {
         ("standard", StoreProfile::Standard),
     ];
 
-    /// The name used in configuration files and results.
+    /// Returns the name used in configuration files and results.
     pub fn name(self) -> &'static str {
         match self {
             StoreProfile::None => "none",

@@ -14,7 +14,7 @@ impl SystemKind {
     pub const ALL: [(&'static str, SystemKind); 2] =
         [("ackmark", SystemKind::Ackmark), ("kafka", SystemKind::Kafka)];
 
-    /// The name used on the command line.
+    /// Returns the name used on the command line.
     pub fn name(self) -> &'static str {
         match self {
             SystemKind::Ackmark => "ackmark",

@@ -11,19 +11,19 @@ impl MonotonicTime {
     /// The clock's origin: earlier than anything that happened.
     pub const ZERO: MonotonicTime = MonotonicTime(0);
 
-    /// This time plus `duration`, saturating.
+    /// Returns this time plus `duration`, saturating.
     #[inline]
     pub fn plus(self, duration: Duration) -> MonotonicTime {
         MonotonicTime(self.0.saturating_add(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)))
     }
 
-    /// Time passed since `earlier`; zero if `earlier` is later.
+    /// Returns the time passed since `earlier`; zero if `earlier` is later.
     #[inline]
     pub fn since(self, earlier: MonotonicTime) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
 
-    /// The earliest of the deadlines that are set.
+    /// Returns the earliest of the deadlines that are set.
     #[inline(always)]
     pub(crate) fn earliest<const N: usize>(times: [Option<Self>; N]) -> Option<Self> {
         let (mut earliest, mut is_any) = (u64::MAX, false);

@@ -36,7 +36,7 @@ impl Purpose {
         Purpose::Damaged,
     ];
 
-    /// The name used in results and metrics.
+    /// Returns the name used in results and metrics.
     pub fn name(self) -> &'static str {
         match self {
             Purpose::Produce => "produce",
@@ -61,7 +61,7 @@ pub struct Volume {
 }
 
 impl Volume {
-    /// The increase since `before`.
+    /// Returns the increase since `before`.
     pub fn since(self, before: Volume) -> Volume {
         Volume {
             messages: self.messages.saturating_sub(before.messages),

@@ -51,14 +51,14 @@ pub(super) struct Spec {
     has_plain_response_header: bool,
 }
 
-/// The versions from `min` to `max`.
+/// Returns the versions from `min` to `max`.
 pub(super) const fn versions(min: i16, max: i16) -> VersionRange {
     VersionRange { min, max }
 }
 
 impl Spec {
-    /// An API with this key, whose versions `codec` can be encoded and decoded, with compact
-    /// lengths and tagged fields from `flexible_from` on.
+    /// Creates an API with this key, whose versions `codec` can be encoded and decoded, with
+    /// compact lengths and tagged fields from `flexible_from` on.
     pub(super) const fn new(
         code: i16,
         codec: VersionRange,
@@ -99,17 +99,17 @@ impl ApiKey {
         ApiKey::ALL.iter().copied().find(|api| api.code() == code)
     }
 
-    /// The key on the wire.
+    /// Returns the key on the wire.
     pub fn code(self) -> i16 {
         self.spec().code
     }
 
-    /// The versions this module can encode and decode.
+    /// Returns the versions this module can encode and decode.
     pub fn codec_range(self) -> VersionRange {
         self.spec().codec
     }
 
-    /// The versions `listener` serves; `None` if it does not serve the API at all.
+    /// Returns the versions `listener` serves; `None` if it does not serve the API at all.
     pub fn served_range(self, listener: Listener) -> Option<VersionRange> {
         let all = self.codec_range();
         match (self.spec().served, listener) {
@@ -123,7 +123,7 @@ impl ApiKey {
         }
     }
 
-    /// The versions `listener` lists in ApiVersions.
+    /// Returns the versions `listener` lists in ApiVersions.
     pub fn advertised_range(self, listener: Listener) -> Option<VersionRange> {
         let (served, listed_from) = (self.served_range(listener)?, self.spec().advertised_from?);
         // The advertised range is extended only if the listener serves the codec's whole range.
@@ -132,12 +132,12 @@ impl ApiKey {
         Some(VersionRange { min, max: served.max })
     }
 
-    /// Whether `version` has compact lengths and tagged fields.
+    /// Returns whether `version` has compact lengths and tagged fields.
     pub fn is_flexible(self, version: i16) -> bool {
         version >= self.spec().flexible_from
     }
 
-    /// Whether the response header has tagged fields.
+    /// Returns whether the response header has tagged fields.
     pub(super) fn has_flexible_response_header(self, version: i16) -> bool {
         !self.spec().has_plain_response_header && self.is_flexible(version)
     }

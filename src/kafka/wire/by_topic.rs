@@ -54,12 +54,12 @@ impl<T, P> ByTopic<T, P> {
         })
     }
 
-    /// The partitions of all topics.
+    /// Returns the partitions of all topics.
     pub(crate) fn partitions(&self) -> &[P] {
         &self.partitions
     }
 
-    /// The number of topics and partitions.
+    /// Returns the number of topics and partitions.
     pub(crate) fn entries(&self) -> usize {
         self.iter().len() + self.partitions().len()
     }

@@ -19,7 +19,7 @@ pub(crate) struct QuotaEntry {
     pub(crate) values: BTreeMap<String, f64>,
 }
 
-/// A request without a filter, with its header.
+/// Encodes a request without a filter, including its header.
 pub(crate) fn request(correlation_id: i32, client_id: &str) -> Bytes {
     let mut writer = Writer::new(false, 64, 0);
     writer.i16(API_KEY);

@@ -39,7 +39,7 @@ fn version(protocol: EmbeddedProtocol) -> i16 {
     }
 }
 
-/// A subscription as JoinGroup carries it.
+/// Encodes a subscription for JoinGroup.
 ///
 /// # Panics
 /// If a topic's name is longer than 32 767 bytes, which no topic has.
@@ -85,7 +85,7 @@ pub fn read_subscription(protocol: &str, bytes: &Bytes) -> Option<Subscription> 
     subscription(protocol, &mut Reader::new(bytes)).ok()
 }
 
-/// The topics of a subscription of protocol type `consumer`, under any assignor.
+/// Returns the topics of a subscription of protocol type `consumer`, under any assignor.
 pub(crate) fn subscribed_topics(bytes: &Bytes) -> Option<Vec<Arc<str>>> {
     let mut reader = Reader::new(bytes);
     let _version = reader.i16().ok()?;
@@ -124,7 +124,7 @@ fn subscription(
     Ok(read)
 }
 
-/// An assignment as SyncGroup carries it.
+/// Encodes an assignment for SyncGroup.
 ///
 /// # Panics
 /// As [`encode_subscription`].

@@ -37,7 +37,7 @@ pub(super) fn read_current_leader(
     Ok((epoch >= 0).then_some(CurrentLeader { id, epoch: LeaderEpoch(epoch) }))
 }
 
-/// A duration as Kafka's messages have it: whole milliseconds, at most what an int32 holds.
+/// Converts a duration to whole milliseconds as in Kafka's messages, capped at `i32::MAX`.
 pub fn millis(duration: Duration) -> i32 {
     i32::try_from(duration.as_millis()).unwrap_or(i32::MAX)
 }

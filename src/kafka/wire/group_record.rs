@@ -48,7 +48,8 @@ pub enum GroupRecordError {
     Malformed(#[from] Problem),
 }
 
-/// Key and value of a record written at `timestamp_ms`, milliseconds of the Unix epoch.
+/// Encodes the key and value of a record that is written at Unix time `timestamp_ms`, in
+/// milliseconds.
 ///
 /// # Panics
 /// If a string is longer than 32 767 bytes: the coordinator lets none in.
@@ -56,7 +57,8 @@ pub fn encode_group_record(record: &Record, timestamp_ms: i64) -> (Bytes, Option
     encode_annotated_record(record, &Annotation::None, timestamp_ms)
 }
 
-/// As [`encode_group_record`], in the value version that holds the annotation.
+/// Encodes a record like [`encode_group_record`], in the value version that can hold the
+/// annotation.
 pub(crate) fn encode_annotated_record(
     record: &Record,
     annotation: &Annotation,
@@ -170,7 +172,8 @@ pub fn decode_group_record(key: &Bytes, value: Option<&Bytes>) -> Result<Record,
     decode_annotated_record(key, value).map(|(record, _)| record)
 }
 
-/// As [`decode_group_record`], with what newer value versions add.
+/// Decodes a record like [`decode_group_record`], together with the annotation that newer value
+/// versions add.
 pub(crate) fn decode_annotated_record(
     key: &Bytes,
     value: Option<&Bytes>,

@@ -35,7 +35,7 @@ impl<'a> Reader<'a> {
         Reader { frame, at: 0, end: frame.len(), flexible: false, elements_left }
     }
 
-    /// Where the next read starts, in bytes from the frame's start.
+    /// Returns where the next read starts, in bytes from the frame's start.
     pub(super) fn position(&self) -> usize {
         self.at
     }
@@ -44,7 +44,7 @@ impl<'a> Reader<'a> {
         self.end - self.at
     }
 
-    /// The bytes not yet read, shared with the frame.
+    /// Returns the bytes not yet read, shared with the frame.
     pub(super) fn rest(&self) -> Bytes {
         self.frame.slice(self.at..self.end)
     }
@@ -117,8 +117,8 @@ impl<'a> Reader<'a> {
         Ok(value)
     }
 
-    /// An array's length, checked against the bytes left if each element takes at least
-    /// `element_bytes_min`. `None` is a null array.
+    /// Reads an array's length, and checks that the remaining bytes can hold that many elements of
+    /// at least `element_bytes_min` bytes. Returns `None` for a null array.
     pub(super) fn nullable_count(&mut self, element_bytes_min: usize) -> Read<Option<usize>> {
         let Some(count) = self.length(Width::Four)? else {
             return Ok(None);
@@ -145,7 +145,7 @@ impl<'a> Reader<'a> {
         self.nullable_array_of(element_bytes_min, element)?.ok_or(Problem::Null)
     }
 
-    /// As [`Reader::array_of`] of an array that may be null.
+    /// Reads an array like [`Reader::array_of`], but returns `None` if it is null.
     pub(super) fn nullable_array_of<T>(
         &mut self,
         element_bytes_min: usize,
@@ -275,7 +275,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A length: compact in flexible versions, else of the given width. `None` is null.
+    /// Reads a length, which is compact in flexible versions and otherwise has the given width.
+    /// Returns `None` for null.
     #[inline(always)]
     fn length(&mut self, width: Width) -> Read<Option<usize>> {
         if self.flexible {

@@ -101,7 +101,7 @@ pub(super) fn read_follower_stamps(reader: &mut Reader<'_>) -> Result<FollowerSt
     })
 }
 
-/// Size of the tagged field's value.
+/// Returns the size in bytes of the trace's tagged field value.
 pub(super) fn trace_bytes(trace: &HighWatermarkTrace) -> usize {
     8 + STEP_BYTES * trace.steps.len()
 }

@@ -170,18 +170,18 @@ impl Writer {
         self.varint(size_bytes as u64);
     }
 
-    /// The buffer, for encoders of other crates.
+    /// Returns the buffer, for encoders of other crates.
     pub(super) fn buffer(&mut self) -> &mut BytesMut {
         &mut self.buffer
     }
 
-    /// The frame, in pieces: the head first.
+    /// Returns the frame, in pieces: the head first.
     pub(super) fn into_pieces(mut self) -> Vec<Bytes> {
         self.cut();
         self.pieces
     }
 
-    /// The frame in one piece: payload, if there is any, is copied.
+    /// Returns the frame in one piece: payload, if there is any, is copied.
     pub(super) fn into_bytes(self) -> Bytes {
         if self.pieces.is_empty() {
             return self.buffer.freeze();

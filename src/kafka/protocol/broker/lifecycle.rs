@@ -317,7 +317,7 @@ impl Lifecycle {
     }
 }
 
-/// Whether a registration error is non-retriable.
+/// Returns whether a registration error is non-retriable.
 fn is_final(error: ErrorCode) -> bool {
     matches!(
         error,

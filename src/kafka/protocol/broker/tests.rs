@@ -72,7 +72,7 @@ fn reply(is_caught_up: bool, is_fenced: bool, should_shut_down: bool) -> Lifecyc
     LifecycleInput::Heartbeat(Ok(HeartbeatReply { is_caught_up, is_fenced, should_shut_down }))
 }
 
-/// A running broker whose last response arrived at `millis`.
+/// Returns a running broker whose last response arrived at `millis`.
 fn running(millis: u64) -> Lifecycle {
     let mut broker = lifecycle();
     for input in [

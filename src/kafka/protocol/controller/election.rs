@@ -41,7 +41,7 @@ pub(super) enum Elected {
 }
 
 impl Elected {
-    /// The new leader.
+    /// Returns the new leader.
     pub(super) fn leader(self) -> Option<BrokerId> {
         match self {
             Elected::Isr(leader)
@@ -52,7 +52,7 @@ impl Elected {
         }
     }
 
-    /// Whether this election may lose acknowledged records.
+    /// Returns whether this election may lose acknowledged records.
     pub(super) fn is_unclean(self) -> bool {
         match self {
             Elected::LastKnownLeader(_) | Elected::AnyReplica(_) => true,

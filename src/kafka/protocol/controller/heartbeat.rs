@@ -73,7 +73,7 @@ pub fn next_state(view: &BrokerView, heartbeat: &Heartbeat) -> BrokerState {
     }
 }
 
-/// The heartbeat response for the transition to `next`.
+/// Returns the heartbeat response for the transition to `next`.
 pub(super) fn reply(view: &BrokerView, heartbeat: &Heartbeat, next: BrokerState) -> HeartbeatReply {
     HeartbeatReply {
         is_caught_up: is_caught_up(view, heartbeat),
@@ -209,7 +209,7 @@ impl Sessions {
         session
     }
 
-    /// The resources of the brokers that report them.
+    /// Returns the resources of the brokers that report them.
     pub(super) fn resources(&self) -> impl Iterator<Item = (BrokerId, Resources)> {
         self.by_broker.iter().filter_map(|(&broker, session)| Some((broker, session.resources?)))
     }

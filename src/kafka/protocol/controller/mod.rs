@@ -211,8 +211,8 @@ impl Controller {
         self.step_until(now, input, None, out);
     }
 
-    /// As [`Controller::step`], for a request that times out at `deadline`: a longest-log election
-    /// that has found no leader by then is cancelled.
+    /// Handles an input like [`Controller::step`], for a request that times out at `deadline`. A
+    /// longest-log election that has found no leader by then is cancelled.
     pub(crate) fn step_until(
         &mut self,
         now: MonotonicTime,

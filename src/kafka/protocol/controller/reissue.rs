@@ -13,7 +13,7 @@
 //! 1. A committed proposal carries the current partition epoch, so by rule 1 no relevant setting
 //!    changed unread. By rule 2, the leader's ISR and settings are both those of *v*.
 //! 2. If the leader may commit, the ELR was empty at *v*: either the ISR had reached min ISR, or
-//!    the level was 0 and rule 3 applies.
+//!    the feature level was 0 and rule 3 applies.
 //! 3. After *v*, an eligible replica was either in the ISR at *v* or proposed by this leader. Both
 //!    are in its maximal ISR, so it commits nothing they lack.
 //!

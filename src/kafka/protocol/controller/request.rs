@@ -88,7 +88,7 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    /// An error with this code and message.
+    /// Creates an error with this code and message.
     pub fn new(error: ErrorCode, message: impl Into<String>) -> Refusal {
         Refusal { error, message: message.into() }
     }

@@ -41,8 +41,8 @@ pub struct Quirks {
 }
 
 impl Quirks {
-    /// Whether a reassignment also waits for the replicas that stay (C86). Kafka 4.2's two
-    /// departures in reassignments go together.
+    /// Returns whether a reassignment also waits for the replicas that stay (C86). This has no
+    /// field of its own, because Kafka 4.2's two departures in reassignments always apply together.
     pub(super) fn reassignment_awaits_all_replicas(self) -> bool {
         self.removed_replica_stays_in_elr
     }

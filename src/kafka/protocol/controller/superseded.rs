@@ -69,7 +69,7 @@ impl Cluster {
         }
     }
 
-    /// Whether the topic would rather lose records than wait for a replica.
+    /// Returns whether the topic would rather lose records than wait for a replica.
     fn prefers_availability(&self, id: TopicPartition) -> bool {
         self.topic_rules(id.topic).is_some_and(|rules| {
             let is_proactive = rules.config.unclean_recovery == UncleanRecovery::Proactive;

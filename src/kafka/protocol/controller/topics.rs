@@ -114,7 +114,7 @@ fn refuse(error: ErrorCode, message: &str) -> Refusal {
 const RESERVED_NAMES: [&str; 2] = ["__cluster_metadata", "__transaction_state"];
 
 impl NewTopic {
-    /// Whether a topic could have this name.
+    /// Returns whether a topic could have this name.
     pub(crate) fn is_legal_name(name: &str) -> bool {
         let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
         let fits = (1..=NAME_LENGTH_MAX).contains(&name.len()) && name.chars().all(allowed);

@@ -43,7 +43,7 @@ struct Entry<S> {
 }
 
 impl<C: Ord + Copy, S> FetchSessionCache<C, S> {
-    /// An empty cache for at most `slots` consumer sessions (Kafka's
+    /// Creates an empty cache for at most `slots` consumer sessions (Kafka's
     /// `max.incremental.fetch.session.cache.slots`). Followers are few and always get a session.
     pub fn new(slots: usize) -> FetchSessionCache<C, S> {
         FetchSessionCache { open: BTreeMap::new(), slots, last_id: NO_SESSION }
@@ -107,7 +107,7 @@ impl<C: Ord + Copy, S> FetchSessionCache<C, S> {
         (id, evicted)
     }
 
-    /// The id and state of a connection's session.
+    /// Returns the id and state of a connection's session.
     pub fn get_mut(&mut self, connection: C) -> Option<(i32, &mut S)> {
         self.open.get_mut(&connection).map(|open| (open.id, &mut open.session))
     }

@@ -59,7 +59,7 @@ impl<F> FetchSessionHandler<F> {
 }
 
 impl<F: Copy> FetchSessionHandler<F> {
-    /// The number of in-flight requests.
+    /// Returns the number of in-flight requests.
     pub fn in_flight(&self) -> usize {
         self.in_flight.len()
     }

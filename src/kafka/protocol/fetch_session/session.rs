@@ -84,7 +84,7 @@ pub struct PartitionResult<N> {
 }
 
 impl<A, N> FetchSession<A, N> {
-    /// An empty session.
+    /// Creates an empty session.
     pub fn new(is_follower: bool) -> FetchSession<A, N> {
         FetchSession {
             is_follower,
@@ -101,7 +101,7 @@ impl<A, N> FetchSession<A, N> {
         FetchSession { is_stream: true, ..FetchSession::new(true) }
     }
 
-    /// The parameters of a partition's next read.
+    /// Returns the parameters of a partition's next read.
     pub(crate) fn params_mut(&mut self, partition: TopicPartition) -> Option<&mut A> {
         self.partitions.get_mut(&partition).map(|cached| &mut cached.params)
     }
@@ -132,12 +132,12 @@ impl<A, N> FetchSession<A, N> {
         }
     }
 
-    /// The number of partitions.
+    /// Returns the number of partitions.
     pub fn len(&self) -> usize {
         self.partitions.len()
     }
 
-    /// Whether the session has no partitions.
+    /// Returns whether the session has no partitions.
     pub fn is_empty(&self) -> bool {
         self.partitions.is_empty()
     }
@@ -257,7 +257,7 @@ impl<A, N> FetchSession<A, N> {
         }
     }
 
-    /// Whether a partition has records or an error, so that the fetch can complete.
+    /// Returns whether a partition has records or an error, so that the fetch can complete.
     pub fn has_results(&self) -> bool {
         !self.results.is_empty()
     }
@@ -282,7 +282,7 @@ impl<A, N> FetchSession<A, N> {
         }
     }
 
-    /// The outstanding reads and their numbers, by partition.
+    /// Returns the outstanding reads and their numbers, by partition.
     pub fn pending_reads(&self) -> impl Iterator<Item = (TopicPartition, u64)> {
         let pending =
             self.partitions.iter().filter_map(|(&partition, cached)| match cached.state {

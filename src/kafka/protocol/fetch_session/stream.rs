@@ -69,7 +69,7 @@ impl FetchStream {
     }
 
     /// Records the durable offset and log start offset in `fetch`, like [`FetchStream::fetch`].
-    /// They are dropped if the stream is no longer at the position of `fetch`.
+    /// Does nothing if the stream is no longer at the position of `fetch`.
     pub(crate) fn acknowledge(&mut self, id: TopicPartition, fetch: FollowerFetch) -> Update {
         let reported = |it: &FollowerFetch| (it.durable_offset, it.log_start_offset);
         match self.partitions.get_mut(&id).map(|it| &mut it.fetch) {

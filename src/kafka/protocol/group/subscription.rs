@@ -34,7 +34,7 @@ impl EmbeddedProtocol {
         EmbeddedProtocol::KafkaCooperativeSticky,
     ];
 
-    /// The protocol's name in JoinGroup.
+    /// Returns the protocol's name in JoinGroup.
     pub fn name(self) -> &'static str {
         match self {
             EmbeddedProtocol::Eager => "ackmark-eager",
@@ -46,13 +46,13 @@ impl EmbeddedProtocol {
         }
     }
 
-    /// Inverse of [`EmbeddedProtocol::name`].
+    /// Returns the protocol with this name in JoinGroup, if it is known.
     pub fn from_name(name: &str) -> Option<EmbeddedProtocol> {
         EmbeddedProtocol::ALL.into_iter().find(|protocol| protocol.name() == name)
     }
 
-    /// The protocol type in JoinGroup. Kafka's protocols use `consumer`, so that Kafka clients can
-    /// join the same group.
+    /// Returns the protocol type in JoinGroup. Kafka's protocols use `consumer`, so that Kafka
+    /// clients can join the same group.
     pub fn protocol_type(self) -> &'static str {
         match self {
             EmbeddedProtocol::Eager
@@ -64,7 +64,7 @@ impl EmbeddedProtocol {
         }
     }
 
-    /// Whether members revoke all partitions before they join.
+    /// Returns whether members revoke all partitions before they join.
     pub fn is_eager(self) -> bool {
         match self {
             EmbeddedProtocol::Eager

@@ -25,7 +25,8 @@ pub struct TopicMetadata {
 }
 
 impl TopicMetadata {
-    /// The effective min ISR of partition 0. Other partitions may have other replica counts.
+    /// Returns the effective min ISR of partition 0. Other partitions may have other replica
+    /// counts.
     pub fn effective_min_isr(&self, min_isr: usize) -> usize {
         let first = self.partitions.get(&PartitionId(0));
         min_isr.min(first.map_or(min_isr, |first| first.replicas.len()))
@@ -85,17 +86,17 @@ pub struct ClusterMetadata {
 }
 
 impl ClusterMetadata {
-    /// Offset of the last applied record; `None` before the first.
+    /// Returns the offset of the last applied record; `None` before the first.
     pub fn last_offset(&self) -> Option<Offset> {
         self.last_offset
     }
 
-    /// Offset after the last applied record.
+    /// Returns the offset after the last applied record.
     pub fn end_offset(&self) -> Offset {
         self.last_offset.map_or(Offset::ZERO, |last| last.plus(1))
     }
 
-    /// All registered brokers, fenced ones included.
+    /// Returns all registered brokers, fenced ones included.
     pub fn brokers(&self) -> impl Iterator<Item = &BrokerRegistration> {
         self.brokers.values()
     }
@@ -105,12 +106,12 @@ impl ClusterMetadata {
         self.brokers.get(&id)
     }
 
-    /// Whether a broker is registered, unfenced and not in controlled shutdown.
+    /// Returns whether a broker is registered, unfenced and not in controlled shutdown.
     pub fn is_active(&self, id: BrokerId) -> bool {
         self.broker(id).is_some_and(BrokerRegistration::is_active)
     }
 
-    /// All brokers, in the form that a partition's state machine takes.
+    /// Returns all brokers, in the form that a partition's state machine takes.
     pub fn peers(&self) -> Vec<Peer> {
         let peer = |broker: &BrokerRegistration| Peer {
             id: broker.id,
@@ -121,7 +122,7 @@ impl ClusterMetadata {
         self.brokers().map(peer).collect()
     }
 
-    /// All topics.
+    /// Returns all topics.
     pub fn topics(&self) -> impl Iterator<Item = &TopicMetadata> {
         self.topics.values().map(Arc::as_ref)
     }
@@ -131,7 +132,7 @@ impl ClusterMetadata {
         self.topics.get(&id).map(Arc::as_ref)
     }
 
-    /// The id of the topic with this name.
+    /// Returns the id of the topic with this name.
     pub fn topic_id(&self, name: &str) -> Option<TopicId> {
         self.topic_ids.get(name).copied()
     }
@@ -141,7 +142,7 @@ impl ClusterMetadata {
         self.topic(id.topic)?.partitions.get(&id.partition)
     }
 
-    /// All partitions of all topics.
+    /// Returns all partitions of all topics.
     pub fn partitions(&self) -> impl Iterator<Item = (TopicPartition, &PartitionRegistration)> {
         self.topics().flat_map(|topic| {
             topic.partitions.iter().map(|(&partition, registration)| {
@@ -161,14 +162,14 @@ impl ClusterMetadata {
         self.configs.get(resource)?.get(key).map(String::as_str)
     }
 
-    /// All values set for a resource.
+    /// Returns all values set for a resource.
     pub fn configs(&self, resource: &ConfigResource) -> impl Iterator<Item = (&str, &str)> {
         let values = self.configs.get(resource);
         values.into_iter().flatten().map(|(key, value)| (key.as_str(), value.as_str()))
     }
 
-    /// A topic's settings: its own value, else the cluster's, else the default. A value that this
-    /// version does not understand (written by a newer one) counts as unset.
+    /// Returns a topic's settings: its own value, else the cluster's, else the default. A value
+    /// that this version does not understand (written by a newer one) counts as unset.
     pub fn topic_config(&self, name: &str) -> TopicConfig {
         let (cluster, topic) = (ConfigResource::Cluster, ConfigResource::Topic(name.to_owned()));
         let compat =
@@ -179,23 +180,23 @@ impl ClusterMetadata {
         cluster_first.fold(unset, |config, (key, value)| config.with(key, value).unwrap_or(config))
     }
 
-    /// The effective min ISR of a topic's partition 0; `None` for an unknown topic.
+    /// Returns the effective min ISR of a topic's partition 0; `None` for an unknown topic.
     pub fn effective_min_isr(&self, id: TopicId) -> Option<usize> {
         let topic = self.topic(id)?;
         Some(topic.effective_min_isr(self.topic_config(&topic.name).min_isr))
     }
 
-    /// Finalized level of a feature; 0 if it is off.
+    /// Returns the finalized level of a feature; 0 if it is off.
     pub fn feature(&self, name: &str) -> i16 {
         self.features.get(name).copied().unwrap_or(0)
     }
 
-    /// All finalized features.
+    /// Returns all finalized features.
     pub fn features(&self) -> impl Iterator<Item = (&str, i16)> {
         self.features.iter().map(|(name, &level)| (name.as_str(), level))
     }
 
-    /// The first unallocated producer id.
+    /// Returns the first unallocated producer id.
     pub fn next_producer_id(&self) -> i64 {
         self.next_producer_id
     }
@@ -208,8 +209,8 @@ impl ClusterMetadata {
         self.apply_with(offset, |metadata| metadata.try_apply(offset, record))
     }
 
-    /// As [`ClusterMetadata::apply`], but consumes the record to avoid copying partitions, which
-    /// make up most of a snapshot.
+    /// Applies a record like [`ClusterMetadata::apply`], but consumes it to avoid copying
+    /// partitions, which make up most of a snapshot.
     ///
     /// # Errors
     /// As [`ClusterMetadata::apply`].
@@ -220,8 +221,8 @@ impl ClusterMetadata {
         })
     }
 
-    /// As [`ClusterMetadata::take`] for many records. A topic's partitions are inserted in bulk,
-    /// which halves their memory if they are sorted, as in a snapshot.
+    /// Applies many records like [`ClusterMetadata::take`]. A topic's partitions are inserted in
+    /// bulk, which halves their memory if they are sorted, as in a snapshot.
     ///
     /// # Errors
     /// As [`ClusterMetadata::apply`], but the state is then unusable.

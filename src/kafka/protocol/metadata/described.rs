@@ -23,7 +23,7 @@ pub struct DescribedConfig {
 }
 
 impl ClusterMetadata {
-    /// Every setting of `topic`, or the cluster-wide defaults if `None`.
+    /// Returns every setting of `topic`, or the cluster-wide defaults if `None`.
     pub fn described_configs(&self, topic: Option<&str>) -> Vec<DescribedConfig> {
         let topic = topic.map(|name| ConfigResource::Topic(name.to_owned()));
         let sources =

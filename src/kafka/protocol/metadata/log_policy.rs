@@ -41,7 +41,7 @@ pub(super) const KEYS: [(&str, Option<&str>); 11] = [
     (TIMESTAMP_TYPE, Some("CreateTime")),
 ];
 
-/// The fixed values of an internal topic, which override topic and cluster settings.
+/// Returns the fixed values of an internal topic, which override topic and cluster settings.
 pub(super) fn fixed(topic: &str) -> &'static [(&'static str, &'static str)] {
     match topic {
         // The group coordinators compact this topic. Deleting by age or size would lose committed
@@ -136,7 +136,7 @@ impl LogPolicy {
 }
 
 impl ClusterMetadata {
-    /// A topic's values, falling back to the cluster's. Unrecognised values count as unset.
+    /// Returns a topic's values, falling back to the cluster's. Unrecognised values count as unset.
     pub(crate) fn log_policy(&self, name: &str) -> LogPolicy {
         let (cluster, topic) = (ConfigResource::Cluster, ConfigResource::Topic(name.to_owned()));
         let mut values: Vec<_> = self.configs(&cluster).chain(self.configs(&topic)).collect();

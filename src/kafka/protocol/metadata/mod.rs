@@ -41,7 +41,7 @@ pub const METADATA_VERSION: i16 = 27;
 /// Highest level of [`ELR_FEATURE`].
 pub const ELR_LEVEL_MAX: i16 = 2;
 
-/// The features that an ackmark broker lists in its registration.
+/// Returns the features that an ackmark broker lists in its registration.
 pub fn supported_features() -> Vec<FeatureRange> {
     let range = |name: &str, min, max| FeatureRange { name: name.to_owned(), min, max };
     vec![

@@ -88,7 +88,7 @@ mod tests {
     use crate::kafka::protocol::metadata::{PartitionRegistration, Record};
     use crate::kafka::types::{TopicId, TopicPartition};
 
-    /// A cluster with these topics and partition counts.
+    /// Returns a cluster with these topics and partition counts.
     fn cluster(topics: &[(&str, i32)]) -> ClusterMetadata {
         let mut metadata = ClusterMetadata::default();
         let mut apply = |record: &Record| {

@@ -42,7 +42,7 @@ impl DirectoryId {
     /// The id that means that no directory has been chosen yet (Kafka's UNASSIGNED).
     pub const UNASSIGNED: DirectoryId = DirectoryId([0; 16]);
 
-    /// Whether the id is one of the 100 that Kafka reserves.
+    /// Returns whether the id is one of the 100 that Kafka reserves.
     pub fn is_reserved(self) -> bool {
         let (high, low) = self.0.split_at(8);
         high.iter().all(|&byte| byte == 0) && low[..7].iter().all(|&byte| byte == 0) && low[7] < 100
@@ -63,7 +63,7 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// A listener named `PLAINTEXT`, without encryption.
+    /// Creates a listener named `PLAINTEXT`, without encryption.
     pub fn plain_text(address: SocketAddr) -> Endpoint {
         Endpoint {
             name: "PLAINTEXT".to_owned(),
@@ -110,7 +110,7 @@ pub struct RegisterBroker {
 }
 
 impl RegisterBroker {
-    /// A fenced broker without listeners, features, rack or directories.
+    /// Creates a fenced broker without listeners, features, rack or directories.
     pub fn new(broker: BrokerId, incarnation: IncarnationId, epoch: BrokerEpoch) -> RegisterBroker {
         RegisterBroker {
             broker,
@@ -171,7 +171,7 @@ pub struct PartitionChange {
 }
 
 impl PartitionChange {
-    /// An empty change.
+    /// Creates an empty change.
     pub fn none(id: TopicPartition) -> PartitionChange {
         PartitionChange {
             id,
@@ -187,7 +187,7 @@ impl PartitionChange {
         }
     }
 
-    /// Whether no field is set, so that there is nothing to write.
+    /// Returns whether no field is set, so that there is nothing to write.
     pub fn is_empty(&self) -> bool {
         *self == PartitionChange::none(self.id)
     }
@@ -241,11 +241,11 @@ pub enum Record {
         /// The topic id.
         id: TopicId,
     },
-    /// Api key 12: a feature is finalized at a level; level 0 removes it.
+    /// Api key 12: a feature level is finalized. Level 0 removes the feature.
     FeatureLevel {
         /// The feature's name.
         name: String,
-        /// The feature's new level.
+        /// The finalized feature level.
         level: i16,
     },
     /// Api key 15: the producer ids below `next_producer_id` are allocated.

@@ -69,7 +69,7 @@ impl BrokerRegistration {
         !self.fenced && !self.in_controlled_shutdown
     }
 
-    /// Whether a replica in `directory` is usable: it is unassigned or one of the broker's.
+    /// Returns whether a replica in `directory` is usable: it is unassigned or one of the broker's.
     pub fn has_online(&self, directory: DirectoryId) -> bool {
         directory == DirectoryId::UNASSIGNED
             || self.log_dirs.is_empty()
@@ -78,7 +78,7 @@ impl BrokerRegistration {
 }
 
 impl PartitionRegistration {
-    /// A new partition: all `replicas` are in the ISR, and the first leads.
+    /// Creates a new partition: all `replicas` are in the ISR, and the first leads.
     pub fn created(replicas: &[BrokerId]) -> PartitionRegistration {
         PartitionRegistration {
             replicas: replicas.to_vec(),
@@ -95,19 +95,19 @@ impl PartitionRegistration {
         }
     }
 
-    /// `min_isr`, capped by the replica count as the leader caps it (spec/kip966.md 2.6).
+    /// Returns `min_isr`, capped by the replica count as the leader caps it (spec/kip966.md 2.6).
     pub(crate) fn effective_min_isr(&self, min_isr: usize) -> usize {
         min_isr.min(self.replicas.len())
     }
 
-    /// A replica's log directory, or `UNASSIGNED`.
+    /// Returns a replica's log directory, or `UNASSIGNED`.
     pub fn directory_of(&self, replica: BrokerId) -> DirectoryId {
         let index = self.replicas.iter().position(|&id| id == replica);
         let directory = index.and_then(|index| self.directories.get(index));
         directory.copied().unwrap_or(DirectoryId::UNASSIGNED)
     }
 
-    /// The part that a replica's state machine needs, which excludes the ELR.
+    /// Returns the part that a replica's state machine needs, which excludes the ELR.
     pub fn to_partition_metadata(&self) -> PartitionMetadata {
         PartitionMetadata {
             replicas: self.replicas.clone(),

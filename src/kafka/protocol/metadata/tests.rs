@@ -208,7 +208,7 @@ fn a_broker_goes_by_its_present_epoch_only() {
     assert!(metadata.broker(BrokerId(1)).is_none());
 }
 
-/// The topic of the other tests, and one more with one partition.
+/// Returns the topic of the other tests, and one more with one partition.
 fn two_topics() -> ClusterMetadata {
     let other = TopicId([8; 16]);
     let id = TopicPartition { topic: other, partition: PartitionId(0) };

@@ -40,7 +40,7 @@ impl Timeline {
         LeaderEpoch(self.0)
     }
 
-    /// The record that begins this timeline at `offset`.
+    /// Returns the record that begins this timeline at `offset`.
     pub(crate) fn record(self, offset: Offset) -> Record {
         let name = format!("{KEY_PREFIX}{:020}", offset.0);
         Record::Config { resource: RESOURCE, name, value: Some(self.0.to_string()) }
@@ -57,7 +57,7 @@ impl Timeline {
         matches!(record, Record::Config { resource, .. } if *resource == RESOURCE)
     }
 
-    /// The timeline that `record` begins, if any.
+    /// Returns the timeline that `record` begins, if any.
     pub(crate) fn begun_by(record: &Record) -> Option<Timeline> {
         match record {
             Record::Config { resource, name, value: Some(value) } if *resource == RESOURCE => {
@@ -94,7 +94,7 @@ impl MetadataMark {
 }
 
 impl ClusterMetadata {
-    /// Each timeline with its first offset, the latest first.
+    /// Returns each timeline with its first offset, the latest first.
     fn timelines(&self) -> impl Iterator<Item = (Offset, Timeline)> {
         let settings = self.configs.get(&RESOURCE).into_iter().flatten().rev();
         settings.filter_map(|(key, value)| parse(key, value))
@@ -141,7 +141,7 @@ impl ClusterMetadata {
 mod tests {
     use super::*;
 
-    /// `metadata` after `count` more records, on a new timeline if `random` is given.
+    /// Returns `metadata` after `count` more records, on a new timeline if `random` is given.
     fn grown(metadata: &ClusterMetadata, random: Option<u32>, count: usize) -> ClusterMetadata {
         let mut grown = metadata.clone();
         let first = random.map(|random| Timeline::new(random).record(grown.end_offset()));

@@ -74,7 +74,7 @@ pub enum ConfigError {
         /// The rejected key.
         key: String,
     },
-    /// The key is known, the value is not one of its values.
+    /// The key is known, but the value is not allowed for it.
     #[error("{key} = {value}: must be {allowed}")]
     Value {
         /// The key.
@@ -130,7 +130,7 @@ impl TopicConfig {
         }
     }
 
-    /// Every configuration key with its value as text.
+    /// Returns every configuration key with its value as text.
     pub fn values(&self) -> [(&'static str, String); KEYS.len()] {
         [
             (MIN_ISR, self.min_isr.to_string()),
@@ -195,7 +195,7 @@ impl TopicConfig {
     }
 }
 
-/// Whether `key` may be set to `value`.
+/// Checks that `key` may be set to `value`.
 ///
 /// # Errors
 /// As [`TopicConfig::with`].

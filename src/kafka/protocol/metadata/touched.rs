@@ -50,12 +50,12 @@ impl Touched {
         *metadata = snapshot;
     }
 
-    /// Whether the changes may affect every replica.
+    /// Returns whether the changes may affect every replica.
     pub fn all_replicas(&self) -> bool {
         self.brokers || self.settings
     }
 
-    /// The inputs for the replica of `id`, in order.
+    /// Returns the inputs for the replica of `id`, in order.
     ///
     /// A partition's state and its topic's settings come in one input, as of the end of `metadata`:
     /// with either ahead of the other, a leader could commit under a min ISR that the controller
@@ -112,8 +112,8 @@ fn is_applied_together(metadata: &ClusterMetadata, topic: TopicId) -> bool {
 }
 
 impl ClusterMetadata {
-    /// The settings for a topic's replicas. The durations come from the broker; the fetch options
-    /// are Kafka's unless the broker overrides them.
+    /// Returns the settings for a topic's replicas. The durations come from the broker; the fetch
+    /// options are Kafka's unless the broker overrides them.
     pub fn partition_settings(
         &self,
         topic: TopicId,

@@ -387,7 +387,7 @@ impl Follower {
     }
 }
 
-/// The offset below which the leader may rely on this log.
+/// Returns the offset below which the leader may rely on this log.
 fn acknowledged(local: &Local) -> Offset {
     if local.has_stale_files() { Offset::ZERO } else { local.log.durable_offset }
 }

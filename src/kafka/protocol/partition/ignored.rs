@@ -36,7 +36,7 @@ pub enum Ignored {
 }
 
 impl Ignored {
-    /// A short description.
+    /// Returns a short description of the reason.
     pub fn text(self) -> &'static str {
         match self {
             Ignored::CommitNotPending => "ISR change committed that is not pending",

@@ -52,7 +52,7 @@ impl IsrState {
         }
     }
 
-    /// Whether the pending proposal is for exactly these members.
+    /// Returns whether the pending proposal is for exactly these members.
     pub(super) fn proposes(&self, isr: &[BrokerId]) -> bool {
         self.pending().is_some_and(|proposal| {
             proposal.isr.len() == isr.len() && proposal.isr.iter().all(|(id, _)| isr.contains(id))
@@ -68,8 +68,8 @@ impl IsrState {
         }
     }
 
-    /// Whether `id` is in the maximal ISR: the union of the committed and the proposed ISR. With
-    /// [`IsrWait::None`] it is the proposed ISR.
+    /// Returns whether `id` is in the maximal ISR: the union of the committed and the proposed ISR.
+    /// With [`IsrWait::None`] it is the proposed ISR.
     pub(super) fn in_maximal(&self, id: BrokerId, wait: IsrWait) -> bool {
         match (self, wait) {
             (IsrState::PendingShrink { proposal, .. }, IsrWait::None) => {
@@ -83,7 +83,7 @@ impl IsrState {
         }
     }
 
-    /// Size of the maximal ISR.
+    /// Returns the size of the maximal ISR.
     pub(super) fn maximal_count(&self, wait: IsrWait) -> usize {
         match (self, wait) {
             (IsrState::PendingShrink { proposal, .. }, IsrWait::None) => proposal.isr.len(),

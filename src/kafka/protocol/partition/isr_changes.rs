@@ -71,7 +71,7 @@ impl Leader {
         self.propose(local, now, proposal, out);
     }
 
-    /// The lagging members, each with the time it was last caught up.
+    /// Returns the lagging members, each with the time it was last caught up.
     fn out_of_sync(
         &self,
         local: &Local,

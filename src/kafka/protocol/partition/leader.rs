@@ -250,7 +250,7 @@ impl Leader {
         settings.min_isr.min(self.followers.len() + 1)
     }
 
-    /// Whether the ISR that counts as committed is under effective min ISR.
+    /// Returns whether the ISR that counts as committed is under effective min ISR.
     pub(super) fn is_under_min_isr(&self, settings: &Settings) -> bool {
         self.isr.counted(settings.isr_wait) < self.effective_min_isr(settings)
     }
@@ -308,7 +308,7 @@ impl Leader {
         self.fetches.check_invariants(local);
     }
 
-    /// The error, if any, for an `acks=all` request that the high watermark has passed.
+    /// Returns the error, if any, for an `acks=all` request that the high watermark has passed.
     fn release_error(&self, settings: &Settings) -> Option<ErrorCode> {
         let enough = self.isr.maximal_count(settings.isr_wait) >= self.effective_min_isr(settings);
         (!enough).then_some(ErrorCode::NotEnoughReplicasAfterAppend)
@@ -403,7 +403,7 @@ impl Leader {
     }
 }
 
-/// The error for a fetch with the wrong leader epoch or from an unassigned replica.
+/// Returns the error for a fetch with the wrong leader epoch or from an unassigned replica.
 pub(super) fn refusal(
     leader_epoch: LeaderEpoch,
     followers: &[ReplicaProgress],
@@ -421,7 +421,7 @@ pub(super) fn refusal(
     }
 }
 
-/// The error for a request whose leader epoch differs from the local one.
+/// Returns the error for a request whose leader epoch differs from the local one.
 pub(super) fn epoch_error(claimed: LeaderEpoch, known: LeaderEpoch) -> Option<ErrorCode> {
     match claimed.cmp(&known) {
         std::cmp::Ordering::Less => Some(ErrorCode::FencedLeaderEpoch),
@@ -432,9 +432,9 @@ pub(super) fn epoch_error(claimed: LeaderEpoch, known: LeaderEpoch) -> Option<Er
 
 /// Returns the interval between checks for lagging replicas.
 ///
-/// It is half of `replica.lag.time.max.ms`, so a replica leaves the ISR 1 to 1.5 times that limit
-/// after it falls behind. It is at least a millisecond, so that a limit of zero does not make the
-/// shard spin.
+/// The interval is half of `replica.lag.time.max.ms`, so a replica leaves the ISR 1 to 1.5 times
+/// that limit after it falls behind. It is at least a millisecond, so that a limit of zero does not
+/// make the shard spin.
 fn shrink_interval(settings: &Settings) -> Duration {
     (settings.lag_time_max / 2).max(Duration::from_millis(1))
 }

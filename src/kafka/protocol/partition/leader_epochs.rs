@@ -33,17 +33,17 @@ impl LeaderEpochs {
         epochs
     }
 
-    /// All entries, oldest first.
+    /// Returns all entries, oldest first.
     pub fn entries(&self) -> &[(LeaderEpoch, Offset)] {
         &self.entries
     }
 
-    /// The latest epoch, even if it has no records.
+    /// Returns the latest epoch, even if it has no records.
     pub fn newest(&self) -> Option<LeaderEpoch> {
         self.entries.last().map(|&(epoch, _)| epoch)
     }
 
-    /// Epoch of the last record of a log that ends at `log_end_offset`.
+    /// Returns the epoch of the last record of a log that ends at `log_end_offset`.
     pub fn of_last_record(&self, log_end_offset: Offset) -> Option<LeaderEpoch> {
         let written = self.entries.iter().rev().find(|&&(_, start)| start < log_end_offset);
         written.map(|&(epoch, _)| epoch)
@@ -58,7 +58,7 @@ impl LeaderEpochs {
         }
     }
 
-    /// The largest epoch at or below `epoch`, and its end offset in a log that ends at
+    /// Returns the largest epoch at or below `epoch`, and its end offset in a log that ends at
     /// `log_end_offset`; `None` if `epoch` is newer than all. If all such epochs were deleted,
     /// returns `epoch` itself with the start of the oldest retained epoch.
     pub fn end_of(
@@ -128,7 +128,7 @@ pub(super) fn unverifiable(
     (is_forgotten && is_below).then_some((last_fetched_epoch, Offset::ZERO))
 }
 
-/// Where a follower truncates `log`, given the leader's diverging epoch and its end offset.
+/// Returns where a follower truncates `log`, given the leader's diverging epoch and its end offset.
 pub(super) fn truncation(
     log: &LogState,
     (leader_epoch, leader_end): (LeaderEpoch, Offset),

@@ -36,7 +36,7 @@ pub(super) struct Files {
 }
 
 impl Local {
-    /// The log start offset that others may rely on.
+    /// Returns the log start offset that others may rely on.
     pub(super) fn stored_start(&self) -> Offset {
         let start = self.log.log_start_offset;
         self.files.map_or(start, |files| files.start_offset.min(start))
@@ -55,7 +55,7 @@ impl Local {
         self.files.is_some_and(|files| files.are_stale)
     }
 
-    /// The exclusive end of what a leader serves to followers.
+    /// Returns the exclusive end of what a leader serves to followers.
     pub(super) fn served_end(&self) -> Offset {
         match self.settings.serve_followers {
             ServeFollowers::BeforeSync => self.log.log_end_offset,

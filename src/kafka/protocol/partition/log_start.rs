@@ -55,7 +55,8 @@ impl Partition {
         Ok(before)
     }
 
-    /// The lowest stored log start offset of the replicas on unfenced brokers, in the ISR or not.
+    /// Returns the lowest stored log start offset of the replicas on unfenced brokers, in the ISR
+    /// or not.
     pub(crate) fn low_watermark(&self) -> Result<Offset, ErrorCode> {
         let followers = &self.leading().ok_or(ErrorCode::NotLeaderOrFollower)?.followers;
         let live = followers.iter().filter(|it| it.peer.is_some_and(|peer| !peer.fenced));

@@ -22,7 +22,7 @@ pub struct LogState {
 }
 
 impl LogState {
-    /// A log that never held a record.
+    /// Creates a log that never held a record.
     pub fn empty() -> LogState {
         LogState::starting_at(Offset::ZERO)
     }
@@ -37,7 +37,7 @@ impl LogState {
         self
     }
 
-    /// The log now ends at `end`; its newest records carry `leader_epoch`.
+    /// Extends the log to `end` with records of `leader_epoch`.
     pub(super) fn append(&mut self, leader_epoch: LeaderEpoch, end: Offset) {
         assert!(end > self.log_end_offset, "append to {end}, log ends at {}", self.log_end_offset);
         self.epochs.assign(leader_epoch, self.log_end_offset);

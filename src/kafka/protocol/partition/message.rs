@@ -52,7 +52,7 @@ pub struct Peer {
 }
 
 impl Peer {
-    /// Unfenced and not in controlled shutdown.
+    /// Returns whether the broker is unfenced and not in controlled shutdown.
     pub fn is_active(&self) -> bool {
         !self.fenced && !self.in_controlled_shutdown
     }
@@ -109,7 +109,7 @@ pub struct Fetch {
 }
 
 impl Fetch {
-    /// The exclusive end of what the follower reports as durable.
+    /// Returns the exclusive end of what the follower reports as durable.
     pub fn acknowledged(&self) -> Offset {
         self.durable_offset.map_or(self.offset, |durable| durable.min(self.offset))
     }
@@ -355,7 +355,8 @@ impl FollowerFetch {
         }
     }
 
-    /// Whether both ask the same leader, in the same epoch, to continue the same log.
+    /// Returns whether both fetches ask the same leader, in the same epoch, to continue the same
+    /// log.
     pub fn has_position_of(&self, other: &FollowerFetch) -> bool {
         let position =
             |it: &FollowerFetch| (it.leader, it.leader_epoch, it.offset, it.last_fetched_epoch);

@@ -71,8 +71,8 @@ enum Role {
 }
 
 impl Partition {
-    /// A replica on broker `local`, with broker epoch `local_epoch` and its recovered log. It has
-    /// no role until the first [`Input::Metadata`].
+    /// Creates a replica on broker `local`, with broker epoch `local_epoch` and its recovered log.
+    /// It has no role until the first [`Input::Metadata`].
     pub fn new(
         local: BrokerId,
         local_epoch: BrokerEpoch,

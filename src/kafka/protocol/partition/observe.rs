@@ -9,7 +9,7 @@ use super::{Fetch, FetchAnswer, Fetcher, Partition, RequestId, Role};
 use crate::kafka::types::{BrokerId, ErrorCode, HwmGate, LeaderEpoch, MonotonicTime, Offset};
 
 impl Partition {
-    /// When to send [`Tick`](super::Input::Tick). It may be earlier than necessary.
+    /// Returns when to send [`Tick`](super::Input::Tick). It may be earlier than necessary.
     pub fn deadline(&self) -> Option<MonotonicTime> {
         match &self.role {
             Role::Leader(leader) => Some(leader.deadline()),
@@ -17,44 +17,45 @@ impl Partition {
         }
     }
 
-    /// The offset of the next record to append.
+    /// Returns the offset of the next record to append.
     pub fn log_end_offset(&self) -> Offset {
         self.local.log.log_end_offset
     }
 
-    /// The exclusive end of what is durable in this replica's durability mode.
+    /// Returns the exclusive end of what is durable in this replica's durability mode.
     pub fn durable_offset(&self) -> Offset {
         self.local.log.durable_offset
     }
 
-    /// Exclusive end of what is known to be committed.
+    /// Returns the exclusive end of what is known to be committed.
     pub fn high_watermark(&self) -> Offset {
         self.local.log.high_watermark
     }
 
-    /// The offset below which every assigned replica is durable; `None` unless this replica leads.
+    /// Returns the offset below which every assigned replica is durable; `None` unless this replica
+    /// leads.
     pub fn replicated_offset(&self) -> Option<Offset> {
         let followers = self.leading()?.followers.iter();
         let ends = followers.map(|follower| follower.log_end_offset.unwrap_or(Offset::ZERO));
         Some(ends.fold(self.durable_offset(), Offset::min))
     }
 
-    /// The first offset that is retained.
+    /// Returns the first offset that is retained.
     pub fn log_start_offset(&self) -> Offset {
         self.local.log.log_start_offset
     }
 
-    /// The leader epoch cache.
+    /// Returns the leader epoch cache.
     pub fn leader_epochs(&self) -> &LeaderEpochs {
         &self.local.log.epochs
     }
 
-    /// Whether this replica leads.
+    /// Returns whether this replica leads.
     pub fn is_leader(&self) -> bool {
         self.leading().is_some()
     }
 
-    /// The leader, if metadata names one.
+    /// Returns the leader, if metadata names one.
     pub fn leader(&self) -> Option<BrokerId> {
         match &self.role {
             Role::Unknown => None,
@@ -64,17 +65,17 @@ impl Partition {
         }
     }
 
-    /// The leader epoch; `None` before the first metadata.
+    /// Returns the leader epoch; `None` before the first metadata.
     pub fn leader_epoch(&self) -> Option<LeaderEpoch> {
         self.term().map(|term| term.leader_epoch)
     }
 
-    /// The ISR as committed by the controller; empty unless this replica leads.
+    /// Returns the ISR as committed by the controller; empty unless this replica leads.
     pub fn committed_isr(&self) -> &[BrokerId] {
         self.leading().map_or(&[], |leader| leader.isr.committed())
     }
 
-    /// The parked fetches.
+    /// Returns the parked fetches.
     pub fn waiting_fetches(&self) -> impl Iterator<Item = RequestId> {
         self.leading().into_iter().flat_map(|leader| leader.fetches.requests())
     }
@@ -90,7 +91,7 @@ impl Partition {
         FetchAnswer { until: readable(fetch, &self.local).until, ..response }
     }
 
-    /// Whether an `acks=all` request is waiting for the high watermark.
+    /// Returns whether an `acks=all` request is waiting for the high watermark.
     pub fn awaits_followers(&self) -> bool {
         self.leading().is_some_and(|leader| leader.produces.await_commit())
     }
@@ -104,14 +105,14 @@ impl Partition {
         })
     }
 
-    /// Exclusive end of what a follower has acknowledged to this leader.
+    /// Returns the exclusive end of what a follower has acknowledged to this leader.
     pub fn acknowledged_by(&self, follower: BrokerId) -> Option<Offset> {
         let mut followers = self.leading()?.followers.iter();
         followers.find(|known| known.id == follower)?.log_end_offset
     }
 
-    /// The ISR the high watermark waits for; empty unless this replica leads. Allocates: not for
-    /// the hot path.
+    /// Returns the ISR the high watermark waits for; empty unless this replica leads. Allocates:
+    /// not for the hot path.
     pub fn maximal_isr(&self) -> Vec<BrokerId> {
         let Some(leader) = self.leading() else {
             return Vec::new();
@@ -120,12 +121,12 @@ impl Partition {
         [self.local.id].into_iter().chain(followers.map(|follower| follower.id)).collect()
     }
 
-    /// Whether an ISR proposal is pending.
+    /// Returns whether an ISR proposal is pending.
     pub fn is_isr_pending(&self) -> bool {
         self.leading().is_some_and(|leader| leader.isr.pending().is_some())
     }
 
-    /// The pending ISR change. Allocates: not for the hot path.
+    /// Returns the pending ISR change. Allocates: not for the hot path.
     pub fn pending_isr(&self) -> Option<PendingIsr> {
         let leader = self.leading()?;
         let (isr, proposal) = (leader.isr.committed(), leader.isr.pending()?);
@@ -153,33 +154,34 @@ impl Partition {
         })
     }
 
-    /// Whether this replica leads with a committed ISR under effective min ISR.
+    /// Returns whether this replica leads with a committed ISR under effective min ISR.
     pub fn is_under_min_isr(&self) -> bool {
         self.leading().is_some_and(|leader| leader.is_under_min_isr(&self.local.settings))
     }
 
-    /// The leader's effective min ISR; `None` unless this replica leads.
+    /// Returns the leader's effective min ISR; `None` unless this replica leads.
     pub fn min_isr(&self) -> Option<usize> {
         self.leading().map(|leader| leader.effective_min_isr(&self.local.settings))
     }
 
-    /// Whether this replica leads and its committed ISR lets the high watermark move.
+    /// Returns whether this replica leads and its committed ISR lets the high watermark move.
     pub fn may_commit(&self) -> bool {
         let is_gated = self.local.settings.hwm_gate != HwmGate::Legacy;
         self.leading().is_some() && !(is_gated && self.is_under_min_isr())
     }
 
-    /// Outcome of the leader's last evaluation of its high watermark, with the reason if it held.
+    /// Returns the outcome of the leader's last evaluation of its high watermark, with the reason
+    /// if it held.
     pub fn high_watermark_decision(&self) -> Option<HighWatermark> {
         self.leading().and_then(|leader| leader.decision)
     }
 
-    /// Outcomes of the ISR changes that this replica has proposed.
+    /// Returns the outcomes of the ISR changes that this replica has proposed.
     pub fn isr_counters(&self) -> IsrCounters {
         self.local.counters
     }
 
-    /// The result of ListOffsets(latest) for a consumer.
+    /// Returns the result of ListOffsets(latest) for a consumer.
     ///
     /// Errors: NOT_LEADER_OR_FOLLOWER; OFFSET_NOT_AVAILABLE until the high watermark reaches the
     /// start of the leader's epoch.
@@ -191,8 +193,8 @@ impl Partition {
         Ok(self.high_watermark())
     }
 
-    /// The largest epoch at or below `epoch` and its end offset (OffsetForLeaderEpoch); `None` if
-    /// `epoch` is newer than all known here.
+    /// Returns the largest epoch at or below `epoch` and its end offset (OffsetForLeaderEpoch);
+    /// `None` if `epoch` is newer than all known here.
     pub fn epoch_end(&self, epoch: LeaderEpoch) -> Option<(LeaderEpoch, Offset)> {
         self.local.log.epochs.end_of(epoch, self.local.log.log_end_offset)
     }

@@ -109,7 +109,7 @@ impl ParkedFetches {
         self.settle();
     }
 
-    /// No fetch times out before this.
+    /// Returns a time before which no parked fetch times out.
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
         self.earliest_deadline
     }
@@ -139,7 +139,7 @@ impl FetchAnswer {
     }
 }
 
-/// The range that `fetch` may read now: up to the served end for a follower, up to the high
+/// Returns the range that `fetch` may read now: up to the served end for a follower, up to the high
 /// watermark for a consumer, and nothing for a pure acknowledgement.
 pub(super) fn readable(fetch: &Fetch, local: &Local) -> FetchAnswer {
     let log = &local.log;

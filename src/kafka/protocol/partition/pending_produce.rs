@@ -63,7 +63,7 @@ impl PendingProduces {
         }
     }
 
-    /// Whether an `acks=all` batch waits.
+    /// Returns whether an `acks=all` batch waits.
     pub(super) fn await_commit(&self) -> bool {
         !self.for_committed.is_empty()
     }
@@ -96,7 +96,7 @@ impl PendingProduces {
         self.earliest_deadline = None;
     }
 
-    /// No waiter times out before this.
+    /// Returns a time before which no waiting request times out.
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
         self.earliest_deadline
     }

@@ -45,7 +45,7 @@ pub(super) struct ReplicaProgress {
 }
 
 impl ReplicaProgress {
-    /// A follower that has not fetched yet.
+    /// Creates a follower that has not fetched yet.
     pub(super) fn unknown(id: BrokerId) -> ReplicaProgress {
         ReplicaProgress {
             id,
@@ -131,8 +131,8 @@ impl ReplicaProgress {
         }
     }
 
-    /// Whether the broker is unfenced and registered with a newer epoch than `asking`. A stale
-    /// fetch from a fenced broker is harmless, since that broker is not eligible.
+    /// Returns whether the broker is unfenced and registered with a newer epoch than `asking`. A
+    /// stale fetch from a fenced broker is harmless, since that broker is not eligible.
     pub(super) fn is_outdated(&self, asking: Option<BrokerEpoch>) -> bool {
         let registered = self.peer.filter(|peer| !peer.fenced).and_then(|peer| peer.epoch);
         asking.zip(registered).is_some_and(|(asking, registered)| asking < registered)

@@ -141,7 +141,7 @@ impl DeletedTopics {
         self.latest
     }
 
-    /// Whether the producer may have written to an earlier topic with the name of `topic`.
+    /// Returns whether the producer may have written to an earlier topic with the name of `topic`.
     pub(crate) fn may_have_had(
         &self,
         metadata: &ClusterMetadata,

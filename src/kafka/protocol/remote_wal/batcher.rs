@@ -64,7 +64,7 @@ impl<B> Batcher<B> {
         closed
     }
 
-    /// When the open object's interval expires.
+    /// Returns when the open object's interval expires.
     pub fn deadline(&self) -> Option<MonotonicTime> {
         self.open.as_ref().map(|open| open.since.plus(self.limits.interval))
     }

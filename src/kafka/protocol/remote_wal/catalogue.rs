@@ -256,7 +256,7 @@ impl<T> Catalogue<T> {
         if found.is_empty() { Found::Never } else { Found::Stored(found, end) }
     }
 
-    /// What a new leader republishes; see [`plan`].
+    /// Returns what a new leader republishes; see [`plan`].
     pub fn plan(
         &self,
         now: MonotonicTime,
@@ -271,7 +271,7 @@ impl<T> Catalogue<T> {
         }
     }
 
-    /// The partitions in the catalogue.
+    /// Returns the partitions in the catalogue.
     pub fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
         self.partitions.keys().copied()
     }
@@ -342,7 +342,7 @@ impl<T> Catalogue<T> {
         zone.is_some_and(|zone| self.reach.of(now, zone) == Some(Bucket::Lost))
     }
 
-    /// When to call [`Catalogue::look`] or [`Collector::next_due`].
+    /// Returns when to call [`Catalogue::look`] or [`Collector::next_due`].
     pub fn deadline(&self) -> Option<MonotonicTime> {
         let look_at = (!self.partitions.is_empty()).then_some(self.look_at);
         MonotonicTime::earliest([look_at, self.collector.deadline()])

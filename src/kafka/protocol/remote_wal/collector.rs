@@ -51,7 +51,7 @@ impl Collector {
         self.waste.insert((now.plus(GRACE), waste));
     }
 
-    /// The time of the next deletion.
+    /// Returns the time of the next deletion.
     pub fn deadline(&self) -> Option<MonotonicTime> {
         self.waste.first().map(|(due, _)| *due)
     }

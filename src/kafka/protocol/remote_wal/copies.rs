@@ -75,7 +75,7 @@ pub struct Copies {
 }
 
 impl Copies {
-    /// Whether the periodic check is due. If so, schedules the next.
+    /// Returns whether the periodic check is due. If so, schedules the next.
     pub fn is_due(&mut self, now: MonotonicTime) -> bool {
         let is_due = self.look_at.is_none_or(|at| at <= now);
         if is_due {
@@ -92,7 +92,7 @@ impl Copies {
         self.look_at = None;
     }
 
-    /// Whether some of the partition's planned republishing is left.
+    /// Returns whether some of the partition's planned republishing is left.
     pub(super) fn is_republishing(&self, partition: TopicPartition) -> bool {
         self.wanted.get(&partition).is_some_and(|it| !is_empty(&it.again) || !is_empty(&it.later))
     }
@@ -101,7 +101,7 @@ impl Copies {
         self.planned.get(&partition) == Some(&epoch)
     }
 
-    /// Whether something is left to republish.
+    /// Returns whether something is left to republish.
     pub(super) fn has_republishing(&self) -> bool {
         self.wanted.values().any(|wanted| !is_empty(&wanted.again))
     }
@@ -146,7 +146,7 @@ impl Copies {
         self.wanted.retain(|partition, _| is_known(partition));
     }
 
-    /// The next copy, unless one is in progress. [`Copies::ended`] must follow.
+    /// Returns the next copy, unless one is in progress. [`Copies::ended`] must follow.
     pub fn next_copy(&mut self) -> Option<Copy> {
         if self.is_under_way {
             return None;

@@ -80,14 +80,14 @@ impl<T> Index<T> {
         }
     }
 
-    /// The last valid offset published before `epoch`.
+    /// Returns the last valid offset published before `epoch`.
     pub fn last_before(&self, epoch: LeaderEpoch) -> Option<Offset> {
         let earlier = self.entries.range(..(epoch, Offset(i64::MIN), 0));
         let ends = earlier.map(|(_, entry)| self.end_of(entry));
         ends.max().map(|end| end.plus(-1))
     }
 
-    /// The end of the valid part of `entry`.
+    /// Returns the end of the valid part of `entry`.
     fn end_of(&self, entry: &Entry<T>) -> Offset {
         let voided = self.voided.range(LeaderEpoch(entry.publisher_epoch.0 + 1)..).next();
         voided.map_or(entry.end_offset, |(_, from)| entry.end_offset.min(*from))
@@ -110,13 +110,13 @@ impl<T> Index<T> {
         self.entries.is_empty() && self.voided.is_empty()
     }
 
-    /// All entries.
+    /// Returns all entries.
     pub fn entries(&self) -> impl Iterator<Item = &Entry<T>> {
         self.entries.values()
     }
 
-    /// The ranges of `offsets`, ascending, for which no entry matches the leader's log. Entries in
-    /// lost zones do not count.
+    /// Returns the ranges of `offsets`, ascending, for which no entry matches the leader's log.
+    /// Entries in lost zones do not count.
     pub fn missing(
         &self,
         offsets: Range<Offset>,
@@ -145,8 +145,8 @@ impl<T> Index<T> {
         missing
     }
 
-    /// The entries that match the leader's log at `offset`, each with the end of the match. Ordered
-    /// by preference: newest publisher, then the local `zone`, then most recently added.
+    /// Returns the entries that match the leader's log at `offset`, each with the end of the match.
+    /// Ordered by preference: newest publisher, then the local `zone`, then most recently added.
     pub fn candidates<'a>(
         &'a self,
         offset: Offset,
@@ -201,13 +201,13 @@ impl<T> Entry<T> {
     }
 }
 
-/// The leader's log end offset at the start of `epoch`.
+/// Returns the leader's log end offset at the start of `epoch`.
 pub fn end_at_election(epochs: Epochs<'_>, epoch: LeaderEpoch, log_end: Offset) -> Offset {
     let own = epochs.last().filter(|(last, _)| *last == epoch);
     own.map_or(log_end, |(_, start)| *start)
 }
 
-/// The leader epoch of the record at `offset`.
+/// Returns the leader epoch of the record at `offset`.
 pub(super) fn epoch_at(epochs: Epochs<'_>, offset: Offset) -> Option<LeaderEpoch> {
     epochs.iter().rev().find(|(_, start)| *start <= offset).map(|(epoch, _)| *epoch)
 }

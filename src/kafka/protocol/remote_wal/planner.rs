@@ -20,7 +20,8 @@ pub struct Outlook<'a> {
     pub lowest_follower: Offset,
 }
 
-/// The offsets to store again, ascending. `is_lost` says whether a zone's bucket cannot be read.
+/// Returns the offsets to store again, ascending. `is_lost` says whether a zone's bucket cannot be
+/// read.
 pub fn plan<T>(
     republish: Republish,
     outlook: &Outlook<'_>,
@@ -36,7 +37,8 @@ pub fn plan<T>(
     after_loss(republish, outlook).filter(|_| has_loss).into_iter().collect()
 }
 
-/// The offsets to republish after the loss of a bucket, whether or not a follower lacks them.
+/// Returns the offsets to republish after the loss of a bucket, whether or not a follower lacks
+/// them.
 pub(super) fn after_loss(republish: Republish, outlook: &Outlook<'_>) -> Option<Range<Offset>> {
     let Range { start, end } = outlook.log;
     let from = match republish {

@@ -64,7 +64,8 @@ impl Predecessors {
         None
     }
 
-    /// The zones whose buckets to check now. [`Predecessors::checked`] must follow for each.
+    /// Returns the zones whose buckets to check now. [`Predecessors::checked`] must follow for
+    /// each.
     pub(crate) fn take_checks(&mut self) -> BTreeSet<String> {
         std::mem::take(&mut self.wanted)
     }

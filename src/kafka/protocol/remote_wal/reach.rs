@@ -30,7 +30,7 @@ impl Reach {
         self.0.insert(zone.to_owned(), (now, known));
     }
 
-    /// The cached state; `None` if the bucket must be probed.
+    /// Returns the cached state; `None` if the bucket must be probed.
     pub fn of(&self, now: MonotonicTime, zone: &str) -> Option<Known> {
         let (_, known) = self.0.get(zone).filter(|(since, _)| since.plus(PROBE_TTL) > now)?;
         Some(*known)

@@ -186,7 +186,7 @@ impl<D, T> Uploads<D, T> {
         true
     }
 
-    /// Whether batches to republish are still being read or uploaded.
+    /// Returns whether batches to republish are still being read or uploaded.
     pub(crate) fn is_republishing(&self) -> bool {
         let waiting = self.ready.front().map(|object| &object.sequence);
         let oldest = self.in_flight.keys().next().or(waiting);
@@ -194,7 +194,7 @@ impl<D, T> Uploads<D, T> {
             || self.catalogue.copies.has_republishing()
     }
 
-    /// When to call [`Uploads::tick`] or service the catalogue.
+    /// Returns when to call [`Uploads::tick`] or service the catalogue.
     pub fn deadline(&self) -> Option<MonotonicTime> {
         MonotonicTime::earliest([self.batcher.deadline(), self.catalogue.deadline()])
     }
@@ -219,7 +219,8 @@ impl<D, T> Uploads<D, T> {
         self.ready.push_back(Object { sequence, since, slices: slices.into_iter().collect() });
     }
 
-    /// The next object to PUT, if the in-flight limit allows. [`Uploads::ended`] must follow.
+    /// Returns the next object to PUT, if the in-flight limit allows. [`Uploads::ended`] must
+    /// follow.
     pub fn next_put(&mut self) -> Option<Object<D>> {
         if self.in_flight.len() >= self.settings.in_flight_max {
             return None;
@@ -270,7 +271,7 @@ impl<D, T> Uploads<D, T> {
         }
     }
 
-    /// The next objects to announce to other brokers, in order. Unless there are none,
+    /// Returns the next objects to announce to other brokers, in order. Unless there are none,
     /// [`Uploads::told`] must follow before the next call.
     pub fn tell(&mut self) -> impl Iterator<Item = &Stored<T>> {
         let mut slices = 0;
@@ -299,7 +300,7 @@ impl<D, T> Uploads<D, T> {
         self.successes_missing == 0 && !self.is_silent
     }
 
-    /// Whether the store has spare capacity for copies.
+    /// Returns whether the store has spare capacity for copies.
     pub fn has_room(&self) -> bool {
         self.ready.is_empty() && 2 * self.in_flight.len() < self.settings.in_flight_max
     }
@@ -337,7 +338,7 @@ impl<D, T> Uploads<D, T> {
 }
 
 impl Slice {
-    /// The slice of these contiguous batches; `None` if there are none.
+    /// Returns the slice of these contiguous batches; `None` if there are none.
     pub fn of<D>(partition: TopicPartition, batches: &[Batch<D>]) -> Option<Slice> {
         let mut epochs: Vec<(LeaderEpoch, Offset)> = Vec::new();
         for batch in batches {

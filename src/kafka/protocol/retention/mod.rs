@@ -34,7 +34,7 @@ impl Segment {
     }
 }
 
-/// The end of the leading segments that are older than `limit_ms`, if there are any.
+/// Returns the end of the leading segments that are older than `limit_ms`, if there are any.
 pub(crate) fn end_of_older(segments: &[Segment], limit_ms: u64, wall_ms: i64) -> Option<Offset> {
     let older = segments.iter().take_while(|it| it.expires_in_ms(limit_ms, wall_ms) == 0);
     older.last().map(|segment| segment.end_offset)

@@ -10,8 +10,8 @@ use crate::kafka::record::{HEADER_BYTES, varint};
 const FIXED_BYTES: usize = 3;
 
 impl BatchBuilder {
-    /// As [`BatchBuilder::push`] at the base timestamp, with a value of `value_bytes` that `write`
-    /// fills in.
+    /// Appends a record like [`BatchBuilder::push`] at the base timestamp, with a value of
+    /// `value_bytes` bytes that `write` fills in.
     pub(crate) fn push_in_place(
         &mut self,
         key: Option<&[u8]>,

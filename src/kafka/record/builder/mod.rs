@@ -37,7 +37,7 @@ pub struct BatchBuilder {
 }
 
 impl BatchBuilder {
-    /// A builder whose buffer will hold a batch of `batch_bytes` without growing.
+    /// Creates a builder whose buffer will hold a batch of `batch_bytes` without growing.
     pub fn with_capacity(batch_bytes: usize) -> BatchBuilder {
         BatchBuilder { largest_bytes: batch_bytes, ..BatchBuilder::default() }
     }
@@ -68,7 +68,7 @@ impl BatchBuilder {
         self.push_nullable(timestamp_delta_ms, key, Some(value));
     }
 
-    /// As [`BatchBuilder::push`]; without a value the record is a tombstone.
+    /// Appends a record like [`BatchBuilder::push`]. A record without a value is a tombstone.
     ///
     /// # Panics
     /// As [`BatchBuilder::push`].
@@ -104,12 +104,13 @@ impl BatchBuilder {
         self.max_timestamp_ms = self.max_timestamp_ms.max(timestamp_ms);
     }
 
-    /// Size the batch would have if finished now; 0 before `start`.
+    /// Returns the size in bytes that the batch would have if it were finished now; 0 before
+    /// `start`.
     pub fn size_bytes(&self) -> usize {
         self.buffer.len()
     }
 
-    /// Records pushed since `start`.
+    /// Returns the number of records pushed since `start`.
     pub fn record_count(&self) -> i32 {
         self.record_count
     }
@@ -123,8 +124,8 @@ impl BatchBuilder {
         self.finish_as(0, NOT_IDEMPOTENT)
     }
 
-    /// As [`BatchBuilder::finish`], for an idempotent producer whose next record has this sequence
-    /// number.
+    /// Completes the batch like [`BatchBuilder::finish`], for an idempotent producer.
+    /// `base_sequence` is the sequence number of its first record.
     ///
     /// # Panics
     /// If nothing was pushed since `start`.
@@ -137,7 +138,8 @@ impl BatchBuilder {
         self.finish_as(0, (id, epoch, base_sequence))
     }
 
-    /// As [`BatchBuilder::finish`], for control records: readers of data skip the batch.
+    /// Completes the batch like [`BatchBuilder::finish`], as a control batch, which readers of data
+    /// skip.
     ///
     /// # Panics
     /// If nothing was pushed since `start`.
@@ -145,8 +147,8 @@ impl BatchBuilder {
         self.finish_as(CONTROL_BIT, NOT_IDEMPOTENT)
     }
 
-    /// As [`BatchBuilder::finish`], or with `producer` as [`BatchBuilder::finish_sequenced`], under the
-    /// codec of `compressor`.
+    /// Completes the batch like [`BatchBuilder::finish`] or, with `producer`, like
+    /// [`BatchBuilder::finish_sequenced`], and compresses its records with `compressor`.
     pub(crate) fn finish_compressed(
         &mut self,
         compressor: &mut Compressor,

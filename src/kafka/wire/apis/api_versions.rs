@@ -1,4 +1,4 @@
-//! ApiVersions (18): what a listener serves.
+//! ApiVersions (18): lists the APIs and versions that a listener serves.
 
 use kafka_protocol::messages::api_versions_response::ApiVersion;
 use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
@@ -10,8 +10,8 @@ use crate::kafka::wire::{ApiKey, Listener, RequestHead};
 pub(super) type Request = ApiVersionsRequest;
 pub(super) type Response = ApiVersionsResponse;
 
-/// The response header never has tagged fields, because the client cannot know the version of an
-/// answer that refuses its own.
+/// The response header never has tagged fields, because a client whose version is rejected cannot
+/// know which version the response has.
 pub(super) const SPEC: Spec =
     Spec::new(18, versions(0, 4), 3, Served::Both).with_plain_response_header();
 
@@ -43,9 +43,10 @@ impl Message for ApiVersionsResponse {
     }
 }
 
-/// The answer to an ApiVersions request, supported version or not: what `listener` serves, with
-/// UNSUPPORTED_VERSION if the version was not, or INVALID_REQUEST and nothing if the client's name
-/// or version breaks Kafka's pattern.
+/// Builds the response to an ApiVersions request, which lists the APIs that `listener` serves.
+///
+/// The error is UNSUPPORTED_VERSION if the request's version is unknown. It is INVALID_REQUEST,
+/// with an empty list, if the client's software name or version does not match Kafka's pattern.
 pub fn api_versions_response(
     listener: Listener,
     head: &RequestHead,
@@ -81,7 +82,8 @@ pub fn api_versions_response(
     )
 }
 
-/// Letters, digits, and between them also `-` and `.`; not empty.
+/// Returns whether `name` matches Kafka's pattern: letters, digits, `-` and `.`, beginning and
+/// ending with a letter or digit.
 fn is_software_name(name: &str) -> bool {
     let inner = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
     let ends = [name.chars().next(), name.chars().next_back()];

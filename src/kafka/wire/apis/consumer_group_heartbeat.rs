@@ -15,7 +15,7 @@ pub(super) type Response = ConsumerGroupHeartbeatResponse;
 
 pub(super) const SPEC: Spec = Spec::new(68, versions(0, 1), 0, Served::Broker);
 
-/// Request: the member's session timeout, milliseconds, int32.
+/// The tag of the request field that holds the member's session timeout, in milliseconds (int32).
 const SESSION_TIMEOUT: i32 = 10_000;
 
 /// Adds the member's session `timeout` to `request`.
@@ -27,7 +27,7 @@ pub fn with_session_timeout(
     request.with_unknown_tagged_field(SESSION_TIMEOUT, value)
 }
 
-/// The session timeout that a member asks for, if it does.
+/// Returns the session timeout that a member asks for, if it does.
 pub fn session_timeout(request: &ConsumerGroupHeartbeatRequest) -> Option<Duration> {
     let value = request.unknown_tagged_fields.get(&SESSION_TIMEOUT)?;
     let value = i32::from_be_bytes(value.as_ref().try_into().ok()?);

@@ -1,4 +1,5 @@
-//! DescribeLogDirs (35): how much a broker has on disk. `kafka-log-dirs` asks for it.
+//! DescribeLogDirs (35): reports the size of each of a broker's replicas on disk. `kafka-log-dirs`
+//! sends it.
 
 use kafka_protocol::messages::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 

@@ -1,4 +1,4 @@
-//! DescribeQuorum (55): the metadata log's voters and how far each is.
+//! DescribeQuorum (55): describes the metadata log's voters and how far each has replicated it.
 
 use kafka_protocol::messages::{DescribeQuorumRequest, DescribeQuorumResponse};
 

@@ -1,5 +1,6 @@
-//! ElectLeaders (43): Kafka's versions 0 to 2, and KIP-966's version 3 with the leaders wanted, which
-//! the schema crate does not have. Source: spec/kip966.md 2.12.
+//! ElectLeaders (43): Kafka's versions 0 to 2, and KIP-966's version 3, which can name the desired
+//! leaders. The schema crate lacks version 3, so this API has its own codec. Source: spec/kip966.md
+//! 2.12.
 
 use kafka_protocol::protocol::StrBytes;
 
@@ -12,16 +13,17 @@ pub(super) type Response = ElectLeadersResponse;
 
 pub(super) const SPEC: Spec = Spec::new(43, versions(0, 3), 2, Served::Both);
 
-/// First version that names the type of election; before it, all are of type 0.
+/// The first version that has the election type. In earlier versions every election is a preferred
+/// one (type 0).
 const TYPE_FROM: i16 = 1;
-/// First version that names the leaders wanted.
+/// The first version that can name the desired leaders.
 const DESIRED_LEADERS_FROM: i16 = 3;
 
 /// An ElectLeaders request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ElectLeadersRequest {
-    /// 0 preferred, 1 unclean, 2 longest log (balanced), 3 longest log (proactive), 4 designated;
-    /// as sent, known or not.
+    /// The election type: 0 preferred, 1 unclean, 2 longest log (balanced), 3 longest log
+    /// (proactive), 4 designated. Unknown values are passed on unchecked.
     pub election_type: i8,
     /// The partitions to elect leaders for; `None` means all.
     pub topics: Option<Vec<ElectLeadersTopic>>,
@@ -34,7 +36,7 @@ pub struct ElectLeadersRequest {
 pub struct ElectLeadersTopic {
     /// The topic's name.
     pub name: StrBytes,
-    /// Which partitions.
+    /// The indexes of the partitions to elect leaders for.
     pub partitions: Vec<PartitionId>,
     /// The leader wanted for each of `partitions`, in their order (version 3).
     pub desired_leaders: Option<Vec<BrokerId>>,
@@ -54,7 +56,7 @@ pub struct ElectLeadersResponse {
 pub struct ElectLeadersTopicResponse {
     /// The topic's name.
     pub name: StrBytes,
-    /// The outcomes.
+    /// The outcome of each partition.
     pub partitions: Vec<ElectLeadersOutcome>,
 }
 
@@ -69,7 +71,7 @@ pub struct ElectLeadersOutcome {
     pub message: Option<StrBytes>,
 }
 
-/// Whether every field that is set exists in `version`.
+/// Returns whether every field that is set exists in `version`.
 fn request_fits(version: i16, request: &ElectLeadersRequest) -> bool {
     let topics = request.topics.as_deref().unwrap_or_default();
     let typed = request.election_type != 0;
@@ -115,7 +117,7 @@ fn read_request(reader: &mut Reader<'_>, version: i16) -> Result<ElectLeadersReq
     Ok(ElectLeadersRequest { election_type, topics, timeout_ms })
 }
 
-/// Whether every field that is set exists in `version`.
+/// Returns whether every field that is set exists in `version`.
 fn response_fits(version: i16, response: &ElectLeadersResponse) -> bool {
     version >= TYPE_FROM || response.error == ErrorCode::None
 }

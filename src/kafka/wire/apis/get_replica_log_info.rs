@@ -1,5 +1,5 @@
-//! GetReplicaLogInfo (93): where a broker's replicas' logs end, for the controller's
-//! unclean recovery. In no released Kafka; the schema is spec/kip966.md 2.12.
+//! GetReplicaLogInfo (93): asks a broker where its replicas' logs end, for the controller's unclean
+//! recovery. No released Kafka has this API; its schema is in spec/kip966.md 2.12.
 
 use super::prelude::*;
 use crate::kafka::types::{BrokerEpoch, ErrorCode, LeaderEpoch, Offset, PartitionId, TopicId};
@@ -7,8 +7,8 @@ use crate::kafka::types::{BrokerEpoch, ErrorCode, LeaderEpoch, Offset, Partition
 pub(super) type Request = ReplicaLogInfoRequest;
 pub(super) type Response = ReplicaLogInfoResponse;
 
-/// Kafka uses key 93 for another request, so clients must not find it in ApiVersions. Controllers of
-/// every release send it without looking there.
+/// Kafka uses key 93 for another request, so this API is not listed in ApiVersions. ackmark's
+/// controllers of every release send it without checking there.
 pub(super) const SPEC: Spec = Spec::new(93, versions(0, 0), 0, Served::Broker).unlisted();
 
 /// A GetReplicaLogInfo request.
@@ -23,7 +23,7 @@ pub struct ReplicaLogInfoRequest {
 pub struct ReplicaLogInfoResponse {
     /// The responding broker's epoch; `None` if it is not registered.
     pub broker_epoch: Option<BrokerEpoch>,
-    /// Replicas were left out because there are too many for one response.
+    /// Whether replicas were left out because there are too many for one response.
     pub has_more_data: bool,
     /// The replicas by topic.
     pub topics: Vec<(TopicId, Vec<ReplicaLogInfo>)>,
@@ -32,7 +32,7 @@ pub struct ReplicaLogInfoResponse {
 /// Where one replica's log ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplicaLogInfo {
-    /// Which partition.
+    /// The partition index.
     pub partition: PartitionId,
     /// Leader epoch of the last record; `None` in a log without records.
     pub last_written_leader_epoch: Option<LeaderEpoch>,

@@ -1,6 +1,6 @@
-//! Heartbeat (12): a member renews its session with its coordinator. The response may say, in a
-//! tagged field of this product, that the member's JoinGroup has arrived and waits for the others
-//! (spec/rebalancing.md 6.3).
+//! Heartbeat (12): a member renews its session with its coordinator. In a tagged field that only
+//! ackmark has, the response may say that the member's JoinGroup has arrived and is waiting for the
+//! other members (spec/rebalancing.md 6.3).
 
 use bytes::Bytes;
 use kafka_protocol::messages::{HeartbeatRequest, HeartbeatResponse};
@@ -12,13 +12,15 @@ pub(super) type Response = HeartbeatResponse;
 
 pub(super) const SPEC: Spec = Spec::new(12, versions(0, 4), JOINED_FROM, Served::Broker);
 
-/// First version whose answer can carry [`JOINED`].
+/// The first version whose response can carry [`JOINED`].
 const JOINED_FROM: i16 = 4;
 
-/// Heartbeat response: the member's JoinGroup waits at the coordinator; no value.
+/// The tag of the response field that says that the member's JoinGroup is waiting at the
+/// coordinator. It has no value.
 const JOINED: i32 = 10_000;
 
-/// `response` for a member whose JoinGroup waits, as far as `version` can say so.
+/// Marks `response` as being for a member whose JoinGroup is waiting, if `version` has tagged
+/// fields.
 pub fn with_joined(response: HeartbeatResponse, version: i16) -> HeartbeatResponse {
     if version < JOINED_FROM {
         return response;
@@ -26,7 +28,7 @@ pub fn with_joined(response: HeartbeatResponse, version: i16) -> HeartbeatRespon
     response.with_unknown_tagged_field(JOINED, Bytes::new())
 }
 
-/// Whether the coordinator has the member's JoinGroup and has not answered it.
+/// Returns whether the coordinator has the member's JoinGroup and has not answered it.
 pub fn is_joined(response: &HeartbeatResponse) -> bool {
     response.unknown_tagged_fields.contains_key(&JOINED)
 }

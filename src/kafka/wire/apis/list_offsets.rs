@@ -36,7 +36,7 @@ schema_message!(ListOffsetsResponse, {
     }],
 });
 
-/// A client's question for the latest offset of one partition.
+/// Builds a client's ListOffsets request for the latest offset of one partition.
 pub fn latest_offset_request(topic: &str, partition: PartitionId) -> crate::kafka::wire::Request {
     let partition =
         ListOffsetsPartition::default().with_partition_index(partition.0).with_timestamp(-1);

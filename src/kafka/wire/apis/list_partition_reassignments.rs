@@ -1,5 +1,5 @@
-//! ListPartitionReassignments (46): which replicas are being moved. `kafka-topics --describe` asks
-//! for it beside every description.
+//! ListPartitionReassignments (46): lists the reassignments in progress. `kafka-topics --describe`
+//! sends it along with every description.
 
 use kafka_protocol::messages::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,

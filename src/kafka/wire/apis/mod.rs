@@ -137,7 +137,7 @@ macro_rules! apis {
         }
 
         impl Request {
-            /// The request's API.
+            /// Returns the request's API.
             pub fn api(&self) -> ApiKey {
                 match self {
                     $(Request::$name(_) => ApiKey::$name,)*
@@ -182,7 +182,7 @@ macro_rules! apis {
         }
 
         impl Response {
-            /// The response's API.
+            /// Returns the response's API.
             pub fn api(&self) -> ApiKey {
                 match self {
                     $(Response::$name(_) => ApiKey::$name,)*

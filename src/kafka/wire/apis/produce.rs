@@ -20,33 +20,35 @@ use crate::kafka::wire::{ApiKey, ByTopic, FrameEncoder};
 pub(super) type Request = ProduceRequest;
 pub(super) type Response = ProduceResponse;
 
-/// Listed from 0 although 0 to 2 are refused: otherwise older librdkafka silently drops compression
-/// (spec/kafka-wire.md MUST 2).
+/// Produce is advertised from version 0 although versions 0 to 2 are rejected, because older
+/// librdkafka otherwise silently disables compression (spec/kafka-wire.md MUST 2).
 pub(super) const SPEC: Spec = Spec::new(0, versions(3, 12), 9, Served::Broker).advertised_from(0);
 
-/// The least size of a topic and of a partition in a request.
+/// The smallest encoded size of a topic and of a partition in a request, in bytes.
 const ELEMENT_BYTES_MIN: [usize; 2] = [2, 5];
 
-/// Appends batches. Versions 3 to 12 carry the same fields, except for `wants_stamps`.
+/// A Produce request. Versions 3 to 12 carry the same fields, except that `wants_stamps` needs a
+/// flexible version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProduceRequest {
-    /// Set by transactional producers, which this product does not serve.
+    /// The transactional id. Only transactional producers set it, and ackmark does not support
+    /// them.
     pub transactional_id: Option<StrBytes>,
-    /// As on the wire: anything that [`crate::kafka::types::Acks::from_wire`] does not know is answered
-    /// with INVALID_REQUIRED_ACKS.
+    /// The raw `acks` value. One that [`crate::kafka::types::Acks::from_wire`] does not know is
+    /// answered with INVALID_REQUIRED_ACKS.
     pub acks: i16,
-    /// How long an `acks=all` may take, milliseconds.
+    /// How long an `acks=all` request may wait for replication, in milliseconds.
     pub timeout_ms: i32,
     /// What to append, by topic.
     pub topics: Vec<ProduceTopic>,
-    /// The client wants [`BrokerStamps`] in the response (flexible versions, this product only).
+    /// Whether the client wants [`BrokerStamps`] in the response (flexible versions, ackmark only).
     pub wants_stamps: bool,
 }
 
 /// One topic of a [`ProduceRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProduceTopic {
-    /// Its name.
+    /// The topic's name.
     pub name: StrBytes,
     /// What to append, by partition.
     pub partitions: Vec<ProducePartition>,
@@ -81,7 +83,7 @@ pub struct ProduceResponse {
 /// One topic of a [`ProduceResponse`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProduceTopicResponse {
-    /// Its name.
+    /// The topic's name.
     pub name: StrBytes,
     /// The results for each partition.
     pub partitions: Vec<ProducePartitionResponse>,
@@ -94,7 +96,7 @@ pub struct ProducePartitionResponse {
     pub partition: PartitionId,
     /// Why the batch was not appended or not acknowledged.
     pub error: ErrorCode,
-    /// Offset of its first record, if it was appended.
+    /// The offset of the batch's first record, if it was appended.
     pub base_offset: Option<Offset>,
     /// First offset of the log, if known (from version 5).
     pub log_start_offset: Option<Offset>,
@@ -102,7 +104,7 @@ pub struct ProducePartitionResponse {
     pub error_message: Option<StrBytes>,
     /// The current leader, if it is another broker (from version 10).
     pub current_leader: Option<CurrentLeader>,
-    /// The batch's stage timestamps (flexible versions, this product only).
+    /// The batch's stage timestamps (flexible versions, ackmark only).
     pub stamps: Option<BrokerStamps>,
 }
 
@@ -227,7 +229,7 @@ pub fn encode_produce_response(head: &RequestHead, response: &ProduceResponse) -
     writer.into_bytes()
 }
 
-/// What the requests of a producer to one topic share.
+/// The fields that all of a producer's requests to one topic have in common.
 #[derive(Debug)]
 pub(crate) struct ProduceParams {
     pub(crate) client_id: StrBytes,
@@ -239,7 +241,7 @@ pub(crate) struct ProduceParams {
 }
 
 impl FrameEncoder {
-    /// As [`encode_produce_request`], for one topic and without a transaction.
+    /// Encodes a request like [`encode_produce_request`], for one topic and without a transaction.
     pub(crate) fn produce_request<'a>(
         &mut self,
         correlation_id: i32,
@@ -256,7 +258,7 @@ impl FrameEncoder {
         write_request_tags(writer, params.wants_stamps);
     }
 
-    /// As [`encode_produce_response`].
+    /// Encodes a response like [`encode_produce_response`], into the reused buffer.
     pub(crate) fn produce_response<'a>(
         &mut self,
         head: &RequestHead,
@@ -322,7 +324,8 @@ fn write_response_partition(
 /// The partitions of a produce response, without the names of their topics.
 pub(crate) type ProduceResults = ByTopic<(), ProducePartitionResponse>;
 
-/// The smallest encodings in any version. They bound an array's length before it is allocated.
+/// The smallest encoded sizes of a topic and of a partition in any response version, in bytes. They
+/// bound an array's length before it is allocated.
 const RESPONSE_TOPIC_BYTES_MIN: usize = 2;
 const RESPONSE_PARTITION_BYTES_MIN: usize = 22;
 

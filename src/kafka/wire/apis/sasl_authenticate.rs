@@ -1,4 +1,4 @@
-//! SaslAuthenticate (36): one message of the mechanism that was agreed on, and its answer.
+//! SaslAuthenticate (36): exchanges one message of the negotiated SASL mechanism.
 
 use kafka_protocol::messages::{SaslAuthenticateRequest, SaslAuthenticateResponse};
 

@@ -1,4 +1,4 @@
-//! SyncGroup (14): the group leader hands in the assignment, every member gets its part.
+//! SyncGroup (14): the group leader submits the assignment, and each member receives its part.
 
 use kafka_protocol::messages::{SyncGroupRequest, SyncGroupResponse};
 

@@ -28,10 +28,10 @@ pub enum MetadataRecordError {
     /// The frame version is unknown.
     #[error("metadata record frame version {0}: only 1 is known")]
     FrameVersion(u32),
-    /// A record this product does not apply.
+    /// The record has a type that ackmark does not apply.
     #[error("metadata record of unknown type {api}, version {version}")]
     UnknownType {
-        /// Its api key.
+        /// The record's api key.
         api: u32,
         /// The version found in the record.
         version: u32,
@@ -39,11 +39,11 @@ pub enum MetadataRecordError {
     /// A newer version of a known record.
     #[error("metadata record of type {api}, version {version}: 0 to {version_max} are known")]
     UnknownVersion {
-        /// Its api key.
+        /// The record's api key.
         api: u32,
         /// The version found in the record.
         version: u32,
-        /// The newest known.
+        /// The newest version that this release can read.
         version_max: u32,
     },
     /// The bytes break the schema.
@@ -111,8 +111,9 @@ impl Api {
         }
     }
 
-    /// The newest that is understood. Kafka's brokers may also say which of their directories take no new
-    /// partitions, in a tagged field that is read over.
+    /// Returns the newest record version that can be read. The next version of Kafka's registration
+    /// records only adds a tagged field, for directories that take no new partitions, and that
+    /// field is skipped.
     fn read(self) -> u32 {
         match self {
             Api::RegisterBroker | Api::BrokerRegistrationChange => self.written() + 1,
@@ -152,7 +153,7 @@ pub fn encode_metadata_batch(
     Bytes::from(batch)
 }
 
-/// The value of the log record that holds `record`.
+/// Encodes `record` as the value of a record of the metadata log.
 ///
 /// A change of log directories to an empty list reads back as no change: the schema has no
 /// difference.
@@ -205,7 +206,7 @@ fn finish<T>(mut writer: Writer, record: &T, write: impl FnOnce(&mut Writer, &T)
     writer.into_bytes()
 }
 
-/// The record that a log record's value holds.
+/// Decodes the value of a record of the metadata log.
 pub fn decode_metadata_record(value: &Bytes) -> Result<Record, MetadataRecordError> {
     let mut reader = Reader::new(value);
     reader.set_flexible(true);
@@ -342,7 +343,8 @@ fn write_directories(writer: &mut Writer, directories: &[DirectoryId]) {
     }
 }
 
-/// Bytes of an array of `count` elements of `element_bytes`.
+/// Returns the encoded size in bytes of a compact array of `count` elements of `element_bytes`
+/// bytes each.
 fn array_bytes(count: usize, element_bytes: usize) -> usize {
     crate::kafka::record::varint::size_of_u64(count as u64 + 1) + count * element_bytes
 }

@@ -1,4 +1,4 @@
-//! Partition (api 3) and PartitionChange (api 5).
+//! Encodes and decodes the Partition (api key 3) and PartitionChange (api key 5) metadata records.
 
 use crate::kafka::protocol::metadata::{
     DirectoryId, PartitionChange, PartitionRegistration, Record,
@@ -85,7 +85,8 @@ pub(super) fn read(reader: &mut Reader<'_>, version: u32) -> Result<Record, Prob
 
 pub(super) fn write_change(writer: &mut Writer, record: &PartitionChange) {
     write_id(writer, record.id);
-    // In the order of their tags.
+    // The lists are split into three groups so that all fields are written in the order of their
+    // tags.
     let before = [(CHANGE_ISR, &record.isr)];
     let between = [
         (CHANGE_REPLICAS, &record.replicas),

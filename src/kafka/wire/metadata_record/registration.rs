@@ -1,4 +1,5 @@
-//! RegisterBroker (api 0) and BrokerRegistrationChange (api 17).
+//! Encodes and decodes the RegisterBroker (api key 0) and BrokerRegistrationChange (api key 17)
+//! metadata records.
 
 use crate::kafka::protocol::metadata::{
     BrokerRegistrationChange, Endpoint, FeatureRange, IncarnationId, RegisterBroker,

@@ -50,7 +50,7 @@ fn a_partition_change_has_the_specs_bytes() {
     );
 }
 
-/// By hand from the field tables of spec/kip966.md 2.12.
+/// The expected bytes were derived from the field tables of spec/kip966.md 2.12.
 #[test]
 fn records_have_the_bytes_of_their_schemas() {
     check_vector(
@@ -111,7 +111,7 @@ fn records_have_the_bytes_of_their_schemas() {
     );
 }
 
-/// Older versions lack fields; they read as empty.
+/// Fields that older record versions lack are read as empty.
 #[test]
 fn older_versions_are_read() {
     let oldest = bytes_of(

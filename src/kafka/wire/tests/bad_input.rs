@@ -1,4 +1,5 @@
-//! What must be refused, and how: spec/kafka-wire.md section 6 and "Bad input".
+//! Tests which malformed input is rejected, and with which error (spec/kafka-wire.md section 6 and
+//! "Bad input").
 
 use bytes::Bytes;
 use kafka_protocol::messages::ApiVersionsRequest;
@@ -14,7 +15,7 @@ fn refusal(frame: impl Into<Bytes>) -> String {
     broker(frame).unwrap_err().to_string()
 }
 
-/// A request frame with this body; client id "c".
+/// Returns a request frame with this body; client id "c".
 fn frame(api: ApiKey, version: i16, body: &[u8]) -> Vec<u8> {
     let mut frame = Vec::new();
     frame.extend(api.code().to_be_bytes());
@@ -104,7 +105,7 @@ fn api_versions_of_an_unknown_version_is_answered_in_version_0() {
         assert_eq!(entries.len(), count * 6);
         assert!(entries.chunks(6).any(|entry| entry == [0, 18, 0, 0, 0, 4]));
 
-        // And the client that asked understands it.
+        // A client that sent a newer version can decode this response.
         let (_, response) = parse_response(ApiKey::ApiVersions, 4, frame).unwrap();
         let Response::ApiVersions(response) = response else { panic!("another API") };
         assert_eq!(response.error_code, 35);
@@ -142,7 +143,8 @@ fn unknown_apis_and_versions_close_the_connection() {
     assert_eq!(at_controller(fetch), "Fetch version 16: 17 to 17 are supported");
 }
 
-/// Frames of 0 to 3 bytes panic in the schema crate.
+/// Frames of 0 to 3 bytes would panic in the schema crate, so they must be rejected before it sees
+/// them.
 #[test]
 fn short_and_foreign_frames_are_refused() {
     for length in 0..8 {
@@ -160,7 +162,8 @@ fn short_and_foreign_frames_are_refused() {
         refusal(vec![0, 3, 0, 0, 0, 0, 0, 7, 0, 1, 0xff]),
         "request header, byte 11: a string is not UTF-8"
     );
-    // What follows "GET " and a TLS hello once their first four bytes were taken for a length.
+    // These are the bytes that follow in an HTTP request and in a TLS hello, once their first four
+    // bytes have been taken for a frame length.
     assert!(broker(&b"/ HTTP/1.1\r\n"[..]).is_err());
     assert!(broker(&[0x00, 0xfc, 0x03, 0x03, 1, 2, 3, 4, 5, 6, 7, 8][..]).is_err());
 }
@@ -185,7 +188,7 @@ fn a_tagged_field_beyond_the_end_or_of_the_wrong_size_is_refused() {
         refusal(metadata(&[1, 77, 9, 1, 2])),
         "Metadata request version 12, byte 18: 9 bytes are wanted and 2 are left"
     );
-    // The header's own section too.
+    // The tagged fields of the request header are checked too.
     let mut in_header = frame(ApiKey::Metadata, 12, &[1, 0, 0, 0]);
     in_header.splice(11..12, [1, 5, 0xff, 0xff, 0x03]);
     assert_eq!(
@@ -212,7 +215,8 @@ fn an_api_versions_response_has_no_tagged_fields_in_its_header() {
     assert_eq!(frame[..5], [0, 0, 0, 7, 0], "correlation id, no tagged fields");
 }
 
-/// Whether acks is 7 or a topic id is zero is for the broker to answer, not a malformed frame.
+/// An `acks` of 7 or a topic id of zero does not make a frame malformed. The broker answers those
+/// with an error code.
 #[test]
 fn odd_values_are_passed_on() {
     let mut request = super::hot_samples::produce_request(12);

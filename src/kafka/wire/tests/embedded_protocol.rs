@@ -1,5 +1,5 @@
-//! Subscriptions and assignments against the bytes of `fixtures/vectors/rebalancing.json`, damaged,
-//! and in Kafka's format.
+//! Tests subscriptions and assignments against the bytes in `fixtures/vectors/rebalancing.json`,
+//! with damaged input, and in Kafka's format.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use crate::kafka::wire::{
     encode_assignment, encode_subscription, read_assignment, read_subscription,
 };
 
-/// The protocol for `version`. An unknown newer version is read as the newest known one.
+/// Returns the protocol for `version`. An unknown newer version is read as the newest known one.
 fn protocol(version: &Value) -> EmbeddedProtocol {
     match version.as_i64() {
         Some(0) => EmbeddedProtocol::Eager,
@@ -105,7 +105,7 @@ fn told() -> Subscription {
     }
 }
 
-/// Cut anywhere, the bytes are read as far as whole fields go, or refused; never a panic.
+/// Truncated bytes are read up to the last whole field, or rejected. They never cause a panic.
 #[test]
 fn what_is_cut_off_has_its_default() {
     let whole = encode_subscription(EmbeddedProtocol::Cooperative2, &told());
@@ -125,7 +125,7 @@ fn empty_bytes_assign_nothing() {
     assert_eq!(read, Some(Assignment::default()));
 }
 
-/// Kafka's own schema reads what members of type `consumer` say.
+/// Kafka's own schema decodes the subscriptions and assignments of protocol type `consumer`.
 #[test]
 fn kafka_reads_its_own_format() {
     let mut given = encode_subscription(EmbeddedProtocol::KafkaCooperativeSticky, &told());

@@ -1,4 +1,5 @@
-//! Records of the offsets topic against the bytes of `fixtures/vectors/rebalancing.json`, and damaged.
+//! Tests the records of the offsets topic against the bytes in `fixtures/vectors/rebalancing.json`,
+//! and with damaged input.
 
 use std::time::Duration;
 
@@ -34,7 +35,7 @@ pub(super) fn bytes(hex: &Value) -> Bytes {
     (0..hex.len()).step_by(2).map(byte).collect()
 }
 
-/// A key of the kind that has such values.
+/// Returns a record key that matches the vector's kind of value, which `message` names.
 fn key_of(message: &str) -> Bytes {
     let group = vectors(&["group_key"]).remove(0);
     let offset = vectors(&["offset_key"]).remove(0);
@@ -45,7 +46,8 @@ pub(super) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// A value as the vectors have it; its timestamp is the writer's, not the record's.
+/// Converts a record's value to the vectors' JSON form. The timestamp is passed in, because the
+/// decoded record does not keep it.
 fn told(record: &Record, timestamp_ms: &Value) -> Value {
     let millis = |duration: Duration| duration.as_millis() as u64;
     match &record.change {

@@ -1,4 +1,4 @@
-//! Samples of Produce and Fetch, with as much in them as the version carries.
+//! Sample Produce and Fetch messages that set as many fields as each version has.
 
 use bytes::Bytes;
 use kafka_protocol::protocol::StrBytes;
@@ -13,7 +13,7 @@ use crate::kafka::wire::*;
 
 use super::samples::text;
 
-/// A topic reference as decoding gives it.
+/// Returns a topic reference as decoding gives it.
 pub(super) fn topic_ref(version: i16) -> TopicRef {
     if version >= 13 {
         TopicRef { name: StrBytes::new(), id: TopicId([9; 16]) }
@@ -146,7 +146,7 @@ pub(in crate::kafka::wire) fn fetch_request(version: i16) -> FetchRequest {
     }
 }
 
-/// The location of a stored slice.
+/// Returns the location of a stored slice.
 fn location() -> Location {
     Location {
         zone: Some("a".to_owned()),

@@ -123,7 +123,8 @@ proptest! {
         let _ = parse_response(api, version, frame);
     }
 
-    /// A good header, then anything: the body decoders see bytes no encoder made.
+    /// A valid header followed by arbitrary bytes gives the body decoders input that no encoder
+    /// would produce.
     #[test]
     fn arbitrary_bodies_never_panic(
         which in any::<prop::sample::Index>(),

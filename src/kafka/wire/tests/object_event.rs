@@ -1,4 +1,5 @@
-//! Events about stored objects against the bytes of `fixtures/vectors/remote-wal.json`, and damaged.
+//! Tests the events about stored objects against the bytes in `fixtures/vectors/remote-wal.json`,
+//! and with damaged input.
 
 use bytes::Bytes;
 use serde_json::{Value, json};
@@ -8,7 +9,7 @@ use crate::kafka::protocol::remote_wal::event::{AddedSlice, Event, Ranges, Tiere
 use crate::kafka::types::{BrokerId, LeaderEpoch, Offset, PartitionId, TopicId, TopicPartition};
 use crate::kafka::wire::{Problem, decode_object_event, encode_object_event};
 
-/// The vectors for the event kinds that ackmark writes.
+/// Returns the vectors for the event kinds that ackmark writes.
 fn vectors() -> Vec<Value> {
     let all =
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/vectors/remote-wal.json"));
@@ -75,7 +76,7 @@ fn told(event: &Event) -> Value {
     }
 }
 
-/// The vectors have none.
+/// The conformance vectors have no event for the slow tier, so it is tested here.
 #[test]
 fn what_the_slow_tier_has_is_told() {
     let slice = |base: i64| AddedSlice {

@@ -1,4 +1,5 @@
-//! The hand-written codecs against the schema crate's, byte for byte, at every version.
+//! Compares the hand-written Produce and Fetch codecs with the schema crate's, byte for byte, at
+//! every version.
 
 use bytes::Bytes;
 use kafka_protocol::messages as schema;
@@ -19,7 +20,7 @@ fn fetch_versions() -> impl Iterator<Item = i16> {
     4..=17
 }
 
-/// The body of an encoded frame.
+/// Returns the body of an encoded frame.
 fn body(frame: &Bytes, api: ApiKey, version: i16, request: bool) -> Bytes {
     let flexible = usize::from(api.is_flexible(version));
     let header_bytes = if request { 10 + "client".len() + flexible } else { 4 + flexible };
@@ -226,7 +227,7 @@ fn schema_fetch_response(response: &FetchResponse) -> schema::FetchResponse {
             let message = with_tag(partition.trace.is_some(), message, |message| {
                 message.with_unknown_tagged_field(10_004, big_endian(&[7, 78, 1, 80, 2]))
             });
-            // One object: zone a, key k, position, length, CRC, and the end of what counts.
+            // One object location: zone `a`, key `k`, position, length, CRC and end offset.
             let object = b"\x02\x02a\x02k\0\0\0\x01\0\0\0\x02\xff\xff\xff\xff\
                            \0\0\0\0\0\0\0\x09";
             with_tag(!partition.objects.is_empty(), message, |message| {
@@ -314,7 +315,7 @@ fn null_records_in_a_request_or_response_are_empty() {
     assert!(parsed.topics[0].partitions[1].records.is_empty());
 }
 
-/// An idle partition and an error answer with zero-length records, never null.
+/// An idle partition and a failed one both have zero-length records on the wire, never null.
 #[test]
 fn fetch_records_are_empty_never_null() {
     for version in fetch_versions() {

@@ -88,8 +88,8 @@ fn headers_are_the_schema_crates() {
     }
 }
 
-/// The crate decodes the same API at exactly these versions, so no range was mistyped. What it
-/// lacks is KIP-966's: an API, and a version of another.
+/// Every version range lies within the schema crate's, which shows that none was mistyped. The
+/// exceptions are KIP-966's GetReplicaLogInfo and ElectLeaders version 3, which the crate lacks.
 #[test]
 fn codec_ranges_lie_within_the_schema_crates() {
     for &api in ApiKey::ALL {
@@ -120,7 +120,7 @@ fn what_brokers_forward_is_served_by_both_kinds_of_port() {
     }
 }
 
-/// Up to version 2 the crate has the same message: this module's codec writes its bytes.
+/// Up to version 2, the hand-written ElectLeaders codec writes the same bytes as the schema crate.
 #[test]
 fn elect_leaders_is_the_schema_crates_up_to_version_2() {
     use kafka_protocol::messages::elect_leaders_request::TopicPartitions;

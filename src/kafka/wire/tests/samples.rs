@@ -24,7 +24,7 @@ pub(in crate::kafka::wire) fn nodes() -> Vec<BrokerId> {
     vec![BrokerId(1), BrokerId(2), BrokerId(3)]
 }
 
-/// Each API at each version this module knows.
+/// Returns each API at each version this module knows.
 pub(super) fn versions() -> impl Iterator<Item = (ApiKey, i16)> {
     ApiKey::ALL.iter().flat_map(|&api| {
         let range = api.codec_range();
@@ -32,7 +32,7 @@ pub(super) fn versions() -> impl Iterator<Item = (ApiKey, i16)> {
     })
 }
 
-/// A listener that serves the API.
+/// Returns a listener that serves the API.
 pub(super) fn listener(api: ApiKey) -> Listener {
     match api.served_range(Listener::Broker) {
         Some(_) => Listener::Broker,

@@ -58,7 +58,7 @@ impl Recovery {
         }
     }
 
-    /// When the next window, request timeout or retry backoff ends.
+    /// Returns when the next window, request timeout or retry backoff ends.
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
         let window = self.windows.first().map(|&(end, _)| end);
         window.into_iter().chain(self.sender.deadline()).min()
@@ -241,13 +241,14 @@ impl Recovery {
     }
 }
 
-/// Whether the recovery manager is in charge of a leaderless partition.
+/// Returns whether the recovery manager is in charge of a leaderless partition.
 fn is_managed(settings: &Settings, rules: &TopicRules, partition: &PartitionRegistration) -> bool {
     let is_orphan = settings.unclean_recovery_manager && has_no_candidate(partition);
     rules.recovery_manager || (is_orphan && rules.config.compat != Some(Compat::Kafka42))
 }
 
-/// The number of partitions that stay leaderless until an operator acts, even if all brokers return.
+/// Returns the number of partitions that stay leaderless until an operator acts, even if all
+/// brokers return.
 pub(crate) fn paused_count(settings: &Settings, metadata: &ClusterMetadata) -> usize {
     let by_topic = metadata.topics().map(|topic| {
         let rules = TopicRules::of(settings, metadata, &topic.name);

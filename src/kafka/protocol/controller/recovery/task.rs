@@ -96,7 +96,7 @@ impl Task {
         self.seen.insert(broker, Seen { broker_epoch, log });
     }
 
-    /// Whether the broker has reported its log under its current broker epoch.
+    /// Returns whether the broker has reported its log under its current broker epoch.
     pub(super) fn knows(&self, broker: BrokerId, metadata: &ClusterMetadata) -> bool {
         let epoch = metadata.broker(broker).map(|registration| registration.epoch);
         self.seen.get(&broker).is_some_and(|seen| Some(seen.broker_epoch) == epoch)

@@ -62,7 +62,7 @@ fn world_of(settings: Settings, level: i16, min_isr: &str, partitions: &[Given<'
     World::of(settings, &records)
 }
 
-/// Broker 1 registers after a clean stop, and is unfenced.
+/// Registers broker 1 after a clean shutdown with these `damaged` partitions, and unfences it.
 fn come_back(world: &mut World, damaged: &[i32]) {
     let mut registration = world.registration(BACK, Some(LAST_EPOCH), true);
     registration.damaged = damaged.iter().copied().map(partition_id).collect();

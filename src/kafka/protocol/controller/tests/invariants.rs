@@ -171,7 +171,7 @@ impl History {
         }));
     }
 
-    /// A process dies and comes back, cleanly or having lost a suffix of its log.
+    /// Restarts a broker, either cleanly or with the loss of a suffix of its log.
     fn restart(&mut self, broker: BrokerId) {
         let clean = self.random.random_bool(0.6);
         let previous = clean.then(|| self.world.epoch(broker).0);
@@ -223,8 +223,8 @@ impl History {
         self.check_data();
     }
 
-    /// As long as no election reported loss, every member of ISR and ELR holds everything below the
-    /// high watermark, whatever crashed.
+    /// Checks that every ISR and ELR member holds all records below the high watermark, unless an
+    /// unclean election has happened.
     fn check_data(&self) {
         if self.logs.lost {
             return;

@@ -172,7 +172,7 @@ impl Cluster {
         assert_eq!(answer, Response::UpdateFeatures(Ok(vec![ELR_FEATURE.to_owned()])));
     }
 
-    /// The leader applies all unread metadata in one batch.
+    /// Makes the leader apply all unread metadata in one batch.
     fn leader_reads(&mut self) {
         let mut touched = Touched::default();
         for (index, record) in self.world.written.iter().enumerate().skip(self.read) {

@@ -66,7 +66,7 @@ pub(in crate::kafka::protocol::controller) fn registered(
 }
 
 impl World {
-    /// A controller that takes over a log of `records`.
+    /// Returns a controller that takes over a log of `records`.
     pub(in crate::kafka::protocol::controller) fn of(
         settings: Settings,
         records: &[Record],

@@ -31,7 +31,7 @@ pub(super) fn drop_offsets(
     append_tombstones(group, cx, orphans);
 }
 
-/// As [`drop_offsets`], while the log is being read.
+/// Drops the offsets of deleted topics like [`drop_offsets`], while the log is being replayed.
 pub(super) fn drop_replayed(group: &mut Replayed, is_deleted: impl Fn(&str) -> bool) {
     group.offsets.retain(|partition, _| keep(partition, &is_deleted, &mut group.orphans));
 }

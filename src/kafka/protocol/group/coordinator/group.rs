@@ -175,7 +175,7 @@ impl Group {
 
     // --- validation ------------------------------------------------------------------------------
 
-    /// The member that `identity` names, if `generation` is the current one.
+    /// Returns the member that `identity` names, if `generation` is the current one.
     pub(super) fn current_member(
         &mut self,
         identity: &MemberIdentity,
@@ -255,7 +255,8 @@ impl Group {
         }
     }
 
-    /// The id of the member to remove. An administrator names a static member by instance id alone.
+    /// Returns the id of the member to remove. An administrator names a static member by instance
+    /// id alone.
     fn leaving(&mut self, identity: &MemberIdentity) -> Result<MemberId, ErrorCode> {
         match &identity.instance {
             Some(instance) if identity.member.0.is_empty() => {
@@ -331,7 +332,7 @@ impl Group {
         cx.respond(request, Answer::Sync(Ok(synced)));
     }
 
-    /// The group state, as Kafka names it.
+    /// Returns the group state, as Kafka names it.
     pub fn state(&self) -> &'static str {
         match self.state {
             State::Empty if self.reconciling.has_members() => self.reconciling.state(),
@@ -357,7 +358,7 @@ impl Group {
         }
     }
 
-    /// The group's metadata record with these assignments.
+    /// Returns the group's metadata record with these assignments.
     pub(super) fn record(&self, assignments: &BTreeMap<MemberId, Bytes>) -> Record {
         let member = |member: &Member| {
             let assignment = assignments.get(&member.identity.member).cloned().unwrap_or_default();
@@ -373,7 +374,7 @@ impl Group {
         Record { group: self.name.clone(), change: Change::Members(Some(stored)) }
     }
 
-    /// Whether the group has no state in memory or in the log, and can be dropped.
+    /// Returns whether the group has no state in memory or in the log, and can be dropped.
     pub(super) fn is_unused(&self) -> bool {
         self.generation == Generation(0)
             && self.state == State::Empty

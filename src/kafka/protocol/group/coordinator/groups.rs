@@ -74,7 +74,7 @@ pub struct Coordinator {
 }
 
 impl Coordinator {
-    /// A coordinator in the unloaded state.
+    /// Creates a coordinator in the unloaded state.
     pub fn new(settings: Settings) -> Coordinator {
         Coordinator {
             settings,
@@ -112,12 +112,12 @@ impl Coordinator {
         }
     }
 
-    /// When to send [`Input::Tick`].
+    /// Returns when to send [`Input::Tick`].
     pub fn deadline(&self) -> Option<MonotonicTime> {
         self.wakes_at
     }
 
-    /// The groups by id; empty while loading.
+    /// Returns the groups by id; empty while loading.
     pub fn groups(&self) -> impl Iterator<Item = (&str, &Group)> {
         self.groups.iter().map(|(name, group)| (name.as_str(), group))
     }

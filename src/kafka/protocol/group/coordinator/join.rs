@@ -118,7 +118,7 @@ impl Group {
     }
 }
 
-/// Whether the joining member shares a protocol with all current members.
+/// Returns whether the joining member shares a protocol with all current members.
 fn is_compatible(group: &Group, join: &Join) -> bool {
     if group.members.is_empty() {
         return !join.protocol_type.is_empty() && !join.protocols.is_empty();

@@ -41,7 +41,7 @@ pub(super) struct Member {
 }
 
 impl Member {
-    /// A new member with its JoinGroup `request` parked.
+    /// Creates a new member with its JoinGroup `request` parked.
     pub(super) fn new(
         now: MonotonicTime,
         id: MemberId,
@@ -65,7 +65,7 @@ impl Member {
         }
     }
 
-    /// A member restored from the log, with a new session.
+    /// Creates a member restored from the log, with a new session.
     pub(super) fn stored(
         now: MonotonicTime,
         join_order: u64,

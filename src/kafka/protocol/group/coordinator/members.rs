@@ -19,7 +19,7 @@ pub(super) struct Members {
 }
 
 impl Members {
-    /// Members restored from the log, with new sessions.
+    /// Creates members restored from the log, with new sessions.
     pub(super) fn stored(now: MonotonicTime, protocol: &str, stored: Vec<StoredMember>) -> Members {
         let mut members = Members::default();
         for member in stored {
@@ -58,7 +58,7 @@ impl Members {
         members
     }
 
-    /// The ids of the matching members, in join order.
+    /// Returns the ids of the matching members, in join order.
     pub(super) fn ids(&self, are_wanted: impl Fn(&Member) -> bool) -> Vec<MemberId> {
         let wanted = self.in_join_order().into_iter().filter(|member| are_wanted(member));
         wanted.map(|member| member.identity.member.clone()).collect()
@@ -90,12 +90,12 @@ impl Members {
         *self = Members::default();
     }
 
-    /// The id of the static member with this instance id.
+    /// Returns the id of the static member with this instance id.
     pub(super) fn of_instance(&self, instance: &str) -> Option<&MemberId> {
         self.instances.get(instance)
     }
 
-    /// The member that `identity` names, unless it is unknown or its instance id is fenced.
+    /// Returns the member that `identity` names, unless it is unknown or its instance id is fenced.
     pub(super) fn validate(&mut self, identity: &MemberIdentity) -> Result<&mut Member, ErrorCode> {
         if let Some(instance) = &identity.instance {
             match self.instances.get(instance) {
@@ -107,7 +107,7 @@ impl Members {
         self.by_id.get_mut(&identity.member).ok_or(ErrorCode::UnknownMemberId)
     }
 
-    /// Whether all members support one of the protocols in `join`.
+    /// Returns whether all members support one of the protocols in `join`.
     pub(super) fn share_a_protocol_with(&self, join: &Join) -> bool {
         join.protocols.iter().any(|(name, _)| self.iter().all(|member| member.supports(name)))
     }
@@ -129,7 +129,7 @@ impl Members {
         votes.into_iter().find(|(_, count)| *count == most).map(|(name, _)| name.to_owned())
     }
 
-    /// The longest rebalance timeout of any member.
+    /// Returns the longest rebalance timeout of any member.
     pub(super) fn rebalance_timeout(&self) -> Duration {
         self.iter().map(|member| member.rebalance_timeout).max().unwrap_or_default()
     }

@@ -121,7 +121,7 @@ pub struct Reconcile {
 }
 
 impl Reconcile {
-    /// Whether the member id is non-empty and short enough to store.
+    /// Returns whether the member id is non-empty and short enough to store.
     pub(super) fn fits_a_record(&self) -> bool {
         (1..=STRING_BYTES_MAX).contains(&self.heartbeat.member.0.len())
     }
@@ -297,7 +297,7 @@ pub enum Output {
 }
 
 impl Request {
-    /// The error response to this request.
+    /// Returns the error response to this request.
     pub fn refused(self, error: ErrorCode) -> Answer {
         match self {
             Request::Join(_) => Answer::Join(Err((error, None))),

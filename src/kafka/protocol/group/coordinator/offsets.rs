@@ -67,7 +67,7 @@ impl Appending {
 pub(super) struct Offsets(pub(super) BTreeMap<GroupPartition, CommittedOffset>);
 
 impl Offsets {
-    /// The offsets of `partitions`, or all offsets if `None`.
+    /// Returns the offsets of `partitions`, or all offsets if `None`.
     pub(super) fn find(
         &self,
         partitions: Option<Vec<GroupPartition>>,

@@ -5,8 +5,8 @@ use crate::kafka::types::PartitionId;
 /// The topic that groups and their offsets are stored in. Internal: clients may not produce to it.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
-/// The partition whose leader coordinates `group` (spec/rebalancing.md 4.1); 0 if `partition_count`
-/// is 0.
+/// Returns the partition whose leader coordinates `group` (spec/rebalancing.md 4.1); 0 if
+/// `partition_count` is 0.
 pub fn partition_of(group: &str, partition_count: usize) -> PartitionId {
     // Java's `String.hashCode`. As in Kafka, the absolute value of `i32::MIN` counts as 0.
     let hash = group

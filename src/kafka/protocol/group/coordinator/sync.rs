@@ -90,7 +90,7 @@ impl Group {
     }
 }
 
-/// The error that members get when the metadata append fails.
+/// Returns the error that members get when the metadata append fails.
 fn group_error(error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::MessageTooLarge => ErrorCode::UnknownServerError,

@@ -188,7 +188,7 @@ pub struct Member {
 }
 
 impl Member {
-    /// A member that has not joined yet.
+    /// Creates a member that has not joined yet.
     ///
     /// # Panics
     /// If `settings.offers` is empty.
@@ -221,7 +221,7 @@ impl Member {
         }
     }
 
-    /// The generation of the applied assignment.
+    /// Returns the generation of the applied assignment.
     pub fn generation(&self) -> Option<Generation> {
         self.applied
     }
@@ -231,7 +231,7 @@ impl Member {
         self.partitions.processed(partition, next);
     }
 
-    /// When [`Input::Tick`] is due; `None` once the member has left.
+    /// Returns when [`Input::Tick`] is due; `None` once the member has left.
     pub fn deadline(&self) -> Option<MonotonicTime> {
         if self.is_over {
             return None;
@@ -326,7 +326,7 @@ impl Member {
         id
     }
 
-    /// The identity for requests; `None` before the first generation.
+    /// Returns the identity for requests; `None` before the first generation.
     fn membership(&self) -> Option<Membership> {
         Some(Membership {
             member: self.id.clone()?,

@@ -29,7 +29,7 @@ struct Commit {
 }
 
 impl Offsets {
-    /// Whether commits are blocked until the next assignment.
+    /// Returns whether commits are blocked until the next assignment.
     pub(super) fn is_refused(&self) -> bool {
         self.refused
     }
@@ -49,13 +49,13 @@ impl Offsets {
         self.fetch = None;
     }
 
-    /// When the next OffsetFetch is due.
+    /// Returns when the next OffsetFetch is due.
     pub(super) fn next_fetch(&self, partitions: &OwnedPartitions) -> Option<MonotonicTime> {
         let due = self.fetch.is_none() && partitions.is_fetching();
         due.then(|| self.retry_at.unwrap_or(MonotonicTime::ZERO))
     }
 
-    /// When the next OffsetCommit is due.
+    /// Returns when the next OffsetCommit is due.
     pub(super) fn next_commit(&self, partitions: &OwnedPartitions) -> Option<MonotonicTime> {
         if self.commit.is_some() || self.refused || partitions.is_empty() {
             return None;

@@ -57,17 +57,17 @@ impl OwnedPartitions {
         self.partitions.keys()
     }
 
-    /// Whether a revocation is in progress.
+    /// Returns whether a revocation is in progress.
     pub(super) fn is_releasing(&self) -> bool {
         self.partitions.values().any(|owned| owned.stage.is_ending())
     }
 
-    /// Whether the caller is still processing a revoked partition.
+    /// Returns whether the caller is still processing a revoked partition.
     pub(super) fn is_draining(&self) -> bool {
         self.partitions.values().any(|owned| owned.stage == Stage::Draining)
     }
 
-    /// Whether a revoked partition waits only for its final commit.
+    /// Returns whether a revoked partition waits only for its final commit.
     pub(super) fn waits_for_commit(&self) -> bool {
         self.partitions.values().any(|owned| owned.stage == Stage::Drained)
     }
@@ -105,7 +105,7 @@ impl OwnedPartitions {
         self.partitions.values().any(|owned| owned.stage == Stage::Fetching)
     }
 
-    /// The partitions that need an OffsetFetch.
+    /// Returns the partitions that need an OffsetFetch.
     pub(super) fn to_fetch(&self) -> Vec<GroupPartition> {
         let fetching = self.partitions.iter().filter(|(_, owned)| owned.stage == Stage::Fetching);
         fetching.map(|(partition, _)| partition.clone()).collect()
@@ -160,7 +160,7 @@ impl OwnedPartitions {
         }
     }
 
-    /// The processed offsets that are not committed yet.
+    /// Returns the processed offsets that are not committed yet.
     pub(super) fn to_commit(&self) -> Vec<(GroupPartition, Offset)> {
         let dirty = |(partition, owned): (&GroupPartition, &Owned)| {
             let offset = owned.processed.filter(|_| owned.is_dirty())?;

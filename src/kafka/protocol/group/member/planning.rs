@@ -37,7 +37,7 @@ impl Planning {
         self.partitions.is_some()
     }
 
-    /// Whether this member's assignment for the group is based on outdated partitions.
+    /// Returns whether this member's assignment for the group is based on outdated partitions.
     pub(super) fn is_outdated(&self) -> bool {
         self.leads && self.has_changed
     }
@@ -54,8 +54,8 @@ impl Planning {
         self.leads
     }
 
-    /// The assignments for SyncGroup; empty unless this member is the leader. `offer` is the index
-    /// of the selected protocol.
+    /// Returns the assignments for SyncGroup; empty unless this member is the leader. `offer` is
+    /// the index of the selected protocol.
     pub(super) fn plan(
         &mut self,
         now: MonotonicTime,

@@ -80,7 +80,7 @@ impl Rebalance {
         self.expects_followup
     }
 
-    /// When the in-flight JoinGroup was sent.
+    /// Returns when the in-flight JoinGroup was sent.
     pub(super) fn joining_since(&self) -> Option<MonotonicTime> {
         match self.phase {
             Phase::Joining { sent, .. } => Some(sent),

@@ -71,7 +71,7 @@ impl Reconciled {
         self.next = MonotonicTime::ZERO;
     }
 
-    /// When the in-flight heartbeat was sent.
+    /// Returns when the in-flight heartbeat was sent.
     pub(super) fn waits_since(&self) -> Option<MonotonicTime> {
         self.in_flight.as_ref().map(|beat| beat.sent)
     }

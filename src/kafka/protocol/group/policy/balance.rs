@@ -105,18 +105,18 @@ impl Loads {
         self.loads[member]
     }
 
-    /// The least loaded member; the first on a tie.
+    /// Returns the least loaded member; the first on a tie.
     pub(super) fn least(&self) -> usize {
         self.order.first().expect("a group has members").1
     }
 
-    /// The most loaded member; the first on a tie.
+    /// Returns the most loaded member; the first on a tie.
     pub(super) fn most(&self) -> usize {
         let &(load, _) = self.order.last().expect("a group has members");
         self.order.range((load, 0)..).next().expect("the last is one of them").1
     }
 
-    /// Whether loads differ by at most one.
+    /// Returns whether loads differ by at most one.
     pub(super) fn are_even(&self) -> bool {
         self.of(self.most()) < self.of(self.least()) + 2
     }

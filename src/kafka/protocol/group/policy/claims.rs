@@ -46,7 +46,7 @@ impl Claims {
         Claims { outcomes, by_member, gone }
     }
 
-    /// The owner of each partition.
+    /// Returns the owner of each partition.
     pub(super) fn valid(&self) -> Vec<Option<usize>> {
         let valid = |outcome: &Claim| match outcome {
             Claim::Valid(member) => Some(*member),
@@ -55,7 +55,7 @@ impl Claims {
         self.outcomes.iter().map(valid).collect()
     }
 
-    /// Whether the member claims no partition.
+    /// Returns whether the member claims no partition.
     pub(super) fn is_idle(&self, member: usize) -> bool {
         self.by_member[member].is_empty() && self.gone[member].is_empty()
     }
@@ -86,8 +86,8 @@ fn known(
     (claimed, gone)
 }
 
-/// The index of `partition`. A topic's partitions are contiguous, so it is first guessed from the
-/// previous match `found`; binary search is the fallback.
+/// Returns the index of `partition`. A topic's partitions are contiguous, so it is first guessed
+/// from the previous match `found`; binary search is the fallback.
 fn position(
     partitions: &[GroupPartition],
     partition: &GroupPartition,

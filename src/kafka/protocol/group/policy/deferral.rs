@@ -145,7 +145,8 @@ pub(super) fn decide(rule: &Deferral, round: &Inputs<'_>, last: Option<&Memory>)
     decision
 }
 
-/// The end of the initial delay, if no member owns anything yet and the delay is still running.
+/// Returns the end of the initial delay, if no member owns anything yet and the delay is still
+/// running.
 fn forming_until(
     rule: &Deferral,
     round: &Inputs<'_>,
@@ -162,8 +163,8 @@ fn forming_until(
     (round.now < until).then_some(until)
 }
 
-/// The unowned partitions whose owner has left, grouped by owner in order of departure. Other
-/// unowned partitions are new.
+/// Returns the unowned partitions whose owner has left, grouped by owner in order of departure.
+/// Other unowned partitions are new.
 fn lost_since(round: &Inputs<'_>, memory: &Memory) -> Vec<Bundle> {
     let mut by_origin: BTreeMap<&PreviousOwner, Vec<usize>> = BTreeMap::new();
     for partition in unowned(round) {
@@ -197,8 +198,8 @@ fn unowned(round: &Inputs<'_>) -> impl Iterator<Item = usize> {
     outcomes.filter(|(_, claim)| **claim == Claim::Nobody).map(|(partition, _)| partition)
 }
 
-/// The members that share the lost partitions when the delay expires. If there are none, the
-/// partitions are assigned like new ones.
+/// Returns the members that share the lost partitions when the delay expires. If there are none,
+/// the partitions are assigned like new ones.
 fn recipients(rule: &Deferral, round: &Inputs<'_>, last: Option<&Memory>) -> Vec<usize> {
     let takes = |&member: &usize| match rule.return_mode {
         ReturnMode::Immediate => round.claims.is_idle(member),

@@ -52,7 +52,7 @@ struct Plan {
 }
 
 impl GroupLeader {
-    /// A group leader without previous state.
+    /// Creates a group leader without previous state.
     pub fn new(offer: Offer) -> GroupLeader {
         GroupLeader { offer, memories: Vec::new() }
     }
@@ -137,7 +137,7 @@ impl GroupLeader {
         self.memories.retain(|memory| Some(memory.generation) == newest);
     }
 
-    /// The targets when nothing is deferred.
+    /// Returns the targets when nothing is deferred.
     fn balance(
         &self,
         now: MonotonicTime,
@@ -187,7 +187,8 @@ fn reported_deadline(
     remaining.map(|remaining| now.plus(remaining))
 }
 
-/// The targets during a delay: nothing moves, and new partitions go to the least loaded members.
+/// Returns the targets during a delay: nothing moves, and new partitions go to the least loaded
+/// members.
 fn wait(decision: &deferral::Decision, member_count: usize) -> Plan {
     let mut loads = Loads::count(&decision.kept, member_count);
     let place = |(kept, deferred): (&Option<usize>, bool)| match *kept {
@@ -223,8 +224,8 @@ impl Plan {
     }
 }
 
-/// Each partition's owner after this rebalance. A partition that another member still owns, or that
-/// is contested, stays unassigned until it is revoked (spec/rebalancing.md 5.2).
+/// Returns each partition's owner after this rebalance. A partition that another member still owns,
+/// or that is contested, stays unassigned until it is revoked (spec/rebalancing.md 5.2).
 fn owners(targets: &[Option<usize>], claims: &Claims) -> Vec<Option<usize>> {
     let owner = |(target, claim): (&Option<usize>, &Claim)| match claim {
         Claim::Nobody => *target,
@@ -280,7 +281,7 @@ fn lists(
     assignments
 }
 
-/// The assignments of an eager rebalance.
+/// Returns the assignments of an eager rebalance.
 fn divide(assignor: Assignor, partitions: &[GroupPartition], claims: &Claims) -> Vec<Assignment> {
     let member_count = claims.by_member.len();
     let targets: Vec<usize> = match assignor {

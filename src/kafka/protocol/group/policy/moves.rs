@@ -47,7 +47,7 @@ impl Moves {
         targets
     }
 
-    /// When members should rejoin for the next move.
+    /// Returns when members should rejoin for the next move.
     pub(super) fn deadline(self) -> Option<MonotonicTime> {
         self.next
     }

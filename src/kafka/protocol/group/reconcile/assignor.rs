@@ -31,7 +31,7 @@ impl Assignor {
         }
     }
 
-    /// The target member of each partition, topic after topic.
+    /// Returns the target member of each partition, topic after topic.
     pub(super) fn assign(self, topics: &[Topic], member_count: usize) -> Vec<usize> {
         match self {
             Assignor::Range => topics.iter().flat_map(range).collect(),

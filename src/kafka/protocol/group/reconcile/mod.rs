@@ -114,17 +114,17 @@ pub struct Group {
 }
 
 impl Group {
-    /// The group epoch, which advances when members, subscriptions or partitions change.
+    /// Returns the group epoch, which advances when members, subscriptions or partitions change.
     pub fn epoch(&self) -> i32 {
         self.epoch
     }
 
-    /// A counter that advances whenever the result of [`Group::to_stored`] changes.
+    /// Returns a counter that advances whenever the result of [`Group::to_stored`] changes.
     pub fn changes(&self) -> u64 {
         self.changes
     }
 
-    /// The member ids, sorted.
+    /// Returns the member ids, sorted.
     pub fn members(&self) -> impl ExactSizeIterator<Item = &MemberId> {
         self.members.keys()
     }
@@ -234,7 +234,7 @@ impl Group {
         Ok(())
     }
 
-    /// When to call [`Group::expire`].
+    /// Returns when to call [`Group::expire`].
     pub fn deadline(&self) -> Option<MonotonicTime> {
         self.members.values().map(Member::ends_at).min()
     }
@@ -249,17 +249,17 @@ impl Group {
 
     // --- one member ------------------------------------------------------------------------------
 
-    /// The current assignment of `id`.
+    /// Returns the current assignment of `id`.
     pub fn assigned(&self, id: &MemberId) -> Vec<GroupPartition> {
         self.held(id, false)
     }
 
-    /// The partitions of `id` that are pending revocation.
+    /// Returns the partitions of `id` that are pending revocation.
     pub fn revoked(&self, id: &MemberId) -> Vec<GroupPartition> {
         self.held(id, true)
     }
 
-    /// The state of `id`; `None` if it is not a member.
+    /// Returns the state of `id`; `None` if it is not a member.
     pub fn state(&self, id: &MemberId) -> Option<State> {
         self.members.get(id).map(|member| member.state)
     }
@@ -357,7 +357,7 @@ impl Group {
 }
 
 impl Member {
-    /// The earlier of its session and revocation deadlines.
+    /// Returns the earlier of the member's session deadline and its revocation deadline.
     fn ends_at(&self) -> MonotonicTime {
         match self.state {
             State::Unrevoked(ends_at) => self.expires_at.min(ends_at),

@@ -44,7 +44,7 @@ pub struct StoredPartition {
 }
 
 impl Group {
-    /// The state to store for the next coordinator.
+    /// Returns the state to store for the next coordinator.
     pub fn to_stored(&self) -> StoredGroup {
         let member = |(id, member): (&MemberId, &Member)| StoredMember {
             member: id.clone(),

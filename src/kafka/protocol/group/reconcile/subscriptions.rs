@@ -74,7 +74,7 @@ impl Subscriber {
 }
 
 impl Group {
-    /// As [`Group::heartbeat`], for a member with a subscription of its own.
+    /// Handles a heartbeat like [`Group::heartbeat`], for a member with a subscription of its own.
     pub(crate) fn subscribed_heartbeat(
         &mut self,
         now: MonotonicTime,
@@ -131,7 +131,7 @@ impl Group {
         }
     }
 
-    /// The static member with this instance id.
+    /// Returns the static member with this instance id.
     pub(crate) fn instance(&self, instance: &str) -> Option<&MemberId> {
         let has_it = |it: &Member| it.subscriber.subscription.instance.as_deref() == Some(instance);
         self.members.iter().find(|(_, member)| has_it(member)).map(|(id, _)| id)
@@ -163,7 +163,7 @@ impl Group {
         }
     }
 
-    /// The members' subscriptions, in the order of [`Group::members`].
+    /// Returns the members' subscriptions, in the order of [`Group::members`].
     pub(crate) fn subscriptions(&self) -> Vec<Subscription> {
         self.members.values().map(|member| member.subscriber.subscription.clone()).collect()
     }
@@ -190,7 +190,7 @@ impl Group {
         names.into_iter().flat_map(|name| topics.partitions(name)).collect()
     }
 
-    /// The assignor that most members ask for.
+    /// Returns the assignor that most members ask for.
     fn assignor(&self) -> Assignor {
         let votes = self.members.values().filter_map(|it| it.subscriber.subscription.assignor);
         let for_range = votes.clone().filter(|vote| *vote == Assignor::Range).count();

@@ -125,14 +125,14 @@ const TIMEOUTS: GroupTimeouts = GroupTimeouts {
     rebalance_timeout: Duration::from_secs(3),
 };
 
-/// An empty group.
+/// Returns an empty group.
 fn group(partitions: &[GroupPartition]) -> Group {
     let mut group = Group::default();
     group.set_partitions(partitions);
     group
 }
 
-/// A heartbeat of member A.
+/// Returns a heartbeat of member A.
 fn a(epoch: i32, owned: Option<&[i32]>) -> Heartbeat {
     let owned = owned.map(|owned| owned.iter().copied().map(partition).collect());
     Heartbeat {

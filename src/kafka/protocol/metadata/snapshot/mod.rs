@@ -37,7 +37,7 @@ impl ClusterMetadata {
         records.into_iter().collect()
     }
 
-    /// All records but registrations, in an order in which they can be applied.
+    /// Returns all records but registrations, in an order in which they can be applied.
     fn unregistered_records(&self) -> impl Iterator<Item = Record> {
         let features = self
             .features

@@ -31,7 +31,7 @@ fn add(id: TopicPartition) -> Record {
     Record::Partition(id, partition)
 }
 
-/// An arbitrary record, which may not be applicable.
+/// Returns an arbitrary record, which may not be applicable.
 fn record() -> impl Strategy<Value = Record> {
     let small = || 0..4i32;
     let value = proptest::option::of("[a-c]");

@@ -3,7 +3,8 @@
 
 use super::*;
 
-/// Whether broker 2 is proposed, given its registration and the epoch in its caught-up fetch.
+/// Returns whether broker 2 is proposed, given its registration and the epoch in its caught-up
+/// fetch.
 fn proposes_2(registered: Option<i64>, fetching: Option<i64>, fenced: bool, leaving: bool) -> bool {
     let mut machine = Machine::leader(settings(1), &[1, 2], &[1]);
     let peer = Peer {

@@ -22,7 +22,7 @@ struct State {
     proposed: Option<BTreeSet<i32>>,
 }
 
-/// The reference model: spec/kip966.md 1.4 with plain sets.
+/// Computes the new high watermark with the reference model: spec/kip966.md 1.4 with plain sets.
 fn naive(state: &State) -> Option<i64> {
     let proposed = state.proposed.as_ref().unwrap_or(&state.committed);
     let (counted, mut waited) = match state.wait {

@@ -7,7 +7,7 @@ fn follower_from(id: i32, start: i64) -> Fetcher {
     Fetcher::Follower { id: BrokerId(id), epoch, log_start_offset }
 }
 
-/// A follower with `log` gets a response of a leader whose log starts at 7.
+/// Gives a follower with `log` a fetch response from a leader whose log starts at 7.
 fn respond(
     log: LogState,
     batches: Vec<BatchSpan>,
@@ -90,7 +90,7 @@ fn follower_with_files(fetch_pipeline: FetchPipeline, log: LogState) -> Machine 
     machine
 }
 
-/// The response to the follower's fetch, from a leader whose log starts at 7.
+/// Answers the follower's fetch as a leader whose log starts at 7.
 fn fetched(machine: &mut Machine, batches: Vec<BatchSpan>) -> Vec<Output> {
     machine.step(Input::FetchedFromLeader {
         request_offset: machine.partition.log_end_offset(),
@@ -102,7 +102,8 @@ fn fetched(machine: &mut Machine, batches: Vec<BatchSpan>) -> Vec<Output> {
     })
 }
 
-/// The follower's fetch is out of the range `start..end`.
+/// Fails the follower's fetch with OFFSET_OUT_OF_RANGE, then reports the leader's log as
+/// `start..end`.
 fn out_of_range(machine: &mut Machine, start: i64, end: i64) -> Vec<Output> {
     let error = ErrorCode::OffsetOutOfRange;
     machine.step(Input::FetchFailed { request_leader_epoch: LEADER_EPOCH, error });
@@ -110,7 +111,7 @@ fn out_of_range(machine: &mut Machine, start: i64, end: i64) -> Vec<Output> {
     machine.step(Input::LeaderOffsets { log_start_offset, log_end_offset })
 }
 
-/// The highest offset that `out` acknowledges.
+/// Returns the highest offset that `out` acknowledges.
 fn acknowledged(out: &[Output]) -> i64 {
     let offsets = out.iter().map(|output| match output {
         Output::FetchFromLeader(fetch) | Output::Acknowledge(fetch) => {

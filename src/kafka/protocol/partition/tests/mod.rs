@@ -112,7 +112,7 @@ impl Machine {
         machine
     }
 
-    /// As `leader`; every ISR member has fetched up to the log end offset.
+    /// Returns a leader like `leader`, whose ISR members have all fetched up to the log end offset.
     fn leader_in_sync(settings: Settings, replicas: &[i32], isr: &[i32]) -> Machine {
         let mut machine = Machine::leader(settings, replicas, isr);
         for &id in isr.iter().filter(|&&id| id != 1) {
@@ -152,7 +152,7 @@ impl Machine {
         self.step(Input::Durable(Offset(end)))
     }
 
-    /// A follower's fetch with a maximum wait of 500 ms.
+    /// Sends a follower's fetch with a maximum wait of 500 ms.
     fn fetch(&mut self, id: i32, offset: i64) -> (RequestId, Vec<Output>) {
         let fetcher = Fetcher::Follower {
             id: BrokerId(id),
@@ -202,7 +202,7 @@ impl Machine {
         })
     }
 
-    /// The controller commits the last proposal as it stands.
+    /// Makes the controller commit the last proposal unchanged.
     fn commit_proposal(&mut self, partition_epoch: i32) -> Vec<Output> {
         let proposal = self.last_proposal().expect("a proposal was sent").clone();
         let committed = IsrCommitted {
@@ -224,7 +224,7 @@ impl Machine {
     }
 }
 
-/// The produce response in `out`, if any.
+/// Returns the produce response in `out`, if any.
 fn produce_answer(out: &[Output], wanted: RequestId) -> Option<Result<Offset, ErrorCode>> {
     out.iter().find_map(|output| match output {
         Output::AnswerProduce { request, result } if *request == wanted => Some(*result),
@@ -232,7 +232,7 @@ fn produce_answer(out: &[Output], wanted: RequestId) -> Option<Result<Offset, Er
     })
 }
 
-/// The fetch response in `out`, if any.
+/// Returns the fetch response in `out`, if any.
 fn fetch_answer(out: &[Output], wanted: RequestId) -> Option<FetchAnswer> {
     out.iter().find_map(|output| match output {
         Output::AnswerFetch { request, answer } if *request == wanted => Some(*answer),

@@ -38,7 +38,7 @@ fn acknowledgement(out: &[Output]) -> Option<(Offset, Option<Offset>)> {
     })
 }
 
-/// A pipelined follower's fetch.
+/// Returns a pipelined follower's fetch.
 fn fetch(id: i32, offset: i64, durable: i64, wants_records: bool) -> Fetch {
     Fetch {
         fetcher: Fetcher::Follower {

@@ -136,7 +136,7 @@ fn planner_vectors_hold() {
     });
 }
 
-/// The index after these events, with releases as the leader announces them.
+/// Returns the index after these events, with releases as the leader announces them.
 fn index_of(events: &Value, leader: &[(LeaderEpoch, Offset)]) -> Index<Value> {
     let mut index = Index::default();
     for event in events.as_array().expect("a list") {
@@ -285,7 +285,7 @@ fn what_does_not_fit_beside_unsent_batches_is_not_stored() {
     assert_eq!(find(&uploads, 3), Found::Soon);
 }
 
-/// The objects due for deletion, by sequence number.
+/// Returns the objects due for deletion, by sequence number.
 fn wasted(uploads: &mut Uploads<(), u64>, now: MonotonicTime) -> Vec<Waste> {
     std::iter::from_fn(|| uploads.catalogue.collector.next_due(now)).collect()
 }
@@ -299,7 +299,7 @@ fn look<'a>(
     uploads.catalogue.look(now, role, |_, _| false)
 }
 
-/// The leader of epoch 1, while some replica lacks the records from `held` to `end`.
+/// Returns the leader of epoch 1, while some replica lacks the records from `held` to `end`.
 fn leads(held: i64, end: i64) -> Role<'static> {
     Role::Leads(LeaderEpoch(1), Offset(held)..Offset(end), &EPOCH)
 }
@@ -624,7 +624,7 @@ fn another_zone_s_objects_count_once_its_bucket_was_read() {
     assert_eq!(later, Found::Unsure("az2", &100), "it may be back");
 }
 
-/// A leader's log from 0 to 100 that earlier leaders wrote up to 90; segments of ten.
+/// Returns a leader's log from 0 to 100 that earlier leaders wrote up to 90; segments of ten.
 fn led(republish: Republish) -> Led<'static> {
     static EPOCHS: [(LeaderEpoch, Offset); 2] =
         [(LeaderEpoch(1), Offset(0)), (LeaderEpoch(2), Offset(90))];

@@ -500,7 +500,7 @@ impl World {
         }
     }
 
-    /// The events that the leader would announce now.
+    /// Returns the events that the leader would announce now.
     fn look(&mut self) -> Vec<Notice> {
         let (leader, epoch) = (self.leader(), self.metadata.leader_epoch);
         self.consume(leader, self.events.len());
@@ -675,7 +675,8 @@ impl World {
         json!({"copied": copied, "tried": tried, "log_end_offset": self.brokers[&id].end().0})
     }
 
-    /// As [`World::copy`], with a flawed rule that accepts another leader's records.
+    /// Copies records like [`World::copy`], with a flawed rule that accepts another leader's
+    /// records.
     fn copy_believing(
         &mut self,
         id: BrokerId,

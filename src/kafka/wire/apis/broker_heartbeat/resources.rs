@@ -6,7 +6,8 @@ use kafka_protocol::messages::BrokerHeartbeatRequest;
 
 use crate::kafka::protocol::controller::Resources;
 
-/// BrokerHeartbeat request: [`Resources`], five int64 in their order.
+/// The tag of the BrokerHeartbeat request field that holds the five fields of [`Resources`], each
+/// as 64 bits, in declaration order.
 const RESOURCES: i32 = 10_006;
 
 /// Adds `resources` to `request`.
@@ -22,7 +23,7 @@ pub fn with_resources(
     request.with_unknown_tagged_field(RESOURCES, value.freeze())
 }
 
-/// The sender's resources; `None` if the field is absent or malformed.
+/// Returns the sender's resources; `None` if the field is absent or malformed.
 pub fn resources(request: &BrokerHeartbeatRequest) -> Option<Resources> {
     let value: &Bytes = request.unknown_tagged_fields.get(&RESOURCES)?;
     let (numbers, rest) = value.as_chunks::<8>();

@@ -1,5 +1,6 @@
-//! BrokerRegistration, request: replicas that are not as the last clean stop left them. A tagged
-//! field of this product: 20 bytes each, topic id and partition index.
+//! The list of replicas that have changed since the last clean shutdown, in a tagged field of
+//! BrokerRegistration that only ackmark has. Each entry takes 20 bytes: the topic id and the
+//! partition index.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use kafka_protocol::messages::BrokerRegistrationRequest;
@@ -10,7 +11,7 @@ const TAG: i32 = 10_006;
 const TOPIC_ID_BYTES: usize = 16;
 const ENTRY_BYTES: usize = TOPIC_ID_BYTES + 4;
 
-/// Puts `damaged` into the request; nothing if there is none.
+/// Adds the list of `damaged` replicas to the request, unless it is empty.
 pub fn set_damaged(request: &mut BrokerRegistrationRequest, damaged: &[TopicPartition]) {
     if damaged.is_empty() {
         return;
@@ -23,7 +24,7 @@ pub fn set_damaged(request: &mut BrokerRegistrationRequest, damaged: &[TopicPart
     request.unknown_tagged_fields.insert(TAG, bytes.freeze());
 }
 
-/// The request's damaged replicas; `None` if the field is no list of them.
+/// Returns the request's damaged replicas, or `None` if the field is malformed.
 pub fn damaged(request: &BrokerRegistrationRequest) -> Option<Vec<TopicPartition>> {
     let bytes = request.unknown_tagged_fields.get(&TAG).map_or(&[][..], Bytes::as_ref);
     bytes.chunks(ENTRY_BYTES).map(entry).collect()

@@ -1,4 +1,4 @@
-//! BrokerRegistration (62): a broker introduces itself to the controller.
+//! BrokerRegistration (62): a broker registers with the controller.
 
 mod damaged;
 

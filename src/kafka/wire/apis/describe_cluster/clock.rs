@@ -6,11 +6,11 @@ use crate::kafka::types::{ClockId, MonotonicTime};
 use crate::kafka::wire::reader::Reader;
 use crate::kafka::wire::writer::Writer;
 
-/// Empty in the request. The response has the clock's id and its time once the request had been
-/// read, each a uint64.
+/// The tag of the clock field, which is empty in the request. In the response it holds the clock's
+/// id and its time when the request had been read, each a uint64.
 const CLOCK: i32 = 10_009;
 
-/// `request`, asking for it too.
+/// Returns `request` with a tagged field that asks for the clock reading.
 pub fn ask_clock(request: DescribeClusterRequest) -> DescribeClusterRequest {
     request.with_unknown_tagged_field(CLOCK, Default::default())
 }
@@ -30,7 +30,7 @@ pub fn tell_clock(
     response.with_unknown_tagged_field(CLOCK, writer.into_bytes())
 }
 
-/// The clock reading; `None` if the field is absent or malformed.
+/// Returns the clock reading; `None` if the field is absent or malformed.
 pub fn told_clock(response: &DescribeClusterResponse) -> Option<(ClockId, MonotonicTime)> {
     let mut reader = Reader::new(response.unknown_tagged_fields.get(&CLOCK)?);
     let told = (ClockId(reader.u64().ok()?), MonotonicTime(reader.u64().ok()?));

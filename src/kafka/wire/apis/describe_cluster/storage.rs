@@ -5,11 +5,11 @@ use kafka_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
 
 use crate::kafka::types::MonotonicTime;
 
-/// In the request a uint64: from when on, by the broker's clock, events are wanted. In the response
-/// a JSON object.
+/// The tag of the storage field. In the request it holds the time on the broker's clock from which
+/// events are wanted (uint64). In the response it holds a JSON object.
 const STORAGE: i32 = 10_030;
 
-/// A request for the counters, and for the events from `since` on.
+/// Returns a request for the counters, and for the events from `since` on.
 pub(crate) fn storage_request(since: MonotonicTime) -> DescribeClusterRequest {
     let since = Bytes::copy_from_slice(&since.0.to_be_bytes());
     DescribeClusterRequest::default().with_unknown_tagged_field(STORAGE, since)
@@ -29,7 +29,7 @@ pub(crate) fn with_storage_report(
     }
 }
 
-/// The report in `response`, if there is one.
+/// Returns the report in `response`, if there is one.
 pub(crate) fn storage_report(response: &DescribeClusterResponse) -> Option<&Bytes> {
     response.unknown_tagged_fields.get(&STORAGE)
 }

@@ -7,19 +7,21 @@ use crate::kafka::wire::error::Problem;
 use crate::kafka::wire::reader::Reader;
 use crate::kafka::wire::writer::Writer;
 
-/// Empty in the request. In the response int64 broker epoch, or -1, and an array of exchanges: zone
-/// (nullable string), int8 place in [`Purpose::ALL`], then messages and bytes received, messages and
-/// bytes sent, each int64.
+/// The tag of the traffic field, which is empty in the request.
+///
+/// In the response it holds the broker epoch (int64, or -1) and an array of exchanges. Each has a
+/// zone (nullable string), an index into [`Purpose::ALL`] (int8), and the messages and bytes
+/// received and then sent (int64 each).
 const TRAFFIC: i32 = 10_007;
-/// A null zone and the numbers.
+/// The smallest encoded size of an exchange, in bytes: a null zone, the purpose and four counters.
 const EXCHANGE_BYTES_MIN: usize = 34;
 
-/// `request`, asking for it too.
+/// Returns `request` with a tagged field that asks for the traffic counters.
 pub fn ask_traffic(request: DescribeClusterRequest) -> DescribeClusterRequest {
     request.with_unknown_tagged_field(TRAFFIC, Default::default())
 }
 
-/// Whether `request` asks for the traffic counters.
+/// Returns whether `request` asks for the traffic counters.
 pub fn asks_traffic(request: &DescribeClusterRequest) -> bool {
     request.unknown_tagged_fields.contains_key(&TRAFFIC)
 }
@@ -43,7 +45,7 @@ pub fn tell_traffic(
     response.with_unknown_tagged_field(TRAFFIC, writer.into_bytes())
 }
 
-/// The traffic counters; `None` if the field is absent or malformed.
+/// Returns the traffic counters; `None` if the field is absent or malformed.
 pub fn told_traffic(response: &DescribeClusterResponse) -> Option<ToldTraffic> {
     let mut reader = Reader::new(response.unknown_tagged_fields.get(&TRAFFIC)?);
     reader.set_flexible(true);
@@ -55,7 +57,8 @@ fn read(reader: &mut Reader<'_>) -> Result<ToldTraffic, Problem> {
     let exchanges = reader.array_of(EXCHANGE_BYTES_MIN, |reader| {
         let zone = reader.nullable_string()?.map(|zone| zone.to_string());
         let purpose = usize::try_from(reader.i8()?).ok();
-        // A newer broker may know more of them.
+        // A newer broker may report purposes that this release does not know. They count as
+        // `Other`.
         let purpose = purpose.and_then(|place| Purpose::ALL.get(place).copied());
         Ok(Exchange {
             zone,

@@ -15,7 +15,8 @@ use crate::kafka::wire::{ApiKey, ByTopic, FrameEncoder};
 pub(crate) type FetchTopics = ByTopic<TopicRef, FetchPartition>;
 /// The partitions of a fetch response to be sent.
 pub(crate) type FetchResponseTopics = ByTopic<TopicRef, FetchPartitionResponse>;
-/// The partitions of a received fetch response, each with its records beside it instead of inside.
+/// The partitions of a received fetch response. Each is paired with its records, and its own
+/// `records` list stays empty.
 pub(crate) type FetchedTopics = ByTopic<TopicRef, (FetchPartitionResponse, Option<Bytes>)>;
 
 /// The fields of a [`FetchRequest`] that apply to all its partitions.
@@ -28,7 +29,7 @@ pub(crate) struct FetchParams {
     pub(crate) session_id: i32,
     pub(crate) session_epoch: i32,
     pub(crate) trace_high_watermark: bool,
-    /// Set if the request belongs to a follower's stream.
+    /// The stream's credit in bytes, if the request belongs to a follower's fetch stream.
     pub(crate) stream_credit: Option<u64>,
 }
 
@@ -92,7 +93,7 @@ pub(crate) fn decode_fetch_response(
 }
 
 impl FrameEncoder {
-    /// As [`request::encode_fetch_request`], with correlation id 0.
+    /// Encodes a request like [`request::encode_fetch_request`], with correlation id 0.
     pub(crate) fn fetch_request(
         &mut self,
         client_id: &str,
@@ -119,7 +120,7 @@ impl FrameEncoder {
         request::write_request_with(writer, version, &request, params.stream_credit, topics.iter());
     }
 
-    /// As [`response::encode_fetch_response`], without a top-level error.
+    /// Encodes a response like [`response::encode_fetch_response`], without a top-level error.
     pub(crate) fn fetch_response(
         &mut self,
         head: &RequestHead,

@@ -23,7 +23,8 @@ use super::prelude::*;
 pub(super) type Request = FetchRequest;
 pub(super) type Response = FetchResponse;
 
-/// The metadata log is fetched with topic ids and replica state: one version is enough.
+/// Controllers serve only version 17, which is enough because the metadata log is always fetched
+/// with topic ids and replica state.
 pub(super) const SPEC: Spec = Spec::new(1, versions(4, 17), 12, Served::ControllerFrom(17));
 
 #[cfg(test)]

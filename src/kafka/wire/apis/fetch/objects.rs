@@ -1,5 +1,5 @@
-//! Where a follower finds batches that its leader has stored: in place of records, in a tagged field of
-//! this product.
+//! The locations of batches in the object store, which a leader sends to a follower instead of
+//! records, in a tagged field that only ackmark has.
 
 use bytes::Bytes;
 
@@ -9,9 +9,11 @@ use crate::kafka::wire::error::Problem;
 use crate::kafka::wire::reader::Reader;
 use crate::kafka::wire::writer::Writer;
 
-/// Fetch response, partition: an array of zone (nullable string), key (string), position, length and
-/// CRC32C of a slice (uint32 each), and the end of what the leader has of it (int64), in order of their
-/// offsets.
+/// The tag of the field, in a partition of a Fetch response, that lists object slices in offset
+/// order.
+///
+/// Each has a zone (nullable string), a key (string), a position, length and CRC-32C (uint32 each),
+/// and the offset up to which it matches the leader's log (int64).
 pub(super) const OBJECTS: u32 = 10_009;
 /// The smallest encoded location: a null zone, an empty key and the fixed-size fields.
 const OBJECT_BYTES_MIN: usize = 22;

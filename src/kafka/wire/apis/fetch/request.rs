@@ -19,24 +19,26 @@ use crate::kafka::wire::stamps::{
 
 /// First version that names topics by id.
 const TOPIC_IDS_FROM: i16 = 13;
-/// First version whose replica is a tagged field with its epoch.
+/// The first version in which the fetching replica is a tagged field that includes its broker
+/// epoch.
 const REPLICA_STATE_FROM: i16 = 15;
 
-/// The least size of a topic and of a partition.
+/// The smallest encoded size of a topic and of a partition, in bytes.
 pub(super) const ELEMENT_BYTES_MIN: [usize; 2] = [3, 16];
 
 const CLUSTER_ID_TAG: u32 = 0;
 const REPLICA_STATE_TAG: u32 = 1;
-/// Replica id, replica epoch, empty section of tagged fields.
+/// The size in bytes of the replica state: a replica id, a replica epoch and an empty section of
+/// tagged fields.
 const REPLICA_STATE_BYTES: usize = 13;
 
-/// Reads batches. Isolation level and rack are read over: without transactions and rack-aware reads
-/// they change nothing.
+/// A Fetch request. The isolation level and the rack are skipped when decoding, because they have
+/// no effect without transactions and rack-aware reads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchRequest {
-    /// The cluster the fetcher believes in (flexible versions).
+    /// The id of the cluster that the fetcher expects (flexible versions).
     pub cluster_id: Option<StrBytes>,
-    /// Set by followers; a consumer is `None`.
+    /// The fetching follower, or `None` for a consumer.
     pub replica: Option<FetchingReplica>,
     /// How long the response may wait for `min_bytes`, milliseconds.
     pub max_wait_ms: i32,
@@ -52,27 +54,27 @@ pub struct FetchRequest {
     pub forgotten: Vec<ForgottenTopic>,
     /// What to read, by topic.
     pub topics: Vec<FetchTopic>,
-    /// The consumer wants the high watermark's steps in the response (flexible versions, this
-    /// product only).
+    /// Whether the consumer wants the high watermark's steps in the response (flexible versions,
+    /// ackmark only).
     pub trace_high_watermark: bool,
 }
 
-/// A follower, as it names itself.
+/// The identity of a follower in its fetch request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FetchingReplica {
-    /// Its id.
+    /// The follower's broker id.
     pub id: BrokerId,
-    /// Its epoch, if sent (from version 15).
+    /// The follower's broker epoch, if sent (from version 15).
     pub epoch: Option<BrokerEpoch>,
 }
 
-/// A topic, by name before version 13 and by id from then on. The other is not on the wire: empty,
-/// or [`TopicId::ZERO`], after decoding.
+/// A topic, named by its name before version 13 and by its id from then on. The field that is not
+/// on the wire is empty, or [`TopicId::ZERO`], after decoding.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicRef {
-    /// Its name.
+    /// The topic's name.
     pub name: StrBytes,
-    /// Its id.
+    /// The topic's id.
     pub id: TopicId,
 }
 
@@ -90,7 +92,7 @@ pub struct FetchTopic {
 pub struct ForgottenTopic {
     /// The topic.
     pub topic: TopicRef,
-    /// Its forgotten partitions.
+    /// The indexes of the partitions to remove from the session.
     pub partitions: Vec<PartitionId>,
 }
 
@@ -99,7 +101,7 @@ pub struct ForgottenTopic {
 pub struct FetchPartition {
     /// The partition index.
     pub partition: PartitionId,
-    /// The leader epoch the fetcher believes in, if sent (from version 9).
+    /// The fetcher's current leader epoch, if sent (from version 9).
     pub current_leader_epoch: Option<LeaderEpoch>,
     /// First offset wanted. Not checked: may be negative.
     pub fetch_offset: Offset,
@@ -109,19 +111,18 @@ pub struct FetchPartition {
     pub log_start_offset: Option<Offset>,
     /// How many bytes of this partition the response should not exceed.
     pub partition_max_bytes: i32,
-    /// When the follower received, appended and made durable what it acknowledges (flexible
-    /// versions, this product only).
+    /// The times at which the follower received, appended and synced the batches that it
+    /// acknowledges (flexible versions, ackmark only).
     pub stamps: Option<FollowerStamps>,
-    /// Exclusive end of what is durable at a follower that fetches past it (flexible versions, this
-    /// product only).
+    /// The durable offset of a follower that fetches past it (flexible versions, ackmark only).
     pub durable_offset: Option<Offset>,
-    /// The response may say where the batches are stored instead of having them (flexible versions,
-    /// this product only).
+    /// Whether the response may carry the batches' object locations instead of the batches
+    /// (flexible versions, ackmark only).
     pub takes_objects: bool,
 }
 
 impl FetchRequest {
-    /// A consumer's, without a session, for a byte at least.
+    /// Creates a consumer's fetch request without a session, with `min_bytes` 1.
     pub fn plain(max_wait_ms: i32, max_bytes: i32, topics: Vec<FetchTopic>) -> FetchRequest {
         FetchRequest {
             cluster_id: None,
@@ -146,7 +147,7 @@ impl TopicRef {
 }
 
 impl FetchPartition {
-    /// A consumer's fetch of one partition, without epochs or follower state.
+    /// Creates a consumer's fetch of one partition, without epochs or follower state.
     pub fn plain(partition: PartitionId, from: Offset, max_bytes: i32) -> FetchPartition {
         FetchPartition {
             partition,
@@ -424,7 +425,8 @@ pub(super) fn read_topic_ref(reader: &mut Reader<'_>, version: i16) -> Result<To
     }
 }
 
-/// Any negative id is a consumer (-1) or a debugging one (-2).
+/// Returns the fetching follower, or `None` for a negative id, which means a consumer (-1) or a
+/// debugging consumer (-2).
 fn some_replica(id: i32, epoch: i64) -> Option<FetchingReplica> {
     let epoch = (epoch >= 0).then_some(BrokerEpoch(epoch));
     (id >= 0).then_some(FetchingReplica { id: BrokerId(id), epoch })

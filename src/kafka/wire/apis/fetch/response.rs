@@ -20,11 +20,12 @@ use crate::kafka::wire::stamps::{
     HIGH_WATERMARK_TRACE, HighWatermarkTrace, read_trace, trace_bytes, write_trace,
 };
 
-/// The least size of a topic and of a partition.
+/// The smallest encoded size of a topic and of a partition, in bytes.
 pub(super) const ELEMENT_BYTES_MIN: [usize; 2] = [3, 24];
 
 const DIVERGING_EPOCH_TAG: u32 = 0;
-/// Epoch, end offset, empty section of tagged fields.
+/// The size in bytes of a diverging epoch: an epoch, an end offset and an empty section of tagged
+/// fields.
 const DIVERGING_EPOCH_BYTES: usize = 13;
 const CURRENT_LEADER_TAG: u32 = 1;
 
@@ -33,14 +34,14 @@ const CURRENT_LEADER_TAG: u32 = 1;
 pub struct FetchResponse {
     /// The top-level error (from version 7).
     pub error: ErrorCode,
-    /// The fetch session; 0 declines one (from version 7).
+    /// The fetch session id; 0 means that the broker created no session (from version 7).
     pub session_id: i32,
     /// The results for each topic.
     pub topics: Vec<FetchTopicResponse>,
 }
 
 impl FetchResponse {
-    /// The `throttle_time_ms` of a frame: the first field after its header.
+    /// Returns the `throttle_time_ms` of a frame: the first field after its header.
     pub(crate) fn throttle_time_ms(version: i16, frame: &Bytes) -> Option<i32> {
         let mut reader = Reader::new(frame);
         head::read_response(&mut reader, ApiKey::Fetch, version).ok()?;
@@ -62,7 +63,7 @@ pub struct FetchTopicResponse {
 pub struct FetchPartitionResponse {
     /// The partition index.
     pub partition: PartitionId,
-    /// Why there are no records.
+    /// The partition's error code.
     pub error: ErrorCode,
     /// Exclusive end of what consumers may read, if known. Also stands for the last stable offset,
     /// which equals it without transactions.
@@ -77,15 +78,16 @@ pub struct FetchPartitionResponse {
     /// Record batches in order, in as many chunks as the log read gave; never null on the wire.
     /// One chunk, or none, after decoding, sharing the frame's memory.
     pub records: Vec<Bytes>,
-    /// How the high watermark moved (flexible versions, this product only).
+    /// The recent steps of the high watermark, if the consumer asked for them (flexible versions,
+    /// ackmark only).
     pub trace: Option<HighWatermarkTrace>,
-    /// Where the batches are stored that a follower gets instead of `records` (flexible versions,
-    /// this product only).
+    /// The locations of the stored batches that a follower gets instead of `records` (flexible
+    /// versions, ackmark only).
     pub objects: Vec<Location>,
 }
 
 impl FetchPartitionResponse {
-    /// Without error, offsets or records.
+    /// Creates a partition response without an error, offsets or records.
     pub fn empty(partition: PartitionId) -> FetchPartitionResponse {
         FetchPartitionResponse {
             partition,
@@ -100,12 +102,12 @@ impl FetchPartitionResponse {
         }
     }
 
-    /// Whether it has records, their locations, an error or a diverging epoch.
+    /// Returns whether the partition has records, object locations, an error or a diverging epoch.
     pub fn has_news(&self) -> bool {
         !self.records.is_empty() || !self.objects.is_empty() || self.has_failed()
     }
 
-    /// Whether it has an error or a diverging epoch.
+    /// Returns whether the partition has an error or a diverging epoch.
     pub fn has_failed(&self) -> bool {
         self.error != ErrorCode::None || self.diverging.is_some()
     }
@@ -233,7 +235,8 @@ fn read_response(reader: &mut Reader<'_>, version: i16) -> Result<FetchResponse,
     Ok(FetchResponse { error, session_id, topics })
 }
 
-/// A partition with an empty list of records, and its records if it has any.
+/// Reads one partition. Its records, if any, are returned separately, and its own `records` list
+/// stays empty.
 pub(super) fn read_partition_and_records(
     reader: &mut Reader<'_>,
     version: i16,
@@ -282,7 +285,8 @@ fn skip_aborted_transactions(reader: &mut Reader<'_>) -> Result<(), Problem> {
     Ok(())
 }
 
-/// An epoch of -1 says that nothing diverges.
+/// Reads the diverging epoch and its end offset. Returns `None` for epoch -1, which means that the
+/// logs do not diverge.
 fn read_diverging(reader: &mut Reader<'_>) -> Result<Option<(LeaderEpoch, Offset)>, Problem> {
     let epoch = reader.i32()?;
     let end_offset = reader.i64()?;

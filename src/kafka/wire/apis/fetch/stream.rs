@@ -11,15 +11,21 @@ use crate::kafka::wire::reader::Reader;
 
 /// The only version of Fetch that streams.
 pub(super) const STREAM_VERSION: i16 = 17;
-/// Fetch request of a follower: it belongs to the connection's stream and has no response of its own.
-/// The value is the credit, in bytes of responses since the stream began (uint64).
+/// The tag that marks a follower's Fetch request as part of the connection's stream, so that it
+/// gets no response of its own.
+///
+/// The value is the credit: the total bytes of responses that the leader may have sent since the
+/// stream began (uint64).
 pub(super) const STREAM_CREDIT: u32 = 10_010;
-/// Header of a streamed response: how many of the stream's requests preceded it (uint64).
+/// The tag, in a streamed response's header, of the number of the stream's requests that the leader
+/// had applied (uint64).
 const REQUESTS_APPLIED: u32 = 10_011;
-/// Tells a streamed response from the responses to a follower's other requests.
+/// The correlation id of streamed responses, which distinguishes them from the responses to a
+/// follower's other requests.
 const CORRELATION_ID: i32 = -1;
 
-/// How many requests the leader had applied when it sent `frame`; `None` if it is not streamed.
+/// Returns how many requests the leader had applied when it sent `frame`; `None` if it is not
+/// streamed.
 pub(crate) fn streamed_after(frame: &Bytes) -> Option<u64> {
     let (mut reader, mut applied) = (Reader::new(frame), None);
     if reader.i32().ok()? != CORRELATION_ID {
@@ -36,7 +42,8 @@ pub(crate) fn streamed_after(frame: &Bytes) -> Option<u64> {
 }
 
 impl FrameEncoder {
-    /// A stream's next response, after `applied` requests.
+    /// Encodes a stream's next response. `applied` is the number of the stream's requests that the
+    /// leader has applied.
     pub(crate) fn streamed_response(&mut self, applied: u64, topics: &FetchResponseTopics) {
         let writer = self.begin();
         writer.i32(CORRELATION_ID);

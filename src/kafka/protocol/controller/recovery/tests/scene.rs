@@ -129,7 +129,7 @@ impl Scene {
         self.take_questions();
     }
 
-    /// The brokers with a query in flight, sorted.
+    /// Returns the brokers with a query in flight, sorted.
     pub(super) fn asked(&self) -> Vec<i32> {
         self.asked.iter().map(|asked| asked.broker.0).collect()
     }

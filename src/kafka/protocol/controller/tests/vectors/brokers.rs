@@ -63,7 +63,8 @@ fn name(state: BrokerState) -> &'static str {
     }
 }
 
-/// What the controller does to the broker's registration and partitions, named as the events are.
+/// Returns what the controller does to the broker's registration and partitions, named as the
+/// events are.
 fn actions(state: BrokerState, next: BrokerState) -> Vec<&'static str> {
     match next {
         _ if next == state => vec![],

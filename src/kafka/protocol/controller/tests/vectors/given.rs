@@ -87,7 +87,8 @@ fn config(resource: ConfigResource, key: &str, value: &dyn std::fmt::Display) ->
     Record::Config { resource, name: key.to_owned(), value: Some(value.to_string()) }
 }
 
-/// Whether a metadata.version, as a feature level or as a name like 3.5 or 3.5-IV2, is below 3.6-IV0.
+/// Returns whether a metadata.version, as a feature level or as a name like 3.5 or 3.5-IV2, is
+/// below 3.6-IV0.
 fn is_before_3_6(version: &Value) -> bool {
     let Some(name) = version.as_str() else {
         let level = int(version).unwrap_or(NEWEST);

@@ -85,7 +85,7 @@ fn ids(value: &Value) -> Vec<BrokerId> {
     super::world::brokers(&list(value).unwrap_or_default())
 }
 
-/// Whether a state is RECOVERING; false by default.
+/// Returns whether a state is RECOVERING; false by default.
 fn is_recovering(state: &Value) -> bool {
     match state.as_str() {
         Some("RECOVERING") => true,

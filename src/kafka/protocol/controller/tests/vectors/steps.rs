@@ -81,7 +81,8 @@ fn first_refused<T>(answers: Vec<(T, Result<(), Refusal>)>) -> Option<ErrorCode>
     answers.into_iter().find_map(|(_, outcome)| outcome.err()).map(|refusal| refusal.error)
 }
 
-/// A broker in controlled shutdown cannot request fencing, so its session is expired instead.
+/// Fences a broker. One in controlled shutdown cannot request fencing, so its session is expired
+/// instead.
 fn fence(world: &mut World, broker: BrokerId) -> ErrorCode {
     let error = error_of(world.heartbeat(broker, true, false));
     let is_unfenced =

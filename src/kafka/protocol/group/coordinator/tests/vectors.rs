@@ -209,7 +209,7 @@ impl World {
         }
     }
 
-    /// The group in the format of the vector's `final`.
+    /// Returns the group in the format of the vector's `final`.
     fn describe(&self) -> Value {
         let Some((_, group)) = self.coordinator.groups().next() else {
             return json!({

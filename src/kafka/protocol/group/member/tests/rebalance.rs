@@ -58,7 +58,7 @@ impl Scene {
         self.sent.remove(position.expect("it was sent")).0
     }
 
-    /// A member that joined at 10 ms, has had a heartbeat response, and awaits its first
+    /// Returns a member that joined at 10 ms, has had a heartbeat response, and awaits its first
     /// assignment.
     fn syncing(heartbeat_phase: Duration) -> (Scene, RequestId) {
         let member = Member::new(settings(heartbeat_phase));
@@ -112,7 +112,7 @@ impl Scene {
         self.step(Input::Answered(asked, Answer::OffsetFetch(Ok(committed))));
     }
 
-    /// The send times of the next two heartbeats.
+    /// Returns the send times of the next two heartbeats.
     fn heartbeats(mut self) -> [u64; 2] {
         [(); 2].map(|()| {
             let is_heartbeat =

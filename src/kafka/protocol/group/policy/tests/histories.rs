@@ -34,7 +34,7 @@ struct History {
     unowned_ms_max: i64,
 }
 
-/// Whether the vector has only joins and leaves.
+/// Returns whether the vector has only joins and leaves.
 fn is_plain(vector: &Value) -> bool {
     let plain = |event: &Value| {
         let known = ["t_ms", "type", "members", "force_leader"];

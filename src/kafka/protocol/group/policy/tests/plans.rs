@@ -41,7 +41,7 @@ fn leader(policy: Policy) -> GroupLeader {
     GroupLeader::new(Offer { protocol: EmbeddedProtocol::Cooperative2, policy, backoff: None })
 }
 
-/// Members with arbitrary claims, including duplicate, stale and deleted partitions.
+/// Returns members with arbitrary claims, including duplicate, stale and deleted partitions.
 fn members() -> impl Strategy<Value = BTreeMap<MemberId, Subscription>> {
     let generation = prop::option::of(0..3);
     let claims = prop::collection::vec(0..14_usize, 0..6);

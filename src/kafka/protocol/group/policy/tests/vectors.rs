@@ -51,7 +51,7 @@ pub(super) struct Group {
 }
 
 impl Group {
-    /// A group whose leader remembers `initial` as the assignment of generation 0.
+    /// Creates a group whose leader remembers `initial` as the assignment of generation 0.
     pub(super) fn new(vector: &Value) -> Group {
         let (initial, offer) = (&vector["initial"], offer(&vector["config"]));
         refuse_unknown(initial, &["members", "leader"]);

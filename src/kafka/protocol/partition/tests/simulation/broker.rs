@@ -110,7 +110,7 @@ impl Broker {
         self.log.extend_from_slice(&self.fetched[..taken]);
     }
 
-    /// The records of a fetch response: whole batches, possibly not all.
+    /// Returns the records of a fetch response: whole batches, possibly not all.
     pub(super) fn read(&self, answer: &FetchAnswer, random: &mut Random) -> Vec<Record> {
         let start = usize::try_from(answer.offset.0).unwrap();
         let until = usize::try_from(answer.until.0).unwrap();
@@ -124,12 +124,12 @@ impl Broker {
     }
 }
 
-/// The record count of a batch, 1 to 3, derived from its value.
+/// Returns the record count of a batch, 1 to 3, derived from its value.
 pub(super) fn batch_length(value: u64) -> usize {
     usize::try_from(value % 3).unwrap() + 1
 }
 
-/// The batches `records` consist of.
+/// Returns the batches `records` consist of.
 pub(super) fn spans(records: &[Record]) -> Vec<BatchSpan> {
     let chunks = records.chunk_by(|a, b| a.batch == b.batch);
     let span = |chunk: &[Record]| BatchSpan {

@@ -116,7 +116,7 @@ impl World {
         self.counters
     }
 
-    /// A summary that distinguishes runs.
+    /// Returns a summary that distinguishes runs.
     pub(super) fn fingerprint(&self) -> String {
         format!("{} {:?} {:?}", self.now_ms, self.acknowledged, self.committed)
     }
@@ -275,7 +275,8 @@ impl World {
         }
     }
 
-    /// A connection breaks. A fetch fails at its sender; AlterPartition is sent again.
+    /// Loses a message because its connection broke. A fetch fails at its sender, and
+    /// AlterPartition is sent again.
     fn lose(&mut self, message: Message) {
         match message {
             Message::Fetch { from, life, fetch } => self.fail_fetch(from, life, fetch),

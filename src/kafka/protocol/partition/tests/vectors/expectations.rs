@@ -4,7 +4,7 @@ use super::leader::Run;
 use super::*;
 use crate::kafka::protocol::partition::replica_progress::ReplicaProgress;
 
-/// What a leader knows of one follower.
+/// Returns what a leader knows of one follower.
 pub(super) fn progress(machine: &Machine, id: &str) -> Option<ReplicaProgress> {
     let id = BrokerId(id.parse().expect("a broker id"));
     match &machine.partition.role {

@@ -98,7 +98,7 @@ fn give_progress(leader: &mut Leader, id: i32, known: &Value) {
     }
 }
 
-/// The broker epoch in a fetch from `id`: none for -1, the registered one by default.
+/// Returns the broker epoch in a fetch from `id`: none for -1, the registered one by default.
 fn carried_epoch(id: i32, value: &Value) -> Option<BrokerEpoch> {
     match int(value) {
         Some(-1) => None,
@@ -107,7 +107,7 @@ fn carried_epoch(id: i32, value: &Value) -> Option<BrokerEpoch> {
     }
 }
 
-/// The current brokers with `change` applied.
+/// Returns the current brokers with `change` applied.
 fn changed_peers(machine: &Machine, change: &Value) -> Vec<Peer> {
     let mut brokers = machine.partition.local.peers.clone();
     let (fenced, leaving) = (list(&change["fenced"]), list(&change["shuttingDown"]));
@@ -216,7 +216,8 @@ impl Run {
         self.last_fetch = Some(request);
     }
 
-    /// Fields that the step omits default to the proposal and the current state.
+    /// Commits the last proposal. Fields that the step omits default to the proposal and the
+    /// current state.
     fn commit(&mut self, step: &Value) {
         refuse_unknown(step, &["type", "atMs", "leader", "leaderEpoch", "partitionEpoch", "isr"]);
         let proposal = self.machine.last_proposal().expect("a proposal was sent").clone();
@@ -232,7 +233,7 @@ impl Run {
         self.machine.step(Input::IsrCommitted { proposal, committed });
     }
 
-    /// One metadata batch: brokers, then the partition, then settings (spec/kip966.md 1.2).
+    /// Applies one metadata batch: brokers, then the partition, then settings (spec/kip966.md 1.2).
     fn change_metadata(&mut self, step: &Value) {
         let of_brokers = ["fenced", "shuttingDown", "aliveEpochs"];
         let of_partition = ["isr", "replicas", "leader", "leaderEpoch", "partitionEpoch"];
@@ -257,7 +258,8 @@ impl Run {
         }
     }
 
-    /// The current partition with the step's changes. Every change bumps the partition epoch.
+    /// Returns the current partition with the step's changes. Every change bumps the partition
+    /// epoch.
     fn changed_partition(&self, step: &Value) -> PartitionMetadata {
         let partition = &self.machine.partition;
         let known = &self.metadata;

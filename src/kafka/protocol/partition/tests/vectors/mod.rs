@@ -44,7 +44,7 @@ fn l13_under_the_kip_proposes_nothing() {
     assert_eq!(run_leader(&vector), Ok(()));
 }
 
-/// The settings for a vector. Vectors for both modes assume Kafka's two differing rules.
+/// Returns the settings for a vector. Vectors for both modes assume Kafka's two differing rules.
 fn settings_of(vector: &Value, min_isr: usize) -> Settings {
     match compat(vector) {
         Some(Compat::Kip) => Settings {

@@ -72,8 +72,8 @@ pub(super) fn run_follower(vector: &Value) -> Result<(), String> {
     })
 }
 
-/// A follower of broker 2. If the vector responds to a fetch of an older leader epoch, it has sent
-/// one in that epoch.
+/// Returns a follower of broker 2. If the vector responds to a fetch of an older leader epoch, it
+/// has sent one in that epoch.
 fn given_follower(vector: &Value) -> Machine {
     let given = &vector["given"];
     refuse_unknown(given, &["epochCache", "leo", "hwm", "logStart", "leaderEpoch"]);

@@ -89,7 +89,7 @@ fn heartbeat(member: &str, generation: i32) -> Request {
     Request::Heartbeat { identity, generation: Generation(generation) }
 }
 
-/// A KIP-848 heartbeat for a topic with one partition.
+/// Returns a KIP-848 heartbeat for a topic with one partition.
 fn beat(member: &str, epoch: i32) -> Request {
     let second = Duration::from_secs(1);
     let patience = GroupTimeouts { session_timeout: second, rebalance_timeout: second };
