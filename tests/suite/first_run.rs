@@ -128,7 +128,7 @@ fn a_dry_run_refuses_a_small_or_read_only_volume_as_a_survey_does() {
     }
     for (options, command, words) in [
         ("size=100M", r#""$0" survey data"#, "needs 800 MB of free space, and has 104 MB"),
-        ("ro", r#""$0" survey data"#, "data: cannot make a folder"),
+        ("ro", r#""$0" survey data"#, "data: cannot create a temporary folder"),
         ("ro", r#"cd data && "$0" survey .."#, "with --out"),
     ] {
         for flag in ["", "--dry-run"] {

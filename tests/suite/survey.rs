@@ -120,7 +120,7 @@ fn bad_arguments_are_refused_before_anything_is_measured() {
         ([root, "--set", "min_isr=1"], "commit_delay"),
         ([root, "--set", "commit_delay=soon"], "commit_delay"),
         ([root, "--max-write", "1MB"], "the least is about"),
-        ([root, root, &absent], "absent: cannot make a folder"),
+        ([root, root, &absent], "absent: cannot create a temporary folder"),
     ] {
         let output = ackmark(&[&["survey", "--out", root], &arguments[..]].concat());
         assert_eq!(output.status.code(), Some(2), "{output:?}");

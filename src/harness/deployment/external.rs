@@ -103,7 +103,7 @@ impl External {
         name: &str,
         settings: &[(String, String)],
     ) -> Result<External, ClientError> {
-        let asked: Vec<Setting> = settings.iter().filter(|it| !is_kafka_s(it)).cloned().collect();
+        let asked: Vec<Setting> = settings.iter().filter(|setting| !is_kafka_setting(setting)).cloned().collect();
         let bogus = (BOGUS_KEY.to_owned(), "true".to_owned());
         let all = [&asked[..], &[bogus]].concat();
         let codes = would_be_created((bootstrap, access), name, &all, REQUEST_TIMEOUT)?;
@@ -180,12 +180,12 @@ impl External {
         topic: &TopicFacts,
         mut settings: Vec<Setting>,
     ) -> External {
-        settings.retain(|it| !is_kafka_s(it) && !topic.settings.contains_key(&it.0));
+        settings.retain(|setting| !is_kafka_setting(setting) && !topic.settings.contains_key(&setting.0));
         self.load.end_offsets = Some(topic.logs().map(|log| log.end).collect());
         External {
             left_out: settings,
             given_topic: Some(topic.name.as_str().into()),
-            assignment: topic.partitions.iter().map(|it| it.replicas.clone()).collect(),
+            assignment: topic.partitions.iter().map(|partition| partition.replicas.clone()).collect(),
             ..self
         }
     }
@@ -321,7 +321,7 @@ impl External {
     /// Whether the cluster rejected a topic setting that Apache Kafka has, which indicates a topic
     /// policy.
     pub(crate) fn has_topic_policy(&self) -> bool {
-        self.left_out.iter().any(is_kafka_s)
+        self.left_out.iter().any(is_kafka_setting)
     }
 
     /// Returns the topic settings that the cluster does not accept.
@@ -330,7 +330,7 @@ impl External {
     }
 }
 
-fn is_kafka_s((key, _): &Setting) -> bool {
+fn is_kafka_setting((key, _): &Setting) -> bool {
     let more = [
         kafka::RETENTION_KEY,
         RETENTION_TIME_KEY,
@@ -348,14 +348,14 @@ fn rejected(
     wanted: &[Setting],
     validate: impl Fn(&[Setting]) -> Result<ErrorCode, ClientError>,
 ) -> Result<Vec<Setting>, ClientError> {
-    let optional: Vec<&Setting> = wanted.iter().filter(|setting| is_kafka_s(setting)).collect();
+    let optional: Vec<&Setting> = wanted.iter().filter(|setting| is_kafka_setting(setting)).collect();
     let mut subsets: Vec<u32> = (0..1 << optional.len()).collect();
     subsets.cold_sort_by_key(|subset| subset.count_ones());
     for subset in subsets {
         let chosen = optional.iter().enumerate().filter(|(bit, _)| subset & (1 << bit) != 0);
         let without: Vec<Setting> = chosen.map(|(_, setting)| (*setting).clone()).collect();
         let rest: Vec<Setting> =
-            wanted.iter().filter(|it| !without.contains(it)).cloned().collect();
+            wanted.iter().filter(|setting| !without.contains(setting)).cloned().collect();
         match validate(&rest)? {
             ErrorCode::None => return Ok(without),
             ErrorCode::PolicyViolation | ErrorCode::InvalidConfig | ErrorCode::InvalidRequest => {}

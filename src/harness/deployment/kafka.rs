@@ -133,7 +133,7 @@ pub(super) struct Nodes<'a> {
     /// The address on which the controller will listen.
     pub(super) controller: SocketAddr,
     /// The relay's address for the controller, if brokers reach the controller through the relay.
-    pub(super) controller_door: Option<SocketAddr>,
+    pub(super) controller_relay_address: Option<SocketAddr>,
 }
 
 impl Nodes<'_> {
@@ -154,7 +154,7 @@ impl Nodes<'_> {
             ("min.insync.replicas", self.settings.min_isr.to_string()),
         ];
         own.extend(
-            self.controller_door
+            self.controller_relay_address
                 .map(|door| ("advertised.listeners", format!("CONTROLLER://{door}"))),
         );
         let (name, id) = ("controller", BrokerId(CONTROLLER_NODE_ID));
@@ -221,7 +221,7 @@ impl Nodes<'_> {
         // Let `cluster.kafka_properties` override the properties in `SHARED`, since Kafka accepts
         // values for them that the workload's own keys do not.
         shared.retain(|(key, _)| {
-            !(SHARED.iter().any(|it| it.0 == *key) && own.iter().any(|it| it.0 == *key))
+            !(SHARED.iter().any(|shared| shared.0 == *key) && own.iter().any(|property| property.0 == *key))
         });
         let lines = own.iter().chain(&node).chain(&shared);
         let text: String = lines.clone().map(|(key, value)| format!("{key}={value}\n")).collect();
@@ -246,7 +246,7 @@ impl Nodes<'_> {
         vec![
             (
                 "controller.quorum.bootstrap.servers",
-                self.controller_door.unwrap_or(self.controller).to_string(),
+                self.controller_relay_address.unwrap_or(self.controller).to_string(),
             ),
             ("controller.listener.names", text("CONTROLLER")),
             (
@@ -367,7 +367,7 @@ mod tests {
             folder: folder.path(),
             settings: &workload.cluster,
             controller: SocketAddr::from(([127, 0, 0, 100], 9093)),
-            controller_door: None,
+            controller_relay_address: None,
         };
         let listen = SocketAddr::from(([127, 0, 0, 101], 9092));
         let launch = nodes.broker(BrokerId(1), listen, None).expect("a writable folder");

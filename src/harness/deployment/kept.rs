@@ -1,7 +1,7 @@
 //! A persistent cluster: controllers and brokers as child processes on loopback, with editable node
 //! files. A cluster that already exists in the folder resumes.
 //!
-//! It measures nothing; experiments use [`super::embedded`].
+//! This cluster is not used for measurements. Experiments use [`super::embedded`].
 
 use std::fs;
 use std::io::{self, BufRead, Seek};
@@ -28,19 +28,19 @@ use super::child::{Child, ChildError, Launch, START_TIMEOUT, reserve_addresses, 
 /// The timeout of a metadata request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 /// The interval between metadata polls.
-const ASK_AGAIN: Duration = Duration::from_millis(20);
+const METADATA_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The time after which a cluster that is not yet serving is reported as slow to start. It is
 /// longer than the default `session_timeout`, which a restart may have to wait out.
 const SLOW_START: Duration = Duration::from_secs(15);
 /// The prefixes of the logged warnings that explain why a node is not serving yet.
-const HOLDUPS: [&str; 2] = ["controllers: ", "metadata log: "];
+const DELAY_WARNING_PREFIXES: [&str; 2] = ["controllers: ", "metadata log: "];
 
 /// The offset of the controllers' ports from the brokers'.
-const CONTROLLER_PORTS_AFTER: u16 = 100;
+const CONTROLLER_PORT_OFFSET: u16 = 100;
 
 /// The highest base port that leaves a port for every node.
-const PORT_MAX: u16 = u16::MAX - 2 * CONTROLLER_PORTS_AFTER;
+const PORT_MAX: u16 = u16::MAX - 2 * CONTROLLER_PORT_OFFSET;
 
 /// The parameters of a new cluster. An existing cluster keeps its own.
 #[derive(Clone, Debug)]
@@ -66,7 +66,7 @@ pub enum LocalClusterError {
     #[error("controllers = {0}: must be 1 or 3")]
     Controllers(usize),
     /// There are no brokers, or too many for the port range.
-    #[error("brokers = {0}: must be 1 to {CONTROLLER_PORTS_AFTER}")]
+    #[error("brokers = {0}: must be 1 to {CONTROLLER_PORT_OFFSET}")]
     Brokers(usize),
     /// The base port is so high that the controllers' ports might exceed 65535.
     #[error("port = {0}: must be 0 or at most {PORT_MAX}")]
@@ -117,16 +117,16 @@ impl Node {
         self.child.pid()
     }
 
-    /// Passes to `report` each warning with a prefix in [`HOLDUPS`] that the node has logged since
+    /// Passes to `report` each warning with a prefix in [`DELAY_WARNING_PREFIXES`] that the node has logged since
     /// the last call.
-    fn relay_holdups(&mut self, report: &mut dyn FnMut(&str)) -> io::Result<()> {
+    fn report_delay_warnings(&mut self, report: &mut dyn FnMut(&str)) -> io::Result<()> {
         let mut log = io::BufReader::new(fs::File::open(log_of(&self.file))?);
         log.seek(io::SeekFrom::Start(self.log_position))?;
         let mut line = String::new();
         while log.read_line(&mut line)? > 0 && line.ends_with('\n') {
             self.log_position += line.len() as u64;
             if let Some((_, warning)) = line.trim_end().split_once(" WARN ")
-                && HOLDUPS.iter().any(|start| warning.starts_with(start))
+                && DELAY_WARNING_PREFIXES.iter().any(|start| warning.starts_with(start))
             {
                 report(&format!("{}: {warning}", self.name()));
             }
@@ -203,7 +203,7 @@ impl LocalCluster {
             for node in &mut self.nodes {
                 node.child.check_running()?;
                 // An unreadable log must not end the cluster; a slow start is reported anyway.
-                let _ = node.relay_holdups(report);
+                let _ = node.report_delay_warnings(report);
             }
             let mut brokers = self.nodes.iter().filter(|node| node.role == "broker");
             let count = brokers.clone().count();
@@ -220,7 +220,7 @@ impl LocalCluster {
                     Vec::from_iter(logs).join(", ")
                 ));
             }
-            thread::sleep(ASK_AGAIN);
+            thread::sleep(METADATA_POLL_INTERVAL);
         }
         Ok(())
     }
@@ -290,7 +290,7 @@ fn new_files(plan: &Plan) -> Result<Vec<(String, String)>, LocalClusterError> {
     if !matches!(plan.controllers, 1 | 3) {
         return Err(LocalClusterError::Controllers(plan.controllers));
     }
-    if !(1..=usize::from(CONTROLLER_PORTS_AFTER)).contains(&plan.brokers) {
+    if !(1..=usize::from(CONTROLLER_PORT_OFFSET)).contains(&plan.brokers) {
         return Err(LocalClusterError::Brokers(plan.brokers));
     }
     if plan.port > PORT_MAX {
@@ -342,7 +342,7 @@ fn addresses(plan: &Plan) -> io::Result<(Vec<SocketAddr>, Vec<SocketAddr>)> {
         reserve_addresses(Ipv4Addr::LOCALHOST, plan.brokers + plan.controllers)?
     } else {
         let brokers = (plan.port..).take(plan.brokers);
-        let controllers = (plan.port + CONTROLLER_PORTS_AFTER..).take(plan.controllers);
+        let controllers = (plan.port + CONTROLLER_PORT_OFFSET..).take(plan.controllers);
         // Check the ports before any file is written, so that the command can be repeated with
         // another port.
         let free = |address| match TcpListener::bind(address) {

@@ -14,11 +14,11 @@ use super::child::keep::REPLACE_DISK;
 use super::child::{Child, ChildError, Launch};
 
 /// How long a node may take to execute a command.
-const ORDER_TIMEOUT: Duration = Duration::from_secs(30);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a node may take to exit after a disk failure was injected into it.
 const FAILURE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a stopping node is polled.
-const LOOK_AGAIN: Duration = Duration::from_millis(5);
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// One node. Dropping it kills its process.
 #[derive(Debug)]
@@ -164,14 +164,14 @@ impl Member {
         let at = clock::now();
         let response = match std::mem::replace(&mut self.state, State::Down) {
             State::Running(mut child) | State::Paused(mut child) | State::Stopping(mut child) => {
-                child.call(REPLACE_DISK, ORDER_TIMEOUT)
+                child.call(REPLACE_DISK, COMMAND_TIMEOUT)
             }
             State::Down => Ok("it was down".to_owned()),
         };
         (
             at,
             response
-                .and_then(|it| if it == REPLACE_DISK { Ok(()) } else { Err(io::Error::other(it)) }),
+                .and_then(|reply| if reply == REPLACE_DISK { Ok(()) } else { Err(io::Error::other(reply)) }),
         )
     }
 
@@ -248,9 +248,9 @@ impl Member {
     /// Sends a command, waits for its acknowledgement and returns the time. A node that has just
     /// started must first announce its address.
     pub fn order(&mut self, line: &str) -> Result<MonotonicTime, ChildError> {
-        self.listen(ORDER_TIMEOUT)?;
+        self.listen(COMMAND_TIMEOUT)?;
         match &mut self.state {
-            State::Running(child) => child.order(line, ORDER_TIMEOUT)?,
+            State::Running(child) => child.order(line, COMMAND_TIMEOUT)?,
             State::Paused(_) => self.missed.push(line.to_owned()),
             State::Stopping(_) | State::Down => {}
         }
@@ -281,7 +281,7 @@ impl Member {
         };
         let deadline = Instant::now() + FAILURE_TIMEOUT;
         while child.check_running().is_ok() && Instant::now() < deadline {
-            thread::sleep(LOOK_AGAIN);
+            thread::sleep(EXIT_POLL_INTERVAL);
         }
         match child.check_running() {
             Err(error) => {

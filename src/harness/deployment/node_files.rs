@@ -50,13 +50,13 @@ pub(super) fn controller_config(plan: &Plan<'_>) -> ControllerConfig {
 
 /// The addresses in one broker's configuration. Those of the controllers and the advertised one may
 /// belong to the relay.
-pub(super) struct Doors {
+pub(super) struct BrokerAddresses {
     pub(super) listen: SocketAddr,
     pub(super) controllers: Vec<SocketAddr>,
     pub(super) advertised: Option<SocketAddr>,
 }
 
-pub(super) fn broker_config(plan: &Plan<'_>, id: BrokerId, doors: &Doors) -> BrokerConfig {
+pub(super) fn broker_config(plan: &Plan<'_>, id: BrokerId, doors: &BrokerAddresses) -> BrokerConfig {
     let settings = &plan.settings.with_preset(plan.settings.presets()[0], plan.durability);
     BrokerConfig {
         node_id: id,
@@ -153,7 +153,7 @@ mod tests {
         let workload = Workload::from_text(Path::new("n.toml"), text).unwrap();
         let plan = Plan::plain(&workload, Path::new("ackmark"), PathBuf::new());
         let doors =
-            Doors { listen: ([127, 0, 0, 1], 0).into(), controllers: Vec::new(), advertised: None };
+            BrokerAddresses { listen: ([127, 0, 0, 1], 0).into(), controllers: Vec::new(), advertised: None };
         let config = broker_config(&plan, BrokerId(1), &doors);
         let times = [
             config.heartbeat_interval,

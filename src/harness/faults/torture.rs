@@ -27,7 +27,7 @@ const MODES: [DurabilityMode; 6] = [
 ];
 
 /// The kinds of fault that affect a node's process or disk, each with its possible targets.
-const OF_NODES: [(&str, &[&str]); 11] = [
+const NODE_FAULTS: [(&str, &[&str]); 11] = [
     ("kill", &["leader", "follower", "any-broker", "active-controller"]),
     ("pause", &["leader", "follower", "active-controller"]),
     ("stop", &["leader", "any-broker"]),
@@ -45,7 +45,7 @@ const OF_NODES: [(&str, &[&str]); 11] = [
 ];
 
 /// The kinds of network fault, each with the links that it may affect.
-const OF_LINKS: [(&str, &[&str]); 2] = [
+const LINK_FAULTS: [(&str, &[&str]); 2] = [
     (
         "cut",
         &[
@@ -64,7 +64,7 @@ const PAGE_CACHE_LOSS: (&str, &[&str]) = ("page-cache-loss", &["leader", "follow
 
 /// The kinds of fault that, combined with the loss of a page cache, may lose acknowledged records
 /// in a mode without syncs.
-const WEAKENING: [&str; 3] = ["replace-disk", "min-isr", "elr-level"];
+const UNSAFE_WITH_PAGE_CACHE_LOSS: [&str; 3] = ["replace-disk", "min-isr", "elr-level"];
 
 /// The parameters of one round of the torture test.
 #[derive(Clone, Copy, Debug)]
@@ -128,10 +128,10 @@ impl Round {
         }
         // A synced mode survives the loss of any number of page caches. The other modes survive min
         // ISR - 1 = 1 loss, so they get at most one.
-        let mut kinds = [&OF_NODES[..], &OF_LINKS[..]].concat();
+        let mut kinds = [&NODE_FAULTS[..], &LINK_FAULTS[..]].concat();
         let mut owes_loss = self.can_lose_page_cache && !mode.is_synced() && random.random();
         if owes_loss {
-            kinds.retain(|(kind, _)| !WEAKENING.contains(kind));
+            kinds.retain(|(kind, _)| !UNSAFE_WITH_PAGE_CACHE_LOSS.contains(kind));
         } else if self.can_lose_page_cache && mode.is_synced() {
             kinds.push(PAGE_CACHE_LOSS);
         }
@@ -158,7 +158,7 @@ fn storages(mode: DurabilityMode) -> Vec<(LogLayout, Preparation)> {
     let preparations = Preparation::ALL.into_iter();
     let journal = (LogLayout::Journal, Preparation::Growing);
     let journal = Some(journal).filter(|(layout, _)| layout.under(mode) == *layout);
-    preparations.map(|(_, it)| (LogLayout::Segments, it)).chain(journal).collect()
+    preparations.map(|(_, preparation)| (LogLayout::Segments, preparation)).chain(journal).collect()
 }
 
 /// Returns the storage keys for the workload's `[cluster]` table. The sizes are small enough that
@@ -228,9 +228,9 @@ mod tests {
             if number < 30 {
                 storages.insert((mode, layout, workload.cluster.segment_preparation));
             }
-            let losses = workload.faults.iter().filter(|it| it.is_page_cache_loss()).count();
+            let losses = workload.faults.iter().filter(|fault| fault.is_page_cache_loss()).count();
             if !mode.is_synced() && losses > 0 {
-                let is_weakened = WEAKENING.iter().any(|kind| text.contains(kind));
+                let is_weakened = UNSAFE_WITH_PAGE_CACHE_LOSS.iter().any(|kind| text.contains(kind));
                 assert!(losses == 1 && !is_weakened, "{text}");
                 lossy_count += 1;
             }

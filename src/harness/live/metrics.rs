@@ -32,20 +32,20 @@ pub(super) fn render(state: &State) -> Result<String, fmt::Error> {
 fn totals(registry: &mut Registry, state: &State) {
     let totals = &state.totals;
     for (name, help, value) in [
-        ("sent_records", "Records of measured parts sent", totals.records_sent),
+        ("sent_records", "Records sent in measured periods", totals.records_sent),
         (
             "acknowledged_records",
-            "Records of measured parts acknowledged",
+            "Records of measured periods that were acknowledged",
             totals.records_acknowledged,
         ),
-        ("failed_records", "Records of measured parts given up", totals.records_failed),
-        ("finished_cells", "Cells that are over, repeats counted", totals.cells_finished),
-        ("events", "Faults made or found, and changes of leaders, ISR and ELR", totals.events),
+        ("failed_records", "Records of measured periods that failed", totals.records_failed),
+        ("finished_cells", "Finished cell measurements, counting each repeat", totals.cells_finished),
+        ("events", "Faults injected or detected, and changes of leaders, ISR and ELR", totals.events),
     ] {
         registry.register(format!("ackmark_driver_{name}"), help, ConstCounter::new(value));
     }
     let steps = ConstGauge::new(i64::try_from(state.steps).unwrap_or(i64::MAX));
-    registry.register("ackmark_driver_cells", "Cells of the run, repeats counted", steps);
+    registry.register("ackmark_driver_cells", "Planned cell measurements in the run, counting each repeat", steps);
 }
 
 fn cell(registry: &mut Registry, state: &State) {
@@ -54,7 +54,7 @@ fn cell(registry: &mut Registry, state: &State) {
         let labels = [("cell", cell.name.clone()), ("repeat", (cell.repeat + 1).to_string())];
         name.get_or_create(&labels).set(1);
     }
-    registry.register("ackmark_driver_cell", "The cell that runs", name);
+    registry.register("ackmark_driver_cell", "The cell that is being measured", name);
 
     let snapshot = state.snapshot_now();
     let phase: Family<Labels, Gauge> = Family::default();
@@ -62,11 +62,11 @@ fn cell(registry: &mut Registry, state: &State) {
         .filter(|_| state.cell.is_some())
         .map_or("between_cells", |snapshot| phase_name(snapshot.phase));
     phase.get_or_create(&[("phase", now.to_owned())]).set(1);
-    registry.register("ackmark_driver_phase", "What the driver is doing", phase);
+    registry.register("ackmark_driver_phase", "The load generator's current phase", phase);
 
     let in_flight = snapshot.map_or(0, |snapshot| snapshot.in_flight_batches);
     let in_flight = ConstGauge::new(i64::try_from(in_flight).unwrap_or(i64::MAX));
-    let help = "Produce requests without an answer";
+    let help = "Produce requests that await a response";
     registry.register("ackmark_driver_in_flight_batches", help, in_flight);
 
     let latency: Family<Labels, Gauge<f64, std::sync::atomic::AtomicU64>> = Family::default();
@@ -80,7 +80,8 @@ fn cell(registry: &mut Registry, state: &State) {
     }
     registry.register_with_unit(
         "ackmark_driver_acknowledged_latency",
-        "Intended send to acknowledgement, over the cell so far; the quantile label is deprecated",
+        "Time from intended send to acknowledgement in the current cell; the quantile label is \
+         deprecated",
         Unit::Seconds,
         latency,
     );
@@ -99,11 +100,11 @@ fn phase_name(phase: Phase) -> &'static str {
 fn partitions(registry: &mut Registry, partitions: &[Partition]) {
     type Of = fn(&Partition) -> Option<i64>;
     let of: [(&str, &str, Of); 5] = [
-        ("leader", "Broker that leads; absent without one", |p| p.leader.map(i64::from)),
+        ("leader", "Id of the leading broker; absent if there is no leader", |p| p.leader.map(i64::from)),
         ("leader_epoch", "Leader epoch", |p| Some(i64::from(p.leader_epoch))),
         ("isr", "In-sync replicas", |p| i64::try_from(p.isr.len()).ok()),
         ("elr", "Eligible leader replicas", |p| i64::try_from(p.elr.len()).ok()),
-        ("high_watermark", "As the leader tells it", |p| p.high_watermark),
+        ("high_watermark", "High watermark, as the leader reports it", |p| p.high_watermark),
     ];
     for (name, help, value) in of {
         let family: Family<Labels, Gauge> = Family::default();

@@ -39,7 +39,7 @@ pub(super) fn draw(frame: &mut Frame<'_>, state: &State, now: Instant) {
     frame.render_widget(Paragraph::new(head_line(state, now)), head);
     frame.render_widget(Paragraph::new(cell_line(state)), cell);
     frame.render_widget(progress_bar(state), bar);
-    frame.render_widget(Paragraph::new(figure_lines(state)), figures);
+    frame.render_widget(Paragraph::new(measurement_lines(state)), figures);
     frame.render_widget(Paragraph::new(state.group.as_str()), group);
     draw_partitions(frame, state, partitions);
     draw_list(frame, "faults and changes", event_lines(state), events);
@@ -103,7 +103,7 @@ fn progress_bar(state: &State) -> Gauge<'static> {
     Gauge::default().ratio(share).label(label).gauge_style(Style::new().fg(Color::Cyan))
 }
 
-fn figure_lines(state: &State) -> Vec<Line<'static>> {
+fn measurement_lines(state: &State) -> Vec<Line<'static>> {
     let snapshot = state.snapshot_now();
     let rate = state.rate().map_or("sent n/a, acknowledged n/a".to_owned(), |rate| {
         format!("sent {:.0}/s, acknowledged {:.0}/s", rate.sent_per_s, rate.acknowledged_per_s)

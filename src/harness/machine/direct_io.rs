@@ -28,7 +28,7 @@ pub struct DirectIoUnavailable {
 #[derive(Debug, thiserror::Error)]
 pub enum DirectIoReason {
     /// The file system is in memory, even if `open` accepts O_DIRECT.
-    #[error("it is on {0}: no device behind it")]
+    #[error("it is on {0}, which has no block device")]
     Memory(&'static str),
     /// The file system is reached through a protocol such as NFS or FUSE, and is not on a local
     /// device.

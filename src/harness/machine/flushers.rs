@@ -24,7 +24,7 @@ pub(crate) fn start(folders: impl IntoIterator<Item = PathBuf>) -> io::Result<Pe
             let folder = folder.clone();
             threads.add("write-back", PAUSE, move |_| {
                 affinity::spread_if_isolated();
-                entries(&folder).iter().skip(rank).step_by(count).for_each(|it| flush(it));
+                entries(&folder).iter().skip(rank).step_by(count).for_each(|log| flush(log));
             })?;
         }
     }
@@ -38,7 +38,7 @@ pub(crate) fn start(folders: impl IntoIterator<Item = PathBuf>) -> io::Result<Pe
 /// writes separately.
 fn flush(path: &Path) {
     if path.is_dir() {
-        entries(path).iter().for_each(|it| flush(it));
+        entries(path).iter().for_each(|entry| flush(entry));
     } else {
         let _ = File::open(path).and_then(|file| file.sync_data());
     }

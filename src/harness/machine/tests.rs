@@ -240,7 +240,7 @@ fn a_promise_is_kept_only_where_the_flushes_it_needs_are_seen() {
     let (back, through) = (path("write back", false), path("write through", false));
     let forcing = path("write back", true);
     let none = "no flush can be counted";
-    let few = "where the syncs need 100";
+    let few = "but the syncs need at least 100";
     let table = [
         (back.clone(), Fsync, sent(500, Some(100)), None),
         (back.clone(), Fsync, sent(500, Some(99)), Some(few)),
@@ -270,7 +270,7 @@ fn a_promise_is_kept_only_where_the_flushes_it_needs_are_seen() {
         let doubt = path.doubt(mode, 100, sent.as_ref());
         match expected {
             None => assert_eq!(doubt, None, "{path:?} {sent:?}"),
-            Some(part) => assert!(doubt.as_ref().is_some_and(|it| it.contains(part)), "{doubt:?}"),
+            Some(part) => assert!(doubt.as_ref().is_some_and(|doubt| doubt.contains(part)), "{doubt:?}"),
         }
     }
 }
@@ -393,8 +393,9 @@ fn tmpfs_is_refused_though_it_accepts_o_direct() {
     assert!(matches!(error.reason, DirectIoReason::Memory("tmpfs")), "{error}");
     assert_eq!(
         error.to_string(),
-        "/dev/shm: O_DIRECT is not available: it is on tmpfs: no device behind it: use durability \
-         page-cache or fsync, or a directory on a block device; see docs/guides/troubleshooting.md"
+        "/dev/shm: O_DIRECT is not available: it is on tmpfs, which has no block device: use \
+         durability page-cache or fsync, or a directory on a block device; \
+         see docs/guides/troubleshooting.md"
     );
 }
 

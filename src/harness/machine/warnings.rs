@@ -205,7 +205,7 @@ impl fmt::Display for Warning {
                  `performance`"
             ),
             Warning::DebugBuild => {
-                f.write_str("debug build: figures are not valid; build with --release")
+                f.write_str("debug build: the measurements are not valid; build with --release")
             }
         }
     }

@@ -159,7 +159,7 @@ impl Measurements {
         let cell = |planned: &Cell| {
             let repeats = &self.repeats[planned.index];
             let topics =
-                self.evidence[planned.index].iter().filter_map(|it| it.topic.as_ref().ok());
+                self.evidence[planned.index].iter().filter_map(|evidence| evidence.topic.as_ref().ok());
             let floor = floors.of(workload, planned).map(|floor| {
                 let crossings = topics.map(|topic| topic.crossings);
                 let has_store = planned.cluster.replication.has_store();
@@ -195,8 +195,8 @@ impl Measurements {
         let slowdown = workload.load.injected_slowdown;
         let injected = (slowdown > 0.0).then(|| {
             format!(
-                "INJECTED SLOWDOWN: every acknowledgement was held back by {:.0} % of its latency on \
-                 purpose, so no figure here is one of this product",
+                "INJECTED SLOWDOWN: every acknowledgement was deliberately delayed by {:.0} % of \
+                 its latency, so these measurements do not show ackmark's real performance",
                 100.0 * slowdown
             )
         });
@@ -217,8 +217,8 @@ impl Measurements {
         }
         warnings.extend(Topology::capture().warnings(workload.cluster.pin));
         // Mention pinning only if there are known to be enough cores, since it hurts with too few.
-        let mut placements = self.evidence.iter().flatten().filter_map(|it| it.placement.as_ref());
-        if !workload.cluster.pin && placements.any(|it| it.cores >= it.cores_needed) {
+        let mut placements = self.evidence.iter().flatten().filter_map(|evidence| evidence.placement.as_ref());
+        if !workload.cluster.pin && placements.any(|placement| placement.cores >= placement.cores_needed) {
             warnings.push(Warning::background("broker threads are not pinned to CPUs"));
         }
         if workload.has_distance() {
@@ -229,28 +229,28 @@ impl Measurements {
         }
         if workload.faults.iter().any(Fault::is_of_network) {
             warnings.push(Warning::background(
-                "network faults come from the harness's own TCP relay on loopback, not from packet \
-                 loss; every connection runs through it, so each latency holds its hops",
+                "network faults come from the harness's own TCP relay on loopback, not from \
+                 packet loss; every connection runs through the relay, which adds to each latency",
             ));
         }
         if workload.faults.iter().any(Fault::is_page_cache_loss) {
             warnings.push(Warning::background(
-                "page-cache loss: each broker's logs are on an ext4 of their own on a loop device \
-                 (direct I/O to a file in the data directory), cut by the file system's shutdown \
-                 ioctl; it loses what the kernel had not written, not the device's own cache",
+                "page-cache loss: each broker's logs are on their own ext4 on a loop device \
+                 (direct I/O to a file in the data directory), which is shut down by ioctl; this \
+                 loses what the kernel had not written, but not the device's own cache",
             ));
         }
         let storage = |fault: &Fault| fault.kind.is_of_storage() && !fault.is_page_cache_loss();
         if workload.faults.iter().any(storage) {
             warnings.push(Warning::background(
-                "disk faults are injected in the broker, at the call of each write or sync; the \
-                 device itself is well",
+                "disk faults are injected in the broker, at each write or sync call; the device \
+                 itself is healthy",
             ));
         }
         if workload.faults.iter().any(|fault| fault.kind.is_of_buckets()) {
             warnings.push(Warning::background(
-                "faults of buckets are injected in the brokers, before each request; the buckets \
-                 themselves are well",
+                "bucket faults are injected in the brokers, before each request; the buckets \
+                 themselves are healthy",
             ));
         }
         warnings.extend(self.warnings.iter().cloned());
@@ -290,8 +290,9 @@ fn wall_step(step_ns: i128) -> Option<String> {
     let seconds = step_ns as f64 / 1e9;
     (step_ns.abs() >= WALL_STEP_NOTED_NS).then(|| {
         format!(
-            "the wall clock was set by {seconds:+.3} s during the run (or the machine slept): record \
-             timestamps are not of one clock; latencies are, by the monotonic one"
+            "the wall clock was stepped by {seconds:+.3} s during the run (or the machine \
+             slept): record timestamps are affected, but latencies are not, as they use the \
+             monotonic clock"
         )
     })
 }

@@ -32,7 +32,7 @@ use super::deploy::remote;
 pub use super::deprecated::preflight;
 use super::load::Run;
 use super::load::member_hosts::MemberHostError;
-use super::load::resting::rest_max;
+use super::load::resting::cool_down_max;
 use super::load::slices::{Method, Slices};
 use super::observe::devices;
 use super::observe::floors::RunFloors;
@@ -90,7 +90,7 @@ pub enum RunError {
     #[error(transparent)]
     Rate(#[from] RateError),
     /// Not every broker learned of the idle partitions in time.
-    #[error("idle partitions: not every broker knew all of topic {topic} after {waited:?}")]
+    #[error("idle partitions: not every broker knew all partitions of topic {topic} after {waited:?}")]
     Idle {
         /// The first topic that a broker did not know.
         topic: String,
@@ -105,7 +105,7 @@ pub enum RunError {
 impl RunError {
     /// Whether a node exited only because the ssh connection to its host was lost.
     pub(crate) fn is_connection_lost(&self) -> bool {
-        matches!(self, RunError::Cluster(ClusterError::Child(it)) if it.is_connection_lost())
+        matches!(self, RunError::Cluster(ClusterError::Child(error)) if error.is_connection_lost())
     }
 }
 
@@ -283,7 +283,7 @@ fn run_in_folder(
     aftermath::note(deleted_bytes);
     if outcome.is_ok() && hosts.is_none() {
         // Cool down before returning, because the next command may measure this disk immediately.
-        aftermath::rest_after_deletion(&launch.data_dirs(workload), rest_max(workload), stop);
+        aftermath::cool_down_after_deletion(&launch.data_dirs(workload), cool_down_max(workload), stop);
     }
     // Show the warnings now, since a failed run has no result to carry them.
     leftovers.iter().for_each(|warning| progress.note(warning));

@@ -26,7 +26,7 @@ use super::load::Run;
 pub(crate) use super::load::overload::Overload;
 #[cfg(test)]
 pub(crate) use super::load::overload::Reading;
-use super::load::resting::Rests;
+use super::load::resting::CoolDownBudget;
 use super::load::slices::Slices;
 #[cfg(test)]
 pub(crate) use super::load::slices::WRITTEN_BACK_DRAIN;
@@ -125,7 +125,7 @@ impl Session {
         if let Some(hosts) = hosts {
             workload.cluster.set_zones(hosts.file.zones());
         }
-        engines::resolve(&mut workload, hosts.map(|it| &it.hosts), None);
+        engines::resolve(&mut workload, hosts.map(|shared| &shared.hosts), None);
         let run_id = uuid::Uuid::new_v4().to_string();
         let directory = &launch.data_dir;
         let folder = RunFolder::create(directory, &run_id)
@@ -144,7 +144,7 @@ impl Session {
             journal_folder: if hosts.is_some() { None } else { space::journal_folder(&settings)? },
             settings,
             launch,
-            hosts: hosts.map(|it| it.hosts.clone()),
+            hosts: hosts.map(|shared| shared.hosts.clone()),
             folder,
             measurements,
             started: (SystemTime::now(), Instant::now()),
@@ -154,7 +154,7 @@ impl Session {
     }
 
     fn has_wrong_data(&self) -> bool {
-        let is_wrong = |it: &Measured| it.check.iter().any(|check| !check.violations.is_empty());
+        let is_wrong = |measured: &Measured| measured.check.iter().any(|check| !check.violations.is_empty());
         self.measurements.repeats.iter().flatten().any(is_wrong)
     }
 
@@ -162,7 +162,7 @@ impl Session {
     /// before that repeat, which is restored.
     fn discard(&mut self, machine: Vec<MachineUse>) {
         let (measurements, repeat) = (&mut self.measurements, self.repeats);
-        measurements.repeats.iter_mut().for_each(|cell| cell.retain(|it| it.repeat < repeat));
+        measurements.repeats.iter_mut().for_each(|cell| cell.retain(|measured| measured.repeat < repeat));
         measurements.storage.iter_mut().for_each(|cell| cell.truncate(repeat));
         measurements.evidence.iter_mut().for_each(|cell| cell.truncate(repeat));
         measurements.readers.iter_mut().for_each(|cell| cell.truncate(repeat));
@@ -196,7 +196,7 @@ impl Session {
             Err(error) if error.is_connection_lost() && !self.has_wrong_data() => {
                 self.measurements
                     .warnings
-                    .push(Warning::background(format!("a slice was repeated: {error}")));
+                    .push(Warning::background(format!("a repeat was measured again: {error}")));
                 self.discard(machine);
                 self.slices.write_backs.truncate(write_backs);
                 self.stop_clusters();
@@ -274,7 +274,7 @@ impl Repeats for Session {
     }
 
     fn allow_rest(&mut self, time: Duration) {
-        self.slices.rests = Rests::new(time, self.settings.workload.cells().len() as u32);
+        self.slices.rests = CoolDownBudget::new(time, self.settings.workload.cells().len() as u32);
     }
 
     fn renew(&mut self, mut workload: Workload, method: Method) {
@@ -325,7 +325,7 @@ impl Repeats for Session {
         let name = self.folder.path().file_name().unwrap_or_default();
         let others = self.settings.workload.cluster.more_data_dirs.iter();
         let own = others.chain([&self.launch.data_dir]).map(move |directory| directory.join(name));
-        own.chain(self.journal_folder.as_ref().map(|it| it.path().to_owned())).collect()
+        own.chain(self.journal_folder.as_ref().map(|folder| folder.path().to_owned())).collect()
     }
 
     fn result(&mut self) -> Option<RunResult> {
@@ -356,12 +356,12 @@ impl Repeats for Session {
 
 /// Compacts a repeat's histograms to save memory, since a session keeps hundreds of repeats with
 /// about twenty histograms each.
-fn pack(it: &mut Measured) {
-    it.stages.pack();
-    it.acknowledged.pack();
-    it.committed.pack();
-    it.consumed.pack();
-    it.acknowledged_service.pack();
-    it.schedule_lag.pack();
-    it.failed.pack();
+fn pack(measured: &mut Measured) {
+    measured.stages.pack();
+    measured.acknowledged.pack();
+    measured.committed.pack();
+    measured.consumed.pack();
+    measured.acknowledged_service.pack();
+    measured.schedule_lag.pack();
+    measured.failed.pack();
 }

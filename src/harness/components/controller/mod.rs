@@ -47,7 +47,7 @@ pub const START_RATIO_MAX: f64 = 5.0;
 
 const CLUSTER_ID: &str = "bench-controller";
 /// The number of operations that each side performs in one round.
-const TURN: usize = 100;
+const OPERATIONS_PER_ROUND: usize = 100;
 /// Unmeasured rounds before the first measured one.
 const WARM_UP_ROUNDS: usize = 1;
 /// Partitions per AlterPartition request in the throughput test.
@@ -56,7 +56,7 @@ const THROUGHPUT_DURATION: Duration = Duration::from_secs(3);
 /// Partitions in the snapshot with which startup is timed.
 pub const SNAPSHOT_PARTITIONS: usize = 100_000;
 /// How many startups and snapshot reads are timed, alternately.
-const STARTS: usize = 15;
+const STARTUP_ROUNDS: usize = 15;
 /// The bytes that an AlterPartition request for one partition appends to the metadata log. This
 /// size and the request and response sizes below were read from system call traces, taking the
 /// larger of the two kinds of change.
@@ -218,7 +218,7 @@ fn latencies(nodes: &Nodes<'_>, rounds: usize, ranges: &mut Ranges) -> Result<Be
             &mut || Ok(three.alter(1)?),
         ];
         for side in in_turns(round, turns.len()) {
-            let took_us = timed(TURN, &mut *turns[side])?;
+            let took_us = timed(OPERATIONS_PER_ROUND, &mut *turns[side])?;
             if round >= WARM_UP_ROUNDS {
                 sides[side].push(took_us);
             }
@@ -277,9 +277,9 @@ fn starts(nodes: &Nodes<'_>, found: &mut BenchController) -> Result<Ratios> {
     let data_dir = nodes.folder.join("seeded");
     fs::create_dir(&data_dir).map_err(floor("create a folder"))?;
     let snapshot = seed(&data_dir, CLUSTER_ID, BrokerId(100), SNAPSHOT_PARTITIONS)?;
-    found.snapshot_bytes = fs::metadata(&snapshot).map_err(floor("look at the snapshot"))?.len();
+    found.snapshot_bytes = fs::metadata(&snapshot).map_err(floor("read the snapshot's size"))?.len();
     let (mut reads, mut starts) = (Vec::new(), Vec::new());
-    for side in (0..STARTS).flat_map(|round| in_turns(round, 2)) {
+    for side in (0..STARTUP_ROUNDS).flat_map(|round| in_turns(round, 2)) {
         if side == 0 {
             reads.push(cold_read(&snapshot)?.as_secs_f64() * 1e3);
             continue;

@@ -30,7 +30,7 @@ pub(crate) fn render_with_ranges(bench: &BenchController, ranges: &Ranges) -> St
     ));
     trips.push(["write + fdatasync", &tenths(bench.write_sync_us)]);
     trips.push(["loopback round trip", &tenths(bench.loopback_us)]);
-    for (name, took_us, ratio, rounds, bar) in [
+    for (name, took_us, ratio, rounds, ratio_max) in [
         (
             "one voter",
             bench.one_voter_us,
@@ -46,12 +46,12 @@ pub(crate) fn render_with_ranges(bench: &BenchController, ranges: &Ranges) -> St
             THREE_VOTERS_RATIO_MAX,
         ),
     ] {
-        let ratio = rounds.around(ratio, |it| it <= bar);
-        trips.push([name, &tenths(took_us), &format!("over the sum of both (bar {bar}): {ratio}")]);
+        let ratio = rounds.around(ratio, |ratio| ratio <= ratio_max);
+        trips.push([name, &tenths(took_us), &format!("ratio to the sum of both (at most {ratio_max}): {ratio}")]);
     }
 
     let mut batches = table(format!(
-        "AlterPartition in batches, partition changes per second (bar {CHANGES_PER_S_MIN} with one voter)"
+        "AlterPartition in batches, partition changes per second (at least {CHANGES_PER_S_MIN} with one voter)"
     ));
     batches.push(["one voter", &format!("{:.0}", bench.changes_per_s)]);
     batches.push(["three voters", &format!("{:.0}", bench.three_voters_changes_per_s)]);
@@ -60,8 +60,8 @@ pub(crate) fn render_with_ranges(bench: &BenchController, ranges: &Ranges) -> St
         "Start with {SNAPSHOT_PARTITIONS} partitions in a snapshot of {:.1} MiB, milliseconds, not in the page cache",
         bench.snapshot_bytes as f64 / f64::from(1 << 20)
     ));
-    let ratio = ranges.start.around(bench.start_ratio, |it| it <= START_RATIO_MAX);
-    let ratio = format!("over the read (bar {START_RATIO_MAX}): {ratio}");
+    let ratio = ranges.start.around(bench.start_ratio, |ratio| ratio <= START_RATIO_MAX);
+    let ratio = format!("ratio to the read (at most {START_RATIO_MAX}): {ratio}");
     start.push(["read of the file", &tenths(bench.read_ms)]);
     start.push(["process start to first line", &tenths(bench.start_ms), &ratio]);
 

@@ -116,7 +116,7 @@ pub struct BenchFloor {
 #[derive(Debug, thiserror::Error)]
 pub enum BenchFloorError {
     /// Zero pairs were requested.
-    #[error("pairs = 0: must be at least 1, and at least 5 for the bar to count")]
+    #[error("pairs = 0: must be at least 1, and at least 5 for the target to apply")]
     NoPairs,
     /// The directory does not support direct I/O, which the direct modes need.
     #[error(transparent)]
@@ -209,7 +209,7 @@ struct Cell<'a> {
 impl Cell<'_> {
     fn measure(&self, pairs: usize) -> Result<Vec<(BenchCell, Ranges)>, BenchFloorError> {
         let job = self.fio_job();
-        if ends_in_memory(self.mode) {
+        if is_page_cache(self.mode) {
             // Discard one run. The first file may get memory pages that the machine has never used,
             // whereas every later file reuses the pages that the previous one freed.
             run_fio(&job)?;
@@ -278,7 +278,7 @@ fn routes(mode: DurabilityMode) -> Vec<CommitRoute> {
     }
 }
 
-fn ends_in_memory(mode: DurabilityMode) -> bool {
+fn is_page_cache(mode: DurabilityMode) -> bool {
     mode == DurabilityMode::PageCache
 }
 
@@ -288,11 +288,11 @@ fn run_fio(job: &FioPattern) -> Result<Side, FioError> {
     let result = fio::run_prepared(job, Preparation::default_for(job.mode), SIDE_DURATION)?;
     let _ = std::fs::remove_file(&job.path);
     let quantile = |quantile| result.total.quantile_ns(quantile);
-    let is_deep = result.write.count() >= P99_COUNT_MIN;
+    let has_p99 = result.write.count() >= P99_COUNT_MIN;
     Ok(Side {
         iops: result.iops,
         p50_ns: quantile(0.5).unwrap_or(0),
-        p99_ns: quantile(0.99).filter(|_| is_deep),
+        p99_ns: quantile(0.99).filter(|_| has_p99),
     })
 }
 

@@ -27,26 +27,26 @@ fn row(cell: &BenchCell, ranges: &Ranges) -> Vec<String> {
         format!("{} KiB", cell.write_bytes >> 10),
         cell.route.name().to_owned(),
     ];
-    row.extend(figures(&cell.uring));
-    row.extend(figures(&cell.fio));
-    row.push(ranges.iops.around(cell.iops_ratio, |it| it >= IOPS_RATIO_MIN));
-    row.push(shown(cell.p99_ratio.map(|p99| ranges.p99.around(p99, |it| it <= P99_RATIO_MAX))));
+    row.extend(columns(&cell.uring));
+    row.extend(columns(&cell.fio));
+    row.push(ranges.iops.around(cell.iops_ratio, |ratio| ratio >= IOPS_RATIO_MIN));
+    row.push(shown(cell.p99_ratio.map(|p99| ranges.p99.around(p99, |ratio| ratio <= P99_RATIO_MAX))));
     if let Some(glommio) = &cell.glommio {
-        row.extend(figures(glommio));
+        row.extend(columns(glommio));
         row.push(format!("{:.2}", glommio.iops / cell.fio.iops));
     }
     row
 }
 
-fn figures(side: &Side) -> [String; 3] {
+fn columns(side: &Side) -> [String; 3] {
     let microseconds = |ns: u64| format!("{:.1}", ns as f64 / 1e3);
     let p99 = shown(side.p99_ns.map(microseconds));
     [format!("{:.0}", side.iops), microseconds(side.p50_ns), p99]
 }
 
 /// Returns the formatted value, or `n/a` if there were too few samples to compute it.
-fn shown(figure: Option<String>) -> String {
-    figure.unwrap_or_else(|| "n/a".to_owned())
+fn shown(value: Option<String>) -> String {
+    value.unwrap_or_else(|| "n/a".to_owned())
 }
 
 fn notes(bench: &BenchFloor) -> String {
@@ -57,7 +57,7 @@ fn notes(bench: &BenchFloor) -> String {
     format!(
         "One write at a time; microseconds; medians of {} interleaved rounds, glommio's of \
          {}; ratios are medians over the pairs, and the last line judges the medians.\n\
-         Bar (uring, the better route of a mode): IOPS at least {IOPS_RATIO_MIN} of fio's, p99 at most \
+         Target (uring, the better route of a mode): IOPS at least {IOPS_RATIO_MIN} of fio's, p99 at most \
          {P99_RATIO_MAX} times fio's. {}; its write and sync times are added as independent.\nCPU \
          time stolen by the hypervisor: {steal}",
         bench.pairs,

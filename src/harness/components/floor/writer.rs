@@ -60,7 +60,7 @@ pub enum WriterError {
     #[error("the shard's thread panicked")]
     Panicked,
     /// No write completed in the allotted time.
-    #[error("{0}: no write was done in time")]
+    #[error("{0}: no write completed during the measurement")]
     NoWrite(DurabilityMode),
 }
 
@@ -186,7 +186,7 @@ impl Writer {
     }
 
     fn time_left(&self) -> Duration {
-        match (self.is_warm_up, super::ends_in_memory(self.config.durability)) {
+        match (self.is_warm_up, super::is_page_cache(self.config.durability)) {
             (true, true) => Duration::MAX,
             (true, false) => WARM_UP_DURATION,
             (false, _) => self.duration.saturating_sub(self.measured),

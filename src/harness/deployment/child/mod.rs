@@ -25,7 +25,7 @@ use crate::harness::machine::{OomKills, ProcessUse};
 
 use self::keep::Line;
 use self::stdout::Stdout;
-use self::words::LastWords;
+use self::words::StderrTail;
 
 pub use self::ports::free_addresses;
 pub(crate) use self::ports::reserve_addresses;
@@ -144,7 +144,7 @@ pub struct Child {
     /// The child's standard input, which is closed on drop.
     line: Line,
     stdout: Stdout,
-    words: LastWords,
+    words: StderrTail,
     /// The counts of out-of-memory kills from before the child started.
     oom_kills: OomKills,
     /// Whether this process killed the child.
@@ -176,7 +176,7 @@ impl Child {
         let mut process = command.spawn().map_err(failed)?;
         let ends = Line::to(process.stdin.take(), launch.kept.as_deref()).and_then(|line| {
             let stdout = Stdout::read(process.stdout.take(), banner::is_marked(&launch.arguments))?;
-            Ok((line, stdout, LastWords::keep(process.stderr.take(), log)?))
+            Ok((line, stdout, StderrTail::keep(process.stderr.take(), log)?))
         });
         match ends {
             Ok((line, stdout, words)) => {

@@ -19,7 +19,7 @@ pub(in crate::harness::deployment) fn bindable(address: SocketAddr) -> SocketAdd
 /// with the original address. Returns `None` if this host can bind that address.
 pub(super) fn translate(file: &str) -> Option<(String, SocketAddr)> {
     let table: Table = file.parse().ok()?;
-    let listen = address(&table, "listen").filter(|it| bindable(*it) != *it)?;
+    let listen = address(&table, "listen").filter(|listen| bindable(*listen) != *listen)?;
     Some((translated(table, listen).to_string(), listen))
 }
 
@@ -32,7 +32,7 @@ fn translated(mut table: Table, public: SocketAddr) -> Table {
     if let Some(controllers) = table.get("controllers").and_then(Value::as_str) {
         // Not every NAT lets a host reach itself at its public address.
         let local = |text: &str| match text.trim().parse::<SocketAddr>() {
-            Ok(it) if it.ip() == public.ip() => loopback(it).to_string(),
+            Ok(controller) if controller.ip() == public.ip() => loopback(controller).to_string(),
             _ => text.to_owned(),
         };
         let controllers = Vec::from_iter(controllers.split(',').map(local)).join(",");

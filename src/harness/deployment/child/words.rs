@@ -20,7 +20,7 @@ const END_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The end of a child's standard error.
 #[derive(Debug)]
-pub(super) struct LastWords {
+pub(super) struct StderrTail {
     shared: Arc<Shared>,
 }
 
@@ -36,12 +36,12 @@ struct Heard {
     is_over: bool,
 }
 
-impl LastWords {
+impl StderrTail {
     /// Reads `output` on a thread until it closes, and copies it to `log`.
     ///
     /// # Errors
     /// The thread cannot be spawned.
-    pub(super) fn keep(output: Option<ChildStderr>, log: File) -> io::Result<LastWords> {
+    pub(super) fn keep(output: Option<ChildStderr>, log: File) -> io::Result<StderrTail> {
         let shared = Arc::new(Shared::default());
         let listener = shared.clone();
         threads::start("child's last words", move || {
@@ -51,7 +51,7 @@ impl LastWords {
             listener.held().is_over = true;
             listener.has_ended.notify_all();
         })?;
-        Ok(LastWords { shared })
+        Ok(StderrTail { shared })
     }
 
     /// Returns the last lines of standard error so far, prefixed with `:\n`, or an empty string if
@@ -60,10 +60,10 @@ impl LastWords {
         last_lines(&self.shared.held().text)
     }
 
-    /// As [`LastWords::so_far`], but first waits for the rest of an exited child's output.
+    /// As [`StderrTail::so_far`], but first waits for the rest of an exited child's output.
     pub(super) fn at_the_end(&self) -> String {
         let heard = self.shared.held();
-        let over = self.shared.has_ended.wait_timeout_while(heard, END_TIMEOUT, |it| !it.is_over);
+        let over = self.shared.has_ended.wait_timeout_while(heard, END_TIMEOUT, |heard| !heard.is_over);
         let (heard, _) = over.unwrap_or_else(PoisonError::into_inner);
         last_lines(&heard.text)
     }

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use super::{Cluster, ClusterError, Distance, Plan};
 use crate::config::workload::Site;
 use crate::harness::deployment::member::Member;
-use crate::harness::deployment::node_files::Doors;
+use crate::harness::deployment::node_files::BrokerAddresses;
 use crate::harness::faults::relay::{End, Relay};
 use crate::kafka::types::BrokerId;
 
@@ -20,7 +20,7 @@ impl Cluster {
     }
 
     pub(super) fn start_relay(&mut self) -> Result<(), ClusterError> {
-        let _confined = self.confine_driver()?;
+        let _confined = self.confine_load_generator()?;
         self.relay = Some(Relay::start().map_err(ClusterError::Relay)?);
         Ok(())
     }
@@ -34,10 +34,10 @@ impl Cluster {
         if self.distance().is_none_or(Distance::is_zero) {
             return Ok(None);
         }
-        let seats = plan.broker_seats().map_err(ClusterError::Port)?;
+        let seats = plan.broker_listen_addresses().map_err(ClusterError::Port)?;
         let mut advertised = Vec::new();
         for (id, listen) in (1..).map(BrokerId).zip(&seats) {
-            advertised.push(self.shared_door(id).map_err(ClusterError::Relay)?.unwrap_or(*listen));
+            advertised.push(self.shared_relay_address(id).map_err(ClusterError::Relay)?.unwrap_or(*listen));
         }
         if let Some(distance) = &mut self.distance {
             distance.set_brokers(advertised);
@@ -65,7 +65,7 @@ impl Cluster {
     }
 
     /// The relay address that all connections to node `id` share; `None` without a relay.
-    pub(super) fn shared_door(&mut self, id: BrokerId) -> io::Result<Option<SocketAddr>> {
+    pub(super) fn shared_relay_address(&mut self, id: BrokerId) -> io::Result<Option<SocketAddr>> {
         let to = End::Node(id);
         let door = |relay: &mut Relay| relay.address(to).map_or_else(|| relay.door(None, to), Ok);
         self.relay.as_mut().map(door).transpose()
@@ -87,15 +87,15 @@ impl Cluster {
 
     /// Returns the addresses for the configuration of broker `id`: those at which it reaches the
     /// controllers, and the one that it advertises. With a relay, opens relay ports for them.
-    pub(super) fn doors(&mut self, id: BrokerId, listen: SocketAddr) -> io::Result<Doors> {
-        let advertised = self.shared_door(id)?;
+    pub(super) fn doors(&mut self, id: BrokerId, listen: SocketAddr) -> io::Result<BrokerAddresses> {
+        let advertised = self.shared_relay_address(id)?;
         let Some(relay) = &mut self.relay else {
             let controllers = self.controllers.iter().filter_map(Member::address).collect();
-            return Ok(Doors { listen, controllers, advertised });
+            return Ok(BrokerAddresses { listen, controllers, advertised });
         };
         let controllers = self.controllers.iter().map(|controller| End::Node(controller.id));
         let from = Some(End::Node(id));
-        Ok(Doors {
+        Ok(BrokerAddresses {
             listen,
             controllers: controllers.map(|to| relay.door(from, to)).collect::<io::Result<_>>()?,
             advertised,

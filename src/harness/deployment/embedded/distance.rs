@@ -78,7 +78,7 @@ impl Distance {
     pub(crate) fn holds(&self) -> [(String, Holds); 2] {
         let mut relayed = Holds::default();
         self.relayed.iter().for_each(|link| link.add_to(&mut relayed));
-        [("the driver".to_owned(), self.driver.holds()), ("the relay".to_owned(), relayed)]
+        [("the load generator".to_owned(), self.driver.holds()), ("the relay".to_owned(), relayed)]
     }
 
     fn delay(&self, one: Site, other: Site) -> Delay {

@@ -42,7 +42,7 @@ const KAFKA_TIMEOUT: Duration = Duration::from_secs(300);
 /// The timeout of a metadata request.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 /// The interval between metadata polls.
-const ASK_AGAIN: Duration = Duration::from_millis(20);
+const METADATA_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// An error in starting a cluster, or the failure of one of its nodes.
 #[derive(Debug, thiserror::Error)]
@@ -158,7 +158,7 @@ impl Cluster {
         }
         let seats = cluster.place_distant_brokers(plan)?;
         cluster.start_controllers(plan)?;
-        let seats = seats.map_or_else(|| plan.broker_seats(), Ok).map_err(ClusterError::Port)?;
+        let seats = seats.map_or_else(|| plan.broker_listen_addresses(), Ok).map_err(ClusterError::Port)?;
         for (id, listen) in (1..).map(BrokerId).zip(seats) {
             if let Some(size_bytes) = plan.loop_disk_bytes {
                 let image = cluster.data_dir(id).with_extension("image");
@@ -193,12 +193,12 @@ impl Cluster {
             reserve_addresses(BROKER_ADDRESS, plan.settings.brokers).map_err(ClusterError::Port)?;
         self.place_kafka(&seats)?;
         let controller_id = BrokerId(defaults::CONTROLLER_NODE_ID);
-        let controller_door = self.shared_door(controller_id).map_err(ClusterError::Relay)?;
+        let controller_relay_address = self.shared_relay_address(controller_id).map_err(ClusterError::Relay)?;
         let (folder, settings) = (&plan.folder, plan.settings);
-        let nodes = kafka::Nodes { jars, folder, settings, controller, controller_door };
+        let nodes = kafka::Nodes { jars, folder, settings, controller, controller_relay_address };
         nodes.write_shared()?;
         for (id, listen) in (1..).map(BrokerId).zip(seats) {
-            let door = self.shared_door(id).map_err(ClusterError::Relay)?;
+            let door = self.shared_relay_address(id).map_err(ClusterError::Relay)?;
             let cpus = self.placement.broker(self.brokers.len());
             self.brokers.push(Member::start_on(id, nodes.broker(id, listen, door)?, cpus)?);
         }
@@ -216,7 +216,7 @@ impl Cluster {
 
     /// Pins the calling thread to the load generator's CPUs until the returned value is dropped.
     /// Does nothing unless the workload has `pin = true`.
-    pub(crate) fn confine_driver(&self) -> Result<Option<Confinement>, ClusterError> {
+    pub(crate) fn confine_load_generator(&self) -> Result<Option<Confinement>, ClusterError> {
         Confinement::to(&self.placement.driver).map_err(cannot_pin)
     }
 
@@ -244,7 +244,7 @@ impl Cluster {
     fn start_controllers(&mut self, plan: &Plan<'_>) -> Result<(), ClusterError> {
         let count = plan.settings.controllers;
         let ids = (defaults::CONTROLLER_NODE_ID..).map(BrokerId);
-        let seats: Vec<_> = ids.zip(plan.controller_seats().map_err(ClusterError::Port)?).collect();
+        let seats: Vec<_> = ids.zip(plan.controller_listen_addresses().map_err(ClusterError::Port)?).collect();
         for (place, &(id, listen)) in seats.iter().enumerate().rev() {
             let (name, voters) = match count {
                 1 => ("controller".to_owned(), Vec::new()),
@@ -309,7 +309,7 @@ impl Cluster {
     /// The directory that holds a broker's partitions.
     pub fn data_dir(&self, broker: BrokerId) -> PathBuf {
         let name = PathBuf::from(format!("broker-{broker}"));
-        self.folder.join(self.data_dirs.iter().find(|it| it.ends_with(&name)).unwrap_or(&name))
+        self.folder.join(self.data_dirs.iter().find(|data_dir| data_dir.ends_with(&name)).unwrap_or(&name))
     }
 
     /// Returns the broker's loop disk, if it was given one so that the loss of its page cache can
@@ -388,7 +388,7 @@ impl Cluster {
             // count the brokers that listen.
             let listening = self.brokers.iter().filter_map(Member::address).count();
             let seen = self.ask(None).map_or(0, |seen| seen.brokers.len()).min(listening);
-            let is_starting = |it: &Member| it.is_up() && it.address().is_none();
+            let is_starting = |member: &Member| member.is_up() && member.address().is_none();
             if seen == self.brokers.len() && !self.controllers.iter().any(is_starting) {
                 return Ok(());
             }
@@ -396,7 +396,7 @@ impl Cluster {
                 let brokers = self.brokers.len();
                 return Err(ClusterError::Incomplete { seen, brokers, waited: patience });
             }
-            thread::sleep(ASK_AGAIN);
+            thread::sleep(METADATA_POLL_INTERVAL);
         }
     }
 

@@ -90,19 +90,19 @@ impl<'a> Plan<'a> {
     }
 
     /// Chooses and returns the brokers' listen addresses.
-    pub(in crate::harness::deployment) fn broker_seats(&self) -> io::Result<Vec<SocketAddr>> {
+    pub(in crate::harness::deployment) fn broker_listen_addresses(&self) -> io::Result<Vec<SocketAddr>> {
         let count = self.settings.brokers;
         match self.hosts {
-            Some(hosts) => Ok(hosts.broker_seats(count)),
+            Some(hosts) => Ok(hosts.broker_listen_addresses(count)),
             None => reserve_addresses(BROKER_ADDRESS, count),
         }
     }
 
     /// Chooses and returns the controllers' listen addresses.
-    pub(in crate::harness::deployment) fn controller_seats(&self) -> io::Result<Vec<SocketAddr>> {
+    pub(in crate::harness::deployment) fn controller_listen_addresses(&self) -> io::Result<Vec<SocketAddr>> {
         let count = self.settings.controllers;
         match self.hosts {
-            Some(hosts) => Ok(hosts.controller_seats(count)),
+            Some(hosts) => Ok(hosts.controller_listen_addresses(count)),
             None => reserve_addresses(CONTROLLER_ADDRESS, count),
         }
     }

@@ -79,7 +79,7 @@ impl Login {
         let bytes = file.metadata().map_err(failed)?.len();
         let (folders, nodes, copy) = (self.in_each(""), self.in_each(NODES), self.program());
         let removal = removal(&folders, MOUNTS);
-        let directories = Vec::from_iter(self.host.directories().iter().map(|it| quoted(it)));
+        let directories = Vec::from_iter(self.host.directories().iter().map(|directory| quoted(directory)));
         let outside = log_dirs::script_requiring_outside(&directories.join(" "));
         let script = format!(
             "{outside}; umask 077; \
@@ -183,7 +183,8 @@ fn why_not_executed(directory: &Path, status: i32, stderr: &str) -> String {
     let cause = match status {
         _ if ["x86_64", "aarch64"].contains(&ARCH) && machine != ARCH => {
             format!(
-                "the host is {machine} and this program is for {ARCH}; drive from a machine of its kind"
+                "the host is {machine} and this program is for {ARCH}; run ackmark from a \
+                 machine with the host's architecture"
             )
         }
         _ if stderr.contains("GLIBC_") => {
@@ -244,7 +245,7 @@ mod tests {
         let command = under_sh(&banner::enclosed(&script));
         for shell in ["sh", "bash", "zsh", "fish", "tcsh"] {
             match Command::new(shell).args(["-c", &command]).output() {
-                Ok(it) => assert_eq!(banner::strip(&it.stdout), Some(name.as_bytes()), "{shell}"),
+                Ok(output) => assert_eq!(banner::strip(&output.stdout), Some(name.as_bytes()), "{shell}"),
                 Err(error) => assert_ne!(shell, "sh", "{error}"),
             }
         }

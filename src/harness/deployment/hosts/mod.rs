@@ -35,7 +35,7 @@ use crate::kafka::types::BrokerId;
 use crate::runtime::measure::threads;
 
 /// The offset of the controllers' ports from the brokers'.
-const CONTROLLER_PORTS_AFTER: u16 = 100;
+const CONTROLLER_PORT_OFFSET: u16 = 100;
 /// How long a run waits for a lost connection to a host to be restored.
 const OUTAGE_MAX: Duration = Duration::from_secs(60);
 const OUTAGE_POLL: Duration = Duration::from_millis(200);
@@ -101,8 +101,8 @@ impl Shared {
     }
 
     fn clear(&self) -> Vec<String> {
-        let closing = Vec::from_iter(self.machines.iter().map(|it| it.remote.close()));
-        closing.iter().filter_map(|it| Some(it.recv().ok()?.err()?.to_string())).collect()
+        let closing = Vec::from_iter(self.machines.iter().map(|machine| machine.remote.close()));
+        closing.iter().filter_map(|removal| Some(removal.recv().ok()?.err()?.to_string())).collect()
     }
 }
 
@@ -191,11 +191,11 @@ impl Hosts {
             }
         }
         let mut ports = self.shared.ports();
-        ports.reserved.retain(|it| it.strong_count() > 0);
-        let taken = Vec::from_iter(ports.reserved.iter().filter_map(|it| Some(*it.upgrade()?)));
+        ports.reserved.retain(|offset| offset.strong_count() > 0);
+        let taken = Vec::from_iter(ports.reserved.iter().filter_map(|offset| Some(*offset.upgrade()?)));
         let mut offsets =
-            (0..CONTROLLER_PORTS_AFTER).step_by(settings.brokers.max(settings.controllers));
-        let port_offset = Arc::new(offsets.find(|it| !taken.contains(it)).ok_or_else(|| {
+            (0..CONTROLLER_PORT_OFFSET).step_by(settings.brokers.max(settings.controllers));
+        let port_offset = Arc::new(offsets.find(|offset| !taken.contains(offset)).ok_or_else(|| {
             HostError::new(&self.machines()[0].host().ssh, "start a cluster", "no ports are left")
         })?);
         ports.reserved.push(Arc::downgrade(&port_offset));
@@ -218,13 +218,13 @@ impl Hosts {
     }
 
     /// Returns the listen addresses of `count` brokers.
-    pub(super) fn broker_seats(&self, count: usize) -> Vec<SocketAddr> {
+    pub(super) fn broker_listen_addresses(&self, count: usize) -> Vec<SocketAddr> {
         self.seats(count, 0)
     }
 
     /// Returns the listen addresses of `count` controllers.
-    pub(super) fn controller_seats(&self, count: usize) -> Vec<SocketAddr> {
-        self.seats(count, CONTROLLER_PORTS_AFTER)
+    pub(super) fn controller_listen_addresses(&self, count: usize) -> Vec<SocketAddr> {
+        self.seats(count, CONTROLLER_PORT_OFFSET)
     }
 
     fn seats(&self, count: usize, after: u16) -> Vec<SocketAddr> {
@@ -246,7 +246,7 @@ impl Hosts {
         let is_its = |machine: &&Machine| machine.host().address == seat.ip();
         let login = &machines.iter().find(is_its).unwrap_or(&machines[0]).login;
         let slot =
-            layout::slots(plan.settings, machines.len()).into_iter().find(|it| it.name == name);
+            layout::slots(plan.settings, machines.len()).into_iter().find(|slot| slot.name == name);
         let directory = slot.as_ref().map_or(0, |slot| slot.directory(login.folders.len()));
         let mut command = format!(
             "keep {role} {name} --run {} --folder={}",
@@ -303,7 +303,7 @@ impl Hosts {
                 let script = format!("{} links {bootstrap}", login.program());
                 let measure = move || login.run(doing, &script, Stdio::null());
                 let started = threads::start_in(scope, "links", measure);
-                running.push(started.map_err(|it| HostError::new(&login.host.ssh, doing, it))?);
+                running.push(started.map_err(|error| HostError::new(&login.host.ssh, doing, error))?);
             }
             let mut links = Vec::new();
             for ((id, machine), thread) in (1..).zip(self.machines()).zip(running) {

@@ -19,8 +19,8 @@ impl Hosts {
     /// Checks all connections that a cluster with `settings` needs. The error names the first pair
     /// that cannot connect.
     pub(super) fn check_reachable(&self, settings: &Settings) -> Result<(), HostError> {
-        let mut addresses = self.broker_seats(settings.brokers);
-        addresses.extend(self.controller_seats(settings.controllers));
+        let mut addresses = self.broker_listen_addresses(settings.brokers);
+        addresses.extend(self.controller_listen_addresses(settings.controllers));
         if addresses.iter().all(|address| self.shared.ports().reached.contains(address)) {
             return Ok(());
         }
@@ -37,7 +37,7 @@ impl Hosts {
         };
         // An agent's listeners close if its ssh connection is lost. A failure then says nothing
         // about the network, so the check is repeated once.
-        let losses = || self.machines().iter().map(|it| it.remote.losses()).sum::<usize>();
+        let losses = || self.machines().iter().map(|machine| machine.remote.losses()).sum::<usize>();
         let before = losses();
         check().or_else(|error| if losses() > before { check() } else { Err(error) })?;
         self.shared.ports().reached.extend(addresses);
@@ -59,7 +59,7 @@ impl Hosts {
         for to in nodes {
             if let Some(why) = agent::connect(to.address, &to.greeting) {
                 let host = &self.machines()[to.slot.host].host().ssh;
-                let doing = format!("be reached from the driver's machine as {to}");
+                let doing = format!("be reached from the load generator's machine as {to}");
                 return Err(HostError::new(host, &doing, self.advice(to, &why)));
             }
         }

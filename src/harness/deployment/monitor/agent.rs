@@ -155,11 +155,11 @@ impl Agent {
     fn respond(&mut self, request: HostRequest) -> io::Result<Value> {
         Ok(match request {
             HostRequest::Ping => Value::Null,
-            HostRequest::Devices(it) => self.devices.handle(&it).map_err(io::Error::other)?,
+            HostRequest::Devices(request) => self.devices.handle(&request).map_err(io::Error::other)?,
             HostRequest::Facts => json!(HostFacts::capture(self.directory(0)?)),
             HostRequest::Space { folder } => json!(Space::of(self.directory(folder)?)),
             HostRequest::NoDirect { folder } => {
-                json!(direct_io(self.directory(folder)?).err().map(|it| it.to_string()))
+                json!(direct_io(self.directory(folder)?).err().map(|error| error.to_string()))
             }
             HostRequest::Listen { address, greeting } => self.listen(address, greeting)?.into(),
             HostRequest::CloseListeners => {
@@ -249,10 +249,10 @@ impl Agent {
     /// Returns the sorted paths of the node folders whose names begin with `prefix`. No path is
     /// repeated, even if a data directory is listed twice.
     fn entries(&self, prefix: &str) -> Vec<PathBuf> {
-        let all = self.folders.iter().filter_map(|it| fs::read_dir(it.join(NODES)).ok()).flatten();
+        let all = self.folders.iter().filter_map(|folder| fs::read_dir(folder.join(NODES)).ok()).flatten();
         let chosen =
-            all.flatten().filter(|it| it.file_name().to_string_lossy().starts_with(prefix));
-        let mut paths = Vec::from_iter(chosen.map(|it| it.path()));
+            all.flatten().filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix));
+        let mut paths = Vec::from_iter(chosen.map(|entry| entry.path()));
         paths.sort();
         paths.dedup();
         paths
@@ -265,7 +265,7 @@ impl Agent {
         let node = |entry: fs::DirEntry| {
             let pid = entry.file_name().to_str()?.parse().ok()?;
             let command = fs::read_to_string(entry.path().join("cmdline")).ok()?;
-            let file = Path::new(command.split('\0').skip_while(|it| *it != "--config").nth(1)?);
+            let file = Path::new(command.split('\0').skip_while(|argument| *argument != "--config").nth(1)?);
             folders.iter().find(|folder| file.starts_with(folder))?;
             Some((file.file_stem()?.to_str()?.to_owned(), pid))
         };

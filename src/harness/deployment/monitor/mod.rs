@@ -24,7 +24,7 @@ use crate::harness::machine::samplers::monitor::{Monitor, Request};
 
 /// How long a remote host keeps the run's folders after a lost connection, so that the harness can
 /// reconnect.
-const GRACE: Duration = Duration::from_secs(3);
+const RECONNECT_GRACE: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub(crate) enum Connection {
@@ -49,7 +49,7 @@ impl Connection {
 /// connection is lost instead, waits until no other connection has a lease on the run's `folders`,
 /// and removes them.
 pub(crate) fn serve(folders: &[PathBuf]) -> io::Result<()> {
-    let leases: Vec<Lease> = folders.iter().map(|it| Lease::take(it)).collect::<Result<_, _>>()?;
+    let leases: Vec<Lease> = folders.iter().map(|folder| Lease::take(folder)).collect::<Result<_, _>>()?;
     let mut agent = Agent::new(folders.to_vec());
     let Err(error) = respond(&mut agent) else { return Ok(()) };
     // Announce the exit, because the connection may still be open and the harness may be waiting
@@ -58,7 +58,7 @@ pub(crate) fn serve(folders: &[PathBuf]) -> io::Result<()> {
     // Keep the device monitor alive, so that its ballast files (which fill the disk) stay while the
     // run continues over a new connection.
     let _devices = agent.into_devices();
-    thread::sleep(GRACE);
+    thread::sleep(RECONNECT_GRACE);
     drop(leases);
     folders.iter().for_each(|folder| lease::remove_once_unused(folder));
     Err(error)

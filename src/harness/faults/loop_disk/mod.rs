@@ -35,14 +35,14 @@ const NO_LOG_FLUSH: u32 = 2;
 const UNMOUNT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The size of the disk with which `try_in` tests loop devices, in bytes. It only needs to hold an
 /// empty ext4 file system.
-const TRIED_BYTES: u64 = 16 << 20;
-const UNMOUNT_AGAIN: Duration = Duration::from_millis(5);
+const TRIAL_DISK_BYTES: u64 = 16 << 20;
+const UNMOUNT_RETRY_DELAY: Duration = Duration::from_millis(5);
 
 /// Why a loop disk could not be created, or failed.
 #[derive(Debug, thiserror::Error)]
 pub enum LoopDiskError {
     /// A private mount namespace could not be created.
-    #[error("page-cache loss needs root: a mount namespace of its own")]
+    #[error("page-cache loss needs root, to create a private mount namespace")]
     Namespace(#[source] io::Error),
     /// The thread that tests loop devices could not be spawned.
     #[error("page-cache loss: {0}")]
@@ -77,7 +77,7 @@ pub fn try_in(folder: &Path) -> Result<(), LoopDiskError> {
         let make = || {
             enter_mount_namespace()?;
             let image = scratch.with_extension("image");
-            let disk = LoopDisk::create(&image, &scratch, TRIED_BYTES)?;
+            let disk = LoopDisk::create(&image, &scratch, TRIAL_DISK_BYTES)?;
             disk.cut().map(drop)
         };
         let made = threads::start_in(scope, "loop disk", make).map_err(LoopDiskError::Thread)?;
@@ -191,7 +191,7 @@ impl LoopDisk {
             match run("umount", &[&text(&self.mount_point)]) {
                 Ok(_) => self.is_mounted = false,
                 Err(error) if Instant::now() > deadline => return Err(error),
-                Err(_) => thread::sleep(UNMOUNT_AGAIN),
+                Err(_) => thread::sleep(UNMOUNT_RETRY_DELAY),
             }
         }
         Ok(())

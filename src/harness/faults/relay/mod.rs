@@ -50,8 +50,8 @@ const HEARTBEAT_APIS: [[u8; 2]; 2] = [[0, 62], [0, 63]];
 /// The position of a request's API key, after the length prefix.
 const API_KEY: std::ops::Range<usize> = 4..6;
 /// The delay before retrying a refused connection.
-const DIAL_AGAIN: Duration = Duration::from_millis(20);
-const DIAL_ATTEMPTS: u32 = 3;
+const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(20);
+const CONNECT_ATTEMPTS: u32 = 3;
 /// The listen backlog.
 const BACKLOG: u32 = 1024;
 
@@ -229,7 +229,7 @@ async fn accept(listener: TcpListener, passage: Passage) {
         match listener.accept().await {
             Ok((stream, _)) => drop(tokio::spawn(carry(stream, passage.clone()))),
             // File descriptors may have run out, so wait before accepting again.
-            Err(_) => sleep(DIAL_AGAIN).await,
+            Err(_) => sleep(CONNECT_RETRY_DELAY).await,
         }
     }
 }
@@ -285,11 +285,11 @@ fn caller_named(client_id: &[u8]) -> End {
 }
 
 async fn dial(target: SocketAddr) -> Option<TcpStream> {
-    for _ in 0..DIAL_ATTEMPTS {
+    for _ in 0..CONNECT_ATTEMPTS {
         if let Ok(stream) = TcpStream::connect(target).await {
             return Some(stream);
         }
-        sleep(DIAL_AGAIN).await;
+        sleep(CONNECT_RETRY_DELAY).await;
     }
     None
 }

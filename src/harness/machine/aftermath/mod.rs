@@ -34,7 +34,7 @@ const QUIET_WITH_REPORTING: Duration = Duration::from_millis(2_200);
 const QUIET: Duration = Duration::from_millis(500);
 /// The longest time after files or memory were freed for which a cool-down waits. Later stalls are
 /// attributed to the disk itself. The value is a convention.
-pub(crate) const REST_MAX: Duration = Duration::from_secs(15);
+pub(crate) const COOL_DOWN_MAX: Duration = Duration::from_secs(15);
 const WRITE_INTERVAL: Duration = Duration::from_millis(25);
 /// Logs may stay in the page cache if the free memory is at least this multiple of their size.
 const SPARE_MEMORY_FACTOR: u64 = 3;
@@ -58,7 +58,7 @@ pub(crate) fn note(bytes: u64) {
 /// Returns the total size of the readable files below `folder`, in bytes.
 pub(crate) fn file_bytes(folder: &Path) -> u64 {
     let mut bytes = 0;
-    let _ = for_each_file(folder, &mut |file| file.metadata().map(|it| bytes += it.len()));
+    let _ = for_each_file(folder, &mut |file| file.metadata().map(|metadata| bytes += metadata.len()));
     bytes
 }
 
@@ -104,7 +104,7 @@ pub(crate) fn quiet_time(is_remote: bool) -> Duration {
 pub(crate) fn rest(directories: &[&Path], allowed: Duration, stop: &AtomicBool) -> Duration {
     let Some(freed) = *freed_at() else { return Duration::ZERO };
     let quiet = quiet_time(directories.is_empty());
-    let allowed = allowed.min(REST_MAX.saturating_sub(freed.elapsed()));
+    let allowed = allowed.min(COOL_DOWN_MAX.saturating_sub(freed.elapsed()));
     // Skip the cool-down, because one that is shorter than the quiet time would end just as the
     // stalls begin.
     if allowed < quiet {
@@ -112,7 +112,7 @@ pub(crate) fn rest(directories: &[&Path], allowed: Duration, stop: &AtomicBool) 
     }
     let began = Instant::now();
     // Skip a directory that cannot be written. The next load reports that error.
-    let files = Vec::from_iter(directories.iter().filter_map(|it| unnamed_file(it).ok()));
+    let files = Vec::from_iter(directories.iter().filter_map(|directory| unnamed_file(directory).ok()));
     let mut writes = Writes::default();
     while began.elapsed() < allowed && !stop.load(Ordering::Relaxed) {
         thread::sleep(WRITE_INTERVAL);
@@ -131,7 +131,7 @@ pub(crate) fn rest(directories: &[&Path], allowed: Duration, stop: &AtomicBool) 
 
 /// Cools down like [`rest`] after an unsynced deletion. Syncs the file systems first, because the
 /// discards begin only with that sync.
-pub(crate) fn rest_after_deletion(directories: &[&Path], allowed: Duration, stop: &AtomicBool) {
+pub(crate) fn cool_down_after_deletion(directories: &[&Path], allowed: Duration, stop: &AtomicBool) {
     if freed_at().is_some() && allowed >= quiet_time(false) && !stop.load(Ordering::Relaxed) {
         directories.iter().for_each(|directory| _ = write_back(directory));
         rest(directories, allowed, stop);

@@ -20,7 +20,7 @@ use crate::runtime::measure::{clock, threads};
 const BLOCK_BYTES: u64 = 4096;
 const WRITE_BYTES_MAX: u64 = 2 << 20;
 /// The time allowed for the threads to start.
-const LEAD: Duration = Duration::from_millis(2);
+const THREAD_START_TIME: Duration = Duration::from_millis(2);
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct BareLoad {
@@ -49,8 +49,8 @@ impl BareLoad {
     /// files are not removed.
     pub(crate) fn run(&self, folders: &[PathBuf]) -> io::Result<Vec<ReplicaWrites>> {
         let all = folders.iter().flat_map(|folder| (0..self.shards).map(move |_| folder));
-        let files: Vec<PatternFile> = all.map(|it| self.create(it)).collect::<Result<_, _>>()?;
-        let start = clock::now().plus(LEAD);
+        let files: Vec<PatternFile> = all.map(|folder| self.create(folder)).collect::<Result<_, _>>()?;
+        let start = clock::now().plus(THREAD_START_TIME);
         let commits = thread::scope(|scope| {
             let write = |file| {
                 threads::start_in(scope, "bare writer", move || {
@@ -59,12 +59,12 @@ impl BareLoad {
                 })
             };
             let writers = files.into_iter().map(write).collect::<io::Result<Vec<_>>>()?;
-            let joined = writers.into_iter().map(|it| it.join());
+            let joined = writers.into_iter().map(|writer| writer.join());
             joined
-                .map(|it| it.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+                .map(|outcome| outcome.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
                 .collect::<io::Result<Vec<_>>>()
         })?;
-        Ok(commits.chunks(self.shards as usize).map(|it| ReplicaWrites(it.to_vec())).collect())
+        Ok(commits.chunks(self.shards as usize).map(|shards| ReplicaWrites(shards.to_vec())).collect())
     }
 
     /// Computes the records' latencies from the writes of all `replicas`. The replicas may have run
@@ -72,7 +72,7 @@ impl BareLoad {
     pub(crate) fn latency(&self, replicas: &[ReplicaWrites]) -> LatencyHistogram {
         let mut latency = LatencyHistogram::new();
         for shard in 0..self.shards as usize {
-            let writers = replicas.iter().filter_map(|it| it.0.get(shard).map(Vec::as_slice));
+            let writers = replicas.iter().filter_map(|replica| replica.0.get(shard).map(Vec::as_slice));
             self.record(&Vec::from_iter(writers), &mut latency);
         }
         latency
@@ -169,7 +169,7 @@ pub(crate) mod by_name {
         let name = String::deserialize(from)?;
         let mut modes = [PageCache, Fsync, Direct, DirectFsync, DirectDsync].into_iter();
         modes
-            .find(|it| it.name() == name)
+            .find(|mode| mode.name() == name)
             .ok_or_else(|| D::Error::custom("not a bare writer's mode"))
     }
 }
@@ -203,7 +203,7 @@ mod tests {
         let load = BareLoad { mode: DurabilityMode::PageCache, shards: 2, ..LOAD };
         let latency = load.latency(&load.run(&vec![root.path().to_owned(); 3]).expect("room"));
         let files = std::fs::read_dir(root.path()).expect("files").flatten();
-        let sizes = Vec::from_iter(files.map(|it| it.metadata().expect("a file").len()));
+        let sizes = Vec::from_iter(files.map(|file| file.metadata().expect("a file").len()));
         assert_eq!((latency.count(), sizes), (22, vec![1_100; 6]));
     }
 }

@@ -29,7 +29,7 @@ pub(super) fn model(cpuinfo: &str) -> Option<String> {
 
 fn name(cpu: &str) -> Option<String> {
     let (implementer, part) = (field(cpu, "CPU implementer")?, field(cpu, "CPU part")?);
-    Some(match PARTS.iter().find(|it| (it.0, it.1) == (implementer, part)) {
+    Some(match PARTS.iter().find(|row| (row.0, row.1) == (implementer, part)) {
         Some((.., name)) => (*name).to_owned(),
         None => format!("ARM implementer {implementer} part {part}"),
     })

@@ -36,14 +36,14 @@ impl Placement {
             return Placement::shared(cores, brokers, shards, threads);
         }
         let preferences: [fn(&Core) -> bool; 2] =
-            [|it| it.is_isolated && !it.is_slow, |it| !it.is_slow];
+            [|core| core.is_isolated && !core.is_slow, |core| !core.is_slow];
         let mut pools = preferences
             .into_iter()
-            .map(|wanted| Vec::from_iter(cores.iter().filter(|it| wanted(it)).cloned()));
-        let pool = pools.find(|it| it.len() >= brokers * shards).unwrap_or_else(|| cores.to_vec());
+            .map(|wanted| Vec::from_iter(cores.iter().filter(|core| wanted(core)).cloned()));
+        let pool = pools.find(|pool| pool.len() >= brokers * shards).unwrap_or_else(|| cores.to_vec());
         // The load generator times every request, so reserve its cores before giving spare ones to
         // the brokers.
-        let fast = cores.iter().filter(|it| !it.is_slow).count().max(pool.len());
+        let fast = cores.iter().filter(|core| !core.is_slow).count().max(pool.len());
         let most = (fast.saturating_sub(1 + 2 * threads).min(pool.len()) / brokers).max(shards);
         // Brokers take cores from the end: CPU 0 tends to serve interrupts and housekeeping.
         let within_nodes = |each: usize| {
@@ -56,7 +56,7 @@ impl Placement {
         let groups = groups.unwrap_or_else(|| pool.rchunks_exact(most).take(brokers).collect());
         let mut rest = cores.to_vec();
         rest.retain(|core| !groups.iter().any(|group| group.contains(core)));
-        let controller = rest.remove(rest.iter().position(|it| it.is_slow).unwrap_or(0));
+        let controller = rest.remove(rest.iter().position(|core| core.is_slow).unwrap_or(0));
         Placement {
             driver: first_threads(&rest),
             controllers: first_threads(&[controller]),
@@ -67,7 +67,7 @@ impl Placement {
     /// Returns each process's name with a description of its CPUs. A broker's description separates
     /// the CPUs of its shards from those of its helper threads.
     pub(crate) fn roles(&self, cores: &[Core], shards: usize) -> Vec<(String, String)> {
-        let core_of = |cpu| cores.iter().position(|it| it.cpus.contains(&cpu)).unwrap_or(cpu);
+        let core_of = |cpu| cores.iter().position(|core| core.cpus.contains(&cpu)).unwrap_or(cpu);
         let mut roles = Vec::new();
         for (id, cpus) in (1..).zip(&self.brokers) {
             let (own, helpers) = affinity::split(cpus, core_of, id, shards);

@@ -76,7 +76,7 @@ impl Topology {
             core.cpus.push(cpu);
             core.is_isolated |= isolated.contains(&cpu);
             core.is_slow = atoms.contains(&cpu)
-                || capacity(cpu).is_some_and(|it| 100 * it < EFFICIENCY_CAPACITY_PERCENT * largest);
+                || capacity(cpu).is_some_and(|capacity| 100 * capacity < EFFICIENCY_CAPACITY_PERCENT * largest);
         }
         let idle_states = cpus.first().map(|&cpu| idle_states(&folder(cpu))).unwrap_or_default();
         Topology { cores: cores.into_values().collect(), isolated, idle_states }
@@ -84,13 +84,13 @@ impl Topology {
 
     /// Returns the hardware threads of the cores for which `wanted` is true.
     pub(crate) fn cpus(&self, wanted: fn(&Core) -> bool) -> Vec<usize> {
-        self.cores.iter().filter(|it| wanted(it)).flat_map(|it| &it.cpus).copied().collect()
+        self.cores.iter().filter(|core| wanted(core)).flat_map(|core| &core.cpus).copied().collect()
     }
 
     /// Returns the number of usable performance cores, or of all usable cores if every one is an
     /// efficiency core.
     pub(crate) fn fast_cores(&self) -> usize {
-        match self.cores.iter().filter(|it| !it.is_slow).count() {
+        match self.cores.iter().filter(|core| !core.is_slow).count() {
             0 => self.cores.len(),
             count => count,
         }
@@ -101,7 +101,7 @@ impl Topology {
             |cpus: &[usize]| if cpus.is_empty() { "none".into() } else { cpu_list::show(cpus) };
         json!({
             "cores": self.cores.len(),
-            "efficiency_cpus": list(&self.cpus(|it| it.is_slow)),
+            "efficiency_cpus": list(&self.cpus(|core| core.is_slow)),
             "isolated_cpus": list(&self.isolated),
             "idle_states": self.idle_states,
         })
@@ -112,10 +112,10 @@ impl Topology {
     pub(crate) fn warnings(&self, is_pinned: bool) -> Vec<Warning> {
         let mut warnings = Vec::new();
         let isolated = cpu_list::show(&self.isolated);
-        let uses_isolated = self.cores.iter().any(|it| it.is_isolated);
+        let uses_isolated = self.cores.iter().any(|core| core.is_isolated);
         if uses_isolated && !is_pinned {
             warnings.push(format!(
-                "isolated CPUs may leave all threads on one: the kernel does not balance CPUs \
+                "all threads may stay on one isolated CPU: the kernel does not balance CPUs \
                  {isolated}; set pin = true"
             ));
         } else if !uses_isolated && !self.isolated.is_empty() {
@@ -125,7 +125,7 @@ impl Topology {
                  `taskset -c {all}`"
             ));
         }
-        let slow = cpu_list::show(&self.cpus(|it| it.is_slow));
+        let slow = cpu_list::show(&self.cpus(|core| core.is_slow));
         if !slow.is_empty() {
             let whose = match is_pinned {
                 true => "the load generator, and brokers that do not fit on the others,",
@@ -133,8 +133,8 @@ impl Topology {
             };
             warnings.push(format!("efficiency cores are in use: {whose} may run on CPUs {slow}"));
         }
-        let deep = self.idle_states.iter().filter(|it| it.exit_latency_us >= DEEP_IDLE_US);
-        if let Some(IdleState { name, exit_latency_us }) = deep.max_by_key(|it| it.exit_latency_us)
+        let deep = self.idle_states.iter().filter(|state| state.exit_latency_us >= DEEP_IDLE_US);
+        if let Some(IdleState { name, exit_latency_us }) = deep.max_by_key(|state| state.exit_latency_us)
         {
             warnings.push(format!(
                 "idle states add latency at light load: a CPU takes up to {exit_latency_us} us to \
@@ -152,18 +152,18 @@ impl Topology {
 fn numa_node(cpu: &Path) -> usize {
     let entries = fs::read_dir(cpu).into_iter().flatten().flatten();
     let nodes =
-        entries.filter_map(|it| it.file_name().to_str()?.strip_prefix("node")?.parse().ok());
+        entries.filter_map(|entry| entry.file_name().to_str()?.strip_prefix("node")?.parse().ok());
     nodes.min().unwrap_or(0)
 }
 
 fn idle_states(cpu: &Path) -> Vec<IdleState> {
     let folders = (0..u8::MAX).map(|index| cpu.join(format!("cpuidle/state{index}")));
     folders
-        .take_while(|it| it.exists())
-        .filter(|it| text::read_flag(it.join("disable")) != Some(true))
-        .filter_map(|it| {
-            let exit_latency_us = text::read_number(it.join("latency"))?;
-            Some(IdleState { name: text::read(it.join("name"))?, exit_latency_us })
+        .take_while(|state| state.exists())
+        .filter(|state| text::read_flag(state.join("disable")) != Some(true))
+        .filter_map(|state| {
+            let exit_latency_us = text::read_number(state.join("latency"))?;
+            Some(IdleState { name: text::read(state.join("name"))?, exit_latency_us })
         })
         .collect()
 }
@@ -224,7 +224,7 @@ impl Affinities {
         Affinities {
             shares_cores: cpus.values().map(|cpus| cores_of(cpus).len()).sum::<usize>() > cores,
             is_unconfined: affinity::allowed_cpus()
-                .is_ok_and(|all| cpus.values().any(|it| *it == all)),
+                .is_ok_and(|all| cpus.values().any(|allowed| *allowed == all)),
             cores,
             cpus,
         }

@@ -173,7 +173,7 @@ impl DeviceFacts {
     fn is_virtual_in(&self, sysfs: Sysfs<'_>) -> bool {
         let software = ["loop", "zram", "nbd", "rbd", "ram"];
         let lists = |fact: &Option<String>, known: &[&str]| {
-            fact.iter().flat_map(|all| all.split(", ")).any(|it| known.contains(&it))
+            fact.iter().flat_map(|all| all.split(", ")).any(|value| known.contains(&value))
         };
         let scsi = sysfs.by_name(&self.name).filter(|_| lists(&self.driver, &["sd"]));
         let drives = scsi.and_then(|whole| sysfs.drives(&whole)).unwrap_or_default();
@@ -331,6 +331,6 @@ fn driver(drive: &Path) -> Option<String> {
 /// Whether a SCSI disk is attached to a paravirtual adapter. Every SCSI disk has the driver `sd`,
 /// so this checks the drivers of its ancestors in sysfs.
 fn has_paravirtual_adapter(drive: &Path) -> bool {
-    let mut drivers = drive.ancestors().filter_map(|it| std::fs::read_link(it.join("driver")).ok());
+    let mut drivers = drive.ancestors().filter_map(|ancestor| std::fs::read_link(ancestor.join("driver")).ok());
     drivers.any(|driver| PARAVIRTUAL_DRIVERS.contains(&file_name(&driver).as_str()))
 }

@@ -84,7 +84,7 @@ mod tests {
     fn is_advised_huge(bytes: &AlignedBytes) -> bool {
         let maps = std::fs::read_to_string("/proc/self/smaps").expect("smaps");
         let holds = |line: &&str| {
-            let range = line.split(' ').next().and_then(|it| it.split_once('-'));
+            let range = line.split(' ').next().and_then(|range| range.split_once('-'));
             let address = |text| usize::from_str_radix(text, 16).ok();
             let range = range.and_then(|(from, to)| Some(address(from)?..address(to)?));
             range.is_some_and(|range| range.contains(&bytes.as_slice().as_ptr().addr()))

@@ -66,7 +66,7 @@ impl PatternFile {
     pub(crate) fn create(pattern: Pattern) -> io::Result<PatternFile> {
         assert!(
             pattern.file_bytes.is_multiple_of(pattern.write_bytes as u64),
-            "{} bytes are no whole number of writes of {}",
+            "{} bytes are not a whole number of writes of {} bytes",
             pattern.file_bytes,
             pattern.write_bytes
         );
@@ -183,7 +183,7 @@ fn fill_with_zeros(file: &File, length: u64) -> io::Result<()> {
     let zeros = vec![0; FILL_BYTES];
     let mut position = 0;
     while position < length {
-        let count = usize::try_from(length - position).map_or(FILL_BYTES, |it| it.min(FILL_BYTES));
+        let count = usize::try_from(length - position).map_or(FILL_BYTES, |remaining| remaining.min(FILL_BYTES));
         file.write_all_at(&zeros[..count], position)?;
         position += count as u64;
     }

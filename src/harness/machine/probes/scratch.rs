@@ -27,7 +27,7 @@ pub struct Scratch {
 
 /// A scratch folder could not be created.
 #[derive(Debug, thiserror::Error)]
-#[error("{}: cannot make a folder for measuring in it", directory.display())]
+#[error("{}: cannot create a temporary folder for the measurement", directory.display())]
 pub struct ScratchError {
     /// The directory that was to hold the folder.
     pub directory: PathBuf,

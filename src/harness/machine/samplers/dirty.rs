@@ -14,7 +14,7 @@ use crate::harness::machine::{system_calls, text};
 
 /// The largest fraction of dirty bytes that may belong to other files for a container's or
 /// machine's total to be used. It matches the 10 % margin beyond which a verdict must be right.
-const FOREIGN_SHARE_MAX: f64 = 0.1;
+const FOREIGN_FRACTION_MAX: f64 = 0.1;
 
 /// One sample of the dirty bytes, from each of the sources.
 #[derive(Clone, Copy, Debug, Default)]
@@ -82,8 +82,8 @@ pub(crate) fn own_series(readings: &[DirtyReading], the_only_drive: bool) -> Vec
         let foreign = last.totals[source]?;
         let cleared = first.totals[source]?.checked_sub(foreign)? as f64;
         let is_ours = the_only_drive
-            && (foreign as f64) < FOREIGN_SHARE_MAX * cleared
-            && cleared <= (1.0 + FOREIGN_SHARE_MAX) * first.file_bytes as f64;
+            && (foreign as f64) < FOREIGN_FRACTION_MAX * cleared
+            && cleared <= (1.0 + FOREIGN_FRACTION_MAX) * first.file_bytes as f64;
         let own = |reading: &DirtyReading| {
             Some((reading.at_s, reading.totals[source]?.saturating_sub(foreign)))
         };

@@ -25,7 +25,7 @@ use crate::runtime::measure::threads;
 const TIMER_PERIOD: Duration = Duration::from_millis(10);
 /// The period of that timer during a load at maximum throughput. The shorter period was measured to
 /// cost 0.5 % of the work of two virtual CPUs.
-const FLAT_OUT_TIMER_PERIOD: Duration = Duration::from_millis(200);
+const MAX_THROUGHPUT_TIMER_PERIOD: Duration = Duration::from_millis(200);
 const PF_KTHREAD: u64 = 0x0020_0000;
 
 /// Identifies a run's own processes on a remote host, where they are not children of the observing
@@ -92,7 +92,7 @@ impl RunProcesses {
         let is_copy = || {
             fs::read_link(format!("/proc/{pid}/exe"))
                 .ok()
-                .is_none_or(|file| file.parent().is_some_and(|it| it.ends_with(&self.folder)))
+                .is_none_or(|file| file.parent().is_some_and(|folder| folder.ends_with(&self.folder)))
         };
         self.driver == Some(pid) || name.starts_with("ssh") || (name == "ackmark" && is_copy())
     }
@@ -109,10 +109,10 @@ impl Observation {
     pub(crate) fn full(
         directories: &[impl AsRef<Path>],
         run: Option<RunProcesses>,
-        is_flat_out: bool,
+        is_max_throughput: bool,
     ) -> io::Result<Observation> {
-        let period = if is_flat_out { FLAT_OUT_TIMER_PERIOD } else { TIMER_PERIOD };
-        let directories = Vec::from_iter(directories.iter().map(|it| it.as_ref()));
+        let period = if is_max_throughput { MAX_THROUGHPUT_TIMER_PERIOD } else { TIMER_PERIOD };
+        let directories = Vec::from_iter(directories.iter().map(|directory| directory.as_ref()));
         Ok(Observation {
             before: HostSample::sample(),
             watch: Some(Watch::start(&directories, run, period)?),
@@ -157,7 +157,7 @@ impl WriteMeter {
         let now = Snapshot::take(&self.drives, None);
         // Assume that all writes of other visible processes went to these disks, since any of them
         // may have.
-        let visible = now.increase(&self.before, false, |it| it.written_bytes);
+        let visible = now.increase(&self.before, false, |process| process.written_bytes);
         let earlier = self.before.dirty_bytes;
         let others = now.other_bytes(&self.before).max(visible + earlier);
         Some(self.total(now.drives)?.saturating_sub(others) as f64)
@@ -207,10 +207,10 @@ impl Watch {
         contamination["timer_late_us"] = json!(late.as_micros() as u64);
         contamination["other_cpu_percent"] =
             json!((100.0 * cpus / f64::from(after.ticks.cpus.max(1))).round());
-        contamination["other_cpu_process"] = json!(after.largest(&self.before, |it| it.ticks));
+        contamination["other_cpu_process"] = json!(after.largest(&self.before, |process| process.ticks));
         contamination["other_write_bytes_per_s"] = json!(written.round());
         contamination["other_write_process"] =
-            json!(after.largest(&self.before, |it| it.written_bytes));
+            json!(after.largest(&self.before, |process| process.written_bytes));
     }
 }
 
@@ -248,7 +248,7 @@ impl Snapshot {
     /// part of its parent.
     fn increase(&self, earlier: &Snapshot, is_own: bool, of: fn(&Process) -> u64) -> u64 {
         let total = |snapshot: &Snapshot| -> u64 {
-            snapshot.processes.values().filter(|it| it.is_own == is_own).map(of).sum()
+            snapshot.processes.values().filter(|process| process.is_own == is_own).map(of).sum()
         };
         total(self).saturating_sub(total(earlier))
     }
@@ -259,7 +259,7 @@ impl Snapshot {
     /// minus all busy ticks of the machine's other CPUs. The other is the user time of the run's
     /// CPUs, minus the run's own ticks.
     fn other_ticks(&self, earlier: &Snapshot) -> u64 {
-        let [own, visible] = [true, false].map(|it| self.increase(earlier, it, |it| it.ticks));
+        let [own, visible] = [true, false].map(|is_own| self.increase(earlier, is_own, |process| process.ticks));
         let elsewhere = self.ticks.elsewhere.saturating_sub(earlier.ticks.elsewhere);
         let beyond_ours = self.ticks.user.saturating_sub(earlier.ticks.user + own);
         visible.saturating_sub(elsewhere).max(beyond_ours)
@@ -270,7 +270,7 @@ impl Snapshot {
     fn other_reads(&self, earlier: &Snapshot) -> [f64; 2] {
         let bytes = self.volumes.read_bytes.saturating_sub(earlier.volumes.read_bytes);
         let requests = self.volumes.reads.saturating_sub(earlier.volumes.reads);
-        let others = bytes.saturating_sub(self.increase(earlier, true, |it| it.read_bytes)) as f64;
+        let others = bytes.saturating_sub(self.increase(earlier, true, |process| process.read_bytes)) as f64;
         [others, requests as f64 * others / bytes.max(1) as f64]
     }
 
@@ -278,7 +278,7 @@ impl Snapshot {
     /// process's writes count unless they may have gone to another disk or may still be dirty.
     fn other_bytes(&self, earlier: &Snapshot) -> u64 {
         let [own, visible] =
-            [true, false].map(|it| self.increase(earlier, it, |it| it.written_bytes));
+            [true, false].map(|is_own| self.increase(earlier, is_own, |process| process.written_bytes));
         let elsewhere = self.elsewhere_bytes.saturating_sub(earlier.elsewhere_bytes)
             + self.dirty_bytes.saturating_sub(earlier.dirty_bytes);
         let witnessed = visible.saturating_sub(elsewhere);
@@ -291,9 +291,9 @@ impl Snapshot {
     /// Returns the name of the process outside the run whose counter `of` increased most since
     /// `earlier`, or `None` if none increased.
     fn largest(&self, earlier: &Snapshot, of: fn(&Process) -> u64) -> Option<&str> {
-        let others = self.processes.iter().filter(|(_, it)| !it.is_own);
-        let used = others.map(|(pid, it)| {
-            (of(it).saturating_sub(earlier.processes.get(pid).map_or(0, of)), it.name.as_str())
+        let others = self.processes.iter().filter(|(_, process)| !process.is_own);
+        let used = others.map(|(pid, process)| {
+            (of(process).saturating_sub(earlier.processes.get(pid).map_or(0, of)), process.name.as_str())
         });
         used.max().filter(|(used, _)| *used > 0).map(|(_, name)| name)
     }
@@ -366,10 +366,10 @@ mod tests {
         let before = snapshot(&[(1, "ackmark", 10, 0), (2, "make", 5, 0), (3, "cc", 90, 0)], 0, 0);
         let reaped = snapshot(&[(1, "ackmark", 40, 100), (2, "make", 102, 50)], 30, 110);
         assert_eq!((reaped.other_ticks(&before), reaped.other_bytes(&before) >> 20), (7, 10));
-        assert_eq!(reaped.largest(&before, |it| it.ticks), Some("make"));
+        assert_eq!(reaped.largest(&before, |process| process.ticks), Some("make"));
         let hidden = snapshot(&[(1, "ackmark", 40, 100), (2, "make", 95, 0)], 80, 200);
         assert_eq!((hidden.other_ticks(&before), hidden.other_bytes(&before) >> 20), (50, 62));
-        assert_eq!(hidden.largest(&before, |it| it.written_bytes), None);
+        assert_eq!(hidden.largest(&before, |process| process.written_bytes), None);
     }
 
     #[test]

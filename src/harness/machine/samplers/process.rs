@@ -76,8 +76,8 @@ impl ProcessUse {
             let (now, then) = self.switches.zip(then)?;
             count(now).checked_sub(count(then))
         };
-        process["repeat_voluntary_switches"] = text::json(since(|it| it.voluntary));
-        process["repeat_involuntary_switches"] = text::json(since(|it| it.involuntary));
+        process["repeat_voluntary_switches"] = text::json(since(|switches| switches.voluntary));
+        process["repeat_involuntary_switches"] = text::json(since(|switches| switches.involuntary));
         process
     }
 
@@ -88,8 +88,8 @@ impl ProcessUse {
             "peak_memory_bytes": text::json(self.peak_memory_bytes),
             "cpu_seconds": text::json(self.cpu_time.map(|time| time.as_secs_f64())),
             "written_bytes": text::json(self.written_bytes),
-            "voluntary_switches": text::json(self.switches.map(|it| it.voluntary)),
-            "involuntary_switches": text::json(self.switches.map(|it| it.involuntary)),
+            "voluntary_switches": text::json(self.switches.map(|switches| switches.voluntary)),
+            "involuntary_switches": text::json(self.switches.map(|switches| switches.involuntary)),
         })
     }
 }

@@ -87,10 +87,10 @@ pub(crate) fn beyond_guarantee(workload: &Workload, cell: &Cell) -> Option<Strin
     Some(match lowest_elr_level(workload) {
         0 => format!(
             "unclean shutdowns that lose data: {crashes}; without eligible leader replicas \
-             (elr_level 0) none is promised to be withstood"
+             (elr_level 0), none is guaranteed to be tolerated"
         ),
         _ => format!(
-            "unclean shutdowns that lose data: {crashes}; min ISR {} withstands {withstood}, so a \
+            "unclean shutdowns that lose data: {crashes}; min ISR {} tolerates {withstood}, so a \
              loss here is beyond the guarantee",
             lowest_min_isr(workload)
         ),
@@ -174,7 +174,7 @@ pub(crate) fn audit(
             };
             let is_settled = found
                 .as_ref()
-                .is_ok_and(|it| it.divergence.is_none() && it.held.iter().all(has_full_isr))
+                .is_ok_and(|replicas| replicas.divergence.is_none() && replicas.held.iter().all(has_full_isr))
                 && start.is_some() == has_retention
                 && start == log_start();
             if is_settled || Instant::now() > deadline {
@@ -264,7 +264,7 @@ fn read(
     }
     let firsts = held.iter().filter_map(|(_, replica)| Some(replica.found.iter().next()?.offset));
     let start = log_start.map_or(Offset::ZERO, |start| firsts.fold(start, Offset::max));
-    let is_below = |batch: &Result<Batch, _>| batch.as_ref().is_ok_and(|it| it.end_offset <= start);
+    let is_below = |batch: &Result<Batch, _>| batch.as_ref().is_ok_and(|batch| batch.end_offset <= start);
     let mut batches: Vec<_> = batches.into_iter().map(|all| all.skip_while(is_below)).collect();
     let found = first_divergence_from(&mut batches, start, high_watermark)?;
     let divergence = found.map(|found| (found.offset, brokers[found.replica]));

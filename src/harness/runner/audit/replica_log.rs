@@ -28,7 +28,7 @@ pub enum ReadError {
     #[error("cannot decode the replica that a remote host read")]
     Answer(#[from] postcard::Error),
     /// Reading the request or writing the response failed.
-    #[error("standard input or output")]
+    #[error("cannot read standard input or write standard output")]
     Io(#[from] io::Error),
 }
 

@@ -77,7 +77,7 @@ impl<'a> Run<'a> {
                 .inspect_err(|_| self.retire(&plan, &plan.folder))?,
         };
         standing.repeats = *standing.repeats.start()..=repeat;
-        let _confined = standing.system.seen().map(Cluster::confine_driver).transpose()?;
+        let _confined = standing.system.seen().map(Cluster::confine_load_generator).transpose()?;
         let (between, clock_history) = (self.between(&standing)?, standing.clock_history.clone());
         let mut cells = BlockRun {
             between,
@@ -107,7 +107,7 @@ impl<'a> Run<'a> {
         }
         if outcome.is_ok() && is_kept {
             let folders = on_each_device(&plan, &folder);
-            if self.slices.as_ref().is_some_and(|it| it.method.keeps_clusters) {
+            if self.slices.as_ref().is_some_and(|slices| slices.method.keeps_clusters) {
                 // Evict the logs without a cool-down. One short repeat frees little memory, and the
                 // next repeat reuses it at once.
                 folders.iter().for_each(|folder| _ = evict(folder));
@@ -131,7 +131,7 @@ impl<'a> Run<'a> {
     /// once. The list is empty for a local cluster.
     fn between(&mut self, cluster: &RunningCluster) -> Result<Vec<Link>, RunError> {
         let Some(hosts) = &cluster.hosts else { return Ok(Vec::new()) };
-        if let Some(known) = self.slices.as_ref().and_then(|it| it.between.clone()) {
+        if let Some(known) = self.slices.as_ref().and_then(|slices| slices.between.clone()) {
             return Ok(known);
         }
         let brokers = self.settings.workload.cluster.brokers;
@@ -145,7 +145,7 @@ impl<'a> Run<'a> {
     fn take_standing(&mut self, block: &Block) -> Option<RunningCluster> {
         let standing = &mut self.slices.as_mut()?.standing;
         let is_it =
-            |it: &RunningCluster| it.block.cells.iter().any(|it| it.index == block.cells[0].index);
+            |running: &RunningCluster| running.block.cells.iter().any(|cell| cell.index == block.cells[0].index);
         Some(standing.swap_remove(standing.iter().position(is_it)?))
     }
 
@@ -157,7 +157,7 @@ impl<'a> Run<'a> {
         block: &Block,
         repeat: usize,
     ) -> Result<(RunningCluster, bool), RunError> {
-        let hosts = plan.hosts.map(|it| it.reserve(plan.settings, self.stop)).transpose()?;
+        let hosts = plan.hosts.map(|hosts| hosts.reserve(plan.settings, self.stop)).transpose()?;
         let mut settings = self.settings.workload.cluster_of(&block.cells[0]);
         settings.set_engines(&[self.settings.workload.engine_of(&block.cells[0])]);
         let plan = &Plan { hosts: hosts.as_ref(), settings: &settings, ..plan.clone() };
@@ -175,7 +175,7 @@ impl<'a> Run<'a> {
         let cluster = rested.map_or_else(|| Cluster::start_beside(plan, driver_threads), Ok)?;
         if block.system == SystemKind::Kafka {
             let brokers = cluster.brokers().iter();
-            self.deleted_logs.data_dirs = brokers.map(|it| cluster.data_dir(it.id)).collect();
+            self.deleted_logs.data_dirs = brokers.map(|broker| cluster.data_dir(broker.id)).collect();
         }
         let standing = RunningCluster {
             folder: cluster.folder().to_owned(),
@@ -190,36 +190,36 @@ impl<'a> Run<'a> {
     }
 
     /// Stops a cluster and adds its ISR events to the measurements.
-    pub(crate) fn stop_cluster(&mut self, mut it: RunningCluster) {
-        if let Err(error) = it.system.check_running() {
+    pub(crate) fn stop_cluster(&mut self, mut running: RunningCluster) {
+        if let Err(error) = running.system.check_running() {
             self.measurements.note_death(&error);
         }
-        if self.abandons_logs(it.block.durability)
-            && let Some(cluster) = it.system.seen_mut()
+        if self.abandons_logs(running.block.durability)
+            && let Some(cluster) = running.system.seen_mut()
         {
             cluster.kill_brokers();
         }
-        let mut complaints = it.system.stop();
+        let mut complaints = running.system.stop();
         // A node may also be killed from outside while it stops. Ignore that in a workload with
         // faults, which may have killed it on purpose.
         if self.settings.workload.faults.is_empty() && self.measurements.death.is_none() {
             self.measurements.death =
                 complaints.iter().find(|complaint| ChildError::tells_of_kill(complaint)).cloned();
         }
-        if let Some(hosts) = &it.hosts {
+        if let Some(hosts) = &running.hosts {
             complaints
-                .extend(hosts.fetch_events(&it.folder, self.settings.workload.cluster.brokers));
+                .extend(hosts.fetch_events(&running.folder, self.settings.workload.cluster.brokers));
         }
-        let hung_disk = match it.block.system {
-            SystemKind::Ackmark => hung_disks::in_logs(&it.folder),
+        let hung_disk = match running.block.system {
+            SystemKind::Ackmark => hung_disks::in_logs(&running.folder),
             SystemKind::Kafka => None,
         };
-        let files = it.events_files.iter().map(PathBuf::as_path);
-        let mut events = IsrEvents::read(files, &self.measurements.clocks, &it.clock_history);
+        let files = running.events_files.iter().map(PathBuf::as_path);
+        let mut events = IsrEvents::read(files, &self.measurements.clocks, &running.clock_history);
         complaints.append(&mut events.complaints);
-        for cell in &it.block.cells {
+        for cell in &running.block.cells {
             let mut of_standing_topic = events.take(&slices::standing_topic(cell));
-            for repeat in it.repeats.clone() {
+            for repeat in running.repeats.clone() {
                 self.measurements.add_events(
                     cell,
                     repeat,
@@ -228,7 +228,7 @@ impl<'a> Run<'a> {
                 self.measurements.add_events(cell, repeat, &mut of_standing_topic);
             }
         }
-        let what = describe(&self.settings.workload, &it.block);
+        let what = describe(&self.settings.workload, &running.block);
         let warnings = complaints.into_iter().map(Warning::background).chain(hung_disk);
         self.measurements.warnings.extend(warnings.map(|warning| warning.about(&what)));
     }
@@ -292,7 +292,7 @@ impl<'a> Run<'a> {
 
 /// Returns a cluster's `folder` and the corresponding folders in the other data directories.
 fn on_each_device(plan: &Plan<'_>, folder: &Path) -> Vec<PathBuf> {
-    let more = plan.settings.more_data_dirs.iter().map(|it| mirrored(folder, it));
+    let more = plan.settings.more_data_dirs.iter().map(|directory| mirrored(folder, directory));
     more.chain([folder.to_owned()]).collect()
 }
 

@@ -16,7 +16,7 @@ pub(crate) struct DeletedLogs {
 impl DeletedLogs {
     /// Returns the total size of the deleted logs' segments, in bytes.
     pub(super) fn bytes(&self) -> u64 {
-        self.segments().filter_map(|file| file.metadata().ok()).map(|it| it.len()).sum()
+        self.segments().filter_map(|file| file.metadata().ok()).map(|metadata| metadata.len()).sum()
     }
 
     /// Truncates the deleted logs' segments. Unlinking would free nothing while the brokers have
@@ -33,7 +33,7 @@ impl DeletedLogs {
         let logs = self.data_dirs.iter().flat_map(|directory| children(directory));
         logs.filter(|log| log.to_string_lossy().ends_with(DELETED_SUFFIX))
             .flat_map(|log| children(&log))
-            .filter(|file| file.extension().is_some_and(|it| it == "log"))
+            .filter(|file| file.extension().is_some_and(|extension| extension == "log"))
     }
 }
 

@@ -17,7 +17,7 @@ pub(crate) fn of(bootstrap: SocketAddr, access: &Access) -> Result<Value, Client
     let bootstrap = bootstrap.to_string();
     let metadata =
         Client::connect_as(access, &bootstrap, REQUEST_TIMEOUT)?.metadata(Some(Vec::new()))?;
-    let brokers = metadata.brokers.iter().map(|it| format!("{}:{}", it.host.as_str(), it.port));
+    let brokers = metadata.brokers.iter().map(|broker| format!("{}:{}", broker.host.as_str(), broker.port));
     let mut brokers = Vec::from_iter(brokers);
     brokers.sort_unstable();
     let id = metadata.cluster_id.as_ref().map(|id| id.as_str());

@@ -23,7 +23,7 @@ use crate::runtime::measure::{storage_facts, warning};
 /// The environment keys that describe the load generator's own disk. A run on remote hosts does not
 /// use that disk, so its result omits them.
 const DISK_FACTS: [&str; 5] = ["filesystem", "device", "pool_members", "direct_io", "fingerprint"];
-const DRIVERS_MACHINE: &str = "the driver's machine";
+const LOAD_GENERATOR_MACHINE: &str = "the load generator's machine";
 
 /// Remote hosts that several sessions share. `replicas` is the number of brokers, each of which has
 /// one data directory on one host.
@@ -58,7 +58,7 @@ impl SharedHosts {
     /// kernel and so are really one machine.
     pub(crate) fn overlap(&self) -> bool {
         let hosts = self.hosts.machines().iter().take(self.replicas);
-        let kernels = Vec::from_iter(hosts.map(|it| it.facts.kernel.as_str()).chain([kernel_id()]));
+        let kernels = Vec::from_iter(hosts.map(|machine| machine.facts.kernel.as_str()).chain([kernel_id()]));
         (0..kernels.len()).any(|at| kernels[..at].contains(&kernels[at]))
     }
 
@@ -165,7 +165,7 @@ pub(crate) fn describe(
         [cluster.brokers, cluster.controllers].map(|all| (index..all).step_by(count).count())
     };
     let used =
-        hosts.machines().iter().enumerate().map(|(at, it)| (it, nodes(at).iter().sum::<usize>()));
+        hosts.machines().iter().enumerate().map(|(at, machine)| (machine, nodes(at).iter().sum::<usize>()));
     let used: Vec<(&Machine, usize)> = used.filter(|(_, nodes)| *nodes > 0).collect();
 
     let mut environment = used[0].0.facts.environment.clone();
@@ -184,14 +184,14 @@ pub(crate) fn describe(
     let mut warnings = host_warnings(&used, cluster.pin);
     let own = Topology::capture();
     kept.retain(|warning| !own.warnings(cluster.pin).contains(warning));
-    warnings.extend(own.warnings(false).into_iter().map(|warning| warning.on(DRIVERS_MACHINE)));
+    warnings.extend(own.warnings(false).into_iter().map(|warning| warning.on(LOAD_GENERATOR_MACHINE)));
     for fact in driver.warnings(1).into_iter().filter(|fact| *fact != Warning::DebugBuild) {
         kept.retain(|warning| *warning != fact.typed());
         if matches!(fact, Warning::CpuQuota { .. } | Warning::Governor { .. }) {
-            warnings.push(fact.typed().on(DRIVERS_MACHINE));
+            warnings.push(fact.typed().on(LOAD_GENERATOR_MACHINE));
         }
     }
-    let names = Vec::from_iter(used.iter().map(|(it, _)| it.host().ssh.as_str())).join(", ");
+    let names = Vec::from_iter(used.iter().map(|(machine, _)| machine.host().ssh.as_str())).join(", ");
     let nodes_ran_on = format!(
         "the nodes ran on {names}: floors were not measured, and a controller's decisions are timed \
          by its wall clock"
@@ -207,7 +207,7 @@ fn host_warnings(used: &[(&Machine, usize)], is_pinned: bool) -> Vec<warning::Wa
     let mut hosts_of: BTreeMap<warning::Warning, Vec<&str>> = BTreeMap::new();
     for (machine, _) in used {
         let facts = &machine.facts;
-        let sharing = Vec::from_iter(used.iter().filter(|(it, _)| it.facts.kernel == facts.kernel));
+        let sharing = Vec::from_iter(used.iter().filter(|(other, _)| other.facts.kernel == facts.kernel));
         let has_driver = facts.kernel == kernel_id();
         let process_count =
             sharing.iter().map(|(_, nodes)| nodes).sum::<usize>() + usize::from(has_driver);
@@ -219,7 +219,7 @@ fn host_warnings(used: &[(&Machine, usize)], is_pinned: bool) -> Vec<warning::Wa
             warnings.push(Warning::Oversubscribed { cpu_count, process_count }.typed());
         }
         if sharing.len() > 1 || has_driver {
-            let with = if has_driver { DRIVERS_MACHINE } else { "each other" };
+            let with = if has_driver { LOAD_GENERATOR_MACHINE } else { "each other" };
             let text = format!("hosts share their kernel, and so CPUs and drives, with {with}");
             warnings.push(warning::Warning::new(warning::Severity::Caveat, text));
         }

@@ -63,7 +63,7 @@ impl<'a> Setting<'a> {
         self,
         addresses: impl Iterator<Item = SocketAddr>,
     ) -> Result<(), String> {
-        let mut why = "no broker listens".to_owned();
+        let mut why = "no broker is listening".to_owned();
         for address in addresses {
             match self.change(address) {
                 Ok(()) => return Ok(()),

@@ -28,7 +28,7 @@ pub(super) fn assignment(cluster: &Cluster, are_apart: bool) -> Vec<Vec<BrokerId
         let (mut left, mut replicas) = (brokers.clone(), Vec::new());
         left.rotate_left(position + usize::from(are_apart));
         while replicas.len() < cluster.replication_factor
-            && let Some(index) = (0..left.len()).min_by_key(|&it| in_zone_of(&left[it], &replicas))
+            && let Some(index) = (0..left.len()).min_by_key(|&index| in_zone_of(&left[index], &replicas))
         {
             replicas.push(left.remove(index));
         }

@@ -104,7 +104,7 @@ impl BlockRun<'_, '_> {
         let options = Options { tap: Arc::clone(&tap), ..self.driver_options() };
         let effort = match spec.load {
             LoadMode::OpenLoop { .. } | LoadMode::ClosedLoop { .. } => Effort::PACED,
-            LoadMode::MaxThroughput => Effort::FLAT_OUT,
+            LoadMode::MaxThroughput => Effort::MAX_THROUGHPUT,
         };
         let start = || StallSampler::start(&self.local_brokers(), Arc::clone(&tap.stalls), effort);
         let sampler =
@@ -220,7 +220,7 @@ impl BlockRun<'_, '_> {
             let halt = AtomicBool::new(false);
             let mut show = |now: driver::Progress| {
                 cpu.look(system.seen(), &now);
-                if let Some((warmup, note)) = watch.as_mut().and_then(|it| it.observe(&now)) {
+                if let Some((warmup, note)) = watch.as_mut().and_then(|watch| watch.observe(&now)) {
                     options.warmup_ns.store(warmup.as_nanos() as u64, Ordering::Relaxed);
                     progress.event(&note);
                 }
@@ -239,11 +239,11 @@ impl BlockRun<'_, '_> {
                     is_reported = true;
                 }
                 let lost = setting_up && running.is_err();
-                let is_cut_off = cutoff.is_some_and(|it| it.is_reached(&spec, &now))
+                let is_cut_off = cutoff.is_some_and(|cutoff| cutoff.is_reached(&spec, &now))
                     || (now.phase == Phase::Measuring
-                        && slices.as_mut().is_some_and(|it| it.check_cap()))
-                    || overload.as_mut().is_some_and(|it| it.watch(&spec, &now))
-                    || options.gauges.as_ref().is_some_and(|it| report_to(it, &spec, &now));
+                        && slices.as_mut().is_some_and(|slices| slices.check_cap()))
+                    || overload.as_mut().is_some_and(|overload| overload.watch(&spec, &now))
+                    || options.gauges.as_ref().is_some_and(|gauges| report_to(gauges, &spec, &now));
                 halt.store(lost || is_cut_off || stop.load(Ordering::Relaxed), Ordering::Relaxed);
             };
             let error = match observe_cell(bootstrap, &spec, &options, &halt, &mut show) {

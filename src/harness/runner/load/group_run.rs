@@ -104,7 +104,7 @@ impl<'a> GroupRun<'a> {
         let members: Vec<(&u32, &Membership)> = members.collect();
         let generation = members.iter().map(|(_, membership)| membership.generation).max()?;
         let is_stable = members.iter().all(|(_, membership)| membership.generation == generation);
-        let state = if is_stable { "stable" } else { "in a round" };
+        let state = if is_stable { "stable" } else { "rebalancing" };
         Some(format!("group in generation {generation}, {state}; {}", shares(&members)))
     }
 
@@ -287,8 +287,8 @@ fn describe_order(order: Order) -> &'static str {
         Order::Join(_) => "joins",
         Order::Leave(_) => "leaves",
         Order::Kill(_) => "is killed",
-        Order::Pause(_) => "stands still",
-        Order::Resume(_) => "goes on",
+        Order::Pause(_) => "is paused",
+        Order::Resume(_) => "resumes",
         Order::Finish => "is done",
     }
 }

@@ -238,7 +238,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         }
         spec.topic_configs.retain(|(key, _)| self.system.knows(key));
         let cluster = self.system.seen();
-        spec.topic_configs.extend(cluster.and_then(|it| it.durability_settings(durability)));
+        spec.topic_configs.extend(cluster.and_then(|cluster| cluster.durability_settings(durability)));
         let settings = &self.run.settings.workload.cluster;
         let is_set = settings.kafka_properties.iter().any(|(name, _)| name == SEGMENT_PROPERTY);
         if self.method().stays_warm && !is_set {
@@ -305,10 +305,10 @@ impl<'a, 'b> BlockRun<'a, 'b> {
             Err(RunError::Driver(DriverError::Stopped)) => return Ok(None),
             Err(error) => return Err(error),
         };
-        if let Some(slices) = self.run.slices.as_mut().filter(|it| it.method.cutoff.is_some()) {
+        if let Some(slices) = self.run.slices.as_mut().filter(|slices| slices.method.cutoff.is_some()) {
             let loaded =
                 outcome.measured_from..outcome.measured_from.plus(spec.duration.min(outcome.wall));
-            slices.write_backs.extend(written_back.as_ref().map(|it| it.end.since(loaded.end)));
+            slices.write_backs.extend(written_back.as_ref().map(|period| period.end.since(loaded.end)));
             let machine = &mut self.run.measurements.machine[planned.index];
             machine.add_limits(&recording, repeat, &loaded, written_back.as_ref());
         }
@@ -321,7 +321,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         let sent = sample(&self.run.deployment).zip(before).map(|(now, then)| now.since(&then));
         let needed = cell::flushes_needed(workload, planned, &outcome.counts);
         let mut surroundings = CellObservations {
-            nodes: self.system.seen().map(|it| self.nodes(it, &used)).unwrap_or_default(),
+            nodes: self.system.seen().map(|cluster| self.nodes(cluster, &used)).unwrap_or_default(),
             power_loss_doubt: None,
             device: sent.map_or_else(|| "unknown".into(), |sent| sent.to_json()),
             contamination,
@@ -357,7 +357,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         let mut measured = cell::measured(repeat, spec.duration, outcome, surroundings);
         if measured.cut_short.is_some() && self.method().cutoff.is_some() {
             slices::end_early(&mut measured, planned, self.run.is_stopped());
-            if self.run.slices.as_ref().is_some_and(|it| it.is_capped) {
+            if self.run.slices.as_ref().is_some_and(|slices| slices.is_capped) {
                 measured.cut_short = Some(slices::WRITE_CAP_REACHED.to_owned());
             }
         }
@@ -423,7 +423,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         let hosts = self.run.deployment.hosts()?;
         let request = HostRequest::Affinities { prefix: prefix(self.system.seen()?.folder()) };
         let each: Option<Vec<Affinities>> = hosts.each(&request).into_iter().collect();
-        let names = Vec::from_iter(hosts.machines().iter().map(|it| it.host().address.to_string()));
+        let names = Vec::from_iter(hosts.machines().iter().map(|machine| machine.host().address.to_string()));
         let each = Vec::from_iter(names.iter().map(String::as_str).zip(each?));
         remote_placement(&each, planned.cluster.shards, self.run.settings.workload.cluster.pin)
     }
@@ -450,15 +450,15 @@ impl<'a, 'b> BlockRun<'a, 'b> {
     fn delete_finished_topic(&mut self, topic: &str) {
         let workload = &self.run.settings.workload;
         let republishes = !workload.faults.is_empty()
-            && workload.matrix.republishes.iter().any(|it| it.needs_topic());
+            && workload.matrix.republishes.iter().any(|republish| republish.needs_topic());
         let cluster =
-            self.system.seen().filter(|it| republishes || it.system() == SystemKind::Kafka);
+            self.system.seen().filter(|cluster| republishes || cluster.system() == SystemKind::Kafka);
         let Some(cluster) = cluster else { return };
         let delete = |address: SocketAddr| {
             let client = Client::connect(&address.to_string(), DELETE_TIMEOUT);
             let results =
-                client.and_then(|mut it| Ok(it.delete_topics(&[topic.to_owned()])?.responses));
-            results.is_ok_and(|results| results.iter().all(|it| it.error_code == 0))
+                client.and_then(|mut client| Ok(client.delete_topics(&[topic.to_owned()])?.responses));
+            results.is_ok_and(|results| results.iter().all(|result| result.error_code == 0))
         };
         let mut addresses = cluster.brokers().iter().filter_map(Member::address);
         if !self.run.is_stopped() && !addresses.any(delete) {

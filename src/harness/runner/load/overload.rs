@@ -20,7 +20,7 @@ const SECONDS_IN_A_ROW: u32 = 5;
 const BACKLOG_S_MIN: f64 = 1.0;
 /// The fraction of a second's records that must exceed the latency limit for that second to count
 /// as late. The value is a convention.
-const LATE_SECOND_SHARE: f64 = 0.1;
+const LATE_SECOND_FRACTION: f64 = 0.1;
 
 /// The cumulative progress of a load. Record counts are divided by the offered rate, and so are in
 /// seconds of load.
@@ -59,7 +59,7 @@ impl Overload {
         let last = std::mem::replace(&mut self.last, now);
         let due_s = now.due_s - last.due_s;
         let is_short = !keeps_up((now.acknowledged_s - last.acknowledged_s) / due_s);
-        let is_late = now.late_s - last.late_s > LATE_SECOND_SHARE * due_s;
+        let is_late = now.late_s - last.late_s > LATE_SECOND_FRACTION * due_s;
         self.short_seconds = if is_short { self.short_seconds + 1 } else { 0 };
         self.late_seconds = if is_late { self.late_seconds + 1 } else { 0 };
         let is_behind =

@@ -13,22 +13,22 @@ use crate::harness::runner::deploy::deployment::Deployment;
 
 /// The longest cool-down outside a session, as a multiple of one cell's warm-up plus measured
 /// period. Such a run has no time budget, and this limit keeps short runs short.
-const REST_PER_LOAD: u32 = 2;
+const COOL_DOWN_PER_LOAD: u32 = 2;
 
-pub(crate) fn rest_max(workload: &Workload) -> Duration {
-    (workload.load.warmup + workload.load.duration) * REST_PER_LOAD
+pub(crate) fn cool_down_max(workload: &Workload) -> Duration {
+    (workload.load.warmup + workload.load.duration) * COOL_DOWN_PER_LOAD
 }
 
 /// The cool-down budget for the remaining cells of a session's repeat.
 #[derive(Default)]
-pub(crate) struct Rests {
+pub(crate) struct CoolDownBudget {
     left: Duration,
     cells: u32,
 }
 
-impl Rests {
-    pub(crate) fn new(for_each: Duration, cells: u32) -> Rests {
-        Rests { left: for_each * cells, cells }
+impl CoolDownBudget {
+    pub(crate) fn new(for_each: Duration, cells: u32) -> CoolDownBudget {
+        CoolDownBudget { left: for_each * cells, cells }
     }
 
     /// Returns how long the next cell may cool down. That is the remaining budget minus `quiet` for
@@ -61,7 +61,7 @@ impl Run<'_> {
             }
         };
         let quiet = aftermath::quiet_time(hosts.is_some());
-        let allowed = self.slices.as_ref().map_or(rest_max(workload), |it| it.rests.allowed(quiet));
+        let allowed = self.slices.as_ref().map_or(cool_down_max(workload), |slices| slices.rests.allowed(quiet));
         let rested = aftermath::rest(&directories, allowed, self.stop);
         if let Some(slices) = &mut self.slices {
             slices.rests.spend(rested.min(allowed));
@@ -91,7 +91,7 @@ mod tests {
 
     #[test]
     fn a_long_first_rest_leaves_a_quiet_time_for_every_later_cell() {
-        let mut rests = Rests::new(Duration::from_secs(4), 3);
+        let mut rests = CoolDownBudget::new(Duration::from_secs(4), 3);
         let longest = [(); 3].map(|()| {
             let allowed = rests.allowed(Duration::from_secs(2));
             rests.spend(allowed);

@@ -9,7 +9,7 @@
 //!   ratio is within [`FINAL_RATIO`].
 //!
 //! A rate is sustained if, at the end of the probe, the cluster lagged behind the schedule by at
-//! most [`BEHIND_MAX`] and at most [`BEHIND_SHARE_MAX`] of the probe's duration. No record may have
+//! most [`LAG_MAX`] and at most [`LAG_FRACTION_MAX`] of the probe's duration. No record may have
 //! failed, or be left unsent or unanswered. The high watermarks must meet the same limits, so that
 //! under `acks=1` the followers have to keep up too.
 //!
@@ -31,9 +31,9 @@ const FINAL_RATIO: f64 = 1.05;
 const STEP_DOWN: f64 = 0.88;
 /// The most that a probe may lag behind its schedule and still count as sustained. This must exceed
 /// the duration of a sync.
-const BEHIND_MAX: Duration = Duration::from_millis(50);
+const LAG_MAX: Duration = Duration::from_millis(50);
 /// The most that a probe may lag behind its schedule, as a fraction of the probe's duration.
-const BEHIND_SHARE_MAX: f64 = 0.05;
+const LAG_FRACTION_MAX: f64 = 0.05;
 
 #[derive(Debug, Default)]
 struct Search {
@@ -89,13 +89,13 @@ impl Search {
 
 /// The reason that a result gives for skipping a cell whose saturation rate was not found.
 pub(crate) const NOT_FOUND: &str =
-    "its rate is a share of the saturation, and no rate was sustained";
+    "its rate is a percentage of the saturation rate, and no rate was sustained";
 
 /// Describes a probe for the progress display.
 pub(crate) fn describe(name: &str, pacing: Pacing) -> String {
     match pacing.rate_per_s() {
-        Some(rate) => format!("searching the saturation of {name}: {rate}/s"),
-        None => format!("searching the saturation of {name}: every window full"),
+        Some(rate) => format!("searching for the saturation rate of {name}: {rate} records/s"),
+        None => format!("searching for the saturation rate of {name}: at maximum throughput"),
     }
 }
 
@@ -134,7 +134,7 @@ pub(crate) fn search<E>(
 /// Returns the rate, in records per second, at which the allowed lag of a probe of `duration`
 /// amounts to one record.
 fn least_per_s(duration: Duration) -> u64 {
-    let records = 1.0 / BEHIND_SHARE_MAX;
+    let records = 1.0 / LAG_FRACTION_MAX;
     (records / duration.as_secs_f64().max(f64::MIN_POSITIVE)).ceil() as u64
 }
 
@@ -150,7 +150,7 @@ fn is_sustained(
 }
 
 fn keeps_up(asked_per_s: u64, achieved_per_s: f64, duration: Duration) -> bool {
-    let most = BEHIND_MAX.min(duration.mul_f64(BEHIND_SHARE_MAX));
+    let most = LAG_MAX.min(duration.mul_f64(LAG_FRACTION_MAX));
     behind(asked_per_s, achieved_per_s, duration) <= most
 }
 

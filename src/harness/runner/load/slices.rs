@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::overload::Overload;
-use super::resting::Rests;
+use super::resting::CoolDownBudget;
 use super::{BlockRun, Run};
 use crate::analysis::results::clocks::Link;
 use crate::analysis::results::measured::Measured;
@@ -171,7 +171,7 @@ pub(crate) fn standing_topic(cell: &Cell) -> String {
 pub(crate) struct Slices {
     pub(crate) method: Method,
     pub(crate) standing: Vec<RunningCluster>,
-    pub(crate) rests: Rests,
+    pub(crate) rests: CoolDownBudget,
     /// Each cell's topic, by cell index.
     pub(crate) topics: BTreeMap<usize, Arc<StandingTopic>>,
     /// For each long page-cache run, the time from the end of its load until its data was on disk.
@@ -200,7 +200,7 @@ impl<'a> Run<'a> {
     /// Whether the logs are left unsynced because a long page-cache run was interrupted. Syncing
     /// them could take minutes.
     pub(crate) fn abandons_logs(&self, mode: DurabilityMode) -> bool {
-        let is_unbroken = self.slices.as_ref().is_some_and(|it| it.method.cutoff.is_some());
+        let is_unbroken = self.slices.as_ref().is_some_and(|slices| slices.method.cutoff.is_some());
         is_unbroken && mode == DurabilityMode::PageCache && self.is_stopped()
     }
 
@@ -209,16 +209,16 @@ impl<'a> Run<'a> {
             Deployment::Managed { launch, .. } => launch.data_dirs(&self.settings.workload),
             Deployment::External(_) => Vec::new(),
         };
-        let (hosts, is_flat_out) =
+        let (hosts, is_max_throughput) =
             (self.deployment.hosts(), matches!(load, LoadMode::MaxThroughput));
-        Interference::start(&directories, hosts, self.slices.is_some(), is_flat_out)
+        Interference::start(&directories, hosts, self.slices.is_some(), is_max_throughput)
             .map_err(RunError::Thread)
     }
 }
 
 impl BlockRun<'_, '_> {
     pub(crate) fn method(&self) -> Method {
-        self.run.slices.as_ref().map(|it| it.method).unwrap_or_default()
+        self.run.slices.as_ref().map(|slices| slices.method).unwrap_or_default()
     }
 
     pub(crate) fn watch_as_client(&self, spec: &CellSpec) -> Result<Option<ClientWatch>, RunError> {
@@ -234,7 +234,7 @@ impl BlockRun<'_, '_> {
             false => *cell,
         };
         let mut spec = cell::spec(&self.run.settings.workload, cell, self.repeat)?;
-        self.topic = self.run.slices.as_ref().and_then(|it| it.topics.get(&cell.index).cloned());
+        self.topic = self.run.slices.as_ref().and_then(|slices| slices.topics.get(&cell.index).cloned());
         self.cutoff = self.method().cutoff.map(|cutoff| cutoff.under(cell.durability));
         if self.topic.is_some() {
             spec.topic = standing_topic(cell);
@@ -309,7 +309,7 @@ impl BlockRun<'_, '_> {
             hosts.all("write the brokers' files back", &request)?;
             return Ok(Some(Periodic::default()));
         }
-        let folders = cluster.brokers().iter().map(|it| cluster.data_dir(it.id));
+        let folders = cluster.brokers().iter().map(|broker| cluster.data_dir(broker.id));
         flushers::start(folders).map(Some).map_err(RunError::Thread)
     }
 }

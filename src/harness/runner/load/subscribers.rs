@@ -56,7 +56,7 @@ impl<'a> Subscribers<'a> {
             end: OnceLock::new(),
         };
         let brokers = system.seen().into_iter().flat_map(|cluster| {
-            cluster.brokers().iter().filter_map(|it| Some((it.pid()?, cluster.data_dir(it.id))))
+            cluster.brokers().iter().filter_map(|broker| Some((broker.pid()?, cluster.data_dir(broker.id))))
         });
         Subscribers { load, shared, brokers: brokers.collect() }
     }
@@ -111,7 +111,7 @@ impl<'a> Subscribers<'a> {
             let collected = shared.tap.take();
             driven.readers = ReadersMeasured {
                 expected_records,
-                subscriptions: tailing.into_iter().map(|it| it.latency).collect(),
+                subscriptions: tailing.into_iter().map(|received| received.latency).collect(),
                 drain: drain.and_then(join).map(|drain| with_counts(drain, &draining)),
                 drain_impact: collected.backlog,
                 periods: collected.periods,
@@ -175,10 +175,10 @@ impl<'a> Subscribers<'a> {
 
 fn with_counts(drain: Drain, received: &[Received]) -> Drain {
     Drain {
-        backlog_bytes: received.iter().map(|it| it.backlog_bytes).max().unwrap_or(0),
-        drained_bytes: received.iter().map(|it| it.drained_bytes).sum(),
-        consumed_records: received.iter().map(|it| it.latency.count()).sum(),
-        expired_records: received.iter().map(|it| it.expired_records).sum(),
+        backlog_bytes: received.iter().map(|subscriber| subscriber.backlog_bytes).max().unwrap_or(0),
+        drained_bytes: received.iter().map(|subscriber| subscriber.drained_bytes).sum(),
+        consumed_records: received.iter().map(|subscriber| subscriber.latency.count()).sum(),
+        expired_records: received.iter().map(|subscriber| subscriber.expired_records).sum(),
         ..drain
     }
 }

@@ -36,7 +36,7 @@ const WINDOW_SHORT: Duration = Duration::from_secs(5);
 const COMPILER_THREADS: &str = " CompilerThre";
 /// The largest fraction of a window for which a compiler thread may be runnable in a warm JVM. Each
 /// new topic causes some compilation, whereas a thread with a backlog is runnable all the time.
-const COMPILING_MAX: f64 = 0.5;
+const COMPILING_FRACTION_MAX: f64 = 0.5;
 /// The unmeasured time at the start of each window, which covers the delay until a new topic's
 /// followers begin to fetch.
 const WINDOW_WARMUP: Duration = Duration::from_secs(1);
@@ -168,7 +168,7 @@ impl BlockRun<'_, '_> {
 fn code_paths(cells: &[Cell]) -> Vec<Cell> {
     let mut paths: Vec<Cell> = Vec::new();
     for cell in cells {
-        if !paths.iter().any(|it| (it.durability, it.acks) == (cell.durability, cell.acks)) {
+        if !paths.iter().any(|path| (path.durability, path.acks) == (cell.durability, cell.acks)) {
             // A percentage of the saturation rate cannot be resolved yet.
             let is_share = matches!(cell.pacing, Pacing::Share { .. });
             paths.push(Cell {
@@ -187,7 +187,7 @@ fn why_cold(medians_ns: &[Option<u64>], compiling: f64) -> Option<String> {
         return Some(not_level(medians_ns));
     }
     let (windows, percent) = (medians_ns.len(), 100.0 * compiling);
-    (compiling > COMPILING_MAX).then(|| {
+    (compiling > COMPILING_FRACTION_MAX).then(|| {
         format!("after {windows} windows of load {STILL_COMPILING}, {percent:.0} % of the time")
     })
 }
@@ -239,7 +239,7 @@ mod tests {
             why_cold(&level, 0.97).as_deref(),
             Some("after 3 windows of load its JIT compiler was still busy, 97 % of the time")
         );
-        assert!(why_cold(&level[..2], 0.0).is_some_and(|it| it.contains(NOT_LEVEL)));
+        assert!(why_cold(&level[..2], 0.0).is_some_and(|reason| reason.contains(NOT_LEVEL)));
     }
 
     #[test]
@@ -248,13 +248,13 @@ mod tests {
                     acks = [1, 'all']\nrate = ['50%', '100/s']\n";
         let workload = Workload::from_text(Path::new("w.toml"), text).unwrap();
         let paths = code_paths(&workload.cells());
-        let kinds = Vec::from_iter(paths.iter().map(|it| (it.durability.is_synced(), it.acks)));
+        let kinds = Vec::from_iter(paths.iter().map(|cell| (cell.durability.is_synced(), cell.acks)));
         assert_eq!(kinds.len(), 4);
         for is_synced in [false, true] {
             assert!(kinds.contains(&(is_synced, Acks::Leader)), "{kinds:?}");
             assert!(kinds.contains(&(is_synced, Acks::All)), "{kinds:?}");
         }
-        assert!(paths.iter().all(|it| it.pacing == Pacing::Closed));
+        assert!(paths.iter().all(|cell| cell.pacing == Pacing::Closed));
     }
 
     #[test]

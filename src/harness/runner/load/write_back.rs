@@ -33,7 +33,7 @@ impl BlockRun<'_, '_> {
         let Some(cluster) = self.method().cutoff.and(self.system.seen()) else {
             return Ok(Default::default());
         };
-        let folders = Vec::from_iter(cluster.brokers().iter().map(|it| cluster.data_dir(it.id)));
+        let folders = Vec::from_iter(cluster.brokers().iter().map(|broker| cluster.data_dir(broker.id)));
         let hosts = self.run.deployment.hosts();
         if cell.durability != DurabilityMode::PageCache {
             let is_counted = hosts.is_none() && cell.durability == DurabilityMode::Fsync;
@@ -93,5 +93,5 @@ fn notice(logs: &LogWriteBack) -> String {
     let left: u64 = logs.drives.iter().filter_map(|drive| Some(drive.dirty_bytes.last()?.1)).sum();
     let amount =
         if left > 0 { format!(" ({} MB left)", left.div_ceil(1_000_000)) } else { String::new() };
-    format!("waiting for the page cache's write-back{amount}; Ctrl-C keeps what is known")
+    format!("waiting for the page cache's write-back{amount}; Ctrl-C keeps the results so far")
 }

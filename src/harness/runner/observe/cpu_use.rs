@@ -121,15 +121,15 @@ impl CpuUse {
     /// Adds the CPU measurements of the process `name` to `process`, its JSON entry in a result.
     pub(crate) fn add_to(&self, name: &str, process: &mut Value) {
         let all = self.by_kernel();
-        let Some((kernel, _, own)) = all.iter().find(|(_, _, it)| it.cpus(name).is_some()) else {
+        let Some((kernel, _, own)) = all.iter().find(|(_, _, samples)| samples.cpus(name).is_some()) else {
             return;
         };
         process["measured_cpus"] = own.cpus(name).into();
         let own = own.around.as_deref().unwrap_or(own);
-        if let Some(share) = own.thread_share(name, Demand::busiest_since) {
+        if let Some(share) = own.thread_time_fraction(name, Demand::busiest_since) {
             process["busiest_thread_runnable"] = share.into();
         }
-        if let Some(share) = own.thread_share(name, Demand::most_queued_since) {
+        if let Some(share) = own.thread_time_fraction(name, Demand::most_queued_since) {
             process["thread_queued_max"] = share.into();
         }
         if let Some(share) = own.machine_busy() {
@@ -137,7 +137,7 @@ impl CpuUse {
         }
         let mut shares: BTreeMap<&str, f64> = BTreeMap::new();
         for (kernel, cpus, host) in &all {
-            let names = host.last.iter().flat_map(|it| &it.used);
+            let names = host.last.iter().flat_map(|sample| &sample.used);
             *shares.entry(*kernel).or_default() +=
                 names.filter_map(|(name, _)| host.cpus(name)).sum::<f64>() / cpus;
         }
@@ -153,7 +153,7 @@ impl CpuUse {
     fn by_kernel(&self) -> Vec<(&str, f64, &CpuUse)> {
         let machines = self.hosts.iter().flat_map(Hosts::machines).zip(&self.remote);
         let remote =
-            machines.map(|(it, samples)| (it.facts.kernel.as_str(), it.facts.cpus, samples));
+            machines.map(|(machine, samples)| (machine.facts.kernel.as_str(), machine.facts.cpus, samples));
         let cpus = std::thread::available_parallelism().map_or(1.0, |count| count.get() as f64);
         let mut all = Vec::from_iter(remote);
         all.push((kernel_id(), cpus, self));
@@ -181,14 +181,14 @@ impl CpuUse {
 
     /// Returns the time that `increase` selects from the threads of process `name`, such as the
     /// busiest thread's runnable time, as a fraction of the sampled period.
-    fn thread_share(
+    fn thread_time_fraction(
         &self,
         name: &str,
         increase: fn(&Demand, &Demand) -> Option<Duration>,
     ) -> Option<f64> {
         let (first, last) = self.first.as_ref().zip(self.last.as_ref())?;
         let [then, now] =
-            [first, last].map(|it| it.threads.iter().find(|(known, _)| known == name));
+            [first, last].map(|sample| sample.threads.iter().find(|(known, _)| known == name));
         let time = increase(&now?.1, &then?.1)?;
         let passed = last.at.checked_sub(first.at).filter(|passed| !passed.is_zero())?;
         Some(time.div_duration_f64(passed).min(1.0))

@@ -14,7 +14,7 @@ const DRIVER: &str = "driver";
 const IO_PRESSURE: &str = "io_pressure_us";
 /// The JSON key of each interference metric, with the key of a detail that is copied from the same
 /// host, if it has one.
-const FIGURES: [(&str, Option<&str>); 10] = [
+const METRICS: [(&str, Option<&str>); 10] = [
     ("steal_percent", Some("steal_level")),
     ("cpu_pressure_us", None),
     ("memory_pressure_us", None),
@@ -42,7 +42,7 @@ impl<'a> Interference<'a> {
         directories: &[&Path],
         hosts: Option<&'a Hosts>,
         is_full: bool,
-        is_flat_out: bool,
+        is_max_throughput: bool,
     ) -> io::Result<Interference<'a>> {
         let run = |hosts: &Hosts, kernel: &str| RunProcesses {
             folder: hosts.folder().to_owned(),
@@ -60,9 +60,9 @@ impl<'a> Interference<'a> {
         }
         let here = match hosts {
             _ if !is_full => Observation::totals(),
-            None => Observation::full(directories, None, is_flat_out)?,
+            None => Observation::full(directories, None, is_max_throughput)?,
             Some(hosts) => {
-                Observation::full(&directories[..0], Some(run(hosts, kernel_id())), is_flat_out)?
+                Observation::full(&directories[..0], Some(run(hosts, kernel_id())), is_max_throughput)?
             }
         };
         Ok(Interference { here, hosts })
@@ -76,9 +76,9 @@ impl<'a> Interference<'a> {
         // Omit the I/O pressure of the load generator's machine, since no record is written to its
         // disks.
         driver[IO_PRESSURE] = Value::Null;
-        let names = hosts.machines().iter().map(|it| it.host().address.to_string());
+        let names = hosts.machines().iter().map(|machine| machine.host().address.to_string());
         let remote =
-            names.zip(pending.into_iter().map(|it| it.wait::<Value>().unwrap_or_default()));
+            names.zip(pending.into_iter().map(|response| response.wait::<Value>().unwrap_or_default()));
         worst(remote.chain([(DRIVER.to_owned(), driver)]).collect())
     }
 }
@@ -87,13 +87,13 @@ impl<'a> Interference<'a> {
 /// key `by_host`.
 fn worst(by_host: Vec<(String, Value)>) -> Value {
     let mut all = json!({});
-    for (figure, companion) in FIGURES {
-        let level = |it: &Value| it[figure].as_f64().unwrap_or(-1.0);
-        let known = by_host.iter().filter(|(_, it)| !it[figure].is_null());
+    for (metric, companion) in METRICS {
+        let level = |metrics: &Value| metrics[metric].as_f64().unwrap_or(-1.0);
+        let known = by_host.iter().filter(|(_, metrics)| !metrics[metric].is_null());
         let Some((host, highest)) = known.max_by(|a, b| level(&a.1).total_cmp(&level(&b.1))) else {
             continue;
         };
-        all[figure] = highest[figure].clone();
+        all[metric] = highest[metric].clone();
         if let Some(key) = companion {
             all[key] = match highest[key].as_str().filter(|_| key.ends_with("_process")) {
                 Some(process) => format!("{process} on {host}").into(),
@@ -115,7 +115,7 @@ mod tests {
         let b = json!({"steal_percent": "unknown", "steal_level": "unknown",
             "other_cpu_percent": 50, "other_cpu_process": "make"});
         let hosts = [("a", a), ("b", b), ("c", Value::Null)];
-        let mut all = worst(hosts.map(|(name, it)| (name.to_owned(), it)).into());
+        let mut all = worst(hosts.map(|(name, metrics)| (name.to_owned(), metrics)).into());
         assert_eq!(all.as_object_mut().unwrap().remove("by_host").unwrap()["c"], Value::Null);
         let expected = json!({"steal_percent": 20.0, "steal_level": "bad",
             "other_cpu_percent": 50, "other_cpu_process": "make on b"});

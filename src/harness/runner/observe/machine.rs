@@ -72,10 +72,10 @@ impl MachineUse {
         let mut add = |span: &Range<MonotonicTime>, metric: &str, of: fn(DeviceUse) -> f64| {
             self.timeline.extend(recording.series(repeat, span, metric, of));
         };
-        add(load, devices::WRITES, |it| (it.writes as f64 / it.measured_s).round());
+        add(load, devices::WRITES, |device| (device.writes as f64 / device.measured_s).round());
         if let Some(span) = write_back {
-            add(span, devices::WRITE_BACK_WRITTEN, |it| it.written_bytes as f64);
-            add(span, devices::WRITE_BACK_WRITES, |it| it.writes as f64);
+            add(span, devices::WRITE_BACK_WRITTEN, |device| device.written_bytes as f64);
+            add(span, devices::WRITE_BACK_WRITES, |device| device.writes as f64);
         }
     }
 
@@ -87,8 +87,8 @@ impl MachineUse {
         for device in self.devices.iter().filter(|device| device.throttled == Some(true)) {
             cell.warnings.push(format!("{} throttled or overheated", device.name));
         }
-        if until_steady && self.steady_state.as_ref().is_some_and(|it| !it.reasons.is_empty()) {
-            cell.warnings.push("no steady state was reached: the figures are a burst".to_owned());
+        if until_steady && self.steady_state.as_ref().is_some_and(|state| !state.reasons.is_empty()) {
+            cell.warnings.push("no steady state was reached: the measurements describe only a burst".to_owned());
         }
         cell.devices.clone_from(&self.devices);
         cell.timeline.clone_from(&self.timeline);

@@ -41,14 +41,14 @@ impl Rebuilds {
     /// Checks whether each rebuilding broker has rejoined all ISRs of `topic`. Sends no request
     /// unless a rebuild is in progress.
     pub(crate) fn poll(&mut self, cluster: &Cluster, topic: &str) {
-        for watched in self.0.iter_mut().filter(|it| it.window.until == NEVER) {
+        for watched in self.0.iter_mut().filter(|watched| watched.window.until == NEVER) {
             let id = watched.broker;
             let Some(address) = cluster.broker(id).and_then(Member::address) else { continue };
             watched.listening.get_or_insert_with(clock::now);
             let is_in_sync = || {
                 let partitions = cluster.ask_all(topic).unwrap_or_default().partitions;
                 !partitions.is_empty()
-                    && partitions.iter().all(|it| it.isr.contains(&id) == it.replicas.contains(&id))
+                    && partitions.iter().all(|partition| partition.isr.contains(&id) == partition.replicas.contains(&id))
             };
             // The ISRs still list the killed process until the broker is fenced or registers again.
             // Wait until the broker holds records, which proves that it has registered.
@@ -61,7 +61,7 @@ impl Rebuilds {
     }
 
     pub(crate) fn measured(&self, outcome: &CellOutcome) -> ReadersMeasured {
-        let windows: Vec<Window> = self.0.iter().map(|it| it.window).collect();
+        let windows: Vec<Window> = self.0.iter().map(|watched| watched.window).collect();
         let rebuild_impact = (!windows.is_empty()).then(|| {
             let mut impact = Impact::default();
             for span in &outcome.spans.acknowledged {
@@ -88,6 +88,6 @@ fn stored_bytes(broker: SocketAddr, topic: &str) -> Option<u64> {
     let mut client = Client::connect(&broker.to_string(), TIMEOUT).ok()?;
     let response = client.request_in(DESCRIBE_LOG_DIRS_VERSION, request).ok()?;
     let topics = response.results.iter().flat_map(|directory| &directory.topics);
-    let partitions = topics.filter(|it| it.name.0.as_str() == topic).flat_map(|it| &it.partitions);
-    partitions.map(|it| u64::try_from(it.partition_size).ok()).sum()
+    let partitions = topics.filter(|logs| logs.name.0.as_str() == topic).flat_map(|logs| &logs.partitions);
+    partitions.map(|partition| u64::try_from(partition.partition_size).ok()).sum()
 }

@@ -15,7 +15,7 @@ use crate::runtime::measure::stalls::unpaused;
 
 /// The most stalls that a result lists individually for one repeat. The worst ones are listed, and
 /// the others are only counted.
-const LISTED: usize = 300;
+const LISTED_STALLS_MAX: usize = 300;
 
 pub(crate) struct ObservedStalls {
     pub(crate) acks: Acks,
@@ -49,7 +49,7 @@ impl ObservedStalls {
         window.stall_threshold_ns = Some(episodes.threshold_ns);
         window.stall_count = Some(stalls.len() as u64 + episodes.dropped);
         stalls.cold_sort_by_key(|stall| Reverse(stall.worst_ns));
-        let rest = stalls.drain(LISTED.min(stalls.len())..);
+        let rest = stalls.drain(LISTED_STALLS_MAX.min(stalls.len())..);
         let rest = rest.map(|stall| (stall.cause(), stall.records));
         let lesser =
             episodes.lesser.iter().map(|episode| (rules.attribute(episode).cause, episode.records));

@@ -51,9 +51,9 @@ impl BlockRun<'_, '_> {
             .deployment
             .data_dir()
             .filter(|_| !self.run.abandons_logs(cell.durability))
-            .and_then(|it| device_counters(it, others.map(AsRef::as_ref)));
-        let device_bytes = devices.as_ref().map(|all| all.iter().map(|it| it.written_bytes).sum());
-        let device_flushes = devices.and_then(|all| all.iter().map(|it| it.flushes).sum());
+            .and_then(|data_dir| device_counters(data_dir, others.map(AsRef::as_ref)));
+        let device_bytes = devices.as_ref().map(|all| all.iter().map(|device| device.written_bytes).sum());
+        let device_flushes = devices.and_then(|all| all.iter().map(|device| device.flushes).sum());
         StorageSample { reports, device_bytes, device_flushes }
     }
 
@@ -98,9 +98,9 @@ impl BlockRun<'_, '_> {
                 let at = MonotonicTime(read.read_ns);
                 let offsets = self.clock_history.during(*clock, at, RESPONSE_TIME_MAX);
                 reads.extend(offsets.is_empty().then_some(*read));
-                reads.extend(offsets.iter().map(|it| {
+                reads.extend(offsets.iter().map(|offset| {
                     let [read_ns, from_ns, until_ns] = [read.read_ns, read.from_ns, read.until_ns]
-                        .map(|ns| set_back(MonotonicTime(ns), it.ahead_ns).0);
+                        .map(|ns| set_back(MonotonicTime(ns), offset.ahead_ns).0);
                     StalledRead { read_ns, from_ns, until_ns }
                 }));
             }

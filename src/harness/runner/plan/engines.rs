@@ -41,12 +41,13 @@ pub(crate) fn resolve(
     if takes_epoll {
         workload.set_engines(&[Engine::Epoll]);
     }
-    let users = match (workload.engines().any(|it| it == Engine::Epoll), uring::is_denied()) {
+    let users = match (workload.engines().any(|engine| engine == Engine::Epoll), uring::is_denied()) {
         (false, false) => return None,
-        (false, true) => "the driver uses it",
+        (false, true) => "the load generator uses it",
         (true, false) => "brokers use it, with helper threads for asynchronous writes",
         (true, true) => {
-            "the driver and the brokers use it, with helper threads for asynchronous writes"
+            "the load generator and the brokers use it, with helper threads for asynchronous \
+             writes"
         }
     };
     let is_denied = uring::is_denied() || (takes_epoll && external.is_none());
@@ -70,5 +71,5 @@ fn runs_on_epoll(external: &External) -> bool {
     external.knows(HWM_GATE)
         && statuses(external.access(), external.bootstrap(), REQUEST_TIMEOUT)
             .values()
-            .any(|status| status.get("engine").is_some_and(|it| it == Engine::Epoll.name()))
+            .any(|status| status.get("engine").is_some_and(|engine| engine == Engine::Epoll.name()))
 }

@@ -49,7 +49,7 @@ fn require_shares(
     bytes: u64,
 ) -> Result<(), NotEnoughSpace> {
     for (directory, space) in spaces {
-        let here = spaces.iter().filter(|(_, it)| it.filesystem == space.filesystem).count();
+        let here = spaces.iter().filter(|(_, other)| other.filesystem == space.filesystem).count();
         let share = if here < replicas { bytes / replicas as u64 * here as u64 } else { bytes };
         let (free_bytes, needed_bytes) = (space.free_bytes, share.saturating_add(share / 10));
         if free_bytes < needed_bytes {
@@ -65,7 +65,7 @@ fn require_shares(
 /// With a fast disk it may write a multiple of that. The multiple is the number of CPUs divided by
 /// twice the load's threads, and at most twice the replication factor.
 fn bytes_at_most(workload: &Workload, cpus: f64) -> u64 {
-    let is_paced = workload.cells().iter().all(|it| matches!(it.pacing, Pacing::Open { .. }));
+    let is_paced = workload.cells().iter().all(|cell| matches!(cell.pacing, Pacing::Open { .. }));
     let most = if is_paced { 1 } else { 2 * workload.cluster.replication_factor };
     let factor = (cpus as usize / (2 * workload.load.threads)).clamp(1, most);
     workload.required_bytes().saturating_mul(factor as u64)
@@ -80,14 +80,14 @@ pub(crate) fn with_retention(
 ) -> Settings {
     let mut fitted = settings.clone();
     let workload = &mut fitted.workload;
-    let cpus = hosts.map_or_else(|| HostFacts::size().cpus, |it| it.place(0).0.facts.cpus);
+    let cpus = hosts.map_or_else(|| HostFacts::size().cpus, |hosts| hosts.place(0).0.facts.cpus);
     if let Subject::Embedded(launch) = &settings.subject
         && workload.cluster.retention_bytes.is_none()
         // Objects in local folders are not bounded by a topic's retention.
         && !workload.matrix.replications.iter().any(|replication| replication.has_store())
         && let Err(short) = require((launch, hosts), workload, bytes_at_most(workload, cpus))
     {
-        let fits = |it: &Workload| require((launch, hosts), it, it.required_bytes()).is_ok();
+        let fits = |workload: &Workload| require((launch, hosts), workload, workload.required_bytes()).is_ok();
         workload.fit_retention(BUDGET_BYTES.min(short.free_bytes / 2), fits);
         let has_room = fits(workload);
         if !has_room {
@@ -160,7 +160,7 @@ mod tests {
                 let filesystem = (kernel.to_owned(), Some((8, 0)));
                 (PathBuf::from(kernel), Space { filesystem, free_bytes })
             });
-            require_shares(&spaces, 3, 300).err().map(|it| (it.directory, it.needed_bytes))
+            require_shares(&spaces, 3, 300).err().map(|error| (error.directory, error.needed_bytes))
         };
         assert_eq!(short([("a", 110), ("b", 110), ("c", 110)]), None);
         assert_eq!(short([("a", 999), ("b", 109), ("c", 999)]), Some(("b".into(), 110)));

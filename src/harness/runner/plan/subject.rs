@@ -151,7 +151,7 @@ impl LaunchOptions {
             return Ok(());
         }
         let names_rings =
-            workload.names_engine() && workload.engines().any(|it| it != Engine::Epoll);
+            workload.names_engine() && workload.engines().any(|engine| engine != Engine::Epoll);
         if names_rings || !uring::is_denied() {
             // Each producer thread may have a consumer thread beside it.
             uring_available(broker_rings(workload) + 2 * workload.load.threads)?;
@@ -178,7 +178,7 @@ impl LaunchOptions {
 /// Checks that `workload` uses no feature that needs all nodes on this machine.
 fn check_hosts(workload: &Workload) -> Result<(), UnfitError> {
     let matrix = &workload.matrix;
-    let has_store = matrix.replications.iter().any(|it| it.has_store());
+    let has_store = matrix.replications.iter().any(|replication| replication.has_store());
     let refused = [
         (
             matrix.systems.contains(&SystemKind::Kafka),
@@ -222,7 +222,7 @@ fn check_hosts(workload: &Workload) -> Result<(), UnfitError> {
 /// Returns the number of io_uring instances that one cluster's brokers need: one per shard, or none
 /// with only `epoll`. Glommio's needs are checked separately.
 pub(crate) fn broker_rings(workload: &Workload) -> usize {
-    if workload.engines().all(|it| it == Engine::Epoll) {
+    if workload.engines().all(|engine| engine == Engine::Epoll) {
         return 0;
     }
     let shards = workload.matrix.shards.iter().max();
@@ -334,7 +334,8 @@ pub(crate) fn warnings(external: &External) -> Vec<Warning> {
     let bootstrap = external.bootstrap();
     let elsewhere = format!(
         "the cluster at {bootstrap} was started elsewhere: settings that a cell's `observed` \
-         does not confirm are as this workload says, not as checked; the environment is the driver's"
+         does not confirm are taken from the workload unchecked; the environment is the load \
+         generator's"
     );
     let encrypted = external.access().tls.as_ref().map(|_| {
         format!("connections to {bootstrap} are encrypted (TLS), which is part of every latency")

@@ -71,7 +71,7 @@ pub(crate) struct Load {
 /// The results of a run's measured period. Latency runs from a frame's scheduled time until all
 /// replicas have stored the frame.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) struct Figures {
+pub(crate) struct Measurements {
     frames: u64,
     mb_per_s: f64,
     /// CPU seconds of the whole process for each produced GB.
@@ -103,7 +103,7 @@ struct Replica {
 impl Load {
     /// Runs the load with its logs in `directory`, and returns the measurements. The log files are
     /// unlinked at creation, so nothing is left behind.
-    pub(crate) fn run(&self, directory: &Path) -> io::Result<Figures> {
+    pub(crate) fn run(&self, directory: &Path) -> io::Result<Measurements> {
         let mut replicas = self.create_replicas(directory)?;
         let figures = self.replicate(&mut replicas);
         // Report a background thread's error first, because a failure to seal a segment is the
@@ -139,7 +139,7 @@ impl Load {
             let is_segment = self.rolls.is_some();
             let new_file = move || create_file(&directory, mode, allocated, is_segment);
             let log = new_file()?;
-            let roller = self.rolls.map(|it| Roller::start(it, new_file)).transpose()?;
+            let roller = self.rolls.map(|rolls| Roller::start(rolls, new_file)).transpose()?;
             let mut memory = AlignedBytes::zeroed(WINDOW_BYTES + READ_BYTES_MAX);
             // Touch every page now, so that no page fault occurs during the load.
             memory.as_mut_slice().fill(1);
@@ -148,7 +148,7 @@ impl Load {
         (0..logs).map(create).collect()
     }
 
-    fn replicate(&self, replicas: &mut [Replica]) -> io::Result<Figures> {
+    fn replicate(&self, replicas: &mut [Replica]) -> io::Result<Measurements> {
         let (mut latency, mut stored_frames) = (LatencyHistogram::new(), 0);
         let (failed, failures) = channel::<()>();
         let cpu = thread::scope(|scope| -> io::Result<_> {
@@ -176,11 +176,11 @@ impl Load {
         })?;
         let megabytes = (stored_frames * self.frame_bytes()) as f64 / 1e6;
         let [p50_ms, p90_ms, p99_ms] =
-            [0.5, 0.9, 0.99].map(|it| latency.value_at_quantile(it).map(|ns| ns as f64 / 1e6));
+            [0.5, 0.9, 0.99].map(|quantile| latency.value_at_quantile(quantile).map(|ns| ns as f64 / 1e6));
         let mb_per_s = megabytes / self.duration.as_secs_f64();
         let cpu_s_per_gb =
             cpu.filter(|_| stored_frames > 0).map(|cpu| cpu.as_secs_f64() * 1e3 / megabytes);
-        Ok(Figures { frames: latency.count(), mb_per_s, cpu_s_per_gb, p50_ms, p90_ms, p99_ms })
+        Ok(Measurements { frames: latency.count(), mb_per_s, cpu_s_per_gb, p50_ms, p90_ms, p99_ms })
     }
 
     /// Runs one partition's producer and replicas, and returns the producer's result. Each replica
@@ -278,20 +278,20 @@ impl Load {
         let frame_bytes = self.frame_bytes();
         let mut writing: VecDeque<Frame<'a>> = VecDeque::new();
         loop {
-            let written = writing.iter().take_while(|it| Arc::strong_count(it) == 1).count();
+            let written = writing.iter().take_while(|frame| Arc::strong_count(frame) == 1).count();
             for buffer in writing.drain(..written).rev().filter_map(Arc::into_inner) {
                 free.push_front(buffer);
             }
             let buffers = free.iter_mut().take(READ_BYTES_MAX / frame_bytes);
             let length =
-                from.read_vectored(&mut Vec::from_iter(buffers.map(|it| IoSliceMut::new(it))))?;
+                from.read_vectored(&mut Vec::from_iter(buffers.map(|buffer| IoSliceMut::new(buffer))))?;
             if length == 0 {
                 return Ok(());
             }
             let last = (length - 1) / frame_bytes;
             from.read_exact(&mut free[last][length - last * frame_bytes..])?;
             let frames = Vec::from_iter(free.drain(..=last).map(Arc::new));
-            if frames.iter().any(|it| it[..CRC_BYTES] != crc32c(&it[CRC_BYTES..]).to_le_bytes()) {
+            if frames.iter().any(|frame| frame[..CRC_BYTES] != crc32c(&frame[CRC_BYTES..]).to_le_bytes()) {
                 return Err(io::Error::other("a frame has a wrong checksum"));
             }
             writer.send(frames.clone()).map_err(|_| io::ErrorKind::BrokenPipe)?;
@@ -435,7 +435,7 @@ mod tests {
         for Replica { log, roller, .. } in replicas {
             let sealed = roller.unwrap().finish().unwrap();
             assert!(!sealed.is_empty());
-            let lengths = sealed.iter().chain([&log]).map(|it| it.metadata().unwrap().len());
+            let lengths = sealed.iter().chain([&log]).map(|file| file.metadata().unwrap().len());
             assert_eq!(lengths.sum::<u64>(), 103 * 100_001);
         }
         assert_eq!(folder.path().read_dir().unwrap().count(), 0);

@@ -16,7 +16,7 @@ use crate::runtime::measure::threads;
 
 /// The bytes by which an expired segment is truncated in each step, as in a broker. On a file
 /// system mounted with `discard`, freeing a whole segment at once would stall the disk.
-const FREED_BYTES: u64 = 256 << 10;
+const TRUNCATION_STEP_BYTES: u64 = 256 << 10;
 
 /// Work that a writer hands to the background thread. Starting write-back is included, because even
 /// that can block behind a sync.
@@ -117,7 +117,7 @@ fn seal(tasks: &Receiver<Task>, expiry: Expiry, recycle: &Sender<File>) -> io::R
         match expiry {
             Expiry::Never => {}
             Expiry::Delete => {
-                deletion = kept.pop().map(|it| Deletion::begin(it, period)).transpose()?
+                deletion = kept.pop().map(|expired| Deletion::begin(expired, period)).transpose()?
             }
             Expiry::Recycle => {
                 if let Some(mut expired) = kept.pop() {
@@ -152,14 +152,14 @@ impl Deletion {
     /// Returns the time to wait before the next truncation. It is randomised, so that the replicas'
     /// discards do not queue behind each other at every step.
     fn pause(&self) -> Duration {
-        let steps = self.bytes.div_ceil(FREED_BYTES).max(1) as f64;
+        let steps = self.bytes.div_ceil(TRUNCATION_STEP_BYTES).max(1) as f64;
         (self.deadline - Instant::now()).mul_f64(rand::random_range(0.5..1.5) / steps)
     }
 
-    /// Truncates the file by `FREED_BYTES`. Returns the remaining deletion, or `None` once the file
+    /// Truncates the file by `TRUNCATION_STEP_BYTES`. Returns the remaining deletion, or `None` once the file
     /// is empty.
     fn step(self) -> io::Result<Option<Deletion>> {
-        let bytes = self.bytes.saturating_sub(FREED_BYTES);
+        let bytes = self.bytes.saturating_sub(TRUNCATION_STEP_BYTES);
         self.file.set_len(bytes)?;
         Ok((bytes > 0).then_some(Deletion { bytes, ..self }))
     }
@@ -184,7 +184,7 @@ mod tests {
             }
             drop(full);
             assert_eq!(seal(&unsealed, expiry, &recycle).unwrap().len(), kept);
-            let positions = recycled.try_iter().map(|mut it| it.stream_position().unwrap());
+            let positions = recycled.try_iter().map(|mut file| file.stream_position().unwrap());
             assert_eq!(Vec::from_iter(positions), vec![0_u64; rewound]);
         }
     }
@@ -192,9 +192,9 @@ mod tests {
     #[test]
     fn a_deleted_segment_shrinks_by_one_step_at_a_time() {
         let file = tempfile::tempfile().unwrap();
-        file.set_len(2 * FREED_BYTES).unwrap();
+        file.set_len(2 * TRUNCATION_STEP_BYTES).unwrap();
         let rest = Deletion::begin(file, Duration::ZERO).unwrap().step().unwrap().unwrap();
-        assert_eq!(rest.file.metadata().unwrap().len(), FREED_BYTES);
+        assert_eq!(rest.file.metadata().unwrap().len(), TRUNCATION_STEP_BYTES);
         assert!(rest.step().unwrap().is_none());
     }
 

@@ -117,7 +117,7 @@ pub enum FloorError {
     #[error("stopped while measuring the floor")]
     Stopped,
     /// The rate is zero.
-    #[error("floor rate = 0: must be at least 1 a second")]
+    #[error("floor rate = 0: must be at least 1 per second")]
     RateZero,
     /// Reading, writing or the loopback connection failed.
     #[error("measuring the floor part `{part}` in {} failed", directory.display())]

@@ -71,10 +71,10 @@ fn measured_floors_have_every_part_and_leave_nothing_behind() {
 fn a_rate_of_zero_and_a_missing_directory_are_refused() {
     let zero = FloorSettings { rate_per_second: 0, ..quick() };
     let error = Floors::measure(Path::new("."), zero, &[], &GO_ON).unwrap_err();
-    assert_eq!(error.to_string(), "floor rate = 0: must be at least 1 a second");
+    assert_eq!(error.to_string(), "floor rate = 0: must be at least 1 per second");
 
     let error = Floors::measure(Path::new("/nonexistent/data"), quick(), &[], &GO_ON).unwrap_err();
-    assert_eq!(error.to_string(), "/nonexistent/data: cannot make a folder for measuring in it");
+    assert_eq!(error.to_string(), "/nonexistent/data: cannot create a temporary folder for the measurement");
 }
 
 #[test]

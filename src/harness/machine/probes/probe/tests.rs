@@ -20,8 +20,8 @@ fn memory_is_probed_without_the_direct_modes_and_left_clean() {
     assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
 
     let text = probe.to_text();
-    assert!(text.contains("not available: it is on tmpfs: no device behind it"), "{text}");
-    assert!(text.contains("- direct-dsync was left out"), "{text}");
+    assert!(text.contains("not available: it is on tmpfs, which has no block device"), "{text}");
+    assert!(text.contains("- direct-dsync was skipped"), "{text}");
     assert!(!text.contains("fio"), "{text}");
     let json = probe.to_json();
     assert_eq!(json["tight"].as_array().unwrap().len(), 4);

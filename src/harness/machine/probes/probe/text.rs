@@ -165,7 +165,7 @@ fn warnings(probe: &Probe, appends: &[ProbeCell]) -> Vec<String> {
 fn notes(probe: &Probe) -> Block {
     let mut notes = Vec::new();
     for (mode, reason) in &probe.skipped {
-        notes.push(format!("{mode} was left out: {reason}"));
+        notes.push(format!("{mode} was skipped: {reason}"));
     }
     if let Some(sent) = &probe.device_counters {
         notes.push(format!(

@@ -47,7 +47,7 @@ impl BallastPlan {
         match whole((free - free / 10).saturating_sub(reserved_bytes)) {
             0 => Err(format!(
                 "--precondition has no room: {free} bytes are free and the run may need \
-                 {reserved_bytes}; lower cluster.retention_bytes"
+                 {reserved_bytes} bytes; lower cluster.retention_bytes"
             )),
             ballast_bytes => {
                 Ok(BallastPlan { ballast_bytes, written_bytes: 2 * whole(directory.total_bytes) })

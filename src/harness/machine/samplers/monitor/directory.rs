@@ -51,8 +51,8 @@ impl Directory {
             (system_calls::file_system_status(folder).ok(), Sensors::below(folder));
         Directory {
             filesystem: device_number(folder),
-            free_bytes: status.map_or(0, |it| it.free_bytes),
-            total_bytes: status.map_or(0, |it| it.total_bytes),
+            free_bytes: status.map_or(0, |status| status.free_bytes),
+            total_bytes: status.map_or(0, |status| status.total_bytes),
             device: sensors.as_ref().map(Sensors::name),
             drives: sensors.as_ref().map(Sensors::drive_names).unwrap_or_default(),
             write_limits: WriteLimits::below(folder),
@@ -97,7 +97,7 @@ impl Directory {
     /// Whether two directories of one host share a file system or a disk.
     pub(crate) fn overlaps(&self, other: &Directory) -> bool {
         self.filesystem == other.filesystem
-            || self.drives.iter().any(|it| other.drives.contains(it))
+            || self.drives.iter().any(|drive| other.drives.contains(drive))
     }
 }
 

@@ -90,7 +90,7 @@ impl Monitor {
                 Value::Null
             }
             Request::Remaining if self.ballast.is_empty() => {
-                return Err(std::io::Error::other("the connection was lost while it was written"));
+                return Err(std::io::Error::other("the connection was lost during preconditioning"));
             }
             Request::Remaining => {
                 let each = self.ballast.iter_mut().map(Ballast::remaining_bytes);
@@ -98,7 +98,7 @@ impl Monitor {
             }
             Request::WriteBack => {
                 for error in
-                    self.handles.iter().filter_map(|it| system_calls::sync_file_system(it).err())
+                    self.handles.iter().filter_map(|handle| system_calls::sync_file_system(handle).err())
                 {
                     self.write_error.get_or_insert(error.to_string());
                 }

@@ -31,7 +31,7 @@ use crate::runtime::measure::{clock, threads};
 
 /// The burst size of the sampler's CPU budget: the budget that accrues in this time may be spent at
 /// once.
-const SAVINGS_MAX: Duration = Duration::from_secs(2);
+const BUDGET_BURST: Duration = Duration::from_secs(2);
 /// The most thread samples that are kept, which limits their memory to about 10 MB. Beyond this
 /// number, the samples of the shortest stalls are dropped.
 const THREAD_SAMPLES_MAX: usize = 100_000;
@@ -39,7 +39,7 @@ const THREAD_SAMPLES_MAX: usize = 100_000;
 const TICK_NS: u64 = 10_000_000;
 /// Memory counts as low if the available memory is less than the total divided by this number. The
 /// value was chosen empirically.
-const LOW_MEMORY_PARTS: u64 = 10;
+const LOW_MEMORY_DIVISOR: u64 = 10;
 
 /// The intervals and the CPU budget of the stall sampler. More frequent samples show more, but each
 /// wake-up takes CPU time from the load.
@@ -55,7 +55,7 @@ pub(crate) struct Effort {
     gap_max: Duration,
     baseline_every: Duration,
     /// The inverse of the sampler's CPU budget. With 50, sampling may use 1/50 of one CPU's time.
-    time_per_cost: u32,
+    cpu_budget_divisor: u32,
 }
 
 impl Effort {
@@ -66,16 +66,16 @@ impl Effort {
         poll: Duration::from_millis(5),
         gap_max: Duration::from_millis(100),
         baseline_every: Duration::from_millis(250),
-        time_per_cost: 50,
+        cpu_budget_divisor: 50,
     };
     /// The settings for a load at maximum throughput, tuned to use less than 1 % of a run's CPU
     /// time on two virtual CPUs.
-    pub(crate) const FLAT_OUT: Effort = Effort {
+    pub(crate) const MAX_THROUGHPUT: Effort = Effort {
         sleep: Duration::from_millis(100),
         poll: Duration::from_millis(100),
         gap_max: Duration::from_millis(500),
         baseline_every: Duration::from_secs(1),
-        time_per_cost: 500,
+        cpu_budget_divisor: 500,
     };
 }
 
@@ -205,7 +205,7 @@ impl Sampler {
             stolen_ns: cpus.map(|(_, stolen)| stolen * TICK_NS),
             dirty_bytes: dirty_bytes(memory),
             is_memory_low: kibibytes
-                .is_some_and(|(available, total)| available < total / LOW_MEMORY_PARTS),
+                .is_some_and(|(available, total)| available < total / LOW_MEMORY_DIVISOR),
             processes,
         };
         let cost = clock::thread_cpu_time().saturating_sub(used);
@@ -227,13 +227,13 @@ impl Budget {
     }
 
     fn spend(&mut self, now: MonotonicTime, cost: Duration) {
-        let price = (cost * self.effort.time_per_cost).min(self.effort.gap_max);
+        let price = (cost * self.effort.cpu_budget_divisor).min(self.effort.gap_max);
         self.earned = self.earned.max(now).plus(price);
     }
 
     /// Returns how long the sampler must wait until its budget allows another sample.
     fn wait(&self, now: MonotonicTime) -> Duration {
-        self.earned.since(now.plus(SAVINGS_MAX))
+        self.earned.since(now.plus(BUDGET_BURST))
     }
 }
 
@@ -268,7 +268,7 @@ impl Kept {
     /// half of `THREAD_SAMPLES_MAX` is free.
     fn shrink(&mut self, current: &mut Vec<Sample>) {
         const ENOUGH: usize = 64;
-        for stall in self.stalls.iter_mut().chain([&mut *current]).filter(|it| it.len() > ENOUGH) {
+        for stall in self.stalls.iter_mut().chain([&mut *current]).filter(|stall| stall.len() > ENOUGH) {
             let last = stall.pop();
             *stall = std::mem::take(stall).into_iter().step_by(2).chain(last).collect();
         }
@@ -287,7 +287,7 @@ impl Kept {
 }
 
 fn size(samples: &[Sample]) -> usize {
-    samples.iter().flat_map(|sample| &sample.processes).map(|it| 1 + it.threads.len()).sum()
+    samples.iter().flat_map(|sample| &sample.processes).map(|process| 1 + process.threads.len()).sum()
 }
 
 #[cfg(test)]
@@ -324,6 +324,6 @@ mod tests {
             }
         }
         let all = kept.stalls.concat();
-        assert!(size(&all) <= THREAD_SAMPLES_MAX && all.is_sorted_by_key(|it| it.at_ns));
+        assert!(size(&all) <= THREAD_SAMPLES_MAX && all.is_sorted_by_key(|sample| sample.at_ns));
     }
 }

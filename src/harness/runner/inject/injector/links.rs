@@ -69,7 +69,7 @@ impl Injector<'_> {
         let what = match kind {
             FaultKind::Delay(by) => format!("delayed by {by:?}"),
             FaultKind::CutHeartbeats => {
-                "heartbeats and what shares their connection cut".to_owned()
+                "heartbeat connection cut".to_owned()
             }
             _ => "cut".to_owned(),
         };

@@ -24,7 +24,7 @@ use crate::runtime::measure::histogram::LatencyHistogram;
 const ROUNDS: u32 = Load::STEADY_ROUNDS;
 /// How long before the end of the window its last round is closed, which leaves time to postpone
 /// the window before the load ends.
-const NOTICE: Duration = Duration::from_millis(400);
+const LAST_ROUND_MARGIN: Duration = Duration::from_millis(400);
 /// The age at which the kernel writes back dirty pages by default (`vm.dirty_expire_centisecs`).
 const DIRTY_EXPIRY: Duration = Duration::from_secs(30);
 
@@ -100,7 +100,7 @@ impl<'a> Judge<'a> {
         written: impl FnOnce(Duration) -> Vec<Written>,
     ) -> Option<String> {
         let number = self.rounds.len() as u32 + 1;
-        let due = self.warmup + self.window.saturating_sub(NOTICE) * number / ROUNDS;
+        let due = self.warmup + self.window.saturating_sub(LAST_ROUND_MARGIN) * number / ROUNDS;
         if now.phase != Phase::Measuring
             || now.elapsed < due
             || number > ROUNDS
@@ -116,7 +116,7 @@ impl<'a> Judge<'a> {
         self.rounds.push(totals.since(&self.last));
         self.last = totals;
         let age = now.elapsed - self.warmup;
-        let is_too_late = age + NOTICE / 2 > self.window;
+        let is_too_late = age + LAST_ROUND_MARGIN / 2 > self.window;
         if number < ROUNDS || self.warmup == self.latest() || is_too_late {
             return None;
         }
@@ -153,7 +153,7 @@ impl<'a> Judge<'a> {
         // writes.
         let loaded = devices.len().min(self.cell.partitions as usize * cluster.replication_factor);
         let filled = |limit: &dyn Fn(u64) -> u64| {
-            devices.iter().filter(|it| it.bytes >= limit(it.capacity_bytes)).count()
+            devices.iter().filter(|device| device.bytes >= limit(device.capacity_bytes)).count()
                 >= loaded.max(1)
         };
         let all = [
@@ -161,7 +161,7 @@ impl<'a> Judge<'a> {
             (WRITE_BACK, mode.is_synced() || mode.is_direct() || is_written_back),
             (
                 RETENTION,
-                cluster.retention_bytes.is_some_and(|it| log_bytes > it + cluster.segment_bytes),
+                cluster.retention_bytes.is_some_and(|retained| log_bytes > retained + cluster.segment_bytes),
             ),
             // An SLC cache holds at most a third of a TLC drive's capacity.
             (DEVICE_CACHE, cache_bytes == 0 || filled(&|capacity| cache_bytes.min(capacity / 3))),

@@ -30,7 +30,7 @@ impl Totals {
         let mut old = earlier.buckets.iter().peekable();
         let mut count = 0;
         let add = |&(value_ns, now): &(u64, u64)| {
-            count += now.saturating_sub(old.next_if(|it| it.0 == value_ns).map_or(0, |it| it.1));
+            count += now.saturating_sub(old.next_if(|bucket| bucket.0 == value_ns).map_or(0, |bucket| bucket.1));
             (value_ns, count)
         };
         let cumulative: Vec<(u64, u64)> = self.buckets.iter().map(add).collect();
@@ -49,17 +49,17 @@ impl Totals {
 /// Returns the reason why `rounds` are not stable, or `None` if they are. Latency is tested only
 /// with `tracks_latency`, and the p99 only if every round has enough batches for one.
 pub(super) fn unevenness(rounds: &[SteadyRound], tracks_latency: bool) -> Option<String> {
-    let rate = uneven("the rate", &Vec::from_iter(rounds.iter().map(|it| it.records_per_s)));
+    let rate = uneven("the rate", &Vec::from_iter(rounds.iter().map(|round| round.records_per_s)));
     if rate.is_some() || !tracks_latency {
         return rate;
     }
     let all = |of: fn(&SteadyRound) -> Option<u64>| {
         rounds.iter().map(|round| Some(of(round)? as f64)).collect::<Option<Vec<f64>>>()
     };
-    let Some(medians) = all(|it| it.p50_ns) else {
+    let Some(medians) = all(|round| round.p50_ns) else {
         return Some("a round has too few batches for a p50".to_owned());
     };
-    uneven("p50", &medians).or_else(|| uneven("p99", &all(|it| it.p99_ns)?))
+    uneven("p50", &medians).or_else(|| uneven("p99", &all(|round| round.p99_ns)?))
 }
 
 pub(super) fn uneven(name: &str, values: &[f64]) -> Option<String> {

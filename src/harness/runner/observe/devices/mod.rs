@@ -105,12 +105,12 @@ impl Host {
     /// the cluster's size, which applies to the journal directory.
     fn shared(&self, brokers: usize) -> Vec<String> {
         let mut groups = Vec::new();
-        let mut rest: Vec<&Volume> = self.volumes.iter().filter(|it| it.brokers > 0).collect();
+        let mut rest: Vec<&Volume> = self.volumes.iter().filter(|volume| volume.brokers > 0).collect();
         while let Some(&first) = rest.first() {
             let group = rest.extract_if(.., |other| other.probe.overlaps(&first.probe));
-            groups.push((group.map(|it| it.brokers).sum::<usize>(), "brokers", first));
+            groups.push((group.map(|volume| volume.brokers).sum::<usize>(), "brokers", first));
         }
-        let journals = self.volumes.iter().filter(|it| it.is_journals());
+        let journals = self.volumes.iter().filter(|volume| volume.is_journals());
         groups.extend(journals.map(|volume| (brokers, "brokers' journals", volume)));
         let words = |(count, what, volume): (usize, &str, &Volume)| {
             let device = volume.probe.device.as_ref().map(|name| self.qualified(name));
@@ -162,7 +162,7 @@ pub(crate) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
         warnings.push(format!("the floors are those of {} only", launch.data_dir.display()));
     }
     let shared: Vec<String> =
-        devices.hosts.iter().flat_map(|it| it.shared(cluster.brokers)).collect();
+        devices.hosts.iter().flat_map(|host| host.shared(cluster.brokers)).collect();
     if cluster.replication_factor > 1 && !shared.is_empty() {
         warnings.push(format!("replicas share a device: {}", shared.join(", ")));
     }

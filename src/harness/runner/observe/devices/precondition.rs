@@ -25,8 +25,8 @@ pub(crate) fn precondition(run: &mut Run<'_>) -> Result<(), ClusterError> {
     let mut plans = Vec::new();
     for (index, host) in run.measurements.devices.hosts.iter_mut().enumerate() {
         let mut filesystems = BTreeSet::new();
-        let loaded = host.volumes.iter_mut().filter(|it| it.brokers > 0 || it.is_journals());
-        for volume in loaded.filter(|it| filesystems.insert(it.probe.filesystem)) {
+        let loaded = host.volumes.iter_mut().filter(|volume| volume.brokers > 0 || volume.is_journals());
+        for volume in loaded.filter(|volume| filesystems.insert(volume.probe.filesystem)) {
             let what = format!("ballast in {}", volume.path);
             let plan = BallastPlan::new(&volume.probe, reserved_bytes(workload), limit_bytes)
                 .map_err(|problem| failed(what.clone(), io::Error::other(problem)))?;
@@ -51,7 +51,7 @@ pub(crate) fn precondition(run: &mut Run<'_>) -> Result<(), ClusterError> {
         started.map_err(|source| failed(what, source))?;
     }
     let remaining = |host: &Host| {
-        host.call::<u64>(&Request::Remaining).map_err(|it| failed(host.qualified("ballast"), it))
+        host.call::<u64>(&Request::Remaining).map_err(|error| failed(host.qualified("ballast"), error))
     };
     let mut reported = 0;
     while reported < 100 && !run.is_stopped() {
@@ -71,7 +71,7 @@ pub(crate) fn precondition(run: &mut Run<'_>) -> Result<(), ClusterError> {
 /// throughput.
 fn reserved_bytes(workload: &Workload) -> u64 {
     let mut most = workload.clone();
-    for pacing in most.matrix.pacings.iter_mut().filter(|it| it.percent().is_some()) {
+    for pacing in most.matrix.pacings.iter_mut().filter(|pacing| pacing.percent().is_some()) {
         *pacing = Pacing::Max;
     }
     most.planned_bytes().saturating_mul(2).saturating_add(workload.planned_journal_bytes())

@@ -76,20 +76,20 @@ impl Track {
 
     pub(super) fn writes_and_flushes(&self, device: &str) -> Option<(u64, u64)> {
         let end = MonotonicTime(u64::MAX);
-        self.total(device, end, |it| Some(it.writes)).zip(self.total(device, end, |it| it.flushes))
+        self.total(device, end, |reading| Some(reading.writes)).zip(self.total(device, end, |reading| reading.flushes))
     }
 }
 
 impl Recording {
     pub(super) fn volumes(&self) -> impl Iterator<Item = (&Track, &Volume)> {
-        self.tracks.iter().flat_map(|track| track.host.volumes.iter().map(move |it| (&**track, it)))
+        self.tracks.iter().flat_map(|track| track.host.volumes.iter().map(move |volume| (&**track, volume)))
     }
 
     /// The bytes written to each broker device up to `until`; empty if a device has no counters.
     pub(crate) fn written(&self, until: MonotonicTime) -> Vec<Written> {
         let written = |(track, volume): (&Track, &Volume)| {
             let device = volume.probe.device.as_deref()?;
-            let bytes = track.total(device, until, |it| Some(it.written_bytes))?;
+            let bytes = track.total(device, until, |reading| Some(reading.written_bytes))?;
             let capacity_bytes = volume.probe.capacity_bytes?;
             Some((track.host.qualified(device), Written { bytes, capacity_bytes }))
         };

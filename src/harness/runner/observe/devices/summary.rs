@@ -37,8 +37,8 @@ impl Recording {
             let Some(name) = &volume.probe.device else { continue };
             let (samples, source) = (track.samples(), track.host.qualified(name));
             let device = Device { samples: &samples, name };
-            let values = Vec::from_iter(seconds(span).iter().map(|it| device.total(it).map(of)));
-            if values.iter().all(Option::is_some) && all.iter().all(|it| it.source != source) {
+            let values = Vec::from_iter(seconds(span).iter().map(|second| device.total(second).map(of)));
+            if values.iter().all(Option::is_some) && all.iter().all(|series| series.source != source) {
                 all.push(TimeSeries { repeat, metric: metric.to_owned(), source, values });
             }
         }
@@ -61,7 +61,7 @@ impl Recording {
         for track in self.tracks.iter().filter(|_| !seconds.is_empty()) {
             let (host, samples) = (&track.host, track.samples());
             let dirty =
-                |span: &Span| value_at(&samples, span.end, |it| it.dirty_bytes).map(f64::round);
+                |span: &Span| value_at(&samples, span.end, |sample| sample.dirty_bytes).map(f64::round);
             let source = host.name.as_deref().unwrap_or("localhost");
             add(devices::DIRTY, source, seconds.iter().map(dirty).collect());
             let mut users: BTreeMap<&str, Vec<String>> = BTreeMap::new();
@@ -85,9 +85,9 @@ impl Recording {
                     ..total
                 });
                 let each = || seconds.iter().map(|second| device.total(second));
-                let rate = |it: DeviceUse| (it.written_bytes as f64 / it.measured_s).round();
-                add(devices::WRITTEN, &name, each().map(|it| it.map(rate)).collect());
-                add(devices::UTILISATION, &name, each().map(|it| it?.utilisation).collect());
+                let rate = |usage: DeviceUse| (usage.written_bytes as f64 / usage.measured_s).round();
+                add(devices::WRITTEN, &name, each().map(|usage| usage.map(rate)).collect());
+                add(devices::UTILISATION, &name, each().map(|usage| usage?.utilisation).collect());
                 add(devices::TEMPERATURE, &name, celsius);
                 add(devices::THROTTLED, &name, throttled);
             }
@@ -105,7 +105,7 @@ impl Device<'_> {
     /// Returns the increase over `span` of the counter that `of` selects, or `None` if the span was
     /// not sampled or the counter wrapped around.
     fn increase(&self, span: &Span, of: impl Fn(&Reading) -> Option<u64>) -> Option<f64> {
-        let at = |time| value_at(self.samples, time, |it| of(it.devices.get(self.name)?));
+        let at = |time| value_at(self.samples, time, |sample| of(sample.devices.get(self.name)?));
         Some(at(span.end)? - at(span.start)?).filter(|increase| *increase >= 0.0)
     }
 
@@ -114,15 +114,15 @@ impl Device<'_> {
         let count = |of: fn(&Reading) -> Option<u64>| Some(self.increase(span, of)?.round() as u64);
         let share = |ms: f64| (ms / measured_s).round() / 1e3;
         let busy = (0..)
-            .map_while(|drive: usize| self.increase(span, |it| it.busy_ms.get(drive).copied()));
+            .map_while(|drive: usize| self.increase(span, |reading| reading.busy_ms.get(drive).copied()));
         Some(DeviceUse {
             measured_s,
-            written_bytes: count(|it| Some(it.written_bytes))?,
-            read_bytes: count(|it| Some(it.read_bytes))?,
-            writes: count(|it| Some(it.writes))?,
-            flushes: count(|it| it.flushes),
+            written_bytes: count(|reading| Some(reading.written_bytes))?,
+            read_bytes: count(|reading| Some(reading.read_bytes))?,
+            writes: count(|reading| Some(reading.writes))?,
+            flushes: count(|reading| reading.flushes),
             utilisation: busy.reduce(f64::max).map(|ms| share(ms).min(1.0)),
-            queue_depth: self.increase(span, |it| Some(it.queued_ms)).map(share),
+            queue_depth: self.increase(span, |reading| Some(reading.queued_ms)).map(share),
             ..DeviceUse::default()
         })
     }
@@ -135,7 +135,7 @@ impl Device<'_> {
         let mut previous = None;
         for (at, sample) in self.samples {
             let Some(Reading { health, .. }) = sample.devices.get(self.name) else { continue };
-            let second = seconds.partition_point(|it| it.start <= *at).saturating_sub(1);
+            let second = seconds.partition_point(|span| span.start <= *at).saturating_sub(1);
             celsius[second] = health.celsius.map(f64::round).or(celsius[second]);
             if let Some(count) = health.throttling
                 && let Some(earlier) = previous.replace(count)

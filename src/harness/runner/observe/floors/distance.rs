@@ -36,11 +36,11 @@ pub(crate) fn with_distance(
     zone_rtt: Duration,
     repeats: impl Iterator<Item = Crossings>,
 ) -> Floor {
-    let trips = |it: Crossings| match acks {
+    let trips = |crossings: Crossings| match acks {
         // With an object store, a follower in another zone makes one more round trip, to the
         // leader's bucket.
-        Acks::All => it.all + u32::from(has_store && it.all > it.leader),
-        _ => it.leader,
+        Acks::All => crossings.all + u32::from(has_store && crossings.all > crossings.leader),
+        _ => crossings.leader,
     };
     let count = repeats.map(trips).min();
     let Some(count @ 1..) = count.filter(|_| !zone_rtt.is_zero()) else { return floor };
