@@ -260,7 +260,7 @@ fn a_command_changes_the_elr_level() {
     let cluster = Cluster::start(Shape::steady(DurabilityMode::PageCache));
     let at = cluster.address(1);
     for (line, status, message) in [
-        (format!("features upgrade --feature {ELR}=1"), 3, "an upgrade does not lower it"),
+        (format!("features upgrade --feature {ELR}=1"), 3, "only a downgrade can lower it"),
         (format!("features upgrade --feature {ELR}=3"), 3, "must be 0 to 2"),
         (format!("features upgrade --feature {ELR}"), 2, "must be a name and a level"),
         (format!("features --feature {ELR}=1"), 2, "upgrade and downgrade only"),

@@ -16,13 +16,13 @@ pub enum BatchError {
     #[error("no record batch")]
     NoBatch,
     /// Fewer bytes than a batch header.
-    #[error("{size_bytes} bytes: a record batch has at least 61")]
+    #[error("record batch of {size_bytes} bytes: at least 61 bytes are required")]
     TooShort {
         /// The actual or declared size.
         size_bytes: usize,
     },
     /// The length in the header disagrees with the bytes.
-    #[error("batch of {batch_bytes} bytes by its header, in {available_bytes} bytes")]
+    #[error("the batch header declares {batch_bytes} bytes, but there are {available_bytes} bytes")]
     SizeMismatch {
         /// Whole size by the header; negative for a negative length.
         batch_bytes: i64,
@@ -55,13 +55,14 @@ pub enum BatchError {
         computed: u32,
     },
     /// The base offset is outside the range of any log.
-    #[error("batch at offset {base_offset}: 0 to {OFFSET_MAX} are possible")]
+    #[error("batch base offset {base_offset}: must be 0 to {OFFSET_MAX}")]
     Offset {
         /// The batch's base offset.
         base_offset: i64,
     },
     /// The record count is not positive, or not the last offset delta plus one.
-    #[error("batch of {record_count} records with last offset delta {last_offset_delta}")]
+    #[error("the batch's record count {record_count} does not match its size or its last offset \
+         delta {last_offset_delta}")]
     RecordCount {
         /// The batch's record count.
         record_count: i32,
@@ -81,7 +82,7 @@ pub enum BatchError {
         compression: Compression,
     },
     /// A producer id comes with a negative sequence number.
-    #[error("producer id {producer_id} with base sequence {base_sequence}")]
+    #[error("producer id {producer_id} has the negative base sequence {base_sequence}")]
     Sequence {
         /// The batch's producer id.
         producer_id: i64,

@@ -59,7 +59,7 @@ impl Republish {
 
     /// Returns the name used in configuration files and results.
     pub fn name(self) -> &'static str {
-        Republish::ALL.iter().find(|(_, it)| *it == self).map_or("", |(name, _)| name)
+        Republish::ALL.iter().find(|(_, policy)| *policy == self).map_or("", |(name, _)| name)
     }
 
     /// Returns the policy that applies as soon as a follower lacks records.

@@ -13,7 +13,7 @@ use super::{ApiKey, VersionRange};
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum Problem {
     /// A value reaches beyond the end.
-    #[error("{wanted} bytes are wanted and {left} are left")]
+    #[error("{wanted} bytes are needed, but only {left} are left")]
     Truncated {
         /// The number of bytes that the value or its length requires.
         wanted: usize,
@@ -27,7 +27,7 @@ pub enum Problem {
     #[error("a length is {0}")]
     NegativeLength(i32),
     /// More elements than the bytes left can hold.
-    #[error("{count} elements are claimed in {left} bytes")]
+    #[error("{count} elements are declared, but only {left} bytes are left")]
     Count {
         /// The declared number of elements.
         count: usize,

@@ -193,7 +193,7 @@ impl IsrProposals {
             Ok(answers) if answers.iter().any(is_not_controller) => {
                 self.forget_controller(now, out);
             }
-            Ok(answers) => self.hand_out(&sent, answers, out),
+            Ok(answers) => self.deliver_results(&sent, answers, out),
         }
     }
 
@@ -207,7 +207,7 @@ impl IsrProposals {
 
     /// Passes each partition's result to that partition. A partition missing from the response
     /// stays queued, and one that was not requested is ignored.
-    fn hand_out(
+    fn deliver_results(
         &mut self,
         sent: &[TopicPartition],
         answers: Vec<PartitionAnswer>,

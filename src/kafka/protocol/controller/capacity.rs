@@ -16,7 +16,7 @@ use crate::kafka::types::{BrokerId, ErrorCode};
 pub const FILES_PER_REPLICA: u64 = 4;
 /// The open-file limit divided by this number (a quarter of it) is reserved for connections and
 /// read-only segments.
-const OTHER_FILES_SHARE: u64 = 4;
+const RESERVED_FILES_DIVISOR: u64 = 4;
 /// The maximum number of open files per connection.
 const FILES_PER_CONNECTION: u64 = 2;
 
@@ -40,7 +40,7 @@ pub struct Resources {
 
 /// Returns the number of active replicas that fit into a limit of `open_files_max` open files.
 pub fn replicas_max(open_files_max: u64) -> u64 {
-    (open_files_max - open_files_max / OTHER_FILES_SHARE) / FILES_PER_REPLICA
+    (open_files_max - open_files_max / RESERVED_FILES_DIVISOR) / FILES_PER_REPLICA
 }
 
 /// Returns the connection limit for a limit of `open_files_max` open files; at least 1.
@@ -49,7 +49,7 @@ pub fn replicas_max(open_files_max: u64) -> u64 {
 /// at `files_each` files per connection, may take up to three quarters. [`limit_beside`] then gives
 /// the file limit for replicas.
 pub fn connections_max(open_files_max: u64, files_each: u64, asked: Option<u64>) -> u64 {
-    let usual = (open_files_max / OTHER_FILES_SHARE / 2 / FILES_PER_CONNECTION).max(1);
+    let usual = (open_files_max / RESERVED_FILES_DIVISOR / 2 / FILES_PER_CONNECTION).max(1);
     asked.map_or(usual, |asked| asked.min((open_files_max / 4 * 3 / files_each).max(1)))
 }
 

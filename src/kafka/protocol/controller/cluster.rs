@@ -251,7 +251,7 @@ impl Cluster {
     /// The broker leaves every ISR and, after an unclean shutdown, every ELR. Its damaged replicas
     /// leave every list that could make them leader. These records precede the registration record,
     /// so if the controller crashes in between, the next one just repeats them.
-    pub(super) fn end_previous_life(&mut self, registration: &Registration) {
+    pub(super) fn remove_previous_incarnation(&mut self, registration: &Registration) {
         let broker = registration.broker;
         if registration.is_superseded() {
             self.distrust_partitions_of(broker);

@@ -228,10 +228,10 @@ fn check_feature(metadata: &ClusterMetadata, update: &FeatureUpdate) -> Result<(
     let now = metadata.feature(name);
     match change {
         LevelChange::Upgrade if *level < now => {
-            Err(format!("it is at {now}; an upgrade does not lower it, a downgrade does"))
+            Err(format!("the current level is {now}, and only a downgrade can lower it"))
         }
         LevelChange::Downgrade if *level > now => {
-            Err(format!("it is at {now}; a downgrade does not raise it, an upgrade does"))
+            Err(format!("the current level is {now}, and only an upgrade can raise it"))
         }
         LevelChange::Upgrade | LevelChange::Downgrade => Ok(()),
     }

@@ -250,7 +250,7 @@ impl Controller {
         let session = self.sessions.touch(broker, now);
         session.metadata_end = session.metadata_end.max(heartbeat.metadata_end);
         session.resources = heartbeat.resources;
-        self.recovery.heard_of(broker);
+        self.recovery.on_heartbeat(broker);
         let view = BrokerView {
             state,
             registration_offset,

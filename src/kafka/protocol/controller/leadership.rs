@@ -41,10 +41,10 @@ impl Controller {
 
     /// Rejects a longest-log or designated election if the unclean recovery manager, which these
     /// need, is not available for the partition.
-    fn check_manager(&self, id: TopicPartition, wish: &Wish) -> Result<(), Refusal> {
+    fn check_manager(&self, id: TopicPartition, wish: &RequestedElection) -> Result<(), Refusal> {
         let by_manager = match wish {
-            Wish::Recover(_) | Wish::Elect(Election::Chosen(_)) => true,
-            Wish::Elect(Election::Preferred | Election::Unclean | Election::Online) => false,
+            RequestedElection::Recover(_) | RequestedElection::Elect(Election::Chosen(_)) => true,
+            RequestedElection::Elect(Election::Preferred | Election::Unclean | Election::Online) => false,
         };
         let rules = self.cluster.election_rules(id);
         if !by_manager || rules.is_some_and(|rules| rules.recovery_manager) {
@@ -54,12 +54,12 @@ impl Controller {
         let reason = if level < RECOVERY_LEVEL {
             format!("{ELR_FEATURE} is {level}, must be {RECOVERY_LEVEL}")
         } else if rules.is_some_and(|rules| rules.elr_level < RECOVERY_LEVEL) {
-            format!("{} = kafka-4.2 is without it", topic_config::COMPAT)
+            format!("it does not exist under {} = kafka-4.2", topic_config::COMPAT)
         } else {
             "it is turned off".to_owned()
         };
         let message =
-            format!("election by log or by name needs the unclean recovery manager: {reason}");
+            format!("a longest-log or designated election needs the unclean recovery manager: {reason}");
         Err(Refusal::new(ErrorCode::InvalidRequest, message))
     }
 
@@ -67,18 +67,18 @@ impl Controller {
         &mut self,
         now: MonotonicTime,
         name: &PartitionName,
-        wish: Wish,
+        wish: RequestedElection,
         deadline: Option<MonotonicTime>,
     ) -> Result<(), Refusal> {
         let (id, partition) = named(&self.cluster.metadata, name)?;
         self.check_manager(id, &wish)?;
         check_need(partition, &wish)?;
         let election = match wish {
-            Wish::Recover(mode) => {
+            RequestedElection::Recover(mode) => {
                 self.recovery.begin_on_request(now, id, mode, deadline, &self.cluster.metadata);
                 return Ok(());
             }
-            Wish::Elect(election) => election,
+            RequestedElection::Elect(election) => election,
         };
         let targets = Targets::of(partition, election);
         let failure = failure(partition, election);
@@ -139,7 +139,7 @@ impl Controller {
         }
         let rules = self.cluster.topic_rules(id.topic);
         let may_lose = rules.is_some_and(|rules| rules.config.unclean_election);
-        let online = targets.replicas.iter().filter(|&&it| self.cluster.is_online(partition, it));
+        let online = targets.replicas.iter().filter(|&&broker| self.cluster.is_online(partition, broker));
         match online.min_by_key(|broker| !elr.contains(broker)).copied() {
             Some(leader) if may_lose => {
                 Ok(Targets { election: Election::Chosen(leader), ..targets })
@@ -188,38 +188,38 @@ fn partition_names(metadata: &ClusterMetadata) -> Vec<PartitionName> {
 
 /// The election requested for one partition.
 #[derive(Clone, Copy, Debug)]
-enum Wish {
+enum RequestedElection {
     Elect(Election),
     Recover(Mode),
 }
 
 /// Returns the election requested for the partition at position `index` of the request.
-fn wish(kind: &ElectionKind, index: usize) -> Result<Wish, Refusal> {
+fn wish(kind: &ElectionKind, index: usize) -> Result<RequestedElection, Refusal> {
     Ok(match kind {
-        ElectionKind::Preferred => Wish::Elect(Election::Preferred),
-        ElectionKind::Unclean => Wish::Elect(Election::Unclean),
-        ElectionKind::LongestLogBalanced => Wish::Recover(Mode::Balanced),
-        ElectionKind::LongestLogProactive => Wish::Recover(Mode::Proactive),
+        ElectionKind::Preferred => RequestedElection::Elect(Election::Preferred),
+        ElectionKind::Unclean => RequestedElection::Elect(Election::Unclean),
+        ElectionKind::LongestLogBalanced => RequestedElection::Recover(Mode::Balanced),
+        ElectionKind::LongestLogProactive => RequestedElection::Recover(Mode::Proactive),
         ElectionKind::Designated(leaders) => {
             let leader = leaders.get(index).copied().ok_or_else(|| {
                 Refusal::new(ErrorCode::InvalidRequest, "no leader is named for the partition")
             })?;
-            Wish::Elect(Election::Chosen(leader))
+            RequestedElection::Elect(Election::Chosen(leader))
         }
     })
 }
 
 /// Rejects an election that is not needed. A preferred election may replace a leader, while all
 /// other kinds need a leaderless partition.
-fn check_need(partition: &PartitionRegistration, wish: &Wish) -> Result<(), Refusal> {
+fn check_need(partition: &PartitionRegistration, wish: &RequestedElection) -> Result<(), Refusal> {
     let message = match (wish, partition.leader) {
         (_, None) => return Ok(()),
-        (Wish::Elect(Election::Preferred), leader)
+        (RequestedElection::Elect(Election::Preferred), leader)
             if leader != partition.replicas.first().copied() =>
         {
             return Ok(());
         }
-        (Wish::Elect(Election::Preferred), Some(leader)) => {
+        (RequestedElection::Elect(Election::Preferred), Some(leader)) => {
             format!("the preferred replica {leader} leads already")
         }
         (_, Some(leader)) => format!("the partition has a leader: {leader}"),
@@ -231,7 +231,7 @@ fn failure(partition: &PartitionRegistration, election: Election) -> Refusal {
     match election {
         Election::Preferred => Refusal::new(
             ErrorCode::PreferredLeaderNotAvailable,
-            "the preferred replica is not in the ISR of an active broker",
+            "the preferred replica is not in the ISR, or its broker is not active",
         ),
         Election::Chosen(leader) if !partition.replicas.contains(&leader) => Refusal::new(
             ErrorCode::InvalidRequest,

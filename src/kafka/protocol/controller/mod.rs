@@ -283,7 +283,7 @@ impl Controller {
                 Response::ElectLeaders(self.elect_leaders(now, request, deadline))
             }
             Request::ReplicaLogs(logs) => {
-                self.recovery.came_back(now, logs, &self.cluster.metadata);
+                self.recovery.complete_query(now, logs, &self.cluster.metadata);
                 Response::ReplicaLogs
             }
             Request::Reassign(requests) => Response::Reassign(self.reassign_all(requests)),

@@ -189,7 +189,7 @@ mod tests {
                 assert_eq!(used.len(), spanned, "{racks}: {replicas:?}");
                 assert_eq!(BTreeSet::from_iter(replicas).len(), factor as usize);
             }
-            assert_eq!(BTreeSet::from_iter(placed.iter().map(|it| it[0])).len(), racks.len());
+            assert_eq!(BTreeSet::from_iter(placed.iter().map(|replicas| replicas[0])).len(), racks.len());
         }
     }
 
@@ -198,7 +198,7 @@ mod tests {
         for racks in ["aabbcc", "abcabc", "------"] {
             let replicas = placed(racks, 3).concat();
             assert!(
-                (0..6).all(|id| replicas.iter().filter(|it| it.0 == id).count() == 3),
+                (0..6).all(|id| replicas.iter().filter(|broker| broker.0 == id).count() == 3),
                 "{racks}"
             );
         }

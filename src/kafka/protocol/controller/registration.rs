@@ -29,7 +29,7 @@ impl Controller {
             }
             None => {
                 let epoch = BrokerEpoch(self.cluster.next_offset.0);
-                self.cluster.end_previous_life(&registration);
+                self.cluster.remove_previous_incarnation(&registration);
                 self.sessions.begin(broker, now);
                 new_registration(registration, epoch)
             }

@@ -29,7 +29,7 @@ use crate::kafka::types::{HwmGate, IsrWait, TopicId, TopicPartition};
 impl TopicRules {
     /// Returns the settings that decide whether a record is committed. The replica count also does,
     /// but changing it already bumps the partition epoch.
-    fn of_commit(&self) -> (usize, HwmGate, IsrWait) {
+    fn commit_settings(&self) -> (usize, HwmGate, IsrWait) {
         (self.config.min_isr, self.config.hwm_gate, self.config.isr_wait)
     }
 }
@@ -51,11 +51,11 @@ impl Cluster {
     }
 
     fn reissue(&mut self, topic: TopicId, before: &TopicRules, now: &TopicRules) {
-        let leads_otherwise = before.of_commit() != now.of_commit();
+        let commit_settings_changed = before.commit_settings() != now.commit_settings();
         for id in self.partitions_of(topic) {
             let Some(partition) = self.metadata.partition(id) else { continue };
-            let change = put_right(id, partition, before, now);
-            if leads_otherwise || !change.is_empty() {
+            let change = remove_forbidden_state(id, partition, before, now);
+            if commit_settings_changed || !change.is_empty() {
                 self.write(Record::PartitionChange(change));
             }
         }
@@ -64,7 +64,7 @@ impl Cluster {
 
 /// Returns the change that removes from a partition what the rules `now` forbid. The change may be
 /// empty.
-fn put_right(
+fn remove_forbidden_state(
     id: TopicPartition,
     partition: &PartitionRegistration,
     before: &TopicRules,

@@ -61,7 +61,7 @@ impl FetchStream {
     /// Records the next fetch of a partition's state machine. Returns what the next request must
     /// tell the leader about it.
     pub(crate) fn fetch(&mut self, id: TopicPartition, fetch: FollowerFetch) -> Update {
-        if self.partitions.get(&id).is_some_and(|it| it.fetch.has_position_of(&fetch)) {
+        if self.partitions.get(&id).is_some_and(|streamed| streamed.fetch.has_position_of(&fetch)) {
             return self.acknowledge(id, fetch);
         }
         self.partitions.insert(id, Streamed { fetch, listed_by: self.requests_sent + 1 });
@@ -71,8 +71,8 @@ impl FetchStream {
     /// Records the durable offset and log start offset in `fetch`, like [`FetchStream::fetch`].
     /// Does nothing if the stream is no longer at the position of `fetch`.
     pub(crate) fn acknowledge(&mut self, id: TopicPartition, fetch: FollowerFetch) -> Update {
-        let reported = |it: &FollowerFetch| (it.durable_offset, it.log_start_offset);
-        match self.partitions.get_mut(&id).map(|it| &mut it.fetch) {
+        let reported = |fetch: &FollowerFetch| (fetch.durable_offset, fetch.log_start_offset);
+        match self.partitions.get_mut(&id).map(|streamed| &mut streamed.fetch) {
             Some(known) if known.has_position_of(&fetch) && reported(known) != reported(&fetch) => {
                 *known = fetch;
                 Update::Acknowledge
@@ -107,7 +107,7 @@ impl FetchStream {
     /// replaced or forgotten. `applied` is the number of requests that the leader had applied when
     /// it responded.
     pub(crate) fn fetch_of(&self, id: TopicPartition, applied: u64) -> Option<FollowerFetch> {
-        self.partitions.get(&id).filter(|it| it.listed_by <= applied).map(|it| it.fetch)
+        self.partitions.get(&id).filter(|streamed| streamed.listed_by <= applied).map(|streamed| streamed.fetch)
     }
 
     /// Advances a partition after a response. The leader will next read at `continued`, and the
@@ -134,7 +134,7 @@ impl FetchStream {
 
     /// Ends the stream when its connection closes. Returns the fetches that will get no response.
     pub(crate) fn end(self) -> Vec<(TopicPartition, FollowerFetch)> {
-        let mut fetches = Vec::from_iter(self.partitions.iter().map(|(id, it)| (*id, it.fetch)));
+        let mut fetches = Vec::from_iter(self.partitions.iter().map(|(id, streamed)| (*id, streamed.fetch)));
         fetches.sort_unstable_by_key(|&(id, _)| id);
         fetches
     }

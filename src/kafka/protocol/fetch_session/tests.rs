@@ -143,7 +143,7 @@ fn partitions_with_records_move_to_the_back() {
     session.complete_read(id(2), 2, marks(0), ReadOutcome::Nothing);
     session.complete_read(id(1), 1, marks(0), ReadOutcome::Nothing);
     session.answer();
-    let order: Vec<i32> = start_reads(&mut session, 10).into_iter().map(|(it, ..)| it).collect();
+    let order: Vec<i32> = start_reads(&mut session, 10).into_iter().map(|(index, ..)| index).collect();
     assert_eq!(order, [2, 1, 0]);
 }
 
@@ -204,7 +204,7 @@ fn follower_lists_only_changed_partitions() {
     assert_eq!(handler.take(id(1), true), Some('a'), "the response to the earlier request");
     assert!(handler.may_send());
     handler.handle_response(9);
-    assert_eq!([0, 1].map(|it| handler.take(id(it), true)), [Some('a'), Some('b')]);
+    assert_eq!([0, 1].map(|index| handler.take(id(index), true)), [Some('a'), Some('b')]);
     assert_eq!(handler.next_request(Vec::new()), None, "the leader has no fetch: nothing can come");
     assert_eq!(handler.next_request(fetches(&[(0, 'c')])), incremental(3, &fetches(&[(0, 'c')])));
     assert_eq!(handler.end().into_iter().collect::<Vec<_>>(), fetches(&[(0, 'c')]));

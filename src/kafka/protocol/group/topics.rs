@@ -15,14 +15,14 @@ pub(crate) struct Topics(pub(super) BTreeMap<Arc<str>, (TopicId, usize)>);
 impl Topics {
     pub(crate) fn of(metadata: &ClusterMetadata) -> Topics {
         let topics = metadata.topics();
-        Topics(topics.map(|it| (it.name.as_str().into(), (it.id, it.partitions.len()))).collect())
+        Topics(topics.map(|topic| (topic.name.as_str().into(), (topic.id, topic.partitions.len()))).collect())
     }
 
     pub(crate) fn is_current(&self, metadata: &ClusterMetadata) -> bool {
         metadata.topics().count() == self.0.len()
             && metadata
                 .topics()
-                .all(|it| self.0.get(&*it.name) == Some(&(it.id, it.partitions.len())))
+                .all(|topic| self.0.get(&*topic.name) == Some(&(topic.id, topic.partitions.len())))
     }
 
     pub(super) fn id(&self, name: &str) -> Option<TopicId> {

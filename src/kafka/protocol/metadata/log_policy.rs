@@ -154,7 +154,7 @@ mod tests {
 
     #[test]
     fn every_default_is_accepted_and_sets_no_limit() {
-        for (key, default) in KEYS.into_iter().filter_map(|(key, it)| Some((key, it?))) {
+        for (key, default) in KEYS.into_iter().filter_map(|(key, default)| Some((key, default?))) {
             assert_eq!(LogPolicy::default().with(key, default), Ok(LogPolicy::default()));
         }
     }

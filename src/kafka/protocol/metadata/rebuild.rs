@@ -31,7 +31,7 @@ impl ClusterMetadata {
                 next_producer_id: self.next_producer_id.saturating_add(SKIPPED_PRODUCER_IDS),
             },
         ];
-        for (id, partition) in self.partitions().filter(|(_, it)| !it.is_distrusted()) {
+        for (id, partition) in self.partitions().filter(|(_, state)| !state.is_distrusted()) {
             let mut later = partition.clone();
             later.leader_epoch.0 = later.leader_epoch.0.saturating_add(SKIPPED_EPOCHS);
             later.partition_epoch.0 += 1;

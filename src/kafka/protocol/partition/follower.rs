@@ -22,7 +22,7 @@ use crate::kafka::types::{BrokerId, ErrorCode, FetchPipeline, LeaderEpoch, Monot
 
 /// A fetch for a topic that the leader does not know yet is retried after the backoff divided by
 /// this.
-const NEWS_SHARE: u32 = 20;
+const UNKNOWN_TOPIC_BACKOFF_DIVISOR: u32 = 20;
 
 /// The follower's state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -260,7 +260,7 @@ impl Follower {
                 // Retry soon: the leader will learn of the new topic within milliseconds, and a
                 // producer is waiting.
                 ErrorCode::UnknownTopicId => {
-                    let soon = now.plus(local.settings.fetch_backoff / NEWS_SHARE);
+                    let soon = now.plus(local.settings.fetch_backoff / UNKNOWN_TOPIC_BACKOFF_DIVISOR);
                     self.fetch_next(local, soon, out);
                 }
                 _ => self.fetch_next(local, retry_at, out),

@@ -14,7 +14,7 @@ use crate::kafka::types::{
 
 /// A proposal and the controller's successful response to it.
 #[derive(Debug)]
-pub(super) struct Settled {
+pub(super) struct CommittedProposal {
     pub(super) proposal: IsrProposal,
     pub(super) committed: IsrCommitted,
 }
@@ -95,10 +95,10 @@ impl Leader {
         &mut self,
         local: &mut Local,
         now: MonotonicTime,
-        settled: Settled,
+        settled: CommittedProposal,
         out: &mut Vec<Output>,
     ) {
-        let Settled { proposal, committed } = settled;
+        let CommittedProposal { proposal, committed } = settled;
         if self.isr.pending() != Some(&proposal) {
             out.push(Output::Ignored(Ignored::CommitNotPending));
             return;

@@ -53,7 +53,7 @@ pub(super) struct Produce {
 
 /// A fetch request and its deadline.
 #[derive(Debug)]
-pub(super) struct Asked {
+pub(super) struct IncomingFetch {
     pub(super) request: RequestId,
     pub(super) fetch: Fetch,
     pub(super) deadline: MonotonicTime,
@@ -209,10 +209,10 @@ impl Leader {
         &mut self,
         local: &mut Local,
         now: MonotonicTime,
-        asked: Asked,
+        asked: IncomingFetch,
         out: &mut Vec<Output>,
     ) {
-        let Asked { request, fetch, deadline } = asked;
+        let IncomingFetch { request, fetch, deadline } = asked;
         // Build the response before counting the fetch as an acknowledgement, so that it carries
         // the previous high watermark (spec/kip966.md 1.7).
         let answer = match self.read(local, &fetch) {

@@ -359,7 +359,7 @@ impl FollowerFetch {
     /// log.
     pub fn has_position_of(&self, other: &FollowerFetch) -> bool {
         let position =
-            |it: &FollowerFetch| (it.leader, it.leader_epoch, it.offset, it.last_fetched_epoch);
+            |fetch: &FollowerFetch| (fetch.leader, fetch.leader_epoch, fetch.offset, fetch.last_fetched_epoch);
         position(self) == position(other)
     }
 }

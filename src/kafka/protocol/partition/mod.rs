@@ -44,8 +44,8 @@ pub use sequences::Sequence;
 
 use crate::kafka::types::{BrokerEpoch, BrokerId, ErrorCode, MonotonicTime, Offset};
 use follower::{Failed, Follower, Following, LogRange};
-use isr_changes::Settled;
-use leader::{Asked, Leader, Produce, epoch_error};
+use isr_changes::CommittedProposal;
+use leader::{IncomingFetch, Leader, Produce, epoch_error};
 use local::{Local, Term};
 
 /// One replica of one partition.
@@ -117,7 +117,7 @@ impl Partition {
             }
             Input::Durable(end) => self.durable(now, end, out),
             Input::Fetch { request, fetch, deadline } => {
-                self.fetch(now, Asked { request, fetch, deadline }, out);
+                self.fetch(now, IncomingFetch { request, fetch, deadline }, out);
             }
             Input::ForgetFetch(request) => self.lead(out, |leader, _, out| {
                 if !leader.fetches.forget(request) {
@@ -130,7 +130,7 @@ impl Partition {
                 }
             }
             Input::IsrCommitted { proposal, committed } => self.lead(out, |leader, local, out| {
-                leader.isr_committed(local, now, Settled { proposal, committed }, out);
+                leader.isr_committed(local, now, CommittedProposal { proposal, committed }, out);
             }),
             Input::IsrRefused { proposal, error } => self.lead(out, |leader, local, out| {
                 leader.isr_refused(local, proposal, error, out);
@@ -247,12 +247,12 @@ impl Partition {
         }
     }
 
-    fn fetch(&mut self, now: MonotonicTime, asked: Asked, out: &mut Vec<Output>) {
+    fn fetch(&mut self, now: MonotonicTime, asked: IncomingFetch, out: &mut Vec<Output>) {
         if let Role::Leader(leader) = &mut self.role {
             leader.fetch(&mut self.local, now, asked, out);
             return;
         }
-        let Asked { request, fetch, .. } = asked;
+        let IncomingFetch { request, fetch, .. } = asked;
         let claimed = fetch.current_leader_epoch;
         let conflict = claimed
             .zip(self.leader_epoch())

@@ -148,7 +148,7 @@ impl DeletedTopics {
         topic: TopicId,
         producer: ProducerId,
     ) -> bool {
-        let first_new = metadata.topic(topic).and_then(|it| self.first_new_ids.get(&it.name));
+        let first_new = metadata.topic(topic).and_then(|known| self.first_new_ids.get(&known.name));
         first_new.is_some_and(|first_new| producer.0 < *first_new)
     }
 }

@@ -109,7 +109,7 @@ struct Partition<T> {
     /// The offset that all replicas have reached, and the epoch of the leader that announced it.
     released: (LeaderEpoch, Offset),
     /// Whether to announce the released offset again, because a broker may have missed it.
-    says_again: bool,
+    must_repeat_release: bool,
     /// The end of the log in the slow tier, and the leader epoch of its last record.
     tiered: Option<(LeaderEpoch, Offset)>,
 }
@@ -159,7 +159,7 @@ impl<T> Catalogue<T> {
         if is_other && slice.offsets.end <= partition.released.1 {
             // The slice's publisher has missed the release of these offsets. If this broker leads,
             // it announces the release again.
-            partition.says_again = true;
+            partition.must_repeat_release = true;
         }
         if let (Owner::Tier, Some(&(epoch, _))) = (owner, slice.epochs.last()) {
             // The tier is filled in order, so everything before this slice is there.
@@ -188,7 +188,7 @@ impl<T> Catalogue<T> {
         let new = || Partition {
             index: Index::default(),
             released: NOTHING,
-            says_again: false,
+            must_repeat_release: false,
             tiered: None,
         };
         self.partitions.entry(id).or_insert_with(new)
@@ -323,7 +323,7 @@ impl<T> Catalogue<T> {
             self.copies.store_again(id, leader_epoch, after_loss(republish, &outlook));
             return None;
         }
-        for entry in self.partitions.get(&id).into_iter().flat_map(|it| it.index.entries()) {
+        for entry in self.partitions.get(&id).into_iter().flat_map(|partition| partition.index.entries()) {
             let Some(other) = entry.zone.as_deref().filter(|other| Some(*other) != zone) else {
                 continue;
             };
@@ -394,12 +394,12 @@ impl<T> Catalogue<T> {
             // The limit shrinks as partitions are added.
             forgotten.extend(partition.index.shrink(share, is_of_tier));
             // Keep the released offset, so that late announcements count as released.
-            let is_told_of = partition.released != NOTHING || partition.tiered.is_some();
+            let has_announced_offsets = partition.released != NOTHING || partition.tiered.is_some();
             if role == Role::Nothing {
                 self.predecessors.remove(id);
                 return false;
             }
-            is_told_of || !partition.index.is_empty() || self.predecessors.contains(id)
+            has_announced_offsets || !partition.index.is_empty() || self.predecessors.contains(id)
         });
         self.copies.retain(|id| self.partitions.contains_key(id));
         self.forget(now, forgotten);
@@ -434,7 +434,7 @@ impl<T> Partition<T> {
         released: (LeaderEpoch, Offset),
     ) -> Option<Notice> {
         let is_other = std::mem::replace(&mut self.released, released) != released;
-        let is_news = std::mem::take(&mut self.says_again) || is_other;
+        let is_news = std::mem::take(&mut self.must_repeat_release) || is_other;
         let (epoch, below) = released;
         is_news.then_some(Notice::Released(Released { partition, epoch, below }))
     }

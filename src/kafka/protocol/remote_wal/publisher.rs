@@ -44,7 +44,7 @@ impl<T> Publisher<T> {
         for sequence in self.next.. {
             let Some(partitions) = self.declared.get(&sequence) else { break };
             match self.ended.get_mut(&sequence) {
-                Some(ended) if !partitions.iter().any(|it| blocked.contains(it)) => {
+                Some(ended) if !partitions.iter().any(|partition| blocked.contains(partition)) => {
                     published.extend(ended.take())
                 }
                 _ => blocked.extend(partitions.iter().copied()),

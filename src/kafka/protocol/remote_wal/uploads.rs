@@ -13,7 +13,7 @@ use crate::kafka::types::{LeaderEpoch, MonotonicTime, Offset, TopicPartition};
 
 /// The maximum number of stored objects that are not yet announced to other brokers. PUTs that
 /// complete beyond this count as abandoned.
-const UNTOLD_MAX: usize = 1_000;
+const UNANNOUNCED_OBJECTS_MAX: usize = 1_000;
 /// The maximum number of slices in one announcement, so that the first objects do not wait for the
 /// last. An object with more slices is announced alone.
 const SLICES_MAX: usize = 2_000;
@@ -95,11 +95,11 @@ pub struct Uploads<D, T> {
     unsent_bytes: usize,
     publisher: Publisher<Stored<T>>,
     /// Stored objects not yet announced to other brokers.
-    untold: VecDeque<Stored<T>>,
+    unannounced: VecDeque<Stored<T>>,
     /// The number of unannounced objects that the announcement in flight covers.
     announcing: usize,
     /// Whether the last announcement failed.
-    is_silent: bool,
+    announcement_failed: bool,
     /// The objects that can be offered to followers.
     pub catalogue: Catalogue<T>,
     /// The offsets that are neither published nor abandoned, ascending.
@@ -120,9 +120,9 @@ impl<D, T> Uploads<D, T> {
             in_flight: BTreeMap::new(),
             unsent_bytes: 0,
             publisher: Publisher::default(),
-            untold: VecDeque::new(),
+            unannounced: VecDeque::new(),
             announcing: 0,
-            is_silent: false,
+            announcement_failed: false,
             catalogue: Catalogue::default(),
             pending: BTreeMap::new(),
             successes_missing: 0,
@@ -226,7 +226,7 @@ impl<D, T> Uploads<D, T> {
             return None;
         }
         let object = self.ready.pop_front()?;
-        let bytes = object.slices.iter().flat_map(|(_, batches)| batches).map(|it| it.bytes).sum();
+        let bytes = object.slices.iter().flat_map(|(_, batches)| batches).map(|batch| batch.bytes).sum();
         let slices = object.slices.iter().filter_map(|(id, batches)| Slice::of(*id, batches));
         let slices = slices.collect();
         let in_flight = InFlight { bytes, since: object.since, slices };
@@ -241,7 +241,7 @@ impl<D, T> Uploads<D, T> {
             return;
         };
         self.unsent_bytes -= bytes;
-        let stored = match locations.filter(|_| self.untold.len() < UNTOLD_MAX) {
+        let stored = match locations.filter(|_| self.unannounced.len() < UNANNOUNCED_OBJECTS_MAX) {
             Some(locations) => {
                 self.successes_missing = self.successes_missing.saturating_sub(1);
                 self.catalogue.collector.stored(sequence, slices.len());
@@ -257,7 +257,7 @@ impl<D, T> Uploads<D, T> {
         };
         for stored in self.publisher.ended(sequence, stored) {
             match self.settings.is_told_first {
-                true => self.untold.push_back(stored),
+                true => self.unannounced.push_back(stored),
                 false => self.publish(now, stored),
             }
         }
@@ -279,17 +279,17 @@ impl<D, T> Uploads<D, T> {
             slices += stored.slices.len();
             slices <= SLICES_MAX
         };
-        let fitting = self.untold.iter().take_while(fits).count();
-        self.announcing = fitting.max(1).min(self.untold.len());
-        self.untold.iter().take(self.announcing)
+        let fitting = self.unannounced.iter().take_while(fits).count();
+        self.announcing = fitting.max(1).min(self.unannounced.len());
+        self.unannounced.iter().take(self.announcing)
     }
 
     /// Completes the announcement in flight; `is_told` is whether it succeeded.
     pub fn told(&mut self, now: MonotonicTime, is_told: bool) {
         let announcing = std::mem::take(&mut self.announcing);
-        self.is_silent = !is_told;
+        self.announcement_failed = !is_told;
         let told = if is_told { announcing } else { 0 };
-        for stored in self.untold.drain(..told).collect::<Vec<_>>() {
+        for stored in self.unannounced.drain(..told).collect::<Vec<_>>() {
             self.publish(now, stored);
         }
     }
@@ -297,7 +297,7 @@ impl<D, T> Uploads<D, T> {
     /// Returns whether followers are referred to objects. They are not while announcements fail,
     /// nor after an abandoned PUT until `recover_successes` PUTs in a row have succeeded.
     pub fn is_well(&self) -> bool {
-        self.successes_missing == 0 && !self.is_silent
+        self.successes_missing == 0 && !self.announcement_failed
     }
 
     /// Returns whether the store has spare capacity for copies.

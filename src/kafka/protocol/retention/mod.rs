@@ -36,7 +36,7 @@ impl Segment {
 
 /// Returns the end of the leading segments that are older than `limit_ms`, if there are any.
 pub(crate) fn end_of_older(segments: &[Segment], limit_ms: u64, wall_ms: i64) -> Option<Offset> {
-    let older = segments.iter().take_while(|it| it.expires_in_ms(limit_ms, wall_ms) == 0);
+    let older = segments.iter().take_while(|segment| segment.expires_in_ms(limit_ms, wall_ms) == 0);
     older.last().map(|segment| segment.end_offset)
 }
 
@@ -124,7 +124,7 @@ impl Schedule {
         let LogPolicy { retention_ms, retention_bytes, segment_ms, .. } = self.policy;
         let count = segments.partition_point(|segment| segment.end_offset <= committed);
         self.sealed =
-            segments.get(count).map(|it| it.end_offset).filter(|end| *end <= active_segment_start);
+            segments.get(count).map(|segment| segment.end_offset).filter(|end| *end <= active_segment_start);
 
         let mut left: u64 = segments.iter().map(|segment| segment.bytes).sum();
         let (mut delete_before, mut expires_in_ms) = (None, None);

@@ -21,9 +21,9 @@ impl Schedule {
     /// more segment of disk space.
     pub(crate) fn next_check_by_size(&self, segments: &[Segment], start: Offset) -> Option<Offset> {
         let limit = self.policy.retention_bytes?;
-        let kept = &segments[segments.partition_point(|it| it.end_offset <= start)..];
+        let kept = &segments[segments.partition_point(|segment| segment.end_offset <= start)..];
         let (oldest, end) = (kept.first()?, kept.last()?.end_offset);
-        let bytes: u64 = kept.iter().map(|it| it.bytes).sum();
+        let bytes: u64 = kept.iter().map(|segment| segment.bytes).sum();
         let missing = limit.saturating_sub(bytes - oldest.bytes);
         let missing = missing.max(oldest.bytes / CHECKS_PER_SEGMENT_MAX).max(1);
         let records = u128::from(end.0.abs_diff(start.0)) * u128::from(missing);

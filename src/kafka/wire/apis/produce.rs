@@ -135,7 +135,7 @@ fn write_request(writer: &mut Writer, request: &ProduceRequest) {
     writer.i32(request.timeout_ms);
     writer.count(request.topics.len());
     for topic in &request.topics {
-        let batches = topic.partitions.iter().map(|it| (it.partition, &it.records));
+        let batches = topic.partitions.iter().map(|batch| (batch.partition, &batch.records));
         write_request_topic(writer, &topic.name, batches);
     }
     write_request_tags(writer, request.wants_stamps);

@@ -155,7 +155,7 @@ fn values_outside_the_schema_are_refused_in_words() {
         ("01 14 00 00", "metadata record of unknown type 20, version 0"),
         ("01 02 01", "metadata record of type 2, version 1: 0 to 0 are known"),
         ("01 1c 00 01 00 00", "metadata record, byte 5: 1 bytes are left after the end"),
-        ("01 1c 00 05 61", "metadata record, byte 4: 4 bytes are wanted and 1 are left"),
+        ("01 1c 00 05 61", "metadata record, byte 4: 4 bytes are needed, but only 1 are left"),
         ("01 1c 00 00 00", "metadata record, byte 4: null where a value is required"),
         ("01 04 00 08 01 01 00 00", "metadata record, byte 5: resource type is 8"),
     ];

@@ -38,7 +38,7 @@ fn a_claimed_count_allocates_nothing() {
         (
             "Metadata v0, count 0x033c0c00 in one byte",
             frame(ApiKey::Metadata, 0, &[0x03, 0x3c, 0x0c, 0x00, 0xb6]),
-            "Metadata request version 0, byte 15: 54266880 elements are claimed in 1 bytes",
+            "Metadata request version 0, byte 15: 54266880 elements are declared, but only 1 bytes are left",
         ),
         (
             "Metadata v12, over-long count",
@@ -49,12 +49,12 @@ fn a_claimed_count_allocates_nothing() {
         (
             "Metadata v12, largest count",
             frame(ApiKey::Metadata, 12, &[0xff, 0xff, 0xff, 0xff, 0x0f]),
-            "Metadata request version 12, byte 17: 4294967294 elements are claimed in 0 bytes",
+            "Metadata request version 12, byte 17: 4294967294 elements are declared, but only 0 bytes are left",
         ),
         (
             "Fetch v17, largest count of topics",
             frame(ApiKey::Fetch, 17, &huge_fetch),
-            "Fetch request version 17, byte 38: 4294967294 elements are claimed in 0 bytes",
+            "Fetch request version 17, byte 38: 4294967294 elements are declared, but only 0 bytes are left",
         ),
         (
             "Metadata v12, tagged fields without bytes",
@@ -152,7 +152,7 @@ fn short_and_foreign_frames_are_refused() {
     }
     assert_eq!(
         refusal(vec![0, 3, 0, 0, 0, 0, 0, 7, 0, 9, b'c']),
-        "request header, byte 10: 9 bytes are wanted and 1 are left"
+        "request header, byte 10: 9 bytes are needed, but only 1 are left"
     );
     assert_eq!(
         refusal(vec![0, 3, 0, 0, 0, 0, 0, 7, 0xff, 0xfe]),
@@ -186,14 +186,14 @@ fn a_tagged_field_beyond_the_end_or_of_the_wrong_size_is_refused() {
     assert!(broker(metadata(&[1, 77, 2, 1, 2])).is_ok());
     assert_eq!(
         refusal(metadata(&[1, 77, 9, 1, 2])),
-        "Metadata request version 12, byte 18: 9 bytes are wanted and 2 are left"
+        "Metadata request version 12, byte 18: 9 bytes are needed, but only 2 are left"
     );
     // The tagged fields of the request header are checked too.
     let mut in_header = frame(ApiKey::Metadata, 12, &[1, 0, 0, 0]);
     in_header.splice(11..12, [1, 5, 0xff, 0xff, 0x03]);
     assert_eq!(
         refusal(in_header),
-        "request header, byte 16: 65535 bytes are wanted and 4 are left"
+        "request header, byte 16: 65535 bytes are needed, but only 4 are left"
     );
     // A known tag whose value is shorter than its size: the schema crate would read on from there.
     let heartbeat = [&[0; 22][..], &[1, 0, 3, 1, 0, 0]].concat();

@@ -15,7 +15,7 @@ fn vectors() -> Vec<Value> {
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/vectors/remote-wal.json"));
     let all: Vec<Value> = serde_json::from_str(all).expect("the vectors are JSON");
     let known = ["RWY-ADD", "RWY-DELETE", "RWY-RELEASED"];
-    let found = all.into_iter().filter(|it| known.iter().any(|id| it["id"] == *id));
+    let found = all.into_iter().filter(|vector| known.iter().any(|id| vector["id"] == *id));
     let found: Vec<Value> = found.collect();
     assert_eq!(found.len(), known.len());
     found

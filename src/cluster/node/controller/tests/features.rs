@@ -73,7 +73,7 @@ fn a_refusal_is_the_requests_and_a_check_changes_nothing() {
         (ErrorCode::from_code(answer.error_code), message.unwrap_or_default())
     };
     for (version, update, expected) in [
-        (0, to_level(1), "it is at 2; an upgrade does not lower it, a downgrade does"),
+        (0, to_level(1), "the current level is 2, and only a downgrade can lower it"),
         (1, to_level(3), "must be 0 to 2"),
         (2, to_level(1).with_upgrade_type(9), "upgrade type 9: must be 1 (upgrade)"),
     ] {

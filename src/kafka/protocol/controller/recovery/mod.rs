@@ -65,7 +65,7 @@ impl Recovery {
     }
 
     /// Ends the broker's retry backoff, because a heartbeat from it has arrived.
-    pub(super) fn heard_of(&mut self, broker: BrokerId) {
+    pub(super) fn on_heartbeat(&mut self, broker: BrokerId) {
         self.sender.release(broker);
     }
 
@@ -122,14 +122,14 @@ impl Recovery {
     }
 
     /// Handles a GetReplicaLogInfo response, or the failure of its request.
-    pub(super) fn came_back(
+    pub(super) fn complete_query(
         &mut self,
         now: MonotonicTime,
         logs: ReplicaLogs,
         metadata: &ClusterMetadata,
     ) {
         let ReplicaLogs { query, broker, answer } = logs;
-        let Some(asked) = self.sender.came_back(broker, query) else { return };
+        let Some(asked) = self.sender.complete_query(broker, query) else { return };
         let Some(registration) = metadata.broker(broker) else { return };
         let present = |answer: &ReplicaLogsAnswer| answer.broker_epoch == Some(registration.epoch);
         let Some(answer) = answer.filter(present) else {

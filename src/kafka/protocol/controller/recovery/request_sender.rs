@@ -65,7 +65,7 @@ impl RequestSender {
     }
 
     /// Completes request `query` and returns its partitions; `None` if it is not the one in flight.
-    pub(super) fn came_back(
+    pub(super) fn complete_query(
         &mut self,
         broker: BrokerId,
         query: QueryId,
@@ -151,9 +151,9 @@ mod tests {
         sender.ask(BrokerId(1), id(1));
         sender.ask(BrokerId(1), id(3));
         assert_eq!(sender.take_questions(NOW), []);
-        assert_eq!(sender.came_back(BrokerId(1), QueryId(8)), None);
-        assert_eq!(sender.came_back(BrokerId(1), QueryId(7)), Some([id(1), id(2)].into()));
-        assert_eq!(sender.came_back(BrokerId(1), QueryId(7)), None);
+        assert_eq!(sender.complete_query(BrokerId(1), QueryId(8)), None);
+        assert_eq!(sender.complete_query(BrokerId(1), QueryId(7)), Some([id(1), id(2)].into()));
+        assert_eq!(sender.complete_query(BrokerId(1), QueryId(7)), None);
         assert_eq!(sender.take_questions(NOW)[0].partitions, [id(3)]);
     }
 
@@ -163,7 +163,7 @@ mod tests {
         (0..1500).for_each(|partition| sender.ask(BrokerId(1), id(partition)));
         let first = sender.take_questions(NOW).remove(0);
         assert_eq!(first.partitions.len(), PARTITIONS_MAX);
-        sender.came_back(BrokerId(1), first.query);
+        sender.complete_query(BrokerId(1), first.query);
         assert_eq!(sender.take_questions(NOW)[0].partitions.len(), 500);
     }
 

@@ -56,7 +56,7 @@ fn a_level_is_refused_with_what_is_allowed() {
         (elr(2, Upgrade), format!("{is_at_1}2: broker 2 does not support it")),
         (
             elr(0, Upgrade),
-            format!("{is_at_1}0: it is at 1; an upgrade does not lower it, a downgrade does"),
+            format!("{is_at_1}0: the current level is 1, and only a downgrade can lower it"),
         ),
         (
             vec![update(METADATA_VERSION_FEATURE, 26, Downgrade)],
@@ -106,7 +106,7 @@ fn levels_go_down_and_up_and_a_check_changes_nothing() {
     let up = |change| vec![update(ELR_FEATURE, 1, change)];
     let (error, words) = ask(&mut world, up(Downgrade), false).expect_err("it is no downgrade");
     assert_eq!(error, ErrorCode::InvalidUpdateVersion);
-    assert!(words.ends_with("a downgrade does not raise it, an upgrade does"), "{words}");
+    assert!(words.ends_with("and only an upgrade can raise it"), "{words}");
     assert_eq!((ask(&mut world, up(Upgrade), false), level(&world)), (named.clone(), 1));
     // The cluster's min ISR must be in the log by now.
     let min_isr = world.metadata().config(&ConfigResource::Cluster, topic_config::MIN_ISR);

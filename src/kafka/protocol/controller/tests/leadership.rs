@@ -50,7 +50,7 @@ fn world_of(
     });
     records.push(Record::Topic { name: "topic".to_owned(), id: TOPIC });
     let partitions = (0..).zip(partitions.iter().cloned());
-    records.extend(partitions.map(|(index, it)| Record::Partition(partition_id(index), it)));
+    records.extend(partitions.map(|(index, state)| Record::Partition(partition_id(index), state)));
     World::of(settings, &records)
 }
 
@@ -197,7 +197,7 @@ fn an_election_that_was_needed_and_came_to_nothing_says_why() {
             &[1][..],
             led,
             ErrorCode::PreferredLeaderNotAvailable,
-            "the preferred replica is not in the ISR of an active broker",
+            "the preferred replica is not in the ISR, or its broker is not active",
         ),
         (
             ElectionKind::Unclean,

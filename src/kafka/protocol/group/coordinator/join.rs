@@ -13,7 +13,7 @@ impl Group {
     pub(super) fn join(&mut self, cx: &mut Scope<'_>, request: RequestId, join: Join) {
         let limits = cx.settings.session_timeout_min..=cx.settings.session_timeout_max;
         let known_instance =
-            join.identity.instance.as_ref().and_then(|it| self.members.of_instance(it));
+            join.identity.instance.as_ref().and_then(|instance| self.members.of_instance(instance));
         let result = if !limits.contains(&join.session_timeout) {
             Err(ErrorCode::InvalidSessionTimeout)
         } else if self.reconciling.has_members() || !is_compatible(self, &join) {

@@ -118,7 +118,7 @@ impl Group {
                 let member = self.members.remove(&old);
                 self.members.extend(member.map(|member| (beat.member.clone(), member)));
                 let owners =
-                    self.places.values_mut().flat_map(|it| [&mut it.target, &mut it.holder]);
+                    self.places.values_mut().flat_map(|place| [&mut place.target, &mut place.holder]);
                 owners
                     .flatten()
                     .filter(|id| **id == old)
@@ -133,8 +133,8 @@ impl Group {
 
     /// Returns the static member with this instance id.
     pub(crate) fn instance(&self, instance: &str) -> Option<&MemberId> {
-        let has_it = |it: &Member| it.subscriber.subscription.instance.as_deref() == Some(instance);
-        self.members.iter().find(|(_, member)| has_it(member)).map(|(id, _)| id)
+        let has_instance_id = |member: &Member| member.subscriber.subscription.instance.as_deref() == Some(instance);
+        self.members.iter().find(|(_, member)| has_instance_id(member)).map(|(id, _)| id)
     }
 
     /// Handles a static member's temporary leave. The member keeps its partitions until its session
@@ -192,7 +192,7 @@ impl Group {
 
     /// Returns the assignor that most members ask for.
     fn assignor(&self) -> Assignor {
-        let votes = self.members.values().filter_map(|it| it.subscriber.subscription.assignor);
+        let votes = self.members.values().filter_map(|member| member.subscriber.subscription.assignor);
         let for_range = votes.clone().filter(|vote| *vote == Assignor::Range).count();
         if 2 * for_range > votes.count() { Assignor::Range } else { Assignor::Uniform }
     }

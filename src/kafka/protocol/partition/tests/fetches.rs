@@ -220,7 +220,7 @@ fn a_follower_that_leaves_the_isr_is_answered() {
     }));
     let answers = [stays, leaves, consumer].map(|fetch| fetch_answer(&out, fetch));
     assert_eq!(
-        answers.map(|it| it.map(|it| (it.error, it.until))),
+        answers.map(|maybe| maybe.map(|answer| (answer.error, answer.until))),
         [None, Some((ErrorCode::None, Offset(10))), None]
     );
     assert_eq!(lets_stand(&machine), [true, false, true]);

@@ -265,7 +265,7 @@ impl World {
     fn fetch(&mut self, id: BrokerId) -> Offset {
         let leader = self.leader();
         while id != leader
-            && let Some(next) = self.brokers.get_mut(&id).and_then(|it| it.next_fetch.take())
+            && let Some(next) = self.brokers.get_mut(&id).and_then(|broker| broker.next_fetch.take())
         {
             let log_start_offset = next.log_start_offset;
             let fetcher = Fetcher::Follower { id, epoch: Some(BrokerEpoch(1)), log_start_offset };
@@ -464,7 +464,7 @@ impl World {
                         json!({"event": "DELETE_RANGE", "epoch": epoch, "from": from, "to": to});
                     self.tell(event);
                 }
-                let deleted = voided.map(|it| [it.from.0, it.to.0]);
+                let deleted = voided.map(|range| [range.from.0, range.to.0]);
                 let republished = self.republish(&ids(&step["followers"]), log_end);
                 json!({"deleted": deleted, "republished": republished})
             }
@@ -602,10 +602,10 @@ impl World {
                         publisher_epoch: epoch,
                         offsets: Offset(int("base"))..Offset(int("last") + 1),
                         epochs: epochs
-                            .map(|it| {
+                            .map(|pair| {
                                 (
-                                    LeaderEpoch(it[0].as_i64().expect("an epoch") as i32),
-                                    Offset(it[1].as_i64().expect("an offset")),
+                                    LeaderEpoch(pair[0].as_i64().expect("an epoch") as i32),
+                                    Offset(pair[1].as_i64().expect("an offset")),
                                 )
                             })
                             .collect(),
@@ -690,15 +690,15 @@ impl World {
             let epoch = |event: &Value| number(&event["epoch"]);
             let end = |event: &Value| {
                 let is_void =
-                    |it: &&Value| it["event"] == "DELETE_RANGE" && epoch(it) > epoch(event);
-                let voided = heard.iter().filter(is_void).map(|it| number(&it["from"]));
+                    |other: &&Value| other["event"] == "DELETE_RANGE" && epoch(other) > epoch(event);
+                let voided = heard.iter().filter(is_void).map(|other| number(&other["from"]));
                 let newer = leader.iter().find(|(newer, _)| i64::from(newer.0) > epoch(event));
                 let limit = newer.filter(|_| flaw == Flaw::Limit).map(|(_, start)| start.0);
                 voided.chain(limit).fold(until.min(number(&event["last"]) + 1), i64::min)
             };
-            let holds = |it: &&Value| it["event"] == "ADD" && number(&it["base"]) <= from;
+            let holds = |added: &&Value| added["event"] == "ADD" && number(&added["base"]) <= from;
             let mut known: Vec<_> =
-                heard.iter().filter(holds).filter(|it| from < end(it)).collect();
+                heard.iter().filter(holds).filter(|added| from < end(added)).collect();
             if flaw == Flaw::Limit {
                 known.sort_by_key(|event| -epoch(event));
             }

@@ -174,7 +174,7 @@ impl World {
                     instance: leaving[1].as_str().map(Into::into),
                 });
                 let leaving: Vec<MemberIdentity> = leaving.collect();
-                let names: Vec<&str> = leaving.iter().map(|it| &*it.member.0).collect();
+                let names: Vec<&str> = leaving.iter().map(|identity| &*identity.member.0).collect();
                 asker = names.join(",");
                 Request::Leave(leaving)
             }

@@ -102,7 +102,7 @@ fn subscribe(
         |error| error.to_string(),
         |told| {
             let topics =
-                told.assignment.map(|all| String::from_iter(all.iter().map(|it| &*it.topic)));
+                told.assignment.map(|all| String::from_iter(all.iter().map(|partition| &*partition.topic)));
             format!("{} {}", told.epoch, topics.as_deref().unwrap_or("-"))
         },
     )
