@@ -72,7 +72,7 @@ enum Role {
 
 impl Partition {
     /// Creates a replica on broker `local`, with broker epoch `local_epoch` and its recovered log.
-    /// It has no role until the first [`Input::Metadata`].
+    /// The replica has no role until the first [`Input::Metadata`].
     pub fn new(
         local: BrokerId,
         local_epoch: BrokerEpoch,
