@@ -1,4 +1,4 @@
-//! What to try next, and whether that is known to be enough.
+//! Derives what the user should try after a verdict, and whether that is known to be enough.
 
 use super::decision::Decision;
 use super::evidence::{Evidence, Flaw};
@@ -15,48 +15,50 @@ use crate::survey::plan::two_digits;
 use crate::survey::rolls::Rolls;
 use crate::survey::stored::Record;
 
-/// The margin of advice on a rate alone. Derived: verdicts are decided from 25 % below the limit on.
+/// The safety factor in advice on a rate, when there is no latency limit. Verdicts are reliably
+/// decided for loads at least 25 % below the system's limit.
 const RATE_MARGIN: f64 = 1.0 / 0.75;
-/// The highest limit that `--p99` takes.
+/// The highest limit, in milliseconds, that `--p99` accepts.
 pub(in crate::survey) const LIMIT_MS_MAX: f64 = 4_000.0;
-/// The multiples of a run's length that are tried in the search for one that would decide.
+/// The multiples of an inconclusive run's length that are considered, to find the shortest that
+/// would decide the verdict.
 const LONGER: [f64; 7] = [1.5, 2.0, 3.0, 5.0, 10.0, 20.0, 40.0];
 
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::survey) enum Change {
-    /// Something that no flag describes.
+    /// A change that is described in words.
     Remedy(String),
     Fast,
-    /// A lower need, in bytes per second.
+    /// A lower `--need`, in bytes per second.
     Need(f64),
-    /// A higher limit, in ms.
+    /// A higher `--p99` limit, in milliseconds.
     Limit(f64),
     EndToEndLimit(f64),
-    /// A deciding run of so many seconds.
+    /// A longer run, of this many seconds.
     Run(f64),
-    /// Space for segments of full size.
+    /// More free disk space, so that the segments can have their full size.
     Space,
 }
 
 /// Whether a change makes a failed load hold.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(in crate::survey) enum Effect {
-    /// It follows from the failed run's own figures.
+    /// The failed run's own measurements show that the change is enough.
     Enough,
     /// A run with the change had this outcome and length in seconds.
     Tried(Outcome, f64),
-    /// This share of the records would still be over the limit.
+    /// This fraction of the records would still exceed the latency limit.
     Leaves(f64),
-    /// Without the machine's pauses, the p99 is still so many ms.
+    /// Even without the machine's pauses, the p99 would be this many milliseconds.
     LeavesP99(f64),
     Untested,
 }
 
-/// The runs that tried a failed verdict's advice.
+/// The outcomes of the runs that tested a failed verdict's advice.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::survey) struct Trials {
     pub(in crate::survey) fast: Option<Effect>,
-    /// It begins with the need that was tried.
+    /// The lighter load that was tried, in bytes per second, and its outcome.
     pub(in crate::survey) lowered: Option<(f64, Effect)>,
 }
 
@@ -70,7 +72,7 @@ impl Effect {
     }
 }
 
-/// What would decide a run that was inconclusive.
+/// Returns the change that would decide an inconclusive run, if one is known.
 pub(in crate::survey) fn to_decide(evidence: &Evidence, decision: &Decision) -> Option<Change> {
     let remedy = |words: &str| Some(Change::Remedy(words.to_owned()));
     if decision.excuse.is_some() {
@@ -130,7 +132,7 @@ pub(in crate::survey) fn to_decide(evidence: &Evidence, decision: &Decision) -> 
     Some(Change::Run(scale * evidence.planned_s))
 }
 
-/// What may make a load hold that failed.
+/// Returns the changes that may make a failed load hold, each with what is known of its effect.
 pub(in crate::survey) fn to_hold(
     record: &Record,
     evidence: &Evidence,
@@ -140,7 +142,8 @@ pub(in crate::survey) fn to_hold(
     let run = &Shortfall { record, seen: evidence, reason: &decision.reason };
     let limits = &decision.limits;
     let ignores_load = limits.iter().any(|row| (row.ignores_load)(run));
-    // More CPUs or a faster drive shorten every wait, and not only the stalls of one cause.
+    // The effect can be predicted only if the limit is a single cause of stalls. More CPUs or a
+    // faster disk would shorten every wait.
     let effect = match (run.stalls(), &limits[..]) {
         (Some(cause), [row]) if row.name == cause.name() => without(evidence, cause),
         _ => Effect::Untested,
@@ -154,7 +157,8 @@ pub(in crate::survey) fn to_hold(
     let queues = evidence.queues();
     let keeps_up = queues.iter().all(|queue| queue.lag().is_none());
     if !ignores_load {
-        // Only a run can tell the latency of a lighter load.
+        // A lower rate is known to be enough only if throughput was the problem. The latency of a
+        // lighter load cannot be predicted.
         let is_of_rate =
             evidence.lateness.is_none() && !run.is_of_reads() && run.stalls().is_none();
         let is_measured = match evidence.sustained {
@@ -185,7 +189,8 @@ pub(in crate::survey) fn to_hold(
     advice
 }
 
-/// A need of at most `bytes_per_s`, if `--need` takes one so low.
+/// Advises a load of at most `bytes_per_s`. If that is less than `--need` accepts, advises reading
+/// the brokers' logs instead.
 pub(in crate::survey) fn lower_need(record: &Record, bytes_per_s: f64) -> Change {
     let record_bytes = f64::from(record.record_bytes());
     if bytes_per_s < RECORDS_PER_S_MIN * record_bytes {
@@ -199,7 +204,8 @@ pub(in crate::survey) fn lower_need(record: &Record, bytes_per_s: f64) -> Change
     }
 }
 
-/// What removing the cause of these `stalls` would leave of the records over the limit.
+/// Predicts how many records would still exceed the limit if the cause of these `stalls` were
+/// removed.
 fn without(evidence: &Evidence, stalls: Cause) -> Effect {
     let Some(lateness) = &evidence.lateness else {
         return Effect::Untested;
@@ -214,7 +220,7 @@ fn without(evidence: &Evidence, stalls: Cause) -> Effect {
             Effect::LeavesP99(ms)
         }
         _ if left > LATE_SHARE_MAX => Effect::Leaves(left),
-        // The remedy for any other cause only lessens it.
+        // Only these causes can be removed completely. The remedy for any other merely reduces it.
         _ if is_removable && MARGIN * left <= LATE_SHARE_MAX => Effect::Enough,
         _ => Effect::Untested,
     }

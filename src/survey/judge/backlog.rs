@@ -1,15 +1,17 @@
-//! The records that were due but not yet acknowledged, in seconds of load.
+//! Tracks the producers' backlog: the records that were scheduled but not yet acknowledged, in
+//! seconds of load.
 
 use super::{BACKLOG_S_MIN, DRIVE_TOLERANCE};
 use crate::analysis::results::observed::keeps_up;
 use crate::analysis::results::schema::Repeat;
 use crate::survey::tail::records_by_second;
 
-/// A backlog is growing if it rose between each two of its last readings. The value is a convention.
+/// The number of final readings, one per second, over which a backlog must rise at every step to
+/// count as growing. The value is a convention.
 const GROWING_READINGS: usize = 4;
 
 pub(super) struct Backlog {
-    /// Its length at the end of each second.
+    /// The backlog at the end of each second of the run.
     by_second: Vec<f64>,
     pub(super) final_s: f64,
     pub(super) acknowledged_share: f64,
@@ -29,14 +31,15 @@ impl Backlog {
         }
     }
 
-    /// Whether it never returned to its lowest level in the last quarter of the run.
+    /// Returns whether the backlog stayed more than `BACKLOG_S_MIN` above its lowest level
+    /// throughout the last quarter of the run.
     pub(super) fn stayed(&self) -> bool {
         let least = |seconds: &[f64]| seconds.iter().copied().fold(f64::INFINITY, f64::min);
         let last_quarter = &self.by_second[self.by_second.len() * 3 / 4..];
         least(last_quarter) > least(&self.by_second) + BACKLOG_S_MIN
     }
 
-    /// Whether it had stayed even without the last `seconds`.
+    /// Returns whether the backlog was already lasting before the last `seconds` of the run.
     pub(super) fn began_before_last(mut self, seconds: f64) -> bool {
         self.by_second.truncate(self.by_second.len().saturating_sub(seconds.ceil() as usize));
         self.stayed()
@@ -48,7 +51,8 @@ impl Backlog {
         is_long || self.is_growing()
     }
 
-    /// A drive whose burst ends late in the run leaves a small backlog that never shrinks.
+    /// Returns whether the backlog was still growing at the end. This catches a disk whose burst
+    /// credit ran out late in the run, which leaves a backlog that is small but never shrinks.
     fn is_growing(&self) -> bool {
         let Some(last) = self.by_second.last_chunk::<GROWING_READINGS>() else { return false };
         let rose_each_second = last.windows(2).all(|pair| pair[1] - pair[0] > DRIVE_TOLERANCE);

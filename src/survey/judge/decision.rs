@@ -1,4 +1,5 @@
-//! A run's outcome with its limits. It is made once, and screens, reports and searches read it.
+//! Combines a run's outcome with the limits that explain it. The decision is made once, and the
+//! summary, the reports and the capacity search all read it.
 
 use super::evidence::Evidence;
 use super::limits::{self, Limit, Recurs};
@@ -13,17 +14,20 @@ use crate::survey::stored::Record;
 pub(in crate::survey) struct Decision {
     pub(in crate::survey) outcome: Outcome,
     pub(in crate::survey) reason: Reason,
-    /// One or two rows with their words if the load fell short, and otherwise none.
+    /// The one or two limits that explain why the load was not sustained. Empty if it was.
     pub(in crate::survey) limits: Vec<&'static Limit>,
     pub(in crate::survey) sentence: Option<String>,
     pub(in crate::survey) remedy: Option<String>,
-    /// The first row's class, under which the rounds at maximum throughput are counted.
+    /// The coarse class of the first limit, under which the rounds at maximum throughput are
+    /// counted.
     pub(in crate::survey) label: &'static str,
-    /// Set if the load fell short, but perhaps not by the cluster's fault.
+    /// The reason why a failure may not be the cluster's fault, if there is one. The outcome is
+    /// then INCONCLUSIVE.
     pub(in crate::survey) excuse: Option<String>,
-    /// `None` if the run neither fell short nor had a record over its limit.
+    /// What the records were observed to wait for. `None` if the run neither failed nor had a
+    /// record over its latency limit.
     pub(in crate::survey) symptom: Option<String>,
-    /// Whether another run would meet the same limit, however short this one was.
+    /// Whether another run is certain to hit the same limit, however short this one was.
     is_certain: bool,
 }
 
@@ -46,7 +50,8 @@ impl Decision {
         let run = &Shortfall { record, seen, reason: &reason };
         let limits = limits::of(run);
         let excuse = limits.iter().find_map(|row| (row.excuse)(run));
-        // Records that ackmark could not send are neither late nor a backlog of the brokers.
+        // Records that ackmark could not send say nothing about the brokers' latency or backlog, so
+        // name no limit.
         if let Queue::Unclear(lag @ Lag::Remainder(Remainder::Unsent)) = seen.balance
             && run.is_of_producers()
             && seen.view.throttled_responses == 0
@@ -54,7 +59,8 @@ impl Decision {
         {
             return without_limit(Outcome::Inconclusive, Reason::Lag(lag));
         }
-        // One pause also makes a drive look slow, and the CPUs busy as they catch up.
+        // A single pause also makes a disk look slow, and the CPUs look busy as they catch up. A
+        // limit is not certain after one.
         let has_paused = seen.standstill.is_some() || seen.write_back_pause_s >= 1.0;
         let sentences = limits.iter().map(|row| (row.sentence)(run));
         Decision {
@@ -78,7 +84,8 @@ impl Decision {
         }
     }
 
-    /// Whether the run met a limit which another run would meet too.
+    /// Returns whether another run would hit the same limit. `is_whole` says whether this was a
+    /// full-length run.
     pub(in crate::survey) fn would_recur(&self, seen: &Evidence, is_whole: bool) -> bool {
         let may_last = self.limits.iter().any(|row| matches!(row.recurs, Recurs::If(_)));
         let has_lasted = may_last && seen.lateness.as_ref().is_some_and(|it| it.is_lasting);
@@ -95,14 +102,16 @@ impl Decision {
         self.limits.iter().any(|row| row.is_of_producers())
     }
 
-    /// Whether the load kept up but missed its p99, on a drive that has the bandwidth for plain writes.
+    /// Returns whether a control run without brokers would be informative: the load kept up but
+    /// missed its p99, and the disk has bandwidth to spare.
     pub(in crate::survey) fn asks_for_control(&self, seen: &Evidence) -> bool {
         let is_only_late = self.outcome == Outcome::Fails && self.reason == Reason::LateShare;
         is_only_late && !seen.fills_drive && seen.read_wait().is_none()
     }
 }
 
-/// Two remedies as one step. A choice that both begin with is said once.
+/// Joins two remedies into one step. If both begin with the same alternative, that is stated only
+/// once.
 fn joined(first: String, second: String) -> String {
     match second.split_once(", or ") {
         Some((shared, rest)) if first.starts_with(shared) => format!("{first}, or {rest}"),

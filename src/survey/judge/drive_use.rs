@@ -1,7 +1,9 @@
-//! What a drive sustains, from its own counters while it had more work than it could do.
+//! Measures the throughput that a disk sustains, from its own counters while it had more work than
+//! it could do.
 //!
-//! An idle volume saves up a burst, and a shallow queue leaves a parallel drive idle, so a short probe
-//! can be wrong either way. The end of a backlog has neither fault.
+//! A short probe can be wrong in either direction: an idle cloud volume has saved up burst credit,
+//! and a shallow queue underuses a disk that serves requests in parallel. The last part of an
+//! overloaded run has neither problem.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -12,34 +14,37 @@ use crate::analysis::results::schema::Cell;
 use crate::survey::drive::WRITE_BYTES;
 use crate::survey::stored::Record;
 
-/// A drive is at a limit if it is busy for this share of the time, at a rate whose mean deviation is
-/// within the second share. Both are conventions.
+/// A disk can be at its limit only if its `%util` reaches `BUSY_SHARE` and its rate is flat, with a
+/// mean deviation of at most `FLAT_DEVIATION` of the mean. Both are conventions.
 const BUSY_SHARE: f64 = 0.9;
 const FLAT_DEVIATION: f64 = 0.06;
-/// Cited: cloud volumes count up to 256 KiB as one request. With a quarter of that or less, the number
-/// of requests is the limit and not their bytes.
+/// The mean write size, in bytes, up to which a saturated disk is taken to be limited by IOPS and
+/// not by bandwidth. This is a quarter of the 256 KiB that cloud volumes count as one request.
 const SMALL_REQUEST_BYTES: f64 = 65_536.0;
-/// Derived: a request that takes as long as two whole syncs of an idle drive has queued.
+/// A request has queued in the disk if it took longer than this many syncs of the idle disk.
 const QUEUED_SYNCS: f64 = 2.0;
 
-/// The rates of one drive at its limit.
+/// The throughput and the IOPS of one disk at its limit.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(in crate::survey) struct Sustained {
     pub(in crate::survey) bytes_per_s: f64,
     pub(in crate::survey) writes_per_s: f64,
-    /// The replicas on that drive.
+    /// The number of replicas on this disk.
     pub(in crate::survey) copies: f64,
-    /// The part of its bytes that were the logs' own; null unless a write-back showed that.
+    /// The part of `bytes_per_s` that was the logs' own data. Null unless the write-back after the
+    /// load showed that.
     #[serde(default)]
     pub(in crate::survey) log_bytes_per_s: Option<f64>,
 }
 
 impl Sustained {
-    /// The limit at which a drive stood in the last quarter of the load, if one did. The bytes of a
-    /// paced load are flat on any drive, so they show a limit only if it `is_behind`.
+    /// Returns the limit at which a disk ran in the last quarter of the load, if any disk did. A
+    /// fixed-rate load writes at a flat rate on any disk, so flat bytes show a limit only if the
+    /// load `is_behind`.
     ///
-    /// A parallel drive is always busy long before it is full. So it must also have come near the speed
-    /// of its probes or, as after a burst, have taken longer than in those for each write.
+    /// A disk that serves requests in parallel reaches 100 % `%util` long before it is saturated.
+    /// It must therefore also be near its probed speed or, as when burst credit runs out, take
+    /// longer per write than in the probes.
     pub(super) fn under_load(record: &Record, cell: &Cell, is_behind: bool) -> Option<Sustained> {
         let sync_ms = record.drive.sync_ms()?;
         let probed = record.lasting_disk_speed()? * record.drive.amplification();
@@ -50,7 +55,7 @@ impl Sustained {
                 values.split_off(values.len() * 3 / 4)
             });
             let found = Sustained::of(device, &bytes, &writes)?;
-            // By Little's law.
+            // The mean time per request follows from the queue depth by Little's law.
             let request_ms = 1e3 * device.queue_depth? * device.measured_s / device.writes as f64;
             let size = found.bytes_per_s / found.writes_per_s / WRITE_BYTES as f64;
             let is_near_probes = found.per_replica() >= SATURATED * probed;
@@ -77,12 +82,13 @@ impl Sustained {
         (copies > 0.0 && found.writes_per_s > 0.0).then_some(found)
     }
 
-    /// The bytes per second for each replica, unless the limit was on requests.
+    /// Returns the bytes per second for each replica, or `None` if the disk was limited by IOPS.
     pub(in crate::survey) fn bandwidth(self) -> Option<f64> {
         (!self.is_of_requests()).then(|| self.per_replica())
     }
 
-    /// The load that this bandwidth stores at the run's own write amplification, if that was counted.
+    /// Converts this bandwidth to the load that it can store, using the write amplification that
+    /// was counted in `cell`.
     pub(super) fn value_bytes_per_s(self, cell: &Cell) -> Option<f64> {
         let amplification = cell.storage.as_ref()?.device_bytes_per_replicated_byte?.max(1.0);
         Some(cell.value_bytes_per_batch_byte()? * self.bandwidth()? / amplification)

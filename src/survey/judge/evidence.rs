@@ -1,4 +1,5 @@
-//! What a run showed, as plain values. No later stage reads the stored result.
+//! Extracts what a run showed into plain values. The judge's later steps read only these, never the
+//! stored result.
 
 use std::time::Duration;
 
@@ -30,16 +31,20 @@ use crate::survey::stored::Survey;
 use crate::survey::system::System;
 use crate::survey::tail::{Tail, records_by_second};
 
-/// Derived: it is as long as the driver waits for its last responses.
+/// The seconds without progress after which a disk counts as hung. The load generator waits equally
+/// long for its last responses.
 const HANG_S: f64 = 5.0;
-/// Derived from the Poisson distribution: nine controls in ten would then have met one.
+/// A control run clears the disk only if it would have had this many late seconds, had it fared
+/// like the brokers. By the Poisson distribution, nine such runs in ten have at least one.
 const LATE_SECONDS_EXPECTED: f64 = 2.3;
-/// Derived: at worst a record waits for every replica's sync and fetch in progress, and then for each
-/// one's next.
+/// The most syncs and round trips for which one record can wait: for each of the three replicas,
+/// those in progress and then the next.
 const TURNS_MAX: f64 = 6.0;
-/// Derived: a load is abandoned only after it has fallen behind for longer than this.
+/// The number of final seconds of an overloaded run over which its throughput is averaged. A load
+/// is abandoned only after it has been behind for longer than this.
 const LAST_SECONDS: usize = 4;
-/// Derived: an `acks=all` record wakes the leader twice, a follower twice and the driver once.
+/// The thread wake-ups that an `acks=all` record needs: two on the leader, two on a follower and
+/// one in the load generator.
 const WAKE_UPS_PER_WRITE: f64 = 5.0;
 
 #[derive(Clone, Debug, Default)]
@@ -47,125 +52,138 @@ pub(in crate::survey) struct Evidence {
     pub(super) system: System,
     pub(super) planned_s: f64,
     pub(super) measured_s: f64,
-    /// The shortest run that has the batches for a p99.
+    /// The shortest run, in seconds, that sends enough batches for a p99.
     pub(super) run_s_min: f64,
-    /// Set if the producers' send buffers of this size cannot hold a round trip of the load.
+    /// The size of the producers' socket send buffers, if they are too small to hold one round
+    /// trip's worth of the load.
     pub(in crate::survey) full_send_buffer_bytes: Option<u64>,
-    /// Whether the run was stopped for something that may pass, and had kept up until then.
+    /// Whether the run was stopped for a reason that may be temporary, and had kept up until then.
     pub(super) is_only_disturbed: bool,
     pub(super) quota: QuotaKind,
     pub(in crate::survey) flaw: Option<Flaw>,
     pub(in crate::survey) account: Account,
-    /// What the account leaves over.
+    /// The undelivered records in `account`, rated like a queue.
     pub(in crate::survey) balance: Queue,
     pub(in crate::survey) standstill: Option<Standstill>,
-    /// How long a drive stood still during the write-back after the load.
+    /// The longest time, in seconds, for which a disk wrote nothing during the write-back after the
+    /// load.
     pub(in crate::survey) write_back_pause_s: f64,
     pub(in crate::survey) producers: Queue,
     pub(in crate::survey) followers: Queue,
     pub(in crate::survey) drive: Queue,
     pub(in crate::survey) consumers: Queue,
-    /// Whether a share timed too few reads to judge its end-to-end limit.
+    /// Whether this is one share that timed too few reads to judge the end-to-end limit, which is
+    /// then left to the merged shares.
     pub(in crate::survey) leaves_reads_to_whole: bool,
-    /// `None` without a limit.
+    /// The records that exceeded the latency limit. `None` if the user set no limit.
     pub(in crate::survey) lateness: Option<Lateness>,
-    /// The load that every part of the system was seen to pass on at the end of the run.
+    /// A cautious estimate of the load that the whole system sustained at the end of the run, in
+    /// bytes per second. Advice is based on this.
     pub(super) carried_bytes_per_s: f64,
-    /// The same without the caution that advice needs: neither the probes nor the mean of the run lower it.
+    /// The throughput at the end of the run. Unlike `carried_bytes_per_s`, this is not capped by
+    /// the disk probes or by the run's mean.
     pub(in crate::survey) final_bytes_per_s: f64,
-    /// What the load adds to the logs of one replica.
+    /// The bytes per second that the load adds to the logs of one replica.
     pub(in crate::survey) stored_bytes_per_s: f64,
-    /// Set if a drive was seen at its limit.
+    /// The disk's sustained rates, if a disk was observed at its limit.
     pub(in crate::survey) sustained: Option<Sustained>,
-    /// Whether the replicas need all the bytes that their drive writes.
+    /// Whether the replicas need all, or nearly all, of their disk's bandwidth.
     pub(super) fills_drive: bool,
-    /// The share of its bandwidth that the drive wrote.
+    /// The fraction of the disk's bandwidth that the load used.
     pub(super) drive_share: Option<f64>,
-    /// Whether a control group's limit is what bounds those bytes.
+    /// Whether the disk's bandwidth is set by a control group's limit.
     pub(super) is_drive_throttled: bool,
-    /// Whether a cap on requests is what bounds those bytes.
+    /// Whether the disk's bandwidth is set by an IOPS limit.
     pub(in crate::survey) is_capped_by_requests: bool,
-    /// Whether the load reached such a cap.
+    /// Whether the load reached the disk's IOPS limit.
     pub(super) is_at_request_cap: bool,
-    /// The cap on writes, if it is known.
+    /// The write cap (`--max-write`) in bytes, if it is known.
     pub(super) write_bytes_max: Option<f64>,
-    /// `None` on an existing cluster, whose drives and segments are not known.
+    /// The run's segment rolls. `None` on an existing cluster, whose disks and segments are not
+    /// visible.
     pub(in crate::survey) rolls: Option<Rolls>,
-    /// The causes of the records over the limit; empty if most were in no stall.
+    /// The causes of the stalls that made records late, each with its fraction. Empty if most late
+    /// records were not in a stall.
     pub(in crate::survey) shares: Shares,
-    /// The cause of the stalls that were long enough to drop a follower.
+    /// The cause of the stalls that were long enough to drop a follower from the ISR.
     pub(super) long_stalls: Option<Cause>,
     pub(in crate::survey) pauses: Option<PauseCost>,
-    /// What the records around the p99 mostly waited for.
+    /// The wait in which the records near the p99 spent the most time.
     pub(in crate::survey) wait: Option<Wait>,
-    /// Empty for ackmark's brokers.
+    /// What the client observed of other brokers than ackmark's. Empty for ackmark's own brokers.
     pub(in crate::survey) view: ClientView,
     pub(super) outside: Outside,
-    /// The mean time from a request's send to its response.
+    /// The mean time, in milliseconds, from sending a request to its response.
     pub(super) response_ms: Option<f64>,
     pub(super) few_producers: Option<FewProducers>,
     pub(in crate::survey) usage: Usage,
-    /// One sync of the idle drive; zero in the page cache.
+    /// The duration of one sync on the idle disk, in milliseconds. Zero in `page-cache` mode, which
+    /// does not sync.
     pub(in crate::survey) sync_ms: f64,
-    /// The longest round trip between the nodes, or to a running cluster.
+    /// The longest round trip between the nodes, or from the client to a running cluster, in
+    /// milliseconds.
     pub(in crate::survey) round_trip_ms: f64,
     pub(super) cycle: FetchCycle,
-    /// Whether the records around the p99 spent most time on their way to the followers.
+    /// Whether the records near the p99 spent the most time in transfer to the followers.
     pub(super) waits_for_fetches: bool,
     pub(in crate::survey) control: Option<Control>,
 }
 
-/// The same writes and syncs without brokers.
+/// The result of the control run, which makes the same writes and syncs without brokers.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::survey) struct Control {
     pub(in crate::survey) p99_ms: f64,
-    /// The share of its records that were over the limit.
+    /// The fraction of the control's records that exceeded the latency limit.
     pub(in crate::survey) late_share: f64,
     pub(in crate::survey) seconds: f64,
-    /// The number of its seconds that would have been late, had it fared as the brokers did.
+    /// The number of the control's seconds that would have missed the p99 limit if it had fared
+    /// like the brokers.
     pub(super) expected_late_seconds: f64,
 }
 
-/// Why a run is not the one that was asked for.
+/// A way in which a run differed from the one that the user asked for.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::survey) enum Flaw {
     EndedEarly(String),
-    /// It was ended for the sake of a cluster's other clients.
+    /// The load was stopped to protect the cluster's other clients.
     Stopped(Sign),
-    /// It lasted only so many seconds.
+    /// The run was too short to decide. The value is its planned length in seconds.
     Brief(f64),
-    /// The cluster refused the topic settings of this mode.
+    /// The cluster refused the topic settings for this durability mode.
     NotInMode(String),
-    /// It has a limit on end-to-end latency, and no record was read.
+    /// The user set a limit on end-to-end latency, but no record was consumed.
     Unread,
 }
 
-/// What besides the cluster may have held the load up.
+/// The evidence on whether something other than the cluster delayed the load.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Outside {
-    /// Even the fastest record was late, and not for a backlog in the driver.
+    /// Whether even the fastest record exceeded the limit, not counting any backlog in the load
+    /// generator.
     pub(super) is_always_late: bool,
     pub(super) is_driver_the_limit: bool,
-    /// Requests spent most of their time on the way to an existing cluster.
+    /// Whether requests spent most of their time in transit to an existing cluster.
     pub(super) is_in_transit: bool,
     pub(super) is_on_hosts: bool,
-    /// The wait for the disk was too long for late wake-ups to explain.
+    /// Whether the wait for the disk was too long to be explained by threads that woke up late.
     pub(super) is_disk_bound: bool,
-    /// Set if fewer producers ran for the sake of this limit, and their windows were full.
+    /// The connection limit for which the producers were reduced, if the remaining ones then filled
+    /// their in-flight windows.
     pub(super) producers_cut_by: Option<ConnectionLimit>,
-    /// Set if the consumers had too few connections for their distance.
+    /// Set if the consumers had too few connections for their round-trip time.
     pub(super) few_consumers: Option<FewConsumers>,
 }
 
 /// What kept the consumers from having more connections.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum FewConsumers {
-    /// Each partition is read over one, so the topic needs this number.
+    /// Each partition is read over a single connection, so the topic would need this number of
+    /// partitions.
     Partitions(u32),
     Limit(ConnectionLimit),
 }
 
-/// The quota that throttles the producers. Responses do not say which it is.
+/// The kind of quota that throttles the producers. Kafka's responses do not say which kind it is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::survey) enum QuotaKind {
     Bytes,
@@ -189,12 +207,13 @@ impl Evidence {
             Some(_) => None,
         };
         let sustained = after_load.or(under_load);
-        // While a backlog grows, leaders write ahead of their followers and take more than their
-        // share of a drive. The acknowledgements then understate what it carries.
+        // While a backlog grows, leaders write ahead of their followers and use more than their
+        // part of a disk. The acknowledged rate then understates what the disk can sustain.
         let stored = under_load.and_then(|limit| limit.value_bytes_per_s(cell)).unwrap_or(0.0);
         let counted = sustained.and_then(Sustained::bandwidth);
         let mut usage = Usage::of(record, result, cell, repeat);
-        // Probes that the load far outran met a limit which does not bind it, unless it had a burst.
+        // If the load wrote far faster than the probes, they hit a limit that does not apply to the
+        // load. Ignore them, unless burst credit explains the difference.
         let has_outrun_probes = usage.has_exceeded_drive_speed()
             && counted.is_none()
             && record.drive.slowdown().is_none();
@@ -204,7 +223,8 @@ impl Evidence {
         let delivered = delivered_bytes_per_s(run);
         let mean = repeat.achieved_per_s * f64::from(need.record_bytes);
         let limit = need.limit_ms().and_then(|ms| Duration::try_from_secs_f64(ms / 1e3).ok());
-        // Saturated CPUs also keep the counters flat under load.
+        // Saturated CPUs also flatten the disk's counters under load, so they would not show the
+        // disk's own limit.
         let may_be_the_cpus = under_load.is_some() && usage.are_cpus_saturated();
         if let (Some(limit), Some(_), false) = (sustained, counted, may_be_the_cpus) {
             usage.drive_bytes_per_s_max = Some(limit.bytes_per_s);
@@ -216,7 +236,8 @@ impl Evidence {
         let copies = record.copies() as f64 * record.drive.amplification();
         let counters = usage.drive_bytes_per_s.zip(usage.drive_writes_per_s);
         let is_at_request_cap = counters.is_some_and(|(bytes, writes)| {
-            // The counters also have the requests of other writers.
+            // The counters include other processes' requests, so require that most of the bytes are
+            // the logs' own.
             let is_own = usage.log_bytes_per_s >= Some(SATURATED * bytes);
             let stored = (bytes / copies).min(counted.unwrap_or(f64::INFINITY));
             is_own && record.drive.is_at_request_cap(stored, writes / copies)
@@ -225,7 +246,8 @@ impl Evidence {
         let leaves_reads_to_whole = run.leaves_reads_to_whole();
         let end_to_end_p99_ms = need.end_to_end_p99_ms.filter(|_| !leaves_reads_to_whole);
         let judged_need = Need { end_to_end_p99_ms, ..need.clone() };
-        // Shares on one topic time the reads of only a part of their batches.
+        // A share on a common topic times the reads of only some of its batches, and so needs a
+        // longer run for a p99.
         let timed_fraction = match need.end_to_end_p99_ms {
             Some(_) if run.read_fraction() > 0.0 => run.read_fraction(),
             _ => 1.0,
@@ -303,12 +325,14 @@ impl Evidence {
         [self.balance, self.producers, self.followers, self.drive, self.consumers]
     }
 
-    /// Whether round trips alone can exceed the limit.
+    /// Returns whether syncs and round trips can exceed the latency limit even without load, and
+    /// round trips are the larger part.
     pub(in crate::survey) fn is_distant(&self) -> bool {
         self.is_slow_when_idle() && self.round_trip_ms > self.sync_ms
     }
 
-    /// Whether the drive stood still for so long that its mean rate says nothing about its bandwidth.
+    /// Returns whether the disk made no progress for so long that its mean rate says nothing about
+    /// its bandwidth.
     pub(in crate::survey) fn has_drive_hung(&self) -> bool {
         self.write_back_pause_s >= HANG_S
             || self.standstill.is_some_and(|it| {
@@ -316,17 +340,20 @@ impl Evidence {
             })
     }
 
-    /// Under `acks=1`, only ackmark's brokers show whether consumers wait for the followers.
+    /// Returns whether the followers may have lagged without that being visible. Under `acks=1`,
+    /// only ackmark's brokers show whether consumers wait for the followers.
     pub(in crate::survey) fn may_followers_lag(&self) -> bool {
         self.followers.lag().is_some() && !self.system.profile().has_own_brokers
     }
 
-    /// Set if the late records were acknowledged in time, and waited for this afterwards.
+    /// Returns what the late records waited for after their acknowledgement, if they were
+    /// acknowledged in time but consumed late.
     pub(in crate::survey) fn read_wait(&self) -> Option<ReadWait> {
         self.lateness.as_ref()?.read_wait
     }
 
-    /// The longest that syncs and round trips hold a record up without any load.
+    /// Returns the longest time, in milliseconds, for which syncs and round trips can delay a
+    /// record on an idle system.
     pub(super) fn idle_ms_max(&self) -> f64 {
         TURNS_MAX * (self.sync_ms + self.round_trip_ms)
     }
@@ -335,16 +362,20 @@ impl Evidence {
         self.lateness.as_ref().is_some_and(|lateness| self.idle_ms_max() > lateness.limit_ms)
     }
 
-    /// Whether the control missed the limit, with at least half of the brokers' share of late records.
-    /// Its p99 alone would not do, since a single stall decides that in so short a run.
+    /// Returns whether the control run without brokers missed the limit too, with at least half the
+    /// brokers' fraction of late records.
+    ///
+    /// The control's p99 alone is not enough, because a single stall can decide it in a short run.
     pub(in crate::survey) fn is_drive_at_fault(&self) -> bool {
         self.control.zip(self.lateness.as_ref()).is_some_and(|(control, lateness)| {
             control.late_share > LATE_SHARE_MAX.max(lateness.late.share() / 2.0)
         })
     }
 
-    /// Whether the control met the limit with room for a follower's sync after the leader's, and ran
-    /// long enough to have met what delayed the brokers.
+    /// Returns whether the control run shows that the disk is fast enough.
+    ///
+    /// Twice its p99 must be within the limit, to allow for a follower's sync after the leader's.
+    /// It must also have run long enough to encounter whatever delayed the brokers.
     pub(in crate::survey) fn is_drive_cleared(&self) -> bool {
         self.control.zip(self.lateness.as_ref()).is_some_and(|(control, lateness)| {
             2.0 * control.p99_ms <= lateness.limit_ms
@@ -352,8 +383,11 @@ impl Evidence {
         })
     }
 
-    /// `tail` has the records that were due while a replica was copied. The outage before that leaves a
-    /// backlog, so only the records that were never acknowledged show a lasting one.
+    /// Builds the evidence for a run with a replica rebuild. `tail` has the records that were
+    /// scheduled while the replica was copied.
+    ///
+    /// The outage before the rebuild always leaves a backlog, so only records that were never
+    /// acknowledged count as falling behind.
     pub(in crate::survey) fn of_rebuild(
         run: Run<'_>,
         tail: &Tail<'_>,
@@ -376,7 +410,7 @@ fn flaw(run: Run<'_>) -> Option<Flaw> {
     let mode = &cell.factors.durability;
     let was_refused = repeat.counts.failed_records > 0
         && repeat.status_reason.as_deref() == Some(NOTHING_DELIVERED);
-    // A deletion explains whatever else went wrong.
+    // A deleted topic explains whatever else went wrong, so it takes precedence.
     let was_deleted = record.stop() == Some(&Sign::TopicDeleted);
     if repeat.status != Status::Complete && !was_refused && !was_deleted {
         Some(Flaw::EndedEarly(repeat.status_reason.clone().unwrap_or("no reason given".into())))
@@ -443,7 +477,10 @@ fn quota_kind(run: Run<'_>) -> QuotaKind {
     }
 }
 
-/// A burst flatters the mean of a run, and the warm-up's backlog lowers it, so its end counts.
+/// Returns the load that reached the end of the pipeline, in bytes per second.
+///
+/// An overloaded run is measured over its last seconds, because burst credit inflates its mean and
+/// the warm-up's backlog lowers it.
 fn delivered_bytes_per_s(run: Run<'_>) -> f64 {
     let seconds = Vec::from_iter(records_by_second(run.repeat));
     let last = &seconds[seconds.len().saturating_sub(LAST_SECONDS).max(seconds.len() / 2)..];
@@ -451,7 +488,8 @@ fn delivered_bytes_per_s(run: Run<'_>) -> f64 {
     if run.producers().has_grown() && !last.is_empty() && !last.contains(&0.0) {
         per_s = last.iter().sum::<f64>() / last.len() as f64;
     }
-    // The last period includes the drain. One without reads went to the records of the warm-up.
+    // Use the period before the last, which includes the drain. A period without reads was spent on
+    // the warm-up's records.
     if let (true, [.., period, _] | [period]) = (run.consumers().has_grown(), &run.cell.periods[..])
         && period.consumed.count > 0
     {
@@ -466,8 +504,8 @@ fn is_always_late(Run { need, cell, repeat, .. }: Run<'_>) -> bool {
     fastest_ns.is_some_and(|ns| !need.allows(ns as f64 / 1e6))
 }
 
-/// By Little's law, the bytes in transit over their rate are the time that a request takes to reach its
-/// broker.
+/// Returns whether requests spent at least half of their response time on the way to the broker. By
+/// Little's law, that time is the bytes in transit divided by their rate.
 fn is_mostly_in_transit(Run { need, cell, repeat, .. }: Run<'_>) -> bool {
     let bytes = cell.client_view().and_then(|view| view.transit_bytes);
     let bytes_per_s =
@@ -478,8 +516,10 @@ fn is_mostly_in_transit(Run { need, cell, repeat, .. }: Run<'_>) -> bool {
         && both.is_some_and(|(bytes, request_ns)| bytes / bytes_per_s >= request_ns / 1e9 / 2.0)
 }
 
-/// Two controls rule late wake-ups out: a drive whose syncs alone exceed the limit, and a timer that was
-/// never late enough.
+/// Returns whether the latency is too high to be explained by threads that woke up late.
+///
+/// That is so if the idle disk's syncs alone exceed the limit, or if the records were late by more
+/// than the watchdog timer's worst delay accounts for.
 fn exceeds_wake_ups(Run { need, record, repeat, .. }: Run<'_>, tail: &Tail<'_>) -> bool {
     let delay_ms = WAKE_UPS_PER_WRITE * LATE_TIMER.amount(&repeat.contamination) / 1e3;
     // A record waits for the sync in progress, and then for its own.

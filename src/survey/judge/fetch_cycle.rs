@@ -1,23 +1,27 @@
-//! Where a follower's time goes. It fetches a bounded amount of each partition, stores that, and fetches
-//! again, so long cycles limit a load although nothing is full.
+//! Measures where the time of a follower's fetch cycle goes.
+//!
+//! A follower fetches a bounded amount of each partition, stores it, and fetches again. A long
+//! cycle therefore limits throughput even though no resource is saturated.
 
 use crate::analysis::results::schema::{Cell, RunResult};
 use crate::config::units::{self, Scalar};
 use crate::runtime::measure::stage::Stage;
 
-/// A cycle also has transfers and appends, so it carries less than its waits allow. The value is a
-/// convention.
+/// A wait limits the fetch cycle once it is this fraction of the time in which the load fills one
+/// fetch. Transfers and appends take the remainder. The value is a convention.
 const FULL_SHARE: f64 = 0.7;
 
-/// Each figure is `None` where it was not seen.
+/// The timing of the followers' fetch cycle. Each field is `None` if it was not observed.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::survey) struct FetchCycle {
-    /// The time in which the load that was carried fills one fetch.
+    /// The milliseconds in which the achieved load fills one fetch of one partition.
     pub(in crate::survey) fill_ms: Option<f64>,
-    /// The mean time for writing and syncing a fetch, and its share of the cycle.
+    /// The mean milliseconds for writing and syncing one fetch. `syncing` is that time as a
+    /// fraction of the cycle.
     pub(in crate::survey) sync_ms: Option<f64>,
     pub(in crate::survey) syncing: Option<f64>,
-    /// Over hosts: the share of the cycle, or of a produce request if larger, spent in transit.
+    /// With brokers on separate hosts, the fraction of the fetch cycle that was spent in transit,
+    /// or that of a produce request if it is larger.
     pub(in crate::survey) in_transit: Option<f64>,
 }
 
@@ -40,7 +44,8 @@ impl FetchCycle {
         }
     }
 
-    /// Whether the followers got about all that cycles with a wait of `ms` can carry.
+    /// Returns whether a wait of `ms` in every cycle would limit the followers to about the load
+    /// that was achieved.
     pub(super) fn is_filled_by(&self, ms: f64) -> bool {
         self.fill_ms.is_some_and(|fill_ms| ms >= FULL_SHARE * fill_ms)
     }

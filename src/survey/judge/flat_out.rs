@@ -1,4 +1,5 @@
-//! Puts a round at full speed before the table of limits, as a load that fell behind.
+//! Finds the limit of a round at maximum throughput, by presenting it to the table of limits as a
+//! load that fell behind.
 
 use super::decision::Decision;
 use super::evidence::{Evidence, Outside};
@@ -11,35 +12,42 @@ use crate::analysis::results::schema::{Cell, Repeat, RunResult};
 use crate::kafka::types::DurabilityMode::PageCache;
 use crate::survey::stored::{Record, Survey};
 
-/// A throttled thread counts as saturated from this share on. Its waits for a CPU are long, and the
-/// kernel counts each only when it ends. Fitted on starved processes.
+/// The utilisation from which a thread under a CPU quota counts as saturated.
+///
+/// The value is low because such a thread's waits for a CPU are long, and the kernel counts each
+/// only when it ends. Fitted on processes that were starved of CPU time.
 const SATURATED_UNDER_QUOTA: f64 = 0.5;
-/// Write-back has fallen behind if it takes this share of the time after the load has ended. Fitted on
-/// throttled disks.
+/// Write-back counts as the limit if the write-back after the load takes at least this fraction of
+/// the total time. Fitted on throttled disks.
 const WRITE_BACK_BOUND: f64 = 0.25;
 
-/// What one round showed; `None` where it could not be observed.
+/// The measurements of one round at maximum throughput. A field is `None` if it could not be
+/// observed.
 #[derive(Clone, Debug, Default)]
 pub(in crate::survey) struct Round {
-    /// Over several machines, its CPU shares are what the run used of the busiest machine of each side.
+    /// The use of CPUs and disk. With several machines, the CPU fractions are those of the busiest
+    /// broker machine and of the load generator's machine.
     pub(in crate::survey) usage: Usage,
     pub(in crate::survey) driver_thread: Option<f64>,
-    /// The share of a single machine's CPUs that the run took, with the kernel threads that did its I/O.
+    /// The fraction of a single machine's CPU time that the run used, including the kernel threads
+    /// that did its I/O.
     pub(in crate::survey) machine_cpus: Option<f64>,
     pub(in crate::survey) cycle: FetchCycle,
-    /// As in [`Evidence`].
+    /// The duration of an idle sync. This field and `round_trip_ms` are as in [`Evidence`].
     pub(in crate::survey) sync_ms: f64,
     pub(in crate::survey) round_trip_ms: f64,
-    /// Acknowledged bytes over what the disk writes alone.
+    /// The acknowledged throughput as a fraction of what the disk writes without brokers.
     pub(in crate::survey) of_disk: Option<f64>,
-    /// The share of a page-cache run that went to write-back after the load had ended.
+    /// The fraction of a `page-cache` run's total time that was spent on write-back after the load
+    /// had ended.
     pub(in crate::survey) writing_back: Option<f64>,
-    /// The part of that share in which the brokers still worked off the producers' backlog.
+    /// The part of `writing_back` during which the brokers were still working off the producers'
+    /// backlog.
     pub(in crate::survey) draining: f64,
 }
 
 impl Round {
-    /// Leaves the figures on the disk to the caller.
+    /// Reads one round from `repeat`. The caller fills in `of_disk`, `writing_back` and `draining`.
     pub(in crate::survey) fn of(
         survey: &Survey,
         result: &RunResult,
@@ -61,7 +69,8 @@ impl Round {
         }
         let cycle = FetchCycle::of(result, cell, 1e6 * record.megabytes(repeat.achieved_per_s));
         let is_synced = cell.factors.durability != PageCache.name();
-        // Earlier releases did not store the time of an idle sync, which then explains nothing.
+        // Earlier releases did not store the time of an idle sync. Use a tiny value, which marks
+        // the mode as synced but explains no wait.
         let sync_ms = record.drive.sync_ms().or(Some(f64::MIN_POSITIVE)).filter(|_| is_synced);
         Round {
             driver_thread: most("driver", "busiest_thread_runnable"),
@@ -85,14 +94,17 @@ impl Round {
         let are_both_short = (is_broker_busy && is_driver_busy) || usage.are_cpus_saturated();
         let is_driver_the_limit =
             if are_both_short { usage.load_generator > usage.brokers } else { is_driver_busy };
-        // The probes of a drive that costs CPU time end where the CPUs do.
+        // Disk I/O costs CPU time too, so on starved CPUs the probes measure the CPUs' limit and
+        // not the disk's.
         let is_starved = is_broker_busy || is_driver_busy || usage.busy_alone() >= Some(SATURATED);
-        // The driver's threads do the write-back, and a backlog of the producers may be the CPUs' doing.
+        // The load generator's threads perform the write-back, and a lack of CPU time can cause the
+        // producers' backlog. Neither is the disk's fault.
         let has_disk = !record.drive.is_memory;
         let could_write_back = has_disk && !is_driver_busy && !is_throttled;
         let excused = if is_starved { self.draining } else { 0.0 };
         let has_lagged = could_write_back && self.writing_back >= Some(WRITE_BACK_BOUND + excused);
-        // A probe that the load far outran met a limit which does not bind the load.
+        // If the load wrote far faster than the probe, the probe hit a limit that does not apply to
+        // the load.
         let drive_share = self.of_disk.filter(|fraction| has_disk && *fraction <= FAR_BEYOND);
         let backlog = Queue::Grew(Lag::Acknowledged(0.0));
         let evidence = Evidence {
@@ -112,7 +124,7 @@ impl Round {
     }
 }
 
-/// The share of its CPUs that the run took of the busiest machine.
+/// Returns the fraction of the busiest machine's CPU time that the run used.
 fn busiest_machine(brokers: f64, generator: f64, are_apart: bool) -> f64 {
     if are_apart { brokers.max(generator) } else { brokers + generator }
 }

@@ -1,4 +1,5 @@
-//! The records over a limit, on the time until their acknowledgement or until a consumer had them.
+//! Measures the records that exceeded a latency limit, either until their acknowledgement or end to
+//! end.
 
 use super::LATE_SHARE_MAX;
 use crate::analysis::results::schema::Cell;
@@ -10,11 +11,12 @@ use crate::survey::tail::{Late, Tail};
 pub(in crate::survey) struct Lateness {
     pub(in crate::survey) limit_ms: f64,
     pub(in crate::survey) late: Late,
-    /// `None` with too few batches.
+    /// The p99 in milliseconds. `None` if there were too few batches.
     pub(in crate::survey) p99_ms: Option<f64>,
     pub(in crate::survey) p50_ms: Option<f64>,
     pub(in crate::survey) worst_ms: f64,
-    /// What the rolls that the run did not meet may add to the late share.
+    /// The fraction of late records that segment rolls may add in the long run, beyond what this
+    /// run observed.
     pub(in crate::survey) unseen_share: f64,
     /// Whether each third of the run missed the limit.
     pub(in crate::survey) is_lasting: bool,
@@ -22,12 +24,13 @@ pub(in crate::survey) struct Lateness {
     pub(super) read_wait: Option<ReadWait>,
 }
 
-/// What records waited for that were acknowledged in time and read late.
+/// What delayed the records that were acknowledged in time but consumed late.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::survey) enum ReadWait {
     HighWatermark,
     Fetches,
-    /// Other brokers than ackmark's do not report when their high watermark moves.
+    /// Either of the two. Brokers other than ackmark's do not report when their high watermark
+    /// moves.
     Either,
 }
 
@@ -48,8 +51,8 @@ impl Lateness {
         }
     }
 
-    /// That of the limit which is further from being met. `tail` has the acknowledgements, which come first
-    /// if both limits are missed.
+    /// Returns the lateness under whichever of the two limits is further from being met. `tail` has
+    /// the acknowledgement latencies, whose limit is chosen if both are missed.
     pub(super) fn worst(
         need: &Need,
         cell: &Cell,

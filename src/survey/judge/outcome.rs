@@ -1,5 +1,5 @@
-//! The one rule by which a load holds: every record is accounted for, no queue that can be seen grew,
-//! and the p99 is within its limit.
+//! Decides whether a load holds. It does if every record is accounted for, no observable queue
+//! grew, and the p99 is within its limit.
 
 use super::LATE_SHARE_MAX;
 use super::evidence::{Evidence, Flaw};
@@ -15,7 +15,7 @@ pub(in crate::survey) enum Reason {
     KeptUp,
     Flaw(Flaw),
     Lag(Lag),
-    /// The share of the records over the limit decides.
+    /// The outcome follows from the fraction of records that exceeded the latency limit.
     LateShare,
     FewBatches,
     FewStalls,
@@ -23,9 +23,9 @@ pub(in crate::survey) enum Reason {
     SmallSegments,
 }
 
-/// What became of the load, whoever was at fault.
+/// Returns the outcome of the run and its reason, without regard to whose fault a failure is.
 pub(super) fn of(evidence: &Evidence) -> (Outcome, Reason) {
-    // Nothing excuses records that were acknowledged and then lost.
+    // Acknowledged records that were not stored are a failure, whatever else happened.
     if let Queue::Grew(lag @ Lag::Remainder(Remainder::WriteError | Remainder::Unsynced)) =
         evidence.balance
     {
@@ -35,14 +35,16 @@ pub(super) fn of(evidence: &Evidence) -> (Outcome, Reason) {
     if let Some(ended @ (_, Reason::Flaw(Flaw::EndedEarly(_)))) = flaw {
         return ended;
     }
-    // A quota allows a burst at first, so a longer run would only fall further behind.
+    // A quota allows a burst at first, so a throttled client would only fall further behind in a
+    // longer run. Its unclear backlog therefore fails.
     let of_queue = |queue, throttled: u64| match queue {
         Queue::Level | Queue::Unseen => None,
         Queue::Unclear(lag) if throttled == 0 => Some((Inconclusive, Reason::Lag(lag))),
         Queue::Unclear(lag) | Queue::Grew(lag) => Some((Fails, Reason::Lag(lag))),
     };
     let balance = of_queue(evidence.balance, 0);
-    // Records that were refused, lost or without a connection look like a backlog.
+    // Records that were refused, lost or never sent also look like a backlog, and are then the
+    // better explanation.
     let is_undelivered = matches!(
         evidence.balance,
         Queue::Grew(Lag::Remainder(Remainder::Refused | Remainder::Unread))
@@ -50,7 +52,8 @@ pub(super) fn of(evidence: &Evidence) -> (Outcome, Reason) {
     );
     let account = &evidence.account;
     let explains_backlog = is_undelivered && account.refused_records >= account.unanswered_records;
-    // Among equal outcomes the last counts, since it explains those before it.
+    // Among checks with the same outcome, the last is reported, because it is the cause of the
+    // earlier ones.
     let checks = [
         evidence.lateness.as_ref().map(|lateness| of_lateness(evidence, lateness)),
         flaw,
@@ -71,10 +74,12 @@ pub(super) fn of(evidence: &Evidence) -> (Outcome, Reason) {
     (outcome, reason)
 }
 
-/// Whether a run that fell short for `reason` would have failed without being stopped for `sign`.
+/// Returns whether a run that failed for `reason` would also have failed if it had not been stopped
+/// for `sign`.
 fn had_failed(evidence: &Evidence, reason: &Reason, sign: &Sign) -> bool {
     match reason {
-        // The load's own connections may have been among those that were shut out or led astray.
+        // The load's own connections may have been among those that were not accepted or reached
+        // the wrong broker.
         _ if matches!(sign, Sign::ShutOut { .. } | Sign::Misrouted { .. }) => false,
         // The brokers refuse records and stop replicating once the topic is gone.
         _ if *sign == Sign::TopicDeleted => false,

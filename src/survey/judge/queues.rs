@@ -1,4 +1,5 @@
-//! Whether a queue grew during a run: at the producers, the followers, the drive or the consumers.
+//! Detects whether a queue grew during a run, at the producers, the followers, the disk or the
+//! consumers.
 
 use super::backlog::Backlog;
 use super::drive_use::Sustained;
@@ -19,50 +20,54 @@ use crate::survey::segments;
 use crate::survey::stored::Record;
 use crate::survey::tail::Tail;
 
-/// Derived: one stall lengthens up to two periods, so a rise takes three to show.
+/// The number of final periods over which the consumers' lag must rise to count as growing. One
+/// stall can raise it in two.
 const RISING_PERIODS: usize = 3;
-/// A write-back of this length has its rate within the second share. Derived: its end is timed within 2 %.
+/// From a write-back of `LONG_WRITE_BACK_S` seconds on, its rate is trusted to within the fraction
+/// `LONG_TOLERANCE`, because its end is then timed to within 2 %.
 const LONG_WRITE_BACK_S: f64 = 5.0;
 const LONG_TOLERANCE: f64 = 0.03;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(in crate::survey) enum Queue {
-    /// It was seen not to grow.
+    /// The queue was observed, and did not grow.
     Level,
-    /// Nothing shows it.
+    /// The queue could not be observed.
     #[default]
     Unseen,
     Unclear(Lag),
     Grew(Lag),
 }
 
-/// What showed that a queue was not level.
+/// The observation which showed that a queue may have grown.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(in crate::survey) enum Lag {
-    /// Only this share of the load was acknowledged.
+    /// Only this fraction of the load was acknowledged.
     Acknowledged(f64),
-    /// So many seconds of load were waiting at the end.
+    /// This many seconds of load were still unacknowledged at the end.
     Producers(f64),
     Consumers(f64),
     LeftIsr,
     OutOfSync,
     Followers,
-    /// What the drive sustains, and the bytes per second that the load writes to it.
+    /// The disk's sustained rates, and the bytes per second that the load writes to it.
     Drive(Sustained, f64),
-    /// The load fits only at the expense of so many bytes per second that others write.
+    /// The disk sustains the load only by displacing other processes, which write this many bytes
+    /// per second.
     SharedDrive(Sustained, f64),
-    /// The write-back to a drive without counters took so many seconds.
+    /// The final write-back to a disk without counters took this many seconds.
     WriteBack(f64),
     /// Retention deleted records before they were on disk.
     Unwritten,
-    /// The probes after the run found the drive too slow.
+    /// The probes after the run found that the disk had slowed down, perhaps below what the load
+    /// needs.
     Slowdown,
     /// The write-back after the load was interrupted.
     Interrupted,
     Remainder(Remainder),
 }
 
-/// The part of an account that keeps its load from holding.
+/// The kind of undelivered records that keeps a load from holding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::survey) enum Remainder {
     WriteError,
@@ -103,8 +108,8 @@ impl Run<'_> {
         self.need.records_per_s() as f64
     }
 
-    /// The fraction of the acknowledged records that the run's own consumers had to read. It is below 1
-    /// for shares on one topic.
+    /// Returns the fraction of the acknowledged records that the run's own consumers had to read.
+    /// The fraction is below 1 for shares on one topic.
     pub(super) fn read_fraction(&self) -> f64 {
         let counts = &self.repeat.counts;
         match counts.acknowledged_records {
@@ -113,8 +118,8 @@ impl Run<'_> {
         }
     }
 
-    /// Whether this is one share that timed too few of its reads to judge an end-to-end limit, which the
-    /// merged shares then do.
+    /// Returns whether this is one share that timed too few reads to judge an end-to-end limit. The
+    /// merged shares judge it instead.
     pub(super) fn leaves_reads_to_whole(&self) -> bool {
         let supports_p99 = |reads: Tail<'_>| reads.records.supports(1.0 - LATE_SHARE_MAX);
         self.need.end_to_end_p99_ms.is_some()
@@ -139,7 +144,8 @@ impl Run<'_> {
         Queue::Level
     }
 
-    /// Whether the load was stopped for something that may pass, and had no backlog before that.
+    /// Returns whether the load was stopped for a reason that may be temporary, and had no lasting
+    /// backlog before that.
     pub(super) fn is_only_disturbed(&self) -> bool {
         let disturbed_s = self.record.stop().and_then(Sign::disturbed_s);
         disturbed_s.is_some_and(|seconds| {
@@ -149,12 +155,14 @@ impl Run<'_> {
 
     fn was_abandoned_for(&self, backlog: &Backlog) -> bool {
         let ended_early = self.repeat.measured_s < self.planned_s && self.record.stop().is_none();
-        // A search also ends a run for its latency alone.
+        // A capacity search also ends a run early for high latency alone, which is no evidence of a
+        // backlog.
         let was_only_late = self.need.limit_ms().is_some() && backlog.final_s <= BACKLOG_S_MIN;
         ended_early && !was_only_late
     }
 
-    /// Whether the last backlog is that of a roll, which the drain worked off.
+    /// Returns whether the backlog at the end of the run may be only the stall of a segment roll,
+    /// since it drained afterwards and the disk kept up.
     fn ended_in_a_roll(&self) -> bool {
         let counts = &self.repeat.counts;
         let is_cached = self.cell.factors.durability == PageCache.name();
@@ -164,8 +172,8 @@ impl Run<'_> {
         rolls_may_stall && has_drained && drive_has_room
     }
 
-    /// Under `acks=1` producers do not feel followers that fall behind, and under `acks=all` not
-    /// once the leader has dropped them.
+    /// Rates the followers' backlog. The producers' latency does not show it under `acks=1`, nor
+    /// under `acks=all` once the leader has dropped the followers from the ISR.
     pub(super) fn followers(&self) -> Queue {
         let cell = self.cell;
         let mut partitions = cell.isr.iter().flat_map(|isr| &isr.partitions);
@@ -180,7 +188,7 @@ impl Run<'_> {
         if cell.differs_in("replication_factor") {
             return Queue::Unclear(Lag::OutOfSync);
         }
-        // Consumers get only what the followers have.
+        // Consumers get only replicated records, so if the consumers kept up, so did the followers.
         if self.need.acks != "1" || self.consumers() == Queue::Level {
             return Queue::Level;
         }
@@ -188,7 +196,7 @@ impl Run<'_> {
         if lacks_read || self.read_fraction() == 0.0 {
             return Queue::Unseen;
         }
-        // Other brokers do not report when they commit.
+        // Only ackmark's brokers report when they commit a record.
         let commit_ns = self.repeat.committed.percentiles_ns.get("p50");
         let commits_late = cell.client_view().is_none()
             && commit_ns.is_some_and(|ns| *ns as f64 / 1e9 > 2.0 * BACKLOG_S_MIN);
@@ -203,7 +211,7 @@ impl Run<'_> {
         if is_absent || self.read_fraction() == 0.0 {
             return Queue::Unseen;
         }
-        // The fastest record gives the part of the delay that is distance, and no backlog.
+        // Subtract the fastest record's delay, which is network distance and not backlog.
         let least_ns =
             consumed.min_ns.unwrap_or(0).saturating_sub(acknowledged.min_ns.unwrap_or(0));
         let lag_s = |period: &Period| {
@@ -215,34 +223,36 @@ impl Run<'_> {
         let unread = self.cell.unread_records(counts);
         let unread_s = unread as f64 / (self.read_fraction() * self.rate());
         let behind_s = lags_s.first().map_or(unread_s, |last_s| last_s.max(unread_s));
-        // A load that is stopped is not drained.
+        // A load that was stopped is not drained, so some unread records are expected.
         let is_read = unread == 0 || self.record.stop().is_some();
         if is_read && behind_s <= BACKLOG_S_MIN {
             return Queue::Level;
         }
-        // One stall lengthens one period, and the drain after the load makes up for it.
+        // One stall raises the lag of one period only, and the drain makes up for it. A lasting lag
+        // rises over several periods.
         let rises = lags_s.get(1).is_some_and(|before_s| *before_s > BACKLOG_S_MIN)
             && lags_s.is_sorted_by(|later, earlier| later > earlier);
         let is_lasting = rises || unread_s > BACKLOG_S_MIN;
         Queue::of(Lag::Consumers(behind_s), is_lasting && !keeps_up(1.0 - behind_s / measured_s))
     }
 
-    /// What the load writes to each replica's segments in a second.
+    /// Returns the bytes per second that the load writes to each replica's segments.
     pub(super) fn stored_bytes_per_s(&self) -> f64 {
         self.rate() * stored_record_bytes(self.cell)
     }
 
-    /// Padding does not count, because it shrinks as commit groups grow.
+    /// Returns how many times each byte is written. Padding is not counted, because it shrinks as
+    /// commit groups grow under load.
     pub(super) fn writes_per_byte(&self) -> f64 {
         footprint::writes_per_byte(has_journal(self.cell), is_zero_filled(self.cell))
     }
 
-    /// What each replica needs of its drive.
+    /// Returns the bytes per second that each replica needs its disk to write.
     fn written_bytes_per_s(&self) -> f64 {
         self.writes_per_byte() * self.stored_bytes_per_s()
     }
 
-    /// The slowest write-back among those that had a backlog to write.
+    /// Returns the slowest final write-back among the disks that had a backlog to write.
     pub(super) fn write_back(&self) -> Option<WriteBack> {
         let least_bytes = BACKLOG_S_MIN * self.stored_bytes_per_s();
         let all = WriteBack::all(self.cell, self.written_bytes_per_s())?.into_iter();
@@ -250,7 +260,8 @@ impl Run<'_> {
             .min_by(|a, b| a.sustained.per_replica().total_cmp(&b.sustained.per_replica()))
     }
 
-    /// Only the page cache hides the drive's queue from the producers or the followers.
+    /// Rates the disk's backlog. That needs its own check only in `page-cache` mode, since
+    /// otherwise it shows at the producers or the followers.
     pub(super) fn drive(&self) -> Queue {
         if !self.need.system.profile().shows_machine {
             return Queue::Unseen;
@@ -262,7 +273,8 @@ impl Run<'_> {
             return Queue::Unclear(Lag::Interrupted);
         }
         let has_slowed = self.record.drive.slowdown().is_some_and(|fall| {
-            // If the run ended before the fall, only the probes have seen the drive's lasting speed.
+            // If the run ended before the slowdown, only the probes measured the disk's lasting
+            // speed, so allow for their error.
             let is_later = fall.between_bytes.0
                 > f64::from(REPLICAS) * self.repeat.counts.acknowledged_value_bytes as f64;
             let margin = if is_later { PROBE_ERROR } else { 1.0 };
@@ -273,7 +285,7 @@ impl Run<'_> {
     }
 
     fn page_cache(&self) -> Queue {
-        // An overload beyond the tolerance leaves at least this backlog.
+        // An overload of more than `DRIVE_TOLERANCE` leaves at least this many seconds of backlog.
         let lasting_s = DRIVE_TOLERANCE * self.repeat.measured_s + BACKLOG_S_MIN;
         let needed = self.written_bytes_per_s();
         if let Some(WriteBack {
@@ -305,8 +317,8 @@ impl Run<'_> {
         if WriteBack::all(self.cell, needed).is_some() {
             return Queue::Level;
         }
-        // Without counters only the time is known. A drive that just keeps up needs as long for the
-        // dirty pages as the load took to write them.
+        // Without disk counters, only the duration of the write-back is known. A disk that just
+        // keeps up needs as long for the dirty pages as the load took to write them.
         let segment_bytes = segments::bytes_of(self.result).unwrap_or(0) as f64;
         let fill_s = segment_bytes * f64::from(self.cell.factors.partitions) / needed;
         let dirty_s =

@@ -1,4 +1,5 @@
-//! Where the records' time went in a run that fell short. Only what was full there can be its limit.
+//! Finds where the records waited in a run that failed. Only a resource that they waited for can be
+//! named as its limit.
 
 use super::evidence::Evidence;
 use super::outcome::Reason;
@@ -26,10 +27,12 @@ pub(super) enum Place {
 }
 
 impl Shortfall<'_> {
-    /// It is true unless the run shows that the time went elsewhere.
+    /// Returns whether the records may have waited at `place`. This is true unless the run shows
+    /// that they waited elsewhere.
     pub(super) fn waited_at(&self, place: Place) -> bool {
         let seen = self.seen;
-        // Consumers get only what the followers have, and Kafka's followers are not seen.
+        // Consumers get only replicated records, and Kafka's followers are not visible. Slow
+        // consumers may thus be slow followers.
         let may_be_followers = self.is_behind() && seen.may_followers_lag() && self.shows_machine();
         match place {
             Place::Anywhere => true,
@@ -49,23 +52,25 @@ impl Shortfall<'_> {
         if let Some(cause) = self.pause() {
             return matches!(cause, Cause::CpuContention | Cause::CpuQuota | Cause::BrokerBusy);
         }
-        // Beside others, only a wait that late wake-ups cannot explain clears the CPUs.
+        // If other processes competed for the CPUs, rule the CPUs out only for a wait that late
+        // wake-ups cannot explain.
         let is_contended = seen.usage.have_others_used_cpus() && seen.usage.have_brokers_queued();
         let is_clear = !is_contended || seen.outside.is_disk_bound || seen.outside.is_always_late;
         let is_as_when_idle =
             is_clear && seen.is_slow_when_idle() && self.is_mostly(seen.idle_ms_max());
-        // A quota holds the plain writes back too.
+        // A CPU quota also slows the control run, which then proves nothing about the disk.
         let is_the_drives = seen.is_drive_at_fault() && !seen.usage.is_quota_spent();
         let is_elsewhere = self.waited_by_design() || is_as_when_idle || is_the_drives;
         self.is_behind() || self.is_of_reads() || !is_elsewhere
     }
 
-    /// Whether the time went to a wait that no faster machine shortens.
+    /// Returns whether the records mostly waited for the linger or for round trips, which no faster
+    /// machine shortens.
     pub(super) fn waited_by_design(&self) -> bool {
         matches!(self.seen.wait, Some(Wait::Distance | Wait::Linger))
     }
 
-    /// Whether a wait of `ms` makes up half of the p99.
+    /// Returns whether a wait of `ms` makes up at least half of the p99.
     pub(super) fn is_mostly(&self, ms: f64) -> bool {
         let lateness = self.seen.lateness.as_ref();
         lateness.is_some_and(|it| 2.0 * ms >= it.p99_ms.unwrap_or(it.worst_ms))
@@ -87,7 +92,7 @@ impl Shortfall<'_> {
         )
     }
 
-    /// Whether the records were acknowledged in time, and read late or too slowly.
+    /// Returns whether the records were acknowledged in time, but consumed late or too slowly.
     pub(super) fn is_of_reads(&self) -> bool {
         match self.reason {
             Reason::Lag(lag) => matches!(lag, Lag::Consumers(_)),
@@ -95,7 +100,7 @@ impl Shortfall<'_> {
         }
     }
 
-    /// Set if records were refused, lost or not stored.
+    /// Returns the kind of loss, if records were refused, not sent, lost or not stored.
     pub(super) fn loss(&self) -> Option<Remainder> {
         match self.reason {
             Reason::Lag(Lag::Remainder(it)) if *it != Remainder::Unanswered => Some(*it),
@@ -103,12 +108,14 @@ impl Shortfall<'_> {
         }
     }
 
-    /// A cluster that the survey started loses a leader only to the load, which is then the cause.
+    /// Returns whether a running cluster changed leaders while it fell behind. In a cluster that
+    /// the survey started, a leader change is an effect of the load and not a cause.
     pub(super) fn has_failed_over(&self) -> bool {
         self.is_behind() && !self.shows_machine() && !self.seen.view.leader_changes.is_empty()
     }
 
-    /// The cause of the stalls behind it. One long pause also drops a follower, with no growing backlog.
+    /// Returns the cause of the stalls that explain the failure, if stalls do. One long pause can
+    /// also drop a follower from the ISR without any growing backlog.
     pub(super) fn stalls(&self) -> Option<Cause> {
         let seen = self.seen;
         match self.reason {
@@ -120,8 +127,8 @@ impl Shortfall<'_> {
         }
     }
 
-    /// The same, if it tells where the brokers waited. With most records over the limit, a system is slow
-    /// and does not merely pause.
+    /// Returns the cause from `stalls`, but only if it shows where the brokers waited. If most
+    /// records exceeded the limit, the system is slow and does not merely pause.
     pub(super) fn pause(&self) -> Option<Cause> {
         let seen = self.seen;
         let is_usual = seen.lateness.as_ref().is_some_and(|it| it.p50_ms > Some(it.limit_ms));
@@ -135,7 +142,7 @@ impl Shortfall<'_> {
         self.stalls().filter(|cause| self.shows_machine() && is_telling(cause))
     }
 
-    /// What was seen, in the words of a trial's `cause`.
+    /// Describes what was observed, for a trial's `cause`.
     pub(super) fn symptom(&self) -> String {
         let words = match self.loss() {
             _ if self.has_failed_over() => "partitions changed their leader",
@@ -149,9 +156,10 @@ impl Shortfall<'_> {
         words.to_owned()
     }
 
-    /// The same for acknowledgements that were held up by `wait`.
+    /// Describes what was observed when acknowledgements were delayed by `wait`.
     pub(super) fn delay(&self, wait: Option<Wait>) -> String {
-        // Behind a full window every send is late, whatever holds the brokers up.
+        // With a full in-flight window every send is late, whatever slows the brokers, so late
+        // sends explain nothing.
         let wait = wait.filter(|wait| !(self.is_behind() && *wait == Wait::LateSends));
         let mostly = wait.map(|wait| format!(": mostly {}", wait.words())).unwrap_or_default();
         match self.stalls() {

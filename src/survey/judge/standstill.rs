@@ -1,5 +1,5 @@
-//! Whether a load stood still for seconds. Such a stall may outlast the run, and then has no record of
-//! its own to name a cause.
+//! Detects whether a load made no progress for seconds. Such a stall may outlast the run, and then
+//! leaves no completed record from which to name its cause.
 
 use super::SATURATED;
 use super::drive_use::series;
@@ -9,15 +9,17 @@ use crate::analysis::results::schema::Cell;
 use crate::survey::slices::LATE_TIMER;
 use crate::survey::tail::records_by_second;
 
-/// The whole seconds in a row without an acknowledgement. The value is a convention.
+/// The fewest consecutive whole seconds without an acknowledgement that count as a standstill. The
+/// value is a convention.
 const SECONDS_MIN: usize = 2;
 
 #[derive(Clone, Copy, Debug)]
 pub(in crate::survey) struct Standstill {
     pub(in crate::survey) seconds: usize,
-    /// A drive had requests in flight meanwhile, and completed none.
+    /// Whether a disk was busy with requests during the standstill, but wrote nothing.
     pub(super) is_the_drives: bool,
-    /// A timer kept its time, so no thread lacked a CPU for nearly as long.
+    /// Whether the watchdog timer kept firing nearly on time, so that a lack of CPU time cannot
+    /// explain the standstill.
     pub(super) had_cpus: bool,
 }
 
@@ -41,9 +43,10 @@ impl Standstill {
     }
 }
 
-/// The longest time in which a drive stored nothing during the write-back after a load.
+/// Returns the longest time, in seconds, for which a disk stored nothing during the write-back
+/// after a load.
 pub(super) fn write_back_pause_s(cell: &Cell) -> f64 {
-    // A fast drive is done before the others, so only a gap before further writes counts.
+    // A fast disk finishes before the others, so only a gap that is followed by more writes counts.
     let counted = cell.devices.iter().filter_map(|device| {
         let bytes = series(cell, device, WRITE_BACK_WRITTEN)?;
         Some(bytes.rsplit(|bytes| *bytes > 0.0).skip(1).map(<[f64]>::len).max().unwrap_or(0) as f64)
@@ -53,6 +56,7 @@ pub(super) fn write_back_pause_s(cell: &Cell) -> f64 {
         .flat_map(|sync| sync.dirty_bytes.chunk_by(|a, b| a.1 == b.1))
         .filter(|level| level[0].1 > 0);
     let followed = levels.map(|level| level[level.len() - 1].0 - level[0].0).reduce(f64::max);
-    // Pages become clean in bunches, and an idle drive still writes now and then, so both must agree.
+    // Take the shorter of the two measurements. Pages become clean in bunches, and an idle disk
+    // still writes now and then, so neither is reliable alone.
     counted.reduce(f64::max).into_iter().chain(followed).reduce(f64::min).unwrap_or(0.0)
 }

@@ -1,4 +1,4 @@
-//! How busy the CPUs and the drive were during a run.
+//! Measures how busy the CPUs and the disk were during a run.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -12,31 +12,39 @@ use crate::survey::rolls::{has_journal, is_zero_filled};
 use crate::survey::slices::{OTHER_CPU, OTHER_WRITES, STOLEN, THROTTLED};
 use crate::survey::stored::Record;
 
-/// Threads that wake each other crowd onto one CPU while another is idle. The CPUs count as crowded if
-/// they were this busy, and a thread was waiting for this share of the time. Both are conventions.
+/// The CPUs count as crowded if their utilisation reaches `CROWDED_BUSY` and some thread waits for
+/// a CPU for `CROWDED_WAITING` of the time.
+///
+/// Threads that wake each other can queue on one CPU while another is idle. Both values are
+/// conventions.
 const CROWDED_BUSY: f64 = 0.5;
 const CROWDED_WAITING: f64 = 0.3;
-/// Others compete for the CPUs if a broker's thread is queued for this share of the time. A job of low
-/// priority fills them without that. The value is a convention.
+/// Other processes count as competing for the CPUs only if a broker thread waits for a CPU for this
+/// fraction of the time. A low-priority job fills the CPUs without causing such waits. The value is
+/// a convention.
 const QUEUED_SHARE: f64 = 0.2;
-/// Under a light load, this part of its runnable time will do. Derived: three brokers that wake together
-/// queue behind each other for two thirds at most.
+/// Under a light load, a broker thread also counts as queued if it waits for this fraction of its
+/// runnable time. Three brokers that wake together wait behind each other for two thirds at most.
 const QUEUED_PART: f64 = 0.75;
-/// Writes that exceed a limit by this factor are not subject to it, like write-back in version 1.
+/// If writes exceed a control group's limit by this factor, the limit does not apply to them, as
+/// with write-back in cgroup v1.
 const UNTHROTTLED_SHARE: f64 = 1.3;
-/// A quota limits the processes if it holds them back for this share of the time, or at all while they
-/// use the second share of it. Both are conventions.
+/// A CPU quota counts as used up if it throttles the processes for `THROTTLED_SHARE` of the time,
+/// or at all while they use `QUOTA_USED` of it. Both are conventions.
 const THROTTLED_SHARE: f64 = 0.1;
 const QUOTA_USED: f64 = 0.9;
-/// Derived: a synced write adds two partial blocks, and a few in the file system's journal.
+/// The most bytes that padding and metadata add to one synced write: two partial blocks, and a few
+/// in the file system's journal.
 const OVERHEAD_BYTES_MAX: f64 = 32_768.0;
 
-/// CPU figures are shares of all `cpus`. Each figure is null where it was not seen.
+/// How busy the CPUs and the disk were. CPU values are fractions of all `cpus`, from 0 to 1. A
+/// value is null if it was not observed.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(in crate::survey) struct Usage {
     pub(in crate::survey) cpus: f64,
-    /// With hosts, it is the busiest broker's share of its own host.
+    /// The CPU use of the brokers and controllers. With `--hosts`, this is the busiest broker's use
+    /// of its own host.
     pub(in crate::survey) brokers: Option<f64>,
     pub(in crate::survey) load_generator: Option<f64>,
     /// Whether the brokers ran on the load generator's machine.
@@ -44,45 +52,52 @@ pub(in crate::survey) struct Usage {
     pub(in crate::survey) is_beside_load_generator: bool,
     pub(in crate::survey) other_processes: f64,
     pub(in crate::survey) stolen: f64,
-    /// It includes those above, and the kernel's own threads.
+    /// The total CPU use, including the brokers, the load generator, other processes, steal time
+    /// and the kernel's own threads.
     pub(in crate::survey) busy: Option<f64>,
-    /// The shares of the time in which a thread was on a run queue, and in which a quota held it back.
+    /// The fraction of the time in which some thread waited for a CPU. `throttled` is the fraction
+    /// in which a CPU quota held the processes back.
     pub(in crate::survey) waiting: Option<f64>,
     pub(in crate::survey) throttled: f64,
-    /// The share of the time in which the brokers' busiest thread ran or waited for a CPU.
+    /// The fraction of the time in which the brokers' busiest thread ran or waited for a CPU.
     pub(in crate::survey) broker_thread: Option<f64>,
-    /// The largest share of the time for which one of the brokers' threads waited for a CPU.
+    /// The largest fraction of the time for which any broker thread waited for a CPU.
     pub(in crate::survey) broker_queued: Option<f64>,
-    /// The CPUs that the control group allows.
+    /// The control group's CPU quota, as a number of CPUs.
     pub(in crate::survey) cpu_quota: Option<f64>,
-    /// What other processes read from the drives and wrote to them.
+    /// The bytes per second that other processes read from the disks. The next two fields are their
+    /// read requests and their written bytes per second.
     pub(in crate::survey) other_read_bytes_per_s: f64,
     pub(in crate::survey) other_reads_per_s: f64,
     pub(in crate::survey) other_write_bytes_per_s: f64,
-    /// What the control group lets the brokers write to the slowest drive.
+    /// The control group's limits on the brokers' writes to the slowest disk.
     pub(in crate::survey) write_limits: WriteLimits,
-    /// The name of the busiest drive, and its three counters.
+    /// The name of the busiest disk. The next three fields are its bytes and requests written per
+    /// second, and its utilisation from 0 to 1.
     pub(in crate::survey) drive: Option<String>,
     pub(in crate::survey) drive_bytes_per_s: Option<f64>,
     pub(in crate::survey) drive_writes_per_s: Option<f64>,
     pub(in crate::survey) drive_utilisation: Option<f64>,
-    /// What the slowest drive can write sequentially.
+    /// The bytes per second that the slowest disk can write sequentially.
     pub(in crate::survey) drive_bytes_per_s_max: Option<f64>,
-    /// How often a journal, zero-fill or the file system has each byte of a log written.
+    /// The number of times that each byte of a log is written, counting a journal, zero-fill and
+    /// the file system's own copies.
     pub(in crate::survey) writes_per_byte: f64,
-    /// What the logs on that drive were given, with all copies.
+    /// The bytes per second that the logs on the slowest disk received, counting all replicas and
+    /// `writes_per_byte`.
     pub(in crate::survey) log_bytes_per_s: Option<f64>,
-    /// The batches that the producers sent.
+    /// The bytes per second of the batches that the producers sent.
     pub(in crate::survey) sent_bytes_per_s: f64,
 }
 
-/// The share of `repeat` in which some thread was on a run queue, if the kernel counts that.
+/// Returns the fraction of `repeat` in which some thread waited for a CPU, if the kernel reports
+/// CPU pressure.
 pub(in crate::survey) fn queued_share(cell: &Cell, repeat: &Repeat) -> Option<f64> {
     let load_s = repeat.measured_s + cell.warmup_s().unwrap_or(0.0);
     Some((repeat.contamination["cpu_pressure_us"].as_f64()? / 1e6 / load_s).min(1.0))
 }
 
-/// The figure `key` of each process whose name begins with `role`.
+/// Yields the metric `key` of each process whose name begins with `role`.
 pub(super) fn process_figures(
     repeat: &Repeat,
     role: &'static str,
@@ -132,7 +147,8 @@ impl Usage {
                 a.utilisation.unwrap_or(0.0).total_cmp(&b.utilisation.unwrap_or(0.0))
             });
         let sent_bytes_per_s = repeat.counts.sent_batch_bytes as f64 / repeat.measured_s.max(1e-3);
-        // Far behind its load, a run is still acknowledging the records of its warm-up.
+        // A run that is far behind schedule is still acknowledging records of its warm-up, so also
+        // count by the achieved rate.
         let given = sent_bytes_per_s.max(
             repeat.achieved_per_s * cell.factors.record_bytes as f64 / cell.compression_ratio(),
         );
@@ -168,12 +184,13 @@ impl Usage {
         }
     }
 
-    /// The share of the CPUs that would be busy without other processes.
+    /// Returns the fraction of the CPUs that would be busy without other processes.
     pub(super) fn busy_alone(&self) -> Option<f64> {
         Some(self.busy? - self.other_processes)
     }
 
-    /// Without the scheduler's statistics, the brokers are taken to have queued.
+    /// Returns whether the brokers' threads had to wait for a CPU. Without scheduler statistics,
+    /// this is assumed.
     pub(super) fn have_brokers_queued(&self) -> bool {
         let runnable = self.broker_thread.unwrap_or(1.0);
         self.broker_queued.is_none_or(|share| share >= QUEUED_SHARE.min(QUEUED_PART * runnable))
@@ -183,7 +200,8 @@ impl Usage {
         100.0 * self.other_processes > OTHER_CPU.limit
     }
 
-    /// The share of the CPUs that the brokers could not have had for the asking.
+    /// Returns the fraction of the CPUs that was really in use. Other processes count only if the
+    /// brokers had to wait behind them.
     fn taken(&self) -> Option<f64> {
         if self.have_brokers_queued() { self.busy } else { self.busy_alone() }
     }
@@ -192,30 +210,33 @@ impl Usage {
         self.taken() >= Some(SATURATED)
     }
 
-    /// Whether the CPUs look saturated only for jobs that gave way to the brokers.
+    /// Returns whether the CPUs look saturated only because of jobs that yielded to the brokers.
     pub(in crate::survey) fn is_idle_time_taken(&self) -> bool {
         self.busy >= Some(SATURATED) && !self.are_cpus_saturated()
     }
 
-    /// `waiting` is the whole machine's, so the brokers must have had a part in it.
+    /// Returns whether threads queued for the CPUs although these had idle time. `waiting` covers
+    /// the whole machine, so the brokers must have waited too.
     pub(in crate::survey) fn are_cpus_crowded(&self) -> bool {
         self.taken() >= Some(CROWDED_BUSY)
             && self.waiting >= Some(CROWDED_WAITING)
             && self.broker_queued.is_none_or(|share| share >= QUEUED_SHARE / 2.0)
     }
 
-    /// The CPUs that count against the quota.
+    /// Returns the CPU use, as a number of CPUs, that counts against the quota.
     pub(in crate::survey) fn used_cpus(&self) -> f64 {
         self.cpus * self.brokers.into_iter().chain(self.load_generator).sum::<f64>()
     }
 
-    /// Throttled time is a share of all CPUs, which understates a small quota on a large machine.
+    /// Returns whether the CPU quota was used up. The quota's use is checked too, because
+    /// `throttled` is a fraction of all CPUs and understates a small quota on a large machine.
     pub(super) fn is_quota_spent(&self) -> bool {
         let is_used = self.cpu_quota.is_some_and(|quota| self.used_cpus() >= QUOTA_USED * quota);
         self.throttled >= THROTTLED_SHARE || (self.throttled > 0.0 && is_used)
     }
 
-    /// The share of the control group's tighter limit that the brokers wrote.
+    /// Returns the brokers' writes as a fraction of the control group's limit on bytes or on IOPS,
+    /// whichever is tighter.
     pub(super) fn write_limit_share(&self) -> Option<f64> {
         let written = self.drive_bytes_per_s.filter(|bytes| *bytes > 0.0)?;
         let own_share = 1.0 - self.other_write_bytes_per_s / written;
@@ -226,7 +247,8 @@ impl Usage {
         (share < UNTHROTTLED_SHARE).then_some(share)
     }
 
-    /// Whether the logs reached the drive far faster than the control group's only limit allows.
+    /// Returns whether the logs reached the disk far faster than the control group's bandwidth
+    /// limit allows, provided that it has no IOPS limit.
     pub(in crate::survey) fn has_exceeded_write_limit(&self) -> bool {
         let WriteLimits { bytes_per_s: Some(limit), writes_per_s: None } = self.write_limits else {
             return false;
@@ -234,7 +256,7 @@ impl Usage {
         self.log_bytes_on_drive_per_s() > Some(FAR_BEYOND * limit)
     }
 
-    /// Whether the logs reached the drive far faster than its supposed speed.
+    /// Returns whether the logs reached the disk far faster than its probed speed.
     pub(super) fn has_exceeded_drive_speed(&self) -> bool {
         let both = self.log_bytes_on_drive_per_s().zip(self.drive_bytes_per_s_max);
         both.is_some_and(|(written, speed)| written > FAR_BEYOND * speed)
@@ -244,12 +266,12 @@ impl Usage {
         Some((self.drive_bytes_per_s? - self.other_write_bytes_per_s).min(self.log_bytes_per_s?))
     }
 
-    /// The most that padding and metadata can add to the drive's bytes in a second.
+    /// Returns the most bytes per second that padding and metadata can add to the disk's writes.
     pub(in crate::survey) fn overhead_max(&self) -> f64 {
         OVERHEAD_BYTES_MAX * self.drive_writes_per_s.unwrap_or(0.0)
     }
 
-    /// The share of its bandwidth that the drive wrote for the load.
+    /// Returns the fraction of the disk's bandwidth that the load used.
     pub(super) fn drive_share(&self) -> Option<f64> {
         let own = self.drive_bytes_per_s?.min(self.log_bytes_per_s? + self.overhead_max());
         Some(own / self.drive_bytes_per_s_max?)

@@ -1,4 +1,4 @@
-//! What the records around the p99 mostly waited for.
+//! Names the wait in which the records near the p99 spent the most time.
 
 use std::time::Duration;
 
@@ -11,10 +11,11 @@ use crate::survey::settings;
 use crate::survey::slices::Slice;
 use crate::survey::stored::{Record, Survey};
 
-/// Derived: an `acks=all` record crosses to the leader and back, waits for the followers' fetches
-/// in flight, and is fetched and acknowledged.
+/// The most round trips that an `acks=all` write needs: one to the leader, one for the followers'
+/// fetches already in flight, and one to be fetched and acknowledged.
 const ROUND_TRIPS_PER_WRITE: f64 = 3.0;
-/// Derived: a record crosses to its leader, waits for the consumer's next fetch, and crosses back.
+/// The most round trips until a record is consumed: it travels to its leader, waits for the
+/// consumer's next fetch, and travels back.
 pub(super) const ROUND_TRIPS_PER_READ: f64 = 2.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +28,7 @@ pub(in crate::survey) enum Wait {
     EventLoop,
     Linger,
     LateSends,
-    /// The producers had as many requests in flight as they may.
+    /// The producers had the maximum number of requests in flight.
     Window,
 }
 
@@ -48,15 +49,16 @@ impl Wait {
             Stage::Validate | Stage::Append | Stage::FollowerAppend => Wait::Cpu,
             _ if is_distant => Wait::Distance,
             Stage::ScheduleLag => Wait::LateSends,
-            // These wait for an earlier sync, or for that of another replica or partition.
+            // In a synced mode, these stages wait for an earlier sync, or for the sync of another
+            // replica or partition.
             Stage::FetchWait | Stage::HighWatermarkWait | Stage::Response if is_synced => {
                 Wait::Disk
             }
             _ if survey.is_on_hosts() => Wait::Transfer,
             _ => Wait::Cpu,
         };
-        // A broker that is blocked in an append neither reads nor fetches, and so lengthens the same
-        // stages as one that waits for a CPU. Only the samples of the stalls tell them apart.
+        // A broker that is blocked in an append neither reads nor fetches, so it lengthens the same
+        // stages as one that waits for a CPU. Only the stalls' samples tell the two apart.
         let is_blocked = || {
             cell.cause_of_late(Duration::from_nanos(p99_ns / 2)).is_some_and(Cause::blocks_broker)
         };
@@ -66,12 +68,13 @@ impl Wait {
         })
     }
 
-    /// What a client alone can tell of the waits in `cell`.
+    /// Names the wait in `cell` from what a client alone can observe.
     pub(super) fn seen_by_client(record: &Record, need: &Need, cell: &Cell) -> Option<Wait> {
         let sent_ns = cell.latency.acknowledged_service.percentiles_ns.get("p99");
         let round_trip_ms = record.cluster.as_ref().and_then(|cluster| cluster.round_trip_ms);
         let is_too_far = |ms: f64| {
-            // A sparse load finds the fetch waiting at the broker.
+            // Under a sparse load, the consumer's fetch is already waiting at the broker, which
+            // saves a round trip.
             let is_dense = need.records_per_s() as f64 * ms / 1e3 >= f64::from(record.partitions());
             let reads_ms = if is_dense { ROUND_TRIPS_PER_READ * ms } else { ms };
             !need.allows(ms) || need.end_to_end_p99_ms.is_some_and(|limit| reads_ms > limit)
@@ -82,7 +85,8 @@ impl Wait {
         if windows_were_full(cell) {
             return Some(Wait::Window);
         }
-        // From their send on the records were within the limit, so the time before it made them late.
+        // The records met the limit when timed from their send, but not with the linger added, so
+        // the linger made them late.
         (need.allows(*sent_ns? as f64 / 1e6)
             && !need.allows(*sent_ns? as f64 / 1e6 + 1e3 * need.linger().as_secs_f64()))
         .then_some(Wait::Linger)
@@ -102,7 +106,7 @@ impl Wait {
     }
 }
 
-/// The longest round trip that was emulated, or measured between hosts.
+/// Returns the longest round trip that was emulated, or measured between hosts.
 pub(in crate::survey) fn round_trip_ns(survey: &Survey) -> u64 {
     let emulated = settings::duration(&survey.record.settings, "zone_rtt").unwrap_or_default();
     let cells = survey.results.iter().flat_map(|result| &result.cells);
@@ -110,7 +114,8 @@ pub(in crate::survey) fn round_trip_ns(survey: &Survey) -> u64 {
     links.iter().map(|link| link.round_trip_ns).fold(emulated.as_nanos() as u64, u64::max)
 }
 
-/// Whether responses paced the sends of a load that had a schedule.
+/// Returns whether a fixed-rate load had to wait for responses before it could send, because its
+/// in-flight windows were full.
 pub(super) fn windows_were_full(cell: &Cell) -> bool {
     cell.differs_in("mode")
 }

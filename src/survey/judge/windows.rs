@@ -1,4 +1,5 @@
-//! Whether full windows were the producers' own limit, or came from brokers that the load slowed down.
+//! Tells why the producers' in-flight windows were full: because there were too few producers, or
+//! because the load slowed the brokers down.
 
 use super::MARGIN;
 use super::queues::Run;
@@ -9,18 +10,21 @@ use crate::config::workload::PRODUCERS_MAX;
 use crate::kafka::types::SystemKind;
 use crate::survey::producers::round_trips_s;
 
-/// Brokers with room take up to so many times as long as for their fastest request. Derived: a commit
-/// may have to wait for the fetch in flight, which doubles it, and a half is added for noise.
+/// The most that the mean response time of brokers with spare capacity exceeds their fastest, as a
+/// factor. A commit may wait for the fetch in flight, which doubles it, and half of that again is
+/// allowed for noise.
 const SLOWDOWN_MAX: f64 = 3.0;
 
-/// The producers' connections held the load back, while the brokers responded about as fast as ever.
+/// The finding that too few producers held the load back, while the brokers responded about as fast
+/// as when idle.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct FewProducers {
     pub(super) are_the_users: bool,
-    /// A number that should not be the limit.
+    /// A number of producers that should be enough.
     pub(super) enough: u32,
-    /// A linger within which a response arrives, if that would do and the limit has room for it. More
-    /// producers would send smaller batches, and so cost the brokers more.
+    /// A linger that is long enough for the previous response to arrive, if that would help and
+    /// fits the latency limit. This is preferred to more producers, whose smaller batches cost the
+    /// brokers more.
     pub(super) linger_ms: Option<f64>,
 }
 
@@ -36,7 +40,7 @@ impl FewProducers {
         let is_serial = cell.factors.system == SystemKind::Kafka.name() && !is_in_transit;
         let mut queued = if is_serial { setting("in_flight_max")? } else { 1.0 };
         if cell.observation(RECORD_WINDOW).is_some() {
-            // Such a producer has about one batch of each partition in flight.
+            // An idempotent librdkafka producer has only about one batch per partition in flight.
             queued = queued.min(record.partitions().div_ceil(record.brokers().max(1)).into());
         }
         let alone_ms = |ns: f64| trip_ms + (ns / 1e6 - trip_ms) / queued;
@@ -52,7 +56,8 @@ impl FewProducers {
         }
         let count = setting("producers")?;
         let rate = need.records_per_s() as f64;
-        // With so many, each would have a response before its next record if the brokers kept their speed.
+        // With this many producers, each would have a response before its next record, if the
+        // brokers kept their speed.
         let ample = rate * fastest_ms / 1e3;
         if count >= ample {
             return None;
@@ -61,7 +66,7 @@ impl FewProducers {
         let are_the_users = need.setup.producers.named_count().is_some();
         let p99_ns = service.percentiles_ns.get("p99").copied();
         let least = if run.producers().has_grown() {
-            // No other choice of producers would meet a limit that single requests miss.
+            // If even a single request misses the limit, no number of producers would meet it.
             if !are_the_users && !need.allows(alone_ms(p99_ns.unwrap_or(0) as f64)) {
                 return None;
             }

@@ -1,35 +1,39 @@
-//! How many bytes of the load's own logs a drive stores in a second, from the sync after a load.
+//! Measures how fast a disk stores the load's own logs, from the final sync after a `page-cache`
+//! load.
 //!
-//! A drive's counters include a file system's second copy and other writers, so they give only an upper
-//! bound. The logs' own dirty bytes decide where they were seen.
+//! A disk's counters include other writers and any second copy that the file system makes, so they
+//! give only an upper bound. The logs' own dirty bytes are used instead wherever they were
+//! observed.
 
 use super::drive_use::{Sustained, series};
 use crate::analysis::results::devices::{DeviceUse, WRITE_BACK_WRITES, WRITE_BACK_WRITTEN};
 use crate::analysis::results::schema::Cell;
 use crate::runtime::measure::write_back::FinalSync;
 
-/// A write-back ends with small files and metadata, which leave the drive idle. This share of its bytes
-/// is left out for them. The value is a convention.
+/// The fraction of a write-back's bytes, at its end, that is left out of the rate. Those are small
+/// files and metadata, which leave the disk mostly idle. The value is a convention.
 const LAST_BYTES_SHARE: f64 = 0.02;
-/// A shorter one shows no rate, and leaves no backlog.
+/// The shortest write-back, in seconds, that is measured. A shorter one gives no reliable rate, and
+/// means that there was no backlog.
 const TOOK_S_MIN: f64 = 1.0;
 
-/// What one drive did between the end of a page-cache load and the time when all was on disk.
+/// What one disk did from the end of a `page-cache` load until all its data was on disk.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct WriteBack {
     pub(super) took_s: f64,
     pub(super) replica_bytes: f64,
     pub(super) sustained: Sustained,
-    /// The least that it may have stored for each replica, where only its counters are known.
+    /// A lower bound on the bytes per second that the disk stored for each replica. This is below
+    /// `sustained` if only the disk's counters are known.
     pub(super) least_per_replica: f64,
-    /// What the drive wrote in each second of the load beyond the logs. A sync can push another writer
-    /// aside, but only for a while.
+    /// The bytes per second that the disk wrote during the load for anything but the logs. The
+    /// final sync can displace such a writer, but only for a while.
     pub(super) other_bytes_per_s: f64,
 }
 
 impl WriteBack {
-    /// Lists the drives that needed a second or more, after a load that wrote `needed` bytes a second for
-    /// each replica. `None` if nothing shows the rate of one of them.
+    /// Returns the write-back of each disk that needed at least a second, after a load that wrote
+    /// `needed` bytes per second for each replica. Returns `None` if some disk's rate is unknown.
     pub(super) fn all(cell: &Cell, needed: f64) -> Option<Vec<WriteBack>> {
         let is_counted = |device: &&DeviceUse| series(cell, device, WRITE_BACK_WRITTEN).is_some();
         let counted = || cell.devices.iter().filter(is_counted);
@@ -71,7 +75,7 @@ impl WriteBack {
     fn followed(sync: &FinalSync, counted: Option<WriteBack>) -> Option<WriteBack> {
         let readings = &sync.dirty_bytes;
         let first = readings.first()?;
-        // Followers that are behind go on appending, so a sync may end with dirty pages.
+        // Followers that are behind keep appending, so a sync may end with dirty pages left.
         let rest =
             if sync.has_ended { readings.iter().map(|(_, bytes)| *bytes).min()? } else { 0 };
         let is_last =
@@ -79,15 +83,16 @@ impl WriteBack {
         let &(took_s, left) = readings.iter().find(is_last).or(readings.last())?;
         let since =
             |(at_s, bytes): &(f64, u64)| bytes.saturating_sub(left) as f64 / (took_s - at_s);
-        // A burst is spent first, which flatters the whole. Pages become clean in bunches, which flatters
-        // the later half.
+        // Take the lower of two rates. Burst credit inflates the rate of the whole sync, and pages
+        // that become clean in bunches inflate that of its second half.
         let halfway = readings.iter().rfind(|(at_s, _)| *at_s <= took_s / 2.0)?;
         let own = since(first).min(since(halfway));
         let copies = sync.nodes.len().max(1) as f64;
         let unseen =
             Sustained { bytes_per_s: own, writes_per_s: 0.0, copies, log_bytes_per_s: None };
         let device = counted.map_or(unseen, |it| it.sustained);
-        // Hosts that share a drive each sync their own logs, while its counters show all.
+        // Hosts that share a disk each sync only their own logs, whereas its counters cover all of
+        // them.
         let own = (own * device.copies / copies).min(device.bytes_per_s);
         let sustained = Sustained { log_bytes_per_s: Some(own), ..device };
         (took_s >= TOOK_S_MIN).then(|| WriteBack {
@@ -109,7 +114,7 @@ impl WriteBack {
             done < (1.0 - LAST_BYTES_SHARE) * total
         };
         let whole = bytes.iter().take_while(is_before_end).count();
-        // A burst is spent first, so only the later half counts.
+        // Burst credit is spent first, so only the second half counts.
         let later = whole / 2..whole;
         let sustained = Sustained::of(device, &bytes[later.clone()], writes.get(later)?)?;
         Some(WriteBack {
@@ -121,8 +126,11 @@ impl WriteBack {
         })
     }
 
-    /// Allows for what the drive wrote beyond the load. Another writer's bytes come with time, and leave
-    /// the load more than a second copy does, which comes with every byte.
+    /// Bounds the logs' part of the disk's counted rate, given that the disk wrote more than the
+    /// load.
+    ///
+    /// The excess is either another writer, whose bytes grow with time, or a second copy, whose
+    /// bytes grow with the load. A second copy leaves the logs less, and gives the lower bound.
     fn bounded(mut self, cell: &Cell, device: &DeviceUse, needed: f64) -> WriteBack {
         let Sustained { bytes_per_s, copies, .. } = self.sustained;
         let own = copies * needed * load_s(cell);

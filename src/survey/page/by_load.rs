@@ -19,7 +19,8 @@ const NOISY_POINTS: &str = "A value whose range is wider than 3x is too noisy to
 /// linear axis, all points would then be crowded at its left end.
 const LOG_AXIS_FROM: f64 = 5.0;
 
-/// A survey with its findings, and the suffix of its names in the legend. A second one is dashed.
+/// One survey in a chart: the suffix of its names in the legend, the survey and its findings. A
+/// second survey is drawn dashed.
 type Side<'a> = (&'a str, &'a Survey, &'a Findings);
 
 /// One mode of one survey.
@@ -41,13 +42,14 @@ struct Curves {
     omits_points: bool,
 }
 
-/// Returns the charts with their caption, unless they would show nothing that the tables do not.
+/// Returns the charts with their caption, or `None` if they would add nothing to the tables.
 pub(in crate::survey) fn section(sides: &[Side<'_>]) -> Option<Block> {
     let verdicts = sides.iter().filter(|(_, survey, _)| survey.record.need.is_some()).count();
     let (note, pictures) = match verdicts {
         0 => of_modes(sides)?,
         _ if verdicts == sides.len() => of_verdicts(sides)?,
-        // The latencies of a verdict include the linger, and those of a plain survey do not.
+        // A verdict's latencies include the linger and a plain survey's do not, so the two cannot
+        // share a chart.
         _ => return None,
     };
     let gallery = Block::Gallery(pictures.into_iter().map(Block::from).collect());
@@ -86,7 +88,8 @@ fn of_modes(sides: &[Side<'_>]) -> Option<(String, Vec<Picture>)> {
             let dashes = if series.dashes == "d0" { "d2" } else { "d1" };
             Line { class: format!("{} {dashes}", series.colour), path, values: String::new() }
         }));
-        // A mode without a point in this chart still has the line of its maximum.
+        // A mode without a point in this chart still has a line at its maximum throughput, which
+        // needs a legend entry.
         for (series, _) in &maxima {
             let entry = series.legend();
             if !picture.legend.contains(&entry) {
@@ -113,7 +116,8 @@ fn of_modes(sides: &[Side<'_>]) -> Option<(String, Vec<Picture>)> {
     Some((sentences.into_iter().flatten().collect::<Vec<_>>().join(" "), pictures))
 }
 
-/// Draws the p50 at the needed load and at the other loads that were tried. All have the same linger.
+/// Draws the p50 at the required load and at the other loads that were tried. All have the same
+/// linger.
 fn of_verdicts(sides: &[Side<'_>]) -> Option<(String, Vec<Picture>)> {
     let curves = Curves::of(&series(sides), |series| {
         let rates = verdict::p50_by_rate(series.survey, series.mode.name()).into_iter();

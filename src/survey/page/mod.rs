@@ -1,4 +1,5 @@
-//! A summary as one HTML page: the answers, then pictures, tables and the full reports.
+//! Builds a survey's HTML report: the summary first, then charts, tables and the full report of
+//! each workload.
 
 pub(super) mod by_load;
 pub(super) mod pictures;
@@ -32,10 +33,11 @@ pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
     let mut blocks = vec![Block::note(format!("{started_at} · {}", drive::heading(survey)))];
     blocks.extend(screen::answer(survey, summary));
     if let Some(Block::Labelled(lines)) = blocks.last_mut() {
-        // A shell would not split copied flags at a no-break space.
+        // Replace the no-break spaces, at which a shell would not split flags that are copied from
+        // the report.
         lines.iter_mut().for_each(|(_, text)| *text = text.replace('\u{a0}', " "));
     }
-    // The chart that explains the answer follows it, and is not shown again below.
+    // The chart that best explains the summary comes directly after it, and is not repeated below.
     let mut timelines = pictures::over_time(survey).into_iter().map(Block::from);
     let mut load_charts = by_load::section(&[("", survey, &summary.findings)]);
     blocks.extend(match (&survey.record.capacity, &survey.record.need) {

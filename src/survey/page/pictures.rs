@@ -1,4 +1,4 @@
-//! The charts of a survey's page.
+//! Draws the charts of a survey's HTML report.
 
 use crate::analysis::report::document::Picture;
 use crate::analysis::report::html::chart::{
@@ -14,9 +14,9 @@ use crate::survey::questions::{labelled_runs, mode_label};
 use crate::survey::stored::Survey;
 use crate::survey::workloads::MODES;
 
-/// An axis extends by this factor, so that no point lies on its edge.
+/// The factor by which an axis extends beyond its largest value, so that no point lies on the edge.
 const AXIS_MARGIN: f64 = 1.05;
-/// A range extends a latency axis below its lowest point by at most this factor.
+/// The largest factor by which uncertainty ranges may extend a latency axis below its lowest point.
 const RANGE_BELOW_POINTS_MAX: f64 = 2.0;
 
 /// Charts under one heading.
@@ -31,12 +31,13 @@ pub(super) struct Curve {
     pub(super) class: String,
     pub(super) name: String,
     pub(super) points: Vec<(f64, f64)>,
-    /// At each x, the range of y.
+    /// The uncertainty range of y at each x.
     pub(super) ranges: Vec<(f64, (f64, f64))>,
     pub(super) has_dots: bool,
 }
 
-/// An axis: its title, its ticks from the low end, and the place of a value on it.
+/// An axis: its title, its ticks from the low end, and the function that maps a value to a position
+/// from 0 to 1.
 pub(super) struct Axis {
     title: &'static str,
     ticks: Vec<Tick>,
@@ -65,7 +66,8 @@ pub(super) fn of(survey: &Survey, findings: &Findings) -> Vec<Gallery> {
     galleries
 }
 
-/// The latency of each paced unbroken run, with its stalls and storage events.
+/// Draws latency over time for each unbroken run at a fixed rate, with its stalls and storage
+/// events.
 pub(in crate::survey) fn over_time(survey: &Survey) -> Vec<Picture> {
     let (titles, cells): (Vec<_>, Vec<_>) = labelled_runs(survey).into_iter().unzip();
     let limit_ns =
@@ -111,7 +113,8 @@ impl Axis {
     /// Makes an axis for the y values of `curves`, which are in ms.
     pub(super) fn latency(curves: &[Curve]) -> Option<Axis> {
         let points = curves.iter().flat_map(|curve| &curve.points).map(|(_, ms)| *ms);
-        // A range that has had a linger subtracted can reach zero. Its bar then ends at the axis.
+        // A range can reach zero once the linger is subtracted, which a logarithmic axis cannot
+        // show. Its bar then ends at the axis.
         let floor_ms = points.clone().fold(f64::MAX, f64::min) / RANGE_BELOW_POINTS_MAX;
         let ranges = curves.iter().flat_map(|curve| &curve.ranges);
         let ends = ranges.flat_map(|(_, (low, high))| [low.max(floor_ms), *high]);
@@ -166,8 +169,8 @@ pub(super) fn picture(
     }
 }
 
-/// The latency at each load that the searches tried, with their limits. Each survey has a suffix for
-/// its names in the legend, and a second one is dashed.
+/// Draws the latency at each load that the capacity searches tried, with their latency limits. Each
+/// survey comes with a suffix for its names in the legend, and a second survey is dashed.
 pub(in crate::survey) fn capacities(surveys: &[(&str, &Survey)]) -> Option<Picture> {
     let found: Vec<_> =
         surveys.iter().map(|(_, survey)| survey.record.capacity.as_ref()).collect::<Option<_>>()?;
@@ -194,7 +197,7 @@ pub(in crate::survey) fn capacities(surveys: &[(&str, &Survey)]) -> Option<Pictu
             let points = vec![(0.0, ms), (AXIS_MARGIN * highest, ms)];
             curves.push(Curve::new("max d2", format!("limit of {ms} ms{suffix}"), points));
         }
-        // Marks have the colour of an alarm.
+        // Marks are drawn in an alarm colour, so only the load that fails gets one.
         if let Some(at) = capacity.fails_bytes_per_s.map(|rate| (x.share)(rate / 1e6)) {
             marks.push(Mark { from: at, to: at, label: format!("fails{suffix}"), level: dashes });
         }

@@ -1,4 +1,4 @@
-//! The sentences and the table of a search for the highest load.
+//! Words the result of a capacity search, and builds its table.
 
 use super::verdict::subject;
 use crate::analysis::report::document::Table;
@@ -16,13 +16,14 @@ pub(super) const METHOD: &str = "Short steps find the region of the highest load
     unless the runs since then carried more than that limit allows. The figures here are those of the \
     load that held or, if none did, of the lightest.";
 
-/// Three significant digits, since neighbouring loads may agree in two.
+/// Formats a rate in MB/s with three significant digits, because neighbouring loads may agree in
+/// the first two.
 pub(crate) fn megabytes(bytes_per_s: f64) -> String {
     let unit = 10_f64.powf(bytes_per_s.max(1e2).log10().floor() - 2.0);
     ((bytes_per_s / unit).round() * unit / 1e6).to_string()
 }
 
-/// `holds at 84 MB/s, fails at 100`
+/// Words the two bounds of a capacity, as in `holds at 84 MB/s, fails at 100`.
 pub(in crate::survey) fn loads(capacity: &Capacity) -> String {
     let held = match capacity.holds_bytes_per_s.map(megabytes) {
         Some(load) if capacity.is_at_least => format!("holds at least {load} MB/s"),
@@ -48,13 +49,13 @@ pub(super) fn conclusion(capacity: &Capacity) -> String {
     format!("CAPACITY: {}{limit}.", loads(capacity))
 }
 
-/// `acks=all with a p99 of 10 ms, fsync`
+/// Words the conditions of a search, as in `acks=all with a p99 of 10 ms, fsync`.
 pub(in crate::survey) fn asked(need: &Need) -> String {
     let limit = need.limits_in_words("p99");
     format!("acks={}{limit}{}", need.acks, subject(need))
 }
 
-/// What ended the search, unless it found its answer.
+/// Words what ended the search. Returns `None` if it ended because it had found its answer.
 pub(in crate::survey) fn ending(capacity: &Capacity) -> Option<&'static str> {
     let last_sign = capacity.stops.last().map(|stop| &stop.sign);
     Some(match capacity.ended_by {
@@ -79,7 +80,7 @@ pub(in crate::survey) fn ending(capacity: &Capacity) -> Option<&'static str> {
     })
 }
 
-/// `100 MB/s: it acknowledged 88 % of the load`
+/// Words a trial's load and its result, as in `100 MB/s: it acknowledged 88 % of the load`.
 pub(in crate::survey) fn reason(trial: &Trial) -> String {
     format!("{} MB/s: {}", megabytes(trial.bytes_per_s), trial.reason)
 }
@@ -109,7 +110,8 @@ pub(in crate::survey) fn table(capacity: &Capacity) -> Table {
     table
 }
 
-/// One capacity is lower only if it fails at a load at which the other holds.
+/// Words how two capacities differ. One counts as lower only if it fails at a load at which the
+/// other holds.
 pub(in crate::survey) fn difference((base, new): (&Capacity, &Capacity)) -> String {
     let is_below = |one: &Capacity, other: &Capacity| {
         one.fails_bytes_per_s

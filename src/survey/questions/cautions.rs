@@ -1,4 +1,5 @@
-//! What a reader must know before believing the figures: the disturbances and the cells' warnings.
+//! Collects what a reader must know before trusting the measurements: the disturbances on the host,
+//! and the warnings of the runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -16,12 +17,13 @@ use crate::survey::summary::{Entry, Section};
 use crate::survey::warning;
 use crate::survey::workloads::{MODES, Part, mode_named};
 
-/// The errors that a survey's own faults are meant to cause.
+/// The errors that the survey's own injected faults are meant to cause.
 const PROVOKED_ERRORS: [&str; 3] = ["NOT_ENOUGH_REPLICAS", "NOT_LEADER", "DISCONNECTED"];
-/// The share of disturbed slices from which the screen says so. The value is a convention.
+/// The fraction of disturbed slices above which the summary mentions the disturbance. The value is
+/// a convention.
 const DISTURBED_SHARE_NOTED: f64 = 0.1;
 
-/// Returns the cells on which the summary rests.
+/// Returns the cells that the summary is based on.
 pub(in crate::survey) fn summarised_cells(survey: &Survey) -> Vec<&Cell> {
     match survey.record.need {
         Some(_) => survey.cells(Part::Need).iter().collect(),
@@ -37,7 +39,7 @@ pub(in crate::survey) fn has_synced_mode(survey: &Survey) -> bool {
         || survey.record.need.as_ref().is_some_and(|need| need.setup.flushing.is_some())
 }
 
-/// Returns the warnings that change what the name of a mode in the summary promises.
+/// Returns the warnings that a durability mode in the summary did not do what its name promises.
 pub(in crate::survey) fn of_modes(survey: &Survey) -> Vec<Warning> {
     let has_syncs = has_synced_mode(survey);
     let mut warnings = raised(survey);
@@ -48,8 +50,8 @@ pub(in crate::survey) fn of_modes(survey: &Survey) -> Vec<Warning> {
     warnings
 }
 
-/// Returns the other cautions for the summary: those that may change a decision, and that its other
-/// lines do not show. The most important comes first.
+/// Returns the other warnings for the summary, the most important first. These may change the
+/// user's decision, and no other line of the summary shows them.
 pub(in crate::survey) fn decisive(survey: &Survey) -> Vec<String> {
     let is_plain = survey.record.need.is_none();
     let warnings = raised(survey);
@@ -82,7 +84,8 @@ fn disturbed<'a>(survey: &Survey, cells: impl Iterator<Item = &'a Cell> + Clone)
         let is_hit = |seen: &Value| cause.level(seen) > 1.0;
         let is_common = all.iter().filter(|seen| is_hit(seen)).count() as f64
             > DISTURBED_SHARE_NOTED * all.len() as f64;
-        // The other causes show in the stalls, or as a lack of CPU time.
+        // Only disturbances by other processes are listed here. The other kinds show in the stalls,
+        // or as a lack of CPU time.
         if let Some(brief) = cause.foreign
             && (is_common || unbroken().any(|repeat| is_hit(&repeat.contamination)))
         {
@@ -105,7 +108,8 @@ fn raised(survey: &Survey) -> Vec<Warning> {
     let record = &survey.record;
     let mut of_runs: BTreeSet<Warning> =
         survey.results.iter().flat_map(warning::of_result).collect();
-    // A running cluster does not write to the load generator's disk.
+    // A running cluster does not write to the load generator's disk, so warnings about that disk do
+    // not apply.
     of_runs.retain(|warning| {
         record.profile().shows_machine
             || !matches!(warning.severity, Severity::LessDurable | Severity::OtherMode)
@@ -126,7 +130,7 @@ fn raised(survey: &Survey) -> Vec<Warning> {
     }
     for result in &survey.results {
         let name = &result.workload.name;
-        // A verdict itself says why its run ended early.
+        // A verdict already says why its own run ended early, so that is only a minor warning.
         let is_deciding = record.need.is_some() && name == Part::Need.name_in(record);
         let severity = if is_deciding { Severity::Caveat } else { Severity::Distortion };
         let reasons = result.status_reason.iter();
@@ -165,8 +169,11 @@ pub(super) fn main_figures(sections: &[Section]) -> impl Iterator<Item = Figure>
     tables.flat_map(|table| &table.rows).flat_map(|row| &row.entries).filter_map(Entry::figure)
 }
 
-/// The loads whose throughput, tails or verdict were measured with too little CPU time. Stalls do
-/// not show that: a run that is flat out has none, and time that is stolen evenly causes few.
+/// Yields the loads whose throughput, tail latency or verdict was measured with stolen or throttled
+/// CPU time, with the cause.
+///
+/// Stalls do not reveal this: a run at maximum throughput records none, and evenly stolen time
+/// causes few.
 fn of_cpu_time(survey: &Survey) -> impl Iterator<Item = (String, &'static str)> {
     const LOADS: [(&str, &[Part]); 4] = [
         ("your", &[Part::Need, Part::OtherModes, Part::Rebuild]),
@@ -188,7 +195,7 @@ fn of_cpu_time(survey: &Survey) -> impl Iterator<Item = (String, &'static str)> 
     })
 }
 
-/// What disturbed the unbroken runs, which are never set aside.
+/// Describes what disturbed the unbroken runs. Unlike slices, they are never excluded.
 fn of_unbroken_runs(survey: &Survey) -> Option<String> {
     let cells = survey.results.iter().flat_map(|result| &result.cells);
     let runs = cells.filter(|cell| cell.is_unbroken_run()).flat_map(|cell| &cell.repeats);
@@ -198,7 +205,7 @@ fn of_unbroken_runs(survey: &Survey) -> Option<String> {
     (!causes.is_empty()).then(|| format!("of {runs}, {}", causes.join("; ")))
 }
 
-/// How many slices were set aside, and why.
+/// Describes how many slices were excluded as disturbed, and why.
 fn disturbances(survey: &Survey) -> Option<String> {
     let cells = survey.results.iter().flat_map(|result| &result.cells);
     let mut series: Vec<(Vec<&Value>, bool)> = cells
@@ -235,7 +242,8 @@ fn disturbances(survey: &Survey) -> Option<String> {
     (!causes.is_empty()).then(|| format!("{lead} {}", causes.join("; ")))
 }
 
-/// `other processes used … in 12 (mostly make)`
+/// Words how many of `slices` had this disturbance, as in `other processes used … in 12 (mostly
+/// make)`.
 fn describe(cause: &Cause, slices: &[&Value]) -> Option<String> {
     let hit = slices.iter().filter(|seen| cause.level(seen) > 1.0).count();
     (hit > 0).then(|| format!("{} in {hit}{}", cause.words, culprit(cause, slices)))
@@ -251,7 +259,8 @@ fn culprit(cause: &Cause, slices: &[&Value]) -> String {
     culprit.map(|(name, _)| format!(" (mostly `{name}`)")).unwrap_or_default()
 }
 
-/// Warnings that differ only in their numbers are said once, with the cells that have them.
+/// Lists the cells' warnings with the cells that have them. Warnings that differ only in their
+/// numbers are listed once.
 fn of_cells(survey: &Survey) -> Vec<String> {
     let mut kinds: BTreeMap<String, (&str, BTreeMap<&str, Vec<String>>)> = BTreeMap::new();
     for result in &survey.results {

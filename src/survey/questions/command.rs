@@ -1,6 +1,6 @@
-//! Writes a changed command line for a shell.
+//! Edits the survey's command line, and formats it for a shell.
 
-/// Leaves out `flag` and its value.
+/// Returns `words` without `flag` and its value.
 pub(super) fn without(words: &[String], flag: &str) -> Vec<String> {
     let is_kept = |(at, word): &(usize, &String)| {
         word.split('=').next() != Some(flag) && (*at == 0 || words[at - 1] != flag)
@@ -8,7 +8,7 @@ pub(super) fn without(words: &[String], flag: &str) -> Vec<String> {
     words.iter().enumerate().filter(is_kept).map(|(_, word)| word.clone()).collect()
 }
 
-/// Adds `flags`, and continues the line after `width` columns.
+/// Formats `words` with `flags` added, continuing the line with a backslash after `width` columns.
 pub(super) fn with(words: &[String], flags: &str, width: usize) -> String {
     let mut words = Vec::from_iter(words.iter().map(|word| quoted(word)));
     let options_end = words.iter().position(|word| word == "--").unwrap_or(words.len());

@@ -1,4 +1,5 @@
-//! The headline ratios and the controller's cost with an emulated round trip between zones.
+//! Reports the cost of syncs and of the controller's commit with an emulated round trip between
+//! zones.
 
 use super::durability::{SYNCED_MODES, ratios};
 use super::mode_label;
@@ -12,7 +13,7 @@ use crate::survey::workloads::ZONE_RTT_MS;
 pub(super) const METHOD: &str = "Distance is emulated with zone_rtt: the driver, each broker and \
     the controller are in zones of their own.";
 
-/// One sentence and its figures; `None` if nothing was measured.
+/// Returns one sentence and a table of its values, or `None` if nothing was measured.
 pub(super) fn answer(findings: &Findings) -> Option<(String, Table)> {
     let commit = findings.outages.distant_rejoin.commit;
     let clauses = [

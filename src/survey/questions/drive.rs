@@ -1,4 +1,4 @@
-//! The drive by itself: what it is, how fast it writes, and whether it slowed down.
+//! Describes the disk without brokers: what it is, how fast it writes, and whether it slowed down.
 
 use serde_json::Value;
 
@@ -14,7 +14,8 @@ pub(in crate::survey) fn environment(survey: &Survey) -> &Value {
     survey.results.first().map_or(&survey.record.drive.environment, |result| &result.environment)
 }
 
-/// `nvme0n1 (MODEL), 960 GB xfs; 16 CPUs; 3 brokers share it`
+/// Describes the disk and the machine, as in `nvme0n1 (MODEL), 960 GB xfs; 16 CPUs; 3 brokers share
+/// it`.
 pub(in crate::survey) fn heading(survey: &Survey) -> String {
     if let Some(cluster) = &survey.record.cluster {
         return format!(
@@ -45,22 +46,23 @@ pub(in crate::survey) fn heading(survey: &Survey) -> String {
     )
 }
 
-/// Converts the speed of one replica to that of the drive that limits the cluster.
+/// Converts the speed of one replica to the MB/s of the whole disk that limits the cluster.
 pub(in crate::survey) fn megabytes(record: &Record, per_replica: f64) -> String {
     number(per_replica * record.copies() as f64 / 1e6)
 }
 
-/// Converts what the survey wrote in all to the GB that this drive got.
+/// Converts the total bytes that the survey wrote to the GB that the limiting disk received.
 pub(in crate::survey) fn gigabytes(record: &Record, written_bytes: f64) -> String {
     number(written_bytes * record.copies() as f64 / f64::from(REPLICAS) / 1e9)
 }
 
-/// The speed of one replica, with a sync after every MiB.
+/// Returns the bytes per second of one replica, with a sync after every MiB.
 pub(in crate::survey) fn synced_speed(record: &Record) -> Option<f64> {
     median(record.drive.synced_bytes_per_s.get(DurabilityMode::Fsync.name())?.iter().copied())
 }
 
-/// `writes 1430 MB/s unsynced, 420 with fsync; one sync takes 0.36 ms`
+/// Words the disk's speeds, as in `writes 1430 MB/s unsynced, 420 MB/s with fsync; one sync takes
+/// 0.36 ms`.
 pub(in crate::survey) fn speeds(record: &Record) -> Option<String> {
     if record.drive.is_memory {
         return None;
@@ -93,7 +95,8 @@ pub(in crate::survey) fn slowdown(record: &Record) -> Option<String> {
     slowdown_to(record, f64::INFINITY).map(|clause| capitalised(&clause) + ".")
 }
 
-/// The same as a clause, for a drive that is known to sustain at most `replica_bytes_per_s`.
+/// Words the disk's slowdown as a clause. The speed after it is capped at `replica_bytes_per_s`,
+/// which the disk is known to sustain at most.
 pub(in crate::survey) fn slowdown_to(record: &Record, replica_bytes_per_s: f64) -> Option<String> {
     let found = record.drive.slowdown()?;
     let [after, before] =

@@ -1,4 +1,5 @@
-//! What fsync and O_DIRECT add to an acknowledgement, and how much of it a bare writer pays too.
+//! Reports the latency that fsync and `O_DIRECT` add to an acknowledgement, and how much they add
+//! to the same writes without brokers.
 
 use super::{counted, mode_label, preset, rate_text, rolls};
 use crate::kafka::types::Acks;
@@ -10,7 +11,7 @@ use crate::survey::stored::Survey;
 use crate::survey::summary::{Column, Entry, Metric, Row, Section, Table};
 use crate::survey::workloads::{MODES, Part};
 
-/// The modes that are set against the page cache.
+/// The modes that are compared with the page cache.
 pub(super) const SYNCED_MODES: [DurabilityMode; 2] = [Fsync, DirectDsync];
 const BY_ACKS: [(&str, Load, Acks); 4] = [
     ("light, acks=1", Load::Light, Acks::Leader),
@@ -88,7 +89,8 @@ pub(super) fn section(survey: &Survey, findings: &Findings) -> Section {
     }
 }
 
-/// `2.4x (2.1-2.8) with fsync and 2.6x (2.2-3.0) with O_DIRECT`
+/// Words each synced mode's p50 as a multiple of the page cache's, as in `2.4x (2.1-2.8) with fsync
+/// and 2.6x (2.2-3.0) with O_DIRECT`.
 pub(super) fn ratios(findings: &Findings, load: Load) -> Option<String> {
     let clause = |mode: DurabilityMode| {
         let ratio = findings.latency(load, mode, Acks::All)?.ratio?;
@@ -98,7 +100,8 @@ pub(super) fn ratios(findings: &Findings, load: Load) -> Option<String> {
     (!clauses.is_empty()).then(|| clauses.join(" and "))
 }
 
-/// Sets the brokers' latency beside the bare writer's, and says how much of it is spent in syncs.
+/// Compares the brokers' latency with the bare writer's, and says how much of it is spent in the
+/// followers' syncs.
 fn share(findings: &Findings) -> Option<String> {
     let brokers = findings.latency(Load::Light, Fsync, Acks::All)?;
     Some(format!(
@@ -110,7 +113,8 @@ fn share(findings: &Findings) -> Option<String> {
     ))
 }
 
-/// Says how long the runs for the tails were and what they met, or why there were none.
+/// Says how long the tail-latency runs were and how many stalls they had, or why there were no such
+/// runs.
 fn tails(findings: &Findings) -> Option<String> {
     let rows = || findings.latencies.iter().filter(|row| Load::MAIN.contains(&row.load));
     let Some(seconds) = rows().filter_map(|row| row.tail.run_s).reduce(f64::min) else {

@@ -1,4 +1,4 @@
-//! The sentences and tables on the min-ISR gate and the wait for the controller.
+//! Words and tabulates the cost of the min-ISR gate and of the wait for the controller.
 
 use super::{mode_label, rate_text};
 use crate::analysis::report::rule_costs::milliseconds;
@@ -13,7 +13,8 @@ use crate::survey::workloads::Part;
 
 const EVENTS: &str = "events_ms";
 
-/// Beside the table of events, the others are only stored: `compare` and scripts read them.
+/// Returns whether `table` is hidden from the reports because `section` has the table of events.
+/// Such a table is still stored, for `compare` and for scripts.
 pub(in crate::survey) fn is_superseded(section: &Section, table: &Table) -> bool {
     table.id != EVENTS && section.tables.iter().any(|other| other.id == EVENTS)
 }
@@ -55,7 +56,8 @@ pub(in crate::survey) fn min_isr_lines(outages: &Outages, outage: Outage) -> Opt
         let cost = amount.map(|amount| format!("; the {} added {amount}", rule.label()));
         format!("{} waited {} ms{}.\n", client.label(), total.in_words(), cost.unwrap_or_default())
     };
-    // The results of earlier releases lack the instants from which a difference is taken.
+    // The results of earlier releases lack the timestamps for this difference, so use the
+    // controller's commit time instead.
     let wait = match held.controller.filter(|_| outages.controller_wait.added_ms.is_none()) {
         Some(commit) => Added::new(Statistic::Held, Some(commit.value()), None, 0),
         None => outages.controller_wait,

@@ -32,7 +32,8 @@ pub(crate) fn answer(survey: &Survey) -> Summary {
         survey.record.need.as_ref().map(|need| findings::verdict::of(survey, &findings, need));
     let throughput = throughput::section(&survey.record, &findings);
     let sections = match &verdict {
-        // Scripts find the same tables in every verdict, with nulls where nothing was measured.
+        // Keep empty tables, so that scripts find the same ones in every verdict, with nulls where
+        // nothing was measured.
         Some(verdict) => vec![verdict::section(survey, verdict), throughput],
         None => [
             durability::section(survey, &findings),
@@ -76,7 +77,7 @@ fn without_empty_tables(mut section: Section) -> Section {
     section
 }
 
-/// The longest round trip between two brokers' hosts, as a clause.
+/// Returns a clause on the longest round trip between two brokers' hosts.
 fn distance(survey: &Survey) -> Option<String> {
     let cells = survey.results.iter().flat_map(|result| &result.cells);
     let links = crate::analysis::results::clocks::merged(cells.flat_map(|cell| &cell.links));
@@ -128,7 +129,7 @@ fn uncertainty(sections: &[Section]) -> String {
     Vec::from_iter(sentences.map(|sentence| format!("{sentence}."))).join(" ")
 }
 
-/// Every paced unbroken run, with a label.
+/// Returns every unbroken run at a fixed rate, with a label.
 pub(super) fn labelled_runs(survey: &Survey) -> Vec<(String, &Cell)> {
     let runs = findings::stalls::runs(survey).map(|(part, cell)| {
         let load = if part == Part::LightTails { ", light" } else { "" };
@@ -144,7 +145,7 @@ pub(super) fn labelled_runs(survey: &Survey) -> Vec<(String, &Cell)> {
     runs.collect()
 }
 
-/// The rate that was asked of the cells of `part`.
+/// Formats the target rate of the cells of `part` in MB/s.
 pub(super) fn rate_text(survey: &Survey, part: Part) -> String {
     let rate = survey.cells(part).first().and_then(|cell| cell.rate.asked_per_s);
     rate.map_or("not run".to_owned(), |rate| {
@@ -160,7 +161,8 @@ pub(super) fn mode_label(mode: &str) -> &str {
     }
 }
 
-/// `6 ms`, if half or heavy load was measured with a linger.
+/// Formats the linger of half and heavy load, as in `6 ms`. Returns `None` if those loads were not
+/// measured or had no linger.
 pub(super) fn loaded_linger(survey: &Survey) -> Option<String> {
     let result = survey.result(Part::Half).or(survey.result(Part::Heavy))?;
     let linger = duration_from_str(result.workload.load.get("linger")?.as_str()?).ok()?;

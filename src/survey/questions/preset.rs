@@ -1,4 +1,4 @@
-//! What the preset `fast` gains, and the command that tries it.
+//! Reports what the preset `fast` gains, and words the command that tries it.
 
 use super::rate_text;
 use crate::survey::findings::latency::Presets;
@@ -34,8 +34,8 @@ pub(super) fn gain(survey: &Survey, presets: &Presets) -> Option<String> {
     ))
 }
 
-/// The survey's own command with the preset, for a shell, continued after `width` columns. `None` if
-/// it is not known.
+/// Returns the survey's own command line with the preset added, wrapped at `width` columns for a
+/// shell. Returns `None` if the command was not stored.
 pub(in crate::survey) fn command(record: &Record, width: usize) -> Option<String> {
     (!record.command.is_empty()).then(|| super::command::with(&record.command, FLAG, width))
 }

@@ -1,4 +1,4 @@
-//! Puts the judge's decision and advice into words. Nothing reads them back.
+//! Puts the judge's decision and advice into words. No code parses these texts.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -19,17 +19,19 @@ use crate::survey::stored::Record;
 use crate::survey::summary::{number, percent};
 use crate::survey::{budget, segments};
 
-/// What the screen says of a run. A search keeps one for each load, since it stores only two of its runs.
+/// The summary's explanation of one run. A capacity search keeps one for each load, because it
+/// stores the full results of only two runs.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(in crate::survey) struct Explanation {
     pub(in crate::survey) result: String,
-    /// The limit's name for programs, and its description. Both are null unless the load fell short.
+    /// The limit's name, for programs. `limit_words` is the summary's sentence on it. Both are null
+    /// if the load was sustained.
     pub(in crate::survey) limit: Option<String>,
     pub(in crate::survey) limit_words: Option<String>,
     /// The name of another limit that the evidence supports as well.
     pub(in crate::survey) second_limit: Option<String>,
-    /// A change that acts on the limit.
+    /// The advice that addresses the limit.
     pub(in crate::survey) remedy: Option<String>,
     pub(in crate::survey) usage: Usage,
 }
@@ -51,7 +53,7 @@ impl Explanation {
         }
     }
 
-    /// Names the limit, or both, in a few words. Returns `None` unless the load fell short.
+    /// Names the one or two limits in a few words. Returns `None` if the run has no limit.
     pub(in crate::survey) fn limited_by(&self) -> Option<String> {
         let names = self.limit.iter().chain(&self.second_limit);
         names.map(|name| limits::in_words(name)).reduce(|first, second| first + " and " + &second)
@@ -63,7 +65,8 @@ impl Explanation {
     }
 }
 
-/// What was seen, whoever was at fault. A few results are spelt out more than in a mode's `reason`.
+/// Words what was observed, regardless of whose fault it is. Some results are spelt out more fully
+/// here than in a mode's `reason`.
 fn result(evidence: &Evidence, decision: &Decision) -> String {
     let late = late(evidence);
     match &decision.reason {

@@ -1,4 +1,4 @@
-//! The sentences on segment rolls that a run did not measure at their true size.
+//! Words the possible cost of segment rolls that a run did not measure at their true size.
 
 use super::mode_label;
 use crate::config::units::show_size;
@@ -7,7 +7,8 @@ use crate::survey::judge::LATE_SHARE_MAX;
 use crate::survey::rolls::Rolls;
 use crate::survey::summary::number;
 
-/// Says why `rolls` were not measured, and bounds their cost.
+/// Says why `rolls` were not measured, and gives an upper bound on their cost. Returns `None` if
+/// they were measured.
 pub(in crate::survey) fn unmeasured(rolls: &Rolls) -> Option<String> {
     let why = match rolls.is_shrunken() {
         true => format!("segments scaled down to {}", show_size(rolls.segment_bytes)),
@@ -18,7 +19,8 @@ pub(in crate::survey) fn unmeasured(rolls: &Rolls) -> Option<String> {
     Some(format!("{why}; may hold writes up to {hold_ms} ms every {period_s} s"))
 }
 
-/// Describes the costliest rolls that were shrunken, or that were not met and could move a p99.
+/// Describes the most costly rolls among those that ran with smaller segments, or that were not
+/// measured and could move a p99.
 pub(super) fn missing_from_tails(findings: &Findings) -> Option<String> {
     let rows = findings.latencies.iter().filter_map(|row| {
         let rolls = row.tail.rolls.as_ref()?;

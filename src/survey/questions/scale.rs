@@ -1,4 +1,5 @@
-//! What changes with distance, many partitions under both log layouts, and throughput over a long run.
+//! Reports the effect of network distance, of many partitions under both log layouts, and of a long
+//! run on throughput.
 
 use super::{distance, rate_text};
 use crate::survey::findings::Findings;

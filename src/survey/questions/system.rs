@@ -1,4 +1,4 @@
-//! The sentences on whose brokers a verdict is about.
+//! Words which brokers a verdict is about, and the command that repeats it on Kafka.
 
 use std::collections::BTreeSet;
 
@@ -39,7 +39,7 @@ pub(in crate::survey) fn label(record: &Record, part: Part, mode: &str) -> Strin
     }
 }
 
-/// The producers, unless they are the usual ones for ackmark's brokers.
+/// Describes the producers. Returns `None` if they are the default ones for ackmark's brokers.
 pub(in crate::survey) fn producers(survey: &Survey) -> Option<String> {
     let result = survey.result(Part::Need).or(survey.result(Part::Control))?;
     if survey.record.profile().has_own_brokers
@@ -50,7 +50,8 @@ pub(in crate::survey) fn producers(survey: &Survey) -> Option<String> {
     describe(&result.workload, result.cells.first())
 }
 
-/// Warns if Kafka's own settings gave the needed load another mode than the one that was asked for.
+/// Warns if Kafka's own settings made the load run in a different durability mode than the
+/// requested one.
 pub(super) fn other_mode(survey: &Survey) -> Option<Warning> {
     let record = &survey.record;
     let is_asked = record.need.as_ref()?.setup.flushing.is_some();
@@ -61,13 +62,14 @@ pub(super) fn other_mode(survey: &Survey) -> Option<Warning> {
     } else if record.cluster.is_some() && cell.factors.durability == PageCache.name() {
         "the topic's flush.messages or flush.ms makes the brokers sync it".to_owned()
     } else {
-        // The verdict itself says that a mode with syncs did not run as asked.
+        // The verdict itself already says that a synced mode did not run as requested.
         return None;
     };
     Some(Warning::new(Severity::OtherMode, text))
 }
 
-/// The flags that give Kafka the nearest modes, since its default is another and it has no O_DIRECT.
+/// Returns the `--durability` flag that gives Kafka the modes nearest to those of `need`. Kafka's
+/// default mode is different, and it has no `O_DIRECT`.
 pub(in crate::survey) fn kafka_modes(need: &Need) -> String {
     let modes = need.durability.iter().filter_map(|name| mode_named(name));
     let names: BTreeSet<_> =
@@ -75,7 +77,7 @@ pub(in crate::survey) fn kafka_modes(need: &Need) -> String {
     format!("--durability {}", Vec::from_iter(names).join(","))
 }
 
-/// The command that gives the same verdict for Kafka, continued after `width` columns.
+/// Returns the command that gives the same verdict for Kafka, wrapped at `width` columns.
 pub(in crate::survey) fn kafka_command(survey: &Survey, width: usize) -> Option<String> {
     let record = &survey.record;
     let need = record.need.as_ref()?;
@@ -89,7 +91,7 @@ pub(in crate::survey) fn kafka_command(survey: &Survey, width: usize) -> Option<
         let flags =
             format!("drive --bootstrap HOST:PORT --need {}MB/s{limit}", need.bytes_per_s / 1e6);
         let words = [program.clone()].into_iter().chain(flags.split(' ').map(str::to_owned));
-        // `drive` judges one mode at a time.
+        // `ackmark drive` judges one mode at a time, so pass only the first.
         return Some(command::with(&Vec::from_iter(words), modes.split(',').next()?, width));
     }
     let words = command::without(&command::without(&record.command, "--system"), "--durability");

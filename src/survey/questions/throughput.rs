@@ -1,4 +1,4 @@
-//! The sentences and tables on throughput.
+//! Words and tabulates the maximum throughput of each durability mode.
 
 use super::{counted, drive, mode_label};
 use crate::config::units::show_size;
@@ -14,8 +14,8 @@ use crate::survey::stored::Record;
 use crate::survey::summary::{Column, Entry, Metric, Row, Section, Table, number};
 use crate::survey::workloads::{ALL_MODES, Part};
 
-/// The page cache's intake is worth a sentence from this multiple of its throughput on. The value
-/// is a convention.
+/// The page cache's acknowledged rate gets a sentence of its own if it exceeds the throughput with
+/// write-back by this factor. The value is a convention.
 const INTAKE_NOTED: f64 = 1.2;
 
 const BURST: &str = "Runs of this length cannot rule out a drive's write cache, or a cloud volume's burst \
@@ -35,7 +35,8 @@ pub(super) fn section(record: &Record, findings: &Findings) -> Section {
     let question = "How many MB/s does each mode carry, and what limits it?";
     let mut answers = Vec::from_iter(disk_speed(record, findings.drift));
     answers.extend(drive::speeds(record).map(|speeds| format!("The disk alone {speeds}.")));
-    // A verdict has it at the top, with what the counters showed.
+    // A verdict's summary already shows the slowdown, together with what the disk's counters
+    // showed.
     if record.need.is_none() {
         answers.extend(drive::slowdown(record));
     }
@@ -128,7 +129,8 @@ fn disk_speed(record: &Record, drift: f64) -> Option<String> {
     })
 }
 
-/// The length of a run, and the least that one wrote and rolled.
+/// Words the table's title from the shortest run, the fewest bytes written and the fewest rolls
+/// among `peaks`.
 fn title(peaks: &[Peak]) -> Option<String> {
     let least = |of: fn(&Peak) -> f64| peaks.iter().map(of).reduce(f64::min).map(number);
     let segment_bytes = peaks.iter().filter_map(|peak| peak.segment_bytes).min();
@@ -141,7 +143,8 @@ fn title(peaks: &[Peak]) -> Option<String> {
     ))
 }
 
-/// What the page cache takes while it has room.
+/// Words the rate that the page cache accepts until it is full, if that is clearly above its
+/// throughput.
 fn intake(record: &Record, peak: &Peak) -> Option<String> {
     if record.write_back_s.is_empty() {
         return Some("The page cache's figure does not include its write-back.".to_owned());
@@ -155,8 +158,8 @@ fn intake(record: &Record, peak: &Peak) -> Option<String> {
     })
 }
 
-/// The two most frequent: `disk in 4 of 6 rounds (drive bandwidth), broker CPU in 2`. The name in
-/// brackets is that of the limit which the summary describes.
+/// Words the two most frequent limits, as in `disk in 4 of 6 rounds (drive bandwidth), broker CPU
+/// in 2`. The name in brackets is that of the limit which the summary describes.
 fn limits(peak: &Peak) -> Entry {
     let mut clauses: Vec<String> =
         peak.tally().iter().take(2).map(|(limit, count)| format!("{limit} in {count}")).collect();

@@ -1,4 +1,4 @@
-//! The sentences and the table of a verdict.
+//! Words a verdict, and builds its table.
 
 use super::{mode_label, system};
 use crate::kafka::types::DurabilityMode::PageCache;
@@ -142,7 +142,7 @@ pub(super) fn conclusion(verdict: &Verdict) -> String {
     format!("{}: {}{subject}{length}.", verdict.outcome.name().to_uppercase(), load(need))
 }
 
-/// The modes and the system, as a clause that follows the load.
+/// Words the durability modes and the system, as a clause that follows the load.
 pub(super) fn subject(need: &Need) -> String {
     let modes = Vec::from_iter(need.durability.iter().map(|mode| mode_label(mode))).join(" and ");
     match need.system {

@@ -1,5 +1,5 @@
-//! After a missed p99, writes the same bytes with the same syncs without brokers. That tells the
-//! drive's part from theirs.
+//! Runs the control after a missed p99: the same writes and syncs without brokers. This separates
+//! the disk's part of the latency from the brokers'.
 
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -11,15 +11,17 @@ use crate::survey::schedule::Cost;
 use crate::survey::stored::ControlWrites;
 use crate::survey::workloads::{Part, mode_named};
 
-/// It takes this share of the run that it explains, and at most the second of the time, bytes and space
-/// that are left. Both are conventions.
+/// The control lasts for `RUN_SHARE` of the run that it explains, and uses at most `LEFT_SHARE` of
+/// the remaining time, bytes and space. Both are conventions.
 const RUN_SHARE: f64 = 0.1;
 const LEFT_SHARE: f64 = 0.7;
-/// A shorter one has too few syncs for a tail.
+/// The shortest control run, in seconds. A shorter one has too few syncs to measure tail latency.
 const LENGTH_S_MIN: f64 = 3.0;
-/// It leaves out the first writes to new files, and the stalls that follow the deletion of a probe's.
+/// The control's warm-up, which excludes the first writes to new files and the stalls that follow
+/// the deletion of a probe's files.
 const WARMUP: Duration = Duration::from_secs(1);
-/// Each log takes a thread. With more, the control would measure the scheduler.
+/// The most logs for which a control is run. Each log takes a thread, so with more the control
+/// would measure the scheduler.
 const LOGS_MAX: u32 = 64;
 
 impl Steps<'_> {
@@ -33,7 +35,7 @@ impl Steps<'_> {
         let Some(load) = self.control_load(left) else { return Ok(()) };
         announce("the same writes and syncs without brokers");
         self.sessions.stop_clusters();
-        // The control takes at most the other part of the time that is left.
+        // Cool down for at most the part of the remaining time that the control cannot use.
         let spare = Duration::from_secs_f64((1.0 - LEFT_SHARE) * left.seconds);
         self.machine.rest(spare.min(load.duration), stop);
         let slice = self.machine.write_bare(&load, self.planner.record.plan.pin)?;

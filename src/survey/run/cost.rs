@@ -1,4 +1,5 @@
-//! The time and the bytes that one repeat of a workload takes: guessed before, counted afterwards.
+//! Estimates the time and the bytes that one repeat of a workload takes, and counts the bytes
+//! afterwards.
 
 use crate::analysis::results::measured::Measured;
 use crate::config::cells::Cell;
@@ -11,8 +12,8 @@ use crate::survey::footprint::{Footprint, batch_bytes};
 use crate::survey::plan::REPLICAS;
 use crate::survey::schedule::Cost;
 
-/// The time to create a topic, drain it and collect evidence, and the time to start a cluster. Both
-/// are fitted on a virtual disk.
+/// The seconds that each cell needs to create its topic, drain it and collect its results, and the
+/// seconds to start a cluster. Both are fitted on a virtual disk.
 const CELL_OVERHEAD_S: f64 = 0.1;
 const CLUSTER_OVERHEAD_S: f64 = 0.15;
 
@@ -20,7 +21,8 @@ pub(super) fn load_s(workload: &Workload) -> f64 {
     (workload.load.warmup + workload.load.duration).as_secs_f64()
 }
 
-/// Guesses the cost of one cell's load. No load exceeds `peak_bytes_per_s`.
+/// Estimates the cost of one cell's load. `peak_bytes_per_s` is the maximum throughput, which caps
+/// the estimate.
 pub(super) fn of_cell(workload: &Workload, cell: &Cell, peak_bytes_per_s: f64) -> Cost {
     let footprint = Footprint::of(workload, cell);
     let at_peak = footprint.bytes(peak_bytes_per_s, 0.0);
@@ -46,12 +48,13 @@ pub(super) fn guess(workload: &Workload, method: Method, peak_bytes_per_s: f64) 
     cells.iter().map(|cell| of_cell(workload, cell, peak_bytes_per_s)).fold(start, Cost::plus)
 }
 
-/// How many records make all replicas write `bytes` when batches are full.
+/// Returns the number of records that make all replicas together write `bytes`, assuming full
+/// batches.
 pub(super) fn records_within(bytes: f64, record_bytes: u32) -> f64 {
     bytes / f64::from(REPLICAS) / batch_bytes(1.0, record_bytes.into(), 0.0)
 }
 
-/// What all replicas of the bare writer write in a second.
+/// Returns the bytes per second that the bare writer writes for all replicas together.
 pub(super) fn bare_bytes_per_s(load: &BareLoad) -> f64 {
     let each = Footprint::plain(load.mode).bytes_per_s(
         load.records_per_s.into(),
@@ -62,13 +65,14 @@ pub(super) fn bare_bytes_per_s(load: &BareLoad) -> f64 {
     f64::from(REPLICAS) * each
 }
 
-/// What all replicas write for the cells of `workload` before any load.
+/// Returns the bytes that all replicas write for the cells of `workload` before any load, such as
+/// zero-filled files.
 pub(super) fn fixed_bytes(workload: &Workload) -> f64 {
     let each = workload.cells().into_iter().map(|cell| Footprint::of(workload, &cell).fixed_bytes);
     f64::from(REPLICAS) * each.sum::<f64>()
 }
 
-/// The most that the logs of one repeat keep on the disks.
+/// Returns the most bytes that the logs of one repeat keep on the disks.
 pub(super) fn retained_bytes(workload: &Workload) -> f64 {
     let logs: u32 = workload.cells().iter().map(|cell| REPLICAS * cell.partitions).sum();
     let of_kafka =
@@ -80,12 +84,13 @@ pub(super) fn retained_bytes(workload: &Workload) -> f64 {
     f64::from(logs) * workload.cluster.retention_bytes.map_or(f64::INFINITY, per_log)
 }
 
-/// What all replicas wrote, warm-up included.
+/// Returns the bytes that all replicas wrote in one repeat, including its warm-up.
 pub(super) fn written_bytes(workload: &Workload, cell: &Cell, it: &Measured) -> f64 {
     let counts = &it.counts;
     let bytes = Footprint::of(workload, cell)
         .bytes(counts.sent_batch_bytes as f64, counts.sent_batches as f64);
-    // A run that is not steady discards windows, which are not in its counts.
+    // A run that waits for steady state discards earlier windows, which its counts omit, so assume
+    // its maximum length.
     let all_s = match workload.load.until_steady {
         true => workload.load.duration_max.as_secs_f64(),
         false => workload.load.warmup.as_secs_f64() + it.measured_s,

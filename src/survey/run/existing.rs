@@ -1,4 +1,5 @@
-//! Plans a verdict on a cluster that was started elsewhere. It is a survey of one run, without probes.
+//! Plans a verdict on a cluster that was started elsewhere. Such a verdict is a survey with one run
+//! and no disk probes.
 
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -28,14 +29,15 @@ use crate::survey::shares::topic_clock::EndReading;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::workloads::{ALL_MODES, Part, Site};
 
-/// A light load consumes on its producers' thread, which saves wake-ups. Reading a fetch may then delay a
-/// send by the time that it takes, which is negligible only beside a linger.
+/// The shortest linger at which a light load produces and consumes on the same thread, which saves
+/// wake-ups. Reading a fetch can then delay a send, which is negligible only beside a linger of
+/// this length.
 const ONE_THREAD_LINGER_MIN: Duration = Duration::from_millis(2);
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum RunLength {
     WholeBudget,
-    /// One load of a search, which decides itself how long it runs.
+    /// One load of a capacity search, whose length the search chooses.
     Step {
         seconds: f64,
     },
@@ -45,19 +47,20 @@ pub(crate) struct PlannedVerdict {
     record: Record,
     text: String,
     workload: Workload,
-    /// The workload whose series in a history it continues.
+    /// The workload whose history series this verdict continues, if that is not its own.
     usual: Option<Workload>,
     overload: Option<Overload>,
-    /// The threads that a survey of this machine would have. They name the series.
-    /// `None` if the user chose the threads.
+    /// The number of threads that a survey of this machine would have, which identifies the history
+    /// series. `None` if the user chose the threads.
     threads_by_cores: Option<u8>,
     has_one_thread: bool,
-    /// What one replica of all partitions stores in a second.
+    /// The bytes per second that the load stores, counting one replica of each partition.
     pub(crate) copy_bytes_per_s: f64,
 }
 
 impl PlannedVerdict {
-    /// A share of `cluster` runs its part of the `whole` load.
+    /// Plans the verdict. If `cluster` has a share set, only that share's part of the `whole` load
+    /// is planned.
     pub(crate) fn new(
         mut cluster: Cluster,
         whole: &Need,
@@ -75,7 +78,8 @@ impl PlannedVerdict {
         let cap_bytes = options.cluster_write_bytes_max();
         let budget =
             Budget::new(Cost { seconds: time.as_secs_f64(), bytes: cap_bytes }, &[Step::Need]);
-        // Only the driver runs on this machine, so the plan only names the series.
+        // Only the load generator runs on this machine, so this plan serves only to identify the
+        // history series.
         let host = sizing::describe(&[HostFacts::size()], u64::MAX, &Drive::default(), options);
         let plan = Plan::new(&host, &budget, options.sizes);
         let mut record = Record {
@@ -96,7 +100,8 @@ impl PlannedVerdict {
         let has_one_thread = work.is_some_and(Work::leaves_time_to_consume)
             && need.linger() >= ONE_THREAD_LINGER_MIN;
         let copy_bytes_per_s = stored_bytes_per_s(need, &record);
-        // Every share must arrive at the same length, and keep to its part of the cap.
+        // Size the run from the whole load, so that every share gets the same length and all
+        // together keep to the write cap.
         let whole_bytes_per_s = share.map_or(copy_bytes_per_s, |share| {
             f64::from(share.count) * stored_bytes_per_s(&share.heaviest_part_of(whole), &record)
         });
@@ -131,7 +136,8 @@ impl PlannedVerdict {
         })
     }
 
-    /// Keeps it in the series of `usual`, from which it differs only in what was not the user's choice.
+    /// Keeps this verdict in the history series of `usual`, from which it differs only in settings
+    /// that the user did not choose.
     pub(crate) fn continue_series_of(&mut self, usual: PlannedVerdict) {
         self.usual = Some(usual.workload);
     }
@@ -140,18 +146,19 @@ impl PlannedVerdict {
         producers::describe(&described::workload(&self.workload), None)
     }
 
-    /// What all replicas of the same topic would store in a second of `need`.
+    /// Returns the bytes per second that all replicas of this topic would store under `need`.
     pub(crate) fn written_per_s(&self, need: &Need) -> f64 {
         f64::from(self.record.replicas()) * stored_bytes_per_s(need, &self.record)
     }
 
-    /// What its load writes to one replica of all partitions.
+    /// Returns the bytes that this load writes, counting one replica of each partition.
     pub(crate) fn copy_bytes(&self) -> f64 {
         let load = &self.workload.load;
         self.copy_bytes_per_s * (load.warmup + load.duration).as_secs_f64()
     }
 
-    /// The most that all loads for `question` write there.
+    /// Returns the most bytes that all loads for `question` write, counting one replica of each
+    /// partition.
     pub(crate) fn copy_bytes_max(&self, question: &Question<'_>) -> f64 {
         let Question { need, options, budget, .. } = *question;
         let Some(bytes_per_s) = options.goal.and_then(|goal| goal.up_to_bytes_per_s) else {
@@ -170,7 +177,7 @@ impl PlannedVerdict {
         self.record.cluster.get_or_insert_default().blind_spots = spots;
     }
 
-    /// Stores what shows whether a share ran in step with the others.
+    /// Stores the readings that show whether this share started at the same time as the others.
     pub(crate) fn note_timing(&mut self, offset_ms: Option<[i64; 2]>, readings: Vec<EndReading>) {
         let cluster = self.record.cluster.get_or_insert_default();
         cluster.start_offset_ms = offset_ms;
@@ -185,7 +192,8 @@ impl PlannedVerdict {
         self.record.note(Warning::new(Severity::Distortion, text));
     }
 
-    /// What to run and how; `None` if the verdict is known without it.
+    /// Returns the workload and the method of the run, or `None` if the verdict is known without
+    /// running it.
     pub(crate) fn load(&self) -> Option<(Workload, Method)> {
         let method = Method {
             overload: self.overload,
@@ -198,12 +206,14 @@ impl PlannedVerdict {
         self.record.foregone.is_none().then(|| (self.workload.clone(), method))
     }
 
-    /// Gives the verdict on a cluster that cannot take the topic.
+    /// Sets the verdict without running the load, for example because the cluster cannot host the
+    /// topic.
     pub(crate) fn decide(&mut self, outcome: need::Outcome, reason: String, advice: String) {
         self.record.foregone = Some(Finding { outcome, reason, advice: Some(advice) });
     }
 
-    /// Records why the load was stopped. That is the verdict if it `was_measured` for too short a time.
+    /// Records why the load was stopped. Unless it `was_measured` for long enough to be judged, the
+    /// verdict is INCONCLUSIVE.
     pub(crate) fn stopped(&mut self, sign: Sign, was_measured: bool) {
         if !was_measured {
             self.decide(
@@ -226,7 +236,8 @@ impl PlannedVerdict {
                 Some(threads) => producers::continue_unsized_series(&self.record, threads, result),
                 None => producers::continue_series(&self.record, result),
             }
-            // A share meets the load of the others, so it continues no series of a lone run.
+            // A share runs beside the other shares' load, so it must not continue the history
+            // series of a run on its own.
             if let Some(share) = self.record.share() {
                 let topic = result.topic().map(|topic| format!("{topic}, ")).unwrap_or_default();
                 result.mark_topic(format!("{topic}{share}"));
@@ -250,10 +261,12 @@ impl PlannedVerdict {
     }
 }
 
-/// What one replica of all partitions stores in a second. A batch ends when it has lingered or is full.
+/// Returns the bytes per second that `need` stores, counting one replica of each partition. A batch
+/// is assumed to end when it is full or its linger has passed.
 fn stored_bytes_per_s(need: &Need, record: &Record) -> f64 {
     let records = need.records_per_s() as f64;
-    // A sticky producer has two batches open at most, and any other one for each partition.
+    // A sticky producer has at most two open batches. Any other producer has one for each
+    // partition.
     let each = if record.settings.contains_key("partitioner") { record.partitions() } else { 2 };
     let open = record.partitions() + each * (producers::count(record, need).unwrap_or(1) - 1);
     let full = need.batches_per_s();

@@ -1,4 +1,4 @@
-//! Verdicts that are known before the load runs, so that no budget is spent on them.
+//! Detects the verdicts that are known before the load runs, so that no budget is spent on them.
 
 use crate::config::setup::Setup;
 use crate::runtime::measure::warning::{Severity, Warning};
@@ -13,14 +13,15 @@ use crate::survey::stored::Record;
 use crate::survey::summary::number;
 
 pub(super) fn is_beyond(need: &Need, drive: &Drive) -> bool {
-    // Only a run shows how far its batches compress.
+    // A compressed load is never ruled out here, because only a run shows how well its batches
+    // compress.
     !need.setup.producers.compresses()
         && !drive.probes.is_empty()
         && need.bytes_per_s > PROBE_ERROR * drive.ceiling_bytes_per_s()
 }
 
-/// Notes in `record` what runs of `run_s` under `cap` mean for its verdict. Returns whether they are
-/// worth running.
+/// Returns whether runs of `run_s` under `cap` are worth running. Notes in `record` the cap, any
+/// verdict that is already known, and a warning if the cap shortened the runs.
 pub(super) fn admits(record: &mut Record, need: &Need, run_s: f64, cap: WriteCap) -> bool {
     record.write_cap = Some(cap);
     record.foregone = foregone(need, record, run_s);
@@ -31,7 +32,8 @@ pub(super) fn admits(record: &mut Record, need: &Need, run_s: f64, cap: WriteCap
     record.foregone.is_none()
 }
 
-/// `run_s` is the length that the budget and the cap on writes allow together.
+/// Returns the verdict if it is known without a run. `run_s` is the run length that the budget and
+/// the write cap allow together.
 pub(in crate::survey) fn foregone(need: &Need, record: &Record, run_s: f64) -> Option<Finding> {
     let drive = &record.drive;
     let least_s = need.run_s_min();
@@ -52,7 +54,8 @@ pub(in crate::survey) fn foregone(need: &Need, record: &Record, run_s: f64) -> O
         let advice = format!("{}, or try {lower}", more_bandwidth(record));
         return Some(Finding::fails(reason).advising(advice));
     }
-    // A file's long linger leaves few batches, but they can still show that the load fails.
+    // A long linger from a producer's file leaves too few batches for a p99, but run anyway, since
+    // they can still show that the load fails.
     let unbatched = Need { linger_us: None, setup: Setup::default(), ..need.clone() };
     if run_s >= least_s || (need.setup.producers.has_file && run_s >= unbatched.run_s_min()) {
         return None;

@@ -1,4 +1,5 @@
-//! All that a survey's runner asks of the world: a clock, disks and clusters.
+//! Defines everything that a survey's runner needs from the outside world: a clock, disks and
+//! clusters.
 
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
@@ -15,46 +16,53 @@ use crate::survey::drive::Device;
 use crate::survey::slices::Slice;
 
 pub(in crate::survey) type Result<T> = std::result::Result<T, SurveyError>;
-/// It ends early once the flag is set, and returns whether it had anything to measure.
+/// A piece of work that ends early once the flag is set, and returns whether it had anything to
+/// measure.
 pub(in crate::survey) type Work<'a> = &'a mut dyn FnMut(&AtomicBool) -> Result<bool>;
 
-/// Tests run whole surveys on simulated ones.
+/// The machine that a survey runs on. Tests run whole surveys on a simulated one.
 pub(in crate::survey) trait Machine {
     /// The time since the survey began.
     fn elapsed(&self) -> Duration;
     fn sleep(&self, time: Duration);
-    /// Returns `None` if `time` was up or the user interrupted.
+    /// Runs `work` for at most `time`. Returns `None` if the time ran out or the user interrupted
+    /// it.
     fn within(&self, time: Duration, interrupt: &AtomicBool, work: Work) -> Result<Option<bool>>;
 
-    /// Set if the nodes do not run beside the driver.
+    /// Returns the remote hosts, if the nodes do not run on the load generator's machine.
     fn hosts(&self) -> Option<&SharedHosts>;
     /// The host and the data directory of each replica.
     fn facts(&self) -> Vec<HostFacts>;
-    /// The drives under the replicas, not yet probed. Volumes on one drive count once.
+    /// Returns the disks that hold the replicas, not yet probed. Volumes on the same disk count as
+    /// one.
     fn devices(&self) -> Result<Vec<Device>>;
-    /// Why O_DIRECT cannot be measured, if so.
+    /// Returns the reason why `O_DIRECT` is unavailable, if it is.
     fn no_direct(&self) -> Option<&str>;
     /// The free space in the fullest directory.
     fn free_bytes(&self) -> u64;
 
-    /// What the drives have written for this survey, if that is counted.
+    /// Returns the bytes that the disks have written for this survey, if their counters are
+    /// available.
     fn written_bytes(&self) -> Option<f64>;
 
     /// Runs `probe` on the drives of `replicas`, once nothing else is being written.
     fn probe(&self, probe: Sequential, replicas: &[usize]) -> Result<Vec<Written>>;
-    /// If `is_pinned`, the writer gets the kind of core that pinned brokers have.
+    /// Runs `load` on the disks without brokers. If `is_pinned`, the writer runs on the kind of
+    /// core that pinned brokers get.
     fn write_bare(&self, load: &BareLoad, is_pinned: bool) -> Result<Slice>;
-    /// Empties `folders`, the probe's and the hosts', and waits for the file systems.
+    /// Empties `folders`, as well as the probes' and the hosts' folders, and waits until the file
+    /// systems have finished.
     fn delete(&self, folders: Vec<PathBuf>) -> Result<()>;
 
-    /// Waits for at most `allowed` until what the survey has freed no longer disturbs the drives.
+    /// Cools down for at most `allowed`, until the data that the survey deleted no longer disturbs
+    /// the disks.
     fn rest(&self, _allowed: Duration, _stop: &AtomicBool) {}
-    /// The shortest time that such a rest takes.
+    /// Returns the minimum length of such a cool-down.
     fn quiet_time(&self) -> Duration {
         Duration::ZERO
     }
 
-    /// Checks that so many io_uring rings can be set up here.
+    /// Checks that `rings` rings of `io_uring` can be set up on this machine.
     fn check_rings(&self, rings: usize) -> Result<()>;
     /// Checks that `workload` can run, without starting anything.
     fn check(&self, workload: &Workload) -> Result<()>;

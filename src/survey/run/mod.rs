@@ -1,4 +1,5 @@
-//! Measures a survey: the runs of a verdict, rounds of slices, and then the other unbroken runs.
+//! Runs a survey: first the runs of a verdict, then rounds of slices, and then the remaining
+//! unbroken runs.
 
 mod control;
 mod cost;
@@ -50,64 +51,69 @@ use crate::harness::runner::session::Jars;
 use crate::kafka::types::DurabilityMode;
 use crate::runtime::measure::warning::{Severity, Warning};
 
-/// The budgets that are allowed.
+/// The allowed range of `--budget`.
 pub(crate) const BUDGETS: RangeInclusive<Duration> =
     Duration::from_secs(10)..=Duration::from_secs(7_200);
-/// The default cap for each device. A 1 TB drive is rated for some 2,400 times as much.
+/// The default `--max-write`, in bytes per device. A 1 TB SSD is rated for about 2,400 times as
+/// much.
 const WRITE_BYTES_MAX: f64 = 250e9;
-/// An advised cap exceeds the least by this factor, since the next probes give another estimate.
+/// The factor by which an advised `--max-write` exceeds the estimated minimum, because the next
+/// survey's probes will give a slightly different estimate.
 const ADVISED_MARGIN: f64 = 1.1;
 /// The time for stopping the clusters and storing the results.
 const WIND_DOWN: Duration = Duration::from_millis(800);
 const FIRST_PROBES_BYTES: f64 = 8.0 * PROBE_BYTES_MIN;
-/// About so many probes watch the drive between the steps.
+/// The approximate number of probes that check the disk's speed between the steps.
 const WATCHING_PROBES: f64 = 5.0;
-/// A drive may stall for this long after a deletion, so none comes so shortly before a tail is measured.
+/// The cool-down between deleting data and measuring tail latency, because a disk may stall for
+/// this long after a deletion.
 const DELETION_REST: Duration = Duration::from_secs(5);
-/// The multiple of its budget that a survey may take. The value is a convention.
+/// The longest that a survey may take, as a multiple of its budget. The value is a convention.
 const OVERRUN_MAX: f64 = 1.1;
-/// An announcement that was off by this factor is corrected. The value is a convention.
+/// If the expected bytes written change by more than this factor after they were announced, the
+/// user is told the new estimate. The value is a convention.
 const CORRECTED_FROM: f64 = 1.5;
 
 const KAFKA_WARM_UP: &str = " The load runs on ackmark's own brokers for comparison, and then on Kafka. \
     Kafka's warm-up, and one more comparison if both fail, take up to 5 minutes beyond the budget.";
 const KAFKA_EXTRA_TIME: Duration = Duration::from_secs(300);
 
-/// What was asked for.
+/// The survey that the user asked for.
 #[derive(Debug)]
 pub(crate) struct Request {
-    /// At least one. With hosts, it only holds the nodes' error output.
+    /// The data directories, of which there is at least one. With `--hosts`, the directory only
+    /// holds the nodes' error output.
     pub(crate) directories: Vec<PathBuf>,
     pub(crate) budget: Duration,
     pub(crate) steps: Vec<Step>,
-    /// An earlier survey's path and record.
+    /// The path and the record of the earlier survey that `--rates-from` names.
     pub(crate) earlier: Option<(PathBuf, Record)>,
     pub(crate) executable: PathBuf,
     pub(crate) options: Options,
 }
 
-/// What a request may leave to the survey.
+/// The optional parts of a request.
 #[derive(Debug, Default)]
 pub(crate) struct Options {
     pub(crate) need: Option<Need>,
-    /// Set if the rate of the need is to be searched for.
+    /// The options of a capacity search. If this is set, the rate of `need` is searched for.
     pub(crate) goal: Option<Goal>,
-    /// A doubt about what the user meant, which the answer repeats.
+    /// A warning that the flags may not mean what the user intended, which the summary repeats.
     pub(crate) question: Option<String>,
     pub(crate) sizes: Sizes,
     pub(crate) write_bytes_max: Option<u64>,
-    /// How long the followers are paused, at least.
+    /// The minimum time for which the followers are paused.
     pub(crate) outage: Duration,
-    /// Keys of `[cluster]` and `[load]`.
+    /// The keys of `[cluster]` and `[load]` that the user set.
     pub(crate) settings: BTreeMap<String, String>,
     /// Where the nodes run, if not on this machine.
     pub(crate) hosts: Option<HostFile>,
-    /// Set if the need is on Kafka.
+    /// Kafka's jars, if the verdict is about Kafka.
     pub(crate) kafka: Option<Jars>,
 }
 
 impl Options {
-    /// The cap on writes to a cluster whose devices are not known.
+    /// Returns the write cap in bytes for a running cluster, whose number of devices is unknown.
     pub(crate) fn cluster_write_bytes_max(&self) -> f64 {
         self.write_bytes_max.map_or(WRITE_BYTES_MAX, |bytes| bytes as f64)
     }
@@ -144,7 +150,7 @@ pub(crate) enum SurveyError {
 /// What was measured, even if the survey ended early.
 pub(crate) struct SurveyRun {
     pub(crate) survey: Survey,
-    /// Name and TOML of each workload that has a result.
+    /// The name and the TOML text of each workload that has a result.
     pub(crate) workloads: Vec<(&'static str, String)>,
     pub(crate) error: Option<SurveyError>,
 }
@@ -156,7 +162,8 @@ struct Runner<'a> {
     steps: Steps<'a>,
 }
 
-/// Call it on the main thread, which the nodes do not outlive. `say` gets lines of progress.
+/// Runs the survey of `request`, and passes lines of progress to `say`. Call this on the main
+/// thread, because the node processes die with the thread that started them.
 pub(crate) fn run(
     request: &Request,
     interrupt: &AtomicBool,
@@ -174,7 +181,7 @@ pub(super) fn run_on(
 ) -> Result<SurveyRun, SurveyError> {
     let options = &request.options;
     let started_at = time::rfc3339(SystemTime::now());
-    // A mode that is missing is refused before the probes write.
+    // Refuse an unavailable durability mode before the probes write anything.
     modes(options.need.as_ref(), machine)?;
     let drives = machine.devices()?;
     let devices = drives.len();
@@ -190,7 +197,7 @@ pub(super) fn run_on(
     let measured = runner.prepare()?.map_or(Ok(()), |schedule| runner.measure(schedule));
     let error = measured.and(runner.steps.delete()).err();
     runner.steps.rest(interrupt);
-    // The signal that interrupts a survey may have reached its nodes too.
+    // The signal that interrupted the survey may have killed its nodes too, which is then no error.
     let death = if interrupt.load(Ordering::Relaxed) {
         None
     } else {
@@ -208,7 +215,7 @@ pub(super) fn run_on(
     Ok(SurveyRun { error, ..runner.steps.so_far() })
 }
 
-/// Sizes the steps to a machine with so many `devices`.
+/// Plans the steps for a machine whose brokers use `devices` distinct disks.
 fn plan<'a>(
     request: &'a Request,
     probes: Probes<'a>,
@@ -243,7 +250,8 @@ fn plan<'a>(
         drive,
         ..Record::new(started_at, total.seconds, plan)
     };
-    // A drive that needs a deep queue may carry the need, whatever the probes say.
+    // A disk that needs a deep queue may sustain the required load even though the probes were
+    // slower.
     let peak =
         host.peak(plan.shards).max(options.need.as_ref().map_or(0.0, |need| need.bytes_per_s));
     let [default_bytes, cache_bytes] =
@@ -256,7 +264,8 @@ fn plan<'a>(
         record.note(Warning::new(Severity::Distortion, text));
     }
     if let Some(earlier) = earlier {
-        // The sizes of slices would not suit unbroken runs.
+        // Adopt the earlier survey's loads, but keep this disk's own sizes for the runs at maximum
+        // throughput if its speed differs.
         let speeds = record.drive.bytes_per_s().zip(earlier.drive.bytes_per_s());
         record.plan = record.plan.with_loads_of(loads, speeds.map(|(own, other)| own / other));
     }
@@ -266,7 +275,8 @@ fn plan<'a>(
         record.settings.entry("linger".to_owned()).or_insert_with(|| linger.clone());
     }
     if record.settings.contains_key("linger") {
-        // The user's linger applies, and the logs keep the sizes that its earlier results had.
+        // The user's linger overrides the plan's. Reset the plan's to the default, so that the logs
+        // keep the sizes that earlier results with this linger had.
         record.plan = record.plan.with_linger(LINGER);
     }
     let site = Site {
@@ -286,7 +296,8 @@ fn write_cap(options: &Options, devices: usize) -> Result<f64, SurveyError> {
     if bytes < FIRST_PROBES_BYTES { Err(SurveyError::ProbeWear(bytes)) } else { Ok(bytes) }
 }
 
-/// The usual modes that these disks have, and those that the need names.
+/// Returns the modes to measure: the standard ones that these disks support, and those that `need`
+/// names.
 fn modes(need: Option<&Need>, machine: &dyn Machine) -> Result<Vec<DurabilityMode>, SurveyError> {
     let is_own = need.is_none_or(|need| need.system.profile().has_own_brokers);
     let mut modes = Vec::new();
@@ -308,8 +319,8 @@ pub(super) fn progress(left: Duration, what: &str) -> String {
 }
 
 impl Runner<'_> {
-    /// Checks that every step fits the disks and the cap on writes, and announces the survey. `None`
-    /// if its verdict is known already.
+    /// Checks that every step fits the disks and the write cap, and announces the survey. Returns
+    /// `None` if the verdict is already known without a run.
     fn prepare(&mut self) -> Result<Option<Schedule>, SurveyError> {
         let options = &self.request.options;
         let total = self.steps.planner.budget.total;
@@ -339,7 +350,8 @@ impl Runner<'_> {
         }
         for &step in &all {
             match self.steps.planner.check(step) {
-                // A verdict does not depend on the rounds.
+                // A verdict does not depend on the steps in the rounds, so drop one that cannot run
+                // instead of failing.
                 Err(error) if options.need.is_some() && !singles.contains(&step) => {
                     self.steps.planner.record.note(Warning::new(
                         Severity::Omission,
@@ -351,7 +363,8 @@ impl Runner<'_> {
             }
         }
         if options.need.is_none() && schedule.missing_bytes() > 0.0 {
-            // The unbroken runs and the probes take their shares of a larger cap too.
+            // Advise twice the missing bytes, because the unbroken runs and the probes also take
+            // their fractions of a larger cap.
             return Err(SurveyError::Wear(
                 total.bytes,
                 total.bytes + 2.0 * schedule.missing_bytes(),
@@ -361,8 +374,8 @@ impl Runner<'_> {
         Ok(Some(schedule))
     }
 
-    /// Schedules the rounds. Where the cap on writes leaves too little for the first one, the unbroken
-    /// runs are shortened, and in the end left out.
+    /// Schedules the rounds. If the write cap leaves too little for the first round, the unbroken
+    /// runs are shortened, and if necessary left out.
     fn fit_writes(&mut self) -> Schedule {
         let mut schedule = self.schedule();
         if self.request.options.need.is_none() && schedule.missing_bytes() > 0.0 {
@@ -377,7 +390,7 @@ impl Runner<'_> {
         schedule
     }
 
-    /// Schedules the rounds within what the steps that run once leave for them.
+    /// Schedules the rounds within the time and bytes that the steps which run once leave over.
     fn schedule(&self) -> Schedule {
         let planner = &self.steps.planner;
         let mut steps = self.request.steps.clone();
@@ -395,7 +408,8 @@ impl Runner<'_> {
         Schedule::new(&steps, has_rates, allowed, |step| self.steps.planner.guess(step))
     }
 
-    /// States the time, the wear and the space that `all` steps take.
+    /// Tells the user how long `all` steps take, how much they write and how much disk space they
+    /// need.
     fn cost(&self, schedule: &Schedule, all: &[Step]) -> String {
         if self.request.options.goal.is_some() {
             return self.search_cost();
@@ -420,7 +434,7 @@ impl Runner<'_> {
         )
     }
 
-    /// Keeps the `steps` that the budget has room for. Each of them runs once.
+    /// Returns those of the run-once `steps` for which the budget has room.
     fn planned(&self, steps: &[Step]) -> Vec<Step> {
         let is_planned = |step: &Step| {
             self.steps.planner.budget.has(*step) && self.steps.planner.run_s(*step).is_some()
@@ -457,7 +471,7 @@ impl Runner<'_> {
         self.run_once(&Step::LAST)
     }
 
-    /// Runs what a failed verdict would advise, as far as time and bytes are left, until something holds.
+    /// Tests the advice of a failed verdict, until a run holds or the time or bytes run out.
     fn try_advice(&mut self) -> Result<(), SurveyError> {
         let mut verdict = self.steps.judge();
         for step in [Step::Fast, Step::Lowered] {
@@ -494,7 +508,8 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// These runs have their own length. No deadline breaks them off, which would lose them.
+    /// Runs each of `steps` once. These runs have a fixed length, and no deadline cuts them short,
+    /// because that would waste them.
     fn run_once(&mut self, steps: &[Step]) -> Result<(), SurveyError> {
         self.steps.sessions.stop_clusters();
         for step in self.planned(steps) {
@@ -559,7 +574,7 @@ impl Runner<'_> {
             {
                 self.steps.delete()?;
                 self.steps.rest(self.interrupt);
-                // That took time, so the step may no longer fit.
+                // Deleting and cooling down took time, so the step may no longer fit.
                 if schedule.unit(step).seconds > self.left(end).as_secs_f64() {
                     turn = None;
                     continue;
@@ -571,7 +586,8 @@ impl Runner<'_> {
                 self.steps.sessions.stop_clusters();
                 self.announce(&format!("round {round}: {}", step.label()));
             }
-            // The first throughput may overrun, since all else depends on it.
+            // The first throughput run may overrun the budget, because all other loads are derived
+            // from it.
             let is_first =
                 (round, step) == (1, Step::Throughput) && self.request.options.need.is_none();
             let until = if is_first { self.request.budget.mul_f64(OVERRUN_MAX) } else { end };
@@ -625,7 +641,7 @@ impl Runner<'_> {
         self.steps.machine.free_bytes() < self.steps.planner.site.free_bytes / 2
     }
 
-    /// The time for measuring if everything is to be cleaned up by `end`.
+    /// Returns the time that is left for measuring if everything must be cleaned up by `end`.
     fn left(&self, end: Duration) -> Duration {
         end.saturating_sub(self.elapsed() + self.steps.closing_time() + WIND_DOWN)
     }

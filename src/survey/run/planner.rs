@@ -1,4 +1,4 @@
-//! The workloads of each step, and estimates of what they cost. Nothing here starts a cluster.
+//! Builds the workloads of each step, and estimates their cost. Nothing here starts a cluster.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -20,9 +20,10 @@ use crate::survey::schedule::{Cost, Step};
 use crate::survey::stored::Record;
 use crate::survey::workloads::{PRESET_SLICES, Part, Site};
 
-/// A run at full speed is not cut off before it has passed its warm-up and measured two slices.
+/// The seconds for which a run at maximum throughput may always write, however low the write cap
+/// is. This covers its warm-up and two slices.
 const CUT_RUN_S_MIN: f64 = 0.3;
-/// The bare writer runs beside one repeat in so many.
+/// The bare writer runs once for every `BARE_EVERY` repeats of a workload.
 pub(super) const BARE_EVERY: usize = 3;
 
 pub(super) struct Planner<'a> {
@@ -33,15 +34,16 @@ pub(super) struct Planner<'a> {
     pub(super) budget: Budget,
     /// The free space that the runs of a verdict are sized for.
     pub(super) verdict_free_bytes: u64,
-    /// The length of the runs that try a failed verdict's advice.
+    /// The length, in seconds, of the runs that test a failed verdict's advice.
     pub(super) trial_s: Option<f64>,
-    /// Set if it is one load of a search, and runs for so long.
+    /// The length of the run in seconds, if this planner is for one load of a capacity search.
     pub(super) step_s: Option<f64>,
     /// The throughput of the slowest mode, in bytes per second.
     pub(super) measured_peak: Option<f64>,
     guessed_peak: f64,
     probe_bytes_max: f64,
-    /// Planning asks for the same few workloads hundreds of times, so they are kept by their text.
+    /// The parsed workloads by their TOML text. Planning asks for the same few workloads hundreds
+    /// of times.
     parsed: RefCell<BTreeMap<String, Rc<Workload>>>,
 }
 
@@ -94,7 +96,8 @@ impl<'a> Planner<'a> {
         self.measured_peak.unwrap_or(self.guessed_peak)
     }
 
-    /// With guessed rates until they are measured.
+    /// Returns the workload of `part`. Its rates are based on a guessed throughput until the
+    /// throughput is measured.
     pub(super) fn workload(&self, part: Part, site: &Site) -> Result<Rc<Workload>, SurveyError> {
         self.workload_under(self.record.plan, part, site)
     }
@@ -133,7 +136,7 @@ impl<'a> Planner<'a> {
         self.parts(step, site).into_iter().filter_map(valid).collect()
     }
 
-    /// How many cells `step` has, and what one writes per second on average.
+    /// Returns the number of cells in `step`, and the mean bytes per second that one cell writes.
     pub(super) fn size(&self, step: Step) -> (usize, f64) {
         let mut cells = 0;
         let mut bytes_per_s = 0.0;
@@ -147,20 +150,21 @@ impl<'a> Planner<'a> {
         (cells, self.record.drive.amplification() * bytes_per_s / cells.max(1) as f64)
     }
 
-    /// What starting the clusters and logs of `step` writes.
+    /// Returns the bytes that starting the clusters and logs of `step` writes.
     pub(super) fn fixed_bytes(&self, step: Step) -> f64 {
         let workloads = self.workloads(step, &self.sized_site(step));
         let bytes: f64 = workloads.iter().map(|(_, workload)| cost::fixed_bytes(workload)).sum();
         self.record.drive.amplification() * bytes
     }
 
-    /// The length of each unbroken run of `step`; `None` if it gets none.
+    /// Returns the seconds of each unbroken run of `step`, or `None` if it gets no such run.
     pub(super) fn run_s(&self, step: Step) -> Option<f64> {
         if self.step_s.is_some() || matches!(step, Step::Fast | Step::Lowered) {
             return self.step_s.or(self.trial_s);
         }
         let (runs, bytes_per_s) = self.size(step);
-        // Shorter slices would hold too few syncs for a median.
+        // Skip the preset comparison if its slices would be too short to hold enough syncs for a
+        // median.
         let least_s = PRESET_SLICES as f64 * f64::from(self.record.plan.slice_ms) / 1e3;
         self.budget
             .run_s(step, runs, bytes_per_s, self.fixed_bytes(step))
@@ -193,7 +197,8 @@ impl<'a> Planner<'a> {
         self.parts(step, &site).into_iter().try_for_each(check)
     }
 
-    /// Checks that the rings of all clusters that stand at once in one of `steps` can be set up.
+    /// Checks that the locked-memory limit allows the `io_uring` rings of all clusters that run at
+    /// the same time in any of `steps`.
     pub(super) fn check_locked_memory(&self, steps: &[Step]) -> Result<(), SurveyError> {
         let of_step = |step: &Step| {
             let workloads = self.workloads(*step, &self.site);
@@ -239,7 +244,8 @@ impl<'a> Planner<'a> {
         probes.into_iter().fold(runs, Cost::plus)
     }
 
-    /// What one round of the runs at full speed may write before they are cut off.
+    /// Returns the bytes that one round of the runs at maximum throughput may write before they are
+    /// cut off.
     pub(super) fn throughput_bytes(&self) -> f64 {
         let (runs, bytes_per_s) = self.size(Step::Throughput);
         self.budget.bytes(Step::Throughput).max(runs as f64 * bytes_per_s * CUT_RUN_S_MIN)
@@ -260,7 +266,8 @@ impl<'a> Planner<'a> {
     }
 }
 
-/// The cells that a bare writer is measured beside: one for each mode.
+/// Returns the cells of `workload` that the bare writer is compared with: one for each durability
+/// mode.
 pub(super) fn bare_cells(part: Part, workload: &Workload) -> Vec<Cell> {
     let mut cells = workload.cells();
     cells.retain(|cell| matches!(part, Part::Light | Part::Half) && cell.acks == Acks::All);

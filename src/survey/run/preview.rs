@@ -1,4 +1,4 @@
-//! The plan for this machine, made and checked without writing anything. `--dry-run` prints it.
+//! Makes and checks the plan for this machine without writing anything. `--dry-run` prints it.
 
 use std::sync::atomic::AtomicBool;
 
@@ -23,7 +23,8 @@ use crate::survey::schedule::{Schedule, Step};
 use crate::survey::segments;
 use crate::survey::summary::number;
 
-/// Stands in for the probes of each drive, unless an earlier survey is named.
+/// The disk speed, in bytes per second, that is assumed in place of the probes, unless
+/// `--rates-from` names an earlier survey.
 const ASSUMED_BYTES_PER_S: f64 = 2e9;
 
 pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
@@ -119,7 +120,7 @@ pub(in crate::survey) fn preview_on(
         Block::Warnings(warnings),
     ];
     runner.steps.planner.check_locked_memory(&all)?;
-    // Only a trial write can check O_DIRECT.
+    // Skip the direct modes, because only a trial write can check `O_DIRECT`.
     runner.steps.planner.site.modes.retain(|mode| !mode.is_direct());
     all.iter().try_for_each(|step| runner.steps.planner.check(*step))?;
     Ok(document::text(&blocks, document::WIDTH))
@@ -169,7 +170,7 @@ fn draft<'a>(
     Ok(Draft { runner, schedule, all, host, assumption })
 }
 
-/// The drive that the plan is made for, and a sentence that says so.
+/// Returns the disk that the plan assumes, and a sentence that tells the user so.
 fn assumed_drive(request: &Request, devices: usize) -> (Drive, String) {
     let sharing = (REPLICAS as usize).div_ceil(devices) as f64;
     let earlier = request.earlier.as_ref().and_then(|(_, record)| record.disk_speed());

@@ -1,4 +1,4 @@
-//! Measures the drives without brokers, within the cap on writes and the free space.
+//! Measures the disks without brokers, within the write cap and the free space.
 
 use std::time::Duration;
 
@@ -12,14 +12,16 @@ pub(super) const ALL_REPLICAS: [usize; REPLICAS as usize] = [0, 1, 2];
 pub(super) const PROBE_LENGTH: Duration = Duration::from_millis(400);
 /// The length of each of the three probes of the sync rate, of which the fastest counts.
 const SYNC_PROBE_LENGTH: Duration = Duration::from_millis(120);
-/// Derived: the 18 files of those probes then reserve a seventh of the free space at most.
+/// Each file of a sync probe may use the free space divided by this number. The 18 files of those
+/// probes then reserve a seventh of it at most.
 const SYNC_PROBE_SPACE_DIVISOR: u64 = 128;
 const BLOCK_BYTES: u64 = 4096;
-/// About as many requests as the kernel's write-back keeps in flight.
+/// The concurrent writers per replica in the deep-queue probe, which is about as many requests as
+/// the kernel's write-back keeps in flight.
 const DEEP_WRITERS_PER_REPLICA: u64 = 32;
-/// One probe may write this share of the cap on writes.
+/// The fraction of the write cap that one probe may write.
 const PROBE_SHARE: f64 = 0.015;
-/// The least that a probe of the speed writes.
+/// The fewest bytes that a speed probe writes: one write from each writer.
 pub(super) const PROBE_BYTES_MIN: f64 =
     (REPLICAS as u64 * WRITERS_PER_REPLICA * WRITE_BYTES) as f64;
 
@@ -43,7 +45,8 @@ impl<'a> Probes<'a> {
         self.bytes_max >= (u64::from(REPLICAS) * DEEP_WRITERS_PER_REPLICA * DEEP_WRITE_BYTES) as f64
     }
 
-    /// The bytes per second of each replica, with as few syncs as reach the device.
+    /// Measures each replica's bytes per second, with only as many syncs as are needed to reach the
+    /// device. `is_deep` selects the deep-queue probe.
     pub(super) fn unsynced(&mut self, is_deep: bool) -> Result<Vec<f64>> {
         let is_direct = self.machine.no_direct().is_none();
         let mode = if is_direct { DurabilityMode::Direct } else { DurabilityMode::Fsync };
@@ -54,7 +57,8 @@ impl<'a> Probes<'a> {
         self.write(&ALL_REPLICAS, mode, writers, write_bytes, PROBE_LENGTH)
     }
 
-    /// The slowest replica's speed with the syncs of `mode`, and a writer for each of `logs`.
+    /// Measures the slowest replica's bytes per second with the syncs of `mode`, using one writer
+    /// for each of `logs` logs.
     pub(super) fn synced(&mut self, mode: DurabilityMode, logs: u32) -> Result<f64> {
         let affordable = self.bytes_max as u64 / u64::from(REPLICAS) / WRITE_BYTES;
         let writers = affordable.min(logs.into());
@@ -62,7 +66,8 @@ impl<'a> Probes<'a> {
         Ok(speeds.into_iter().fold(f64::INFINITY, f64::min))
     }
 
-    /// The small synced appends per second of each of `replicas`, which both sync time and IOPS limit.
+    /// Measures the small synced appends per second of each of `replicas`. Both sync latency and
+    /// IOPS limit this rate.
     pub(super) fn syncs(&mut self, replicas: &[usize]) -> Result<Vec<f64>> {
         let mut fastest = vec![0.0_f64; replicas.len()];
         for _ in 0..3 {
@@ -89,7 +94,7 @@ impl<'a> Probes<'a> {
         if write_bytes == BLOCK_BYTES {
             bytes_max = bytes_max.min(self.room_bytes / SYNC_PROBE_SPACE_DIVISOR);
         }
-        // A deletion can stall the drive, so the probes' files stay until space is short.
+        // A deletion can stall the disk, so the probes' files stay until space is short.
         if self.machine.free_bytes() < self.room_bytes / 2 {
             self.machine.delete(Vec::new())?;
         }

@@ -1,4 +1,4 @@
-//! This machine, or the hosts that it reaches over ssh.
+//! Implements [`Machine`] for this machine, or for the hosts that it reaches over ssh.
 
 use std::cell::OnceCell;
 use std::path::{Path, PathBuf};
@@ -36,15 +36,16 @@ use crate::survey::slices::Slice;
 const WATCH_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(super) struct RealMachine {
-    /// The folders on this machine, which are not measured if there are hosts.
+    /// The scratch folders on this machine. With remote hosts, these are not measured.
     paths: Vec<PathBuf>,
-    /// Removes the paths when it is dropped.
+    /// The guards that remove `paths` when they are dropped.
     scratch: Vec<Scratch>,
     hosts: Option<SharedHosts>,
     no_direct: Option<String>,
     launch: LaunchOptions,
     started: Instant,
-    /// It starts with the first probe, when nothing older is left to be written.
+    /// The counter of the disks' writes. It is started with the first probe, once no older dirty
+    /// data is left to be written.
     meter: OnceCell<WriteMeter>,
 }
 
@@ -65,7 +66,8 @@ impl RealMachine {
         Ok(RealMachine { paths, scratch, hosts, no_direct, ..unopened })
     }
 
-    /// Tells the devices and the free space of the directories without creating anything there.
+    /// Returns a machine that can report the directories' devices and free space, without creating
+    /// anything in them.
     pub(super) fn unopened(request: &Request) -> RealMachine {
         let launch = LaunchOptions {
             data_dir: request.directories[0].clone(),
@@ -88,12 +90,13 @@ impl RealMachine {
         }
     }
 
-    /// Brokers take the directories in turn.
+    /// Yields the directory of each replica. The brokers cycle through the directories.
     fn of_replicas(&self) -> impl Iterator<Item = &Path> {
         self.paths.iter().map(PathBuf::as_path).cycle().take(REPLICAS as usize)
     }
 
-    /// What [`Machine::free_bytes`] is on this machine once the files of killed runs are removed.
+    /// Returns what [`Machine::free_bytes`] will be once the files that killed runs left behind are
+    /// removed.
     pub(super) fn free_bytes_without_leftovers(&self) -> u64 {
         let of_directory = |path: &Path| {
             let left: u64 = Leftover::all_in(path).iter().map(Leftover::bytes).sum();
@@ -102,7 +105,7 @@ impl RealMachine {
         self.of_replicas().filter_map(of_directory).min().unwrap_or(u64::MAX)
     }
 
-    /// Frees the memory that writing in `mode` took.
+    /// Drops the page cache that writing in `mode` filled.
     fn drop_cached(&self, mode: DurabilityMode) -> Result<()> {
         match &self.hosts {
             _ if mode.is_direct() => Ok(()),
@@ -245,7 +248,7 @@ impl Machine for RealMachine {
     }
 
     fn delete(&self, folders: Vec<PathBuf>) -> Result<()> {
-        // The size of what other hosts delete is not known.
+        // The size of the data on remote hosts is unknown, so assume that it is large.
         let mut deleted_bytes = if self.hosts.is_some() { u64::MAX } else { 0 };
         let own = self.scratch.iter().map(|scratch| scratch.path().to_owned());
         for folder in folders.into_iter().chain(own) {
@@ -272,7 +275,8 @@ impl Machine for RealMachine {
             Err(short @ UringUnavailable::LockedMemory { .. }) => {
                 Err(RunError::from(UnfitError::from(short)).into())
             }
-            // Whether io_uring is needed at all is checked with each workload.
+            // Other errors are ignored here. Each workload checks for itself whether it needs
+            // io_uring.
             _ => Ok(()),
         }
     }

@@ -1,7 +1,8 @@
-//! How much of its budget a survey spends on rests, which keep one measurement from disturbing the next.
+//! Decides how much of its budget a survey spends on cool-downs, which keep one measurement from
+//! disturbing the next.
 //!
-//! A single stall decides the tail of an unbroken run, so those runs come first. Slices yield medians
-//! and take turns, and rest only after a deletion.
+//! Unbroken runs have priority, because a single stall can decide their tail latency. Slices are
+//! interleaved and give only medians, so they get a cool-down only after a deletion.
 
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -10,26 +11,28 @@ use super::WIND_DOWN;
 use super::steps::Steps;
 use crate::survey::schedule::Step;
 
-/// The rests before a step's unbroken runs take at most this share of the runs' own time, and half as
-/// much is kept for them from the start. Both are conventions.
+/// The cool-down before an unbroken run takes at most `RUN_SHARE` of the run's length.
+/// `RESERVED_SHARE` of that length is reserved for it in advance. Both are conventions.
 const RUN_SHARE: f64 = 2.0 / 3.0;
 const RESERVED_SHARE: f64 = RUN_SHARE / 2.0;
-/// Derived: a stall comes halfway through the quiet time on average, and starts it over.
+/// The expected length of a cool-down, as a multiple of the stall-free time that it waits for. On
+/// average, a stall comes halfway through that time and restarts it.
 const QUIET_TIMES_PER_REST: f64 = 1.5;
-/// A rest before anything else takes at most this share of the budget. The value is a convention.
+/// The largest fraction of the budget that any other cool-down may take. The value is a convention.
 const BUDGET_SHARE: f64 = 0.03;
 
 impl Steps<'_> {
-    /// The seconds that the rounds leave for the rests of `step`.
+    /// Returns the seconds that the rounds must leave for the cool-downs of `step`.
     pub(super) fn reserved_rest_s(&self, step: Step) -> f64 {
         let (runs, _) = self.planner.size(step);
         let quiet_s = self.machine.quiet_time().as_secs_f64();
         let each_s = (QUIET_TIMES_PER_REST * quiet_s).min(RESERVED_SHARE * self.unbroken_s(step));
-        // Shorter runs free too little to disturb each other, so only the first of them rests.
+        // Short runs delete too little to disturb each other, so only the first of them needs a
+        // cool-down.
         if each_s < quiet_s { quiet_s.min(runs as f64 * each_s) } else { runs as f64 * each_s }
     }
 
-    /// How long one repeat of `step` may rest before each of its runs, on average.
+    /// Returns the mean time for which one repeat of `step` may cool down before each of its runs.
     pub(super) fn rest_per_run(&self, step: Step) -> Duration {
         let run_s = self.unbroken_s(step);
         if run_s == 0.0 {
@@ -45,13 +48,13 @@ impl Steps<'_> {
         Duration::from_secs_f64((spare_s / runs.max(1) as f64).min(RUN_SHARE * run_s))
     }
 
-    /// Rests before slices or plain writes, or before the next command.
+    /// Cools down before slices, before writes without brokers, or before the user's next command.
     pub(super) fn rest(&self, stop: &AtomicBool) {
         let allowed = Duration::from_secs_f64(BUDGET_SHARE * self.planner.budget.total.seconds);
         self.machine.rest(allowed.min(self.time_left()), stop);
     }
 
-    /// The length of each unbroken run of `step`; zero if it has slices.
+    /// Returns the seconds of each unbroken run of `step`, or zero if it consists of slices.
     fn unbroken_s(&self, step: Step) -> f64 {
         let has_slices = step.parts().iter().any(|part| part.method(0.0).keeps_clusters);
         if has_slices { 0.0 } else { self.planner.run_s(step).unwrap_or(0.0) }

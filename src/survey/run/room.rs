@@ -1,8 +1,8 @@
-//! Keeps a survey within the free space and the memory that it has.
+//! Keeps a survey within the available disk space and memory.
 //!
-//! The workloads are already sized to both. What cannot fit at any speed of the drive is refused
-//! before the probes write. The space of the other steps follows from the measured rates, so each
-//! repeat gets its room as it begins, or is left out with a note.
+//! The workloads are already sized to both. A survey that cannot fit at any disk speed is refused
+//! before the probes write. The space that the other steps need depends on the measured rates, so
+//! it is checked before each repeat, and a step that does not fit is left out with a note.
 
 use std::rc::Rc;
 
@@ -20,19 +20,24 @@ use crate::survey::segments::{self, MIB, SPARE_SEGMENTS};
 use crate::survey::summary::number;
 use crate::survey::workloads::{Part, Site};
 
-/// Derived: with less, the runs at full speed get segments that a single fetch fills.
+/// The least free space, in bytes, for a survey without `--need`. With less, the runs at maximum
+/// throughput would get segments that a single fetch fills.
 const FULL_SPEED_BYTES_MIN: u64 = 800_000_000;
-/// Derived: on a disk that is filling up, appends wait once so many segments are overdue.
+/// The most segments by which a log can exceed its retention. On a disk that is filling up, appends
+/// wait once this many are overdue for deletion.
 const OVERDUE_SEGMENTS: u64 = 2;
-/// Derived: warming a topic and the bare writer add about 60 % to the shortest slice.
+/// The bytes that a slice occupies, as a multiple of its planned bytes. Warming the topic and the
+/// bare writer add about 60 % to the shortest slice.
 const SLICE_FACTOR: f64 = 1.6;
-/// Derived: the disk reserves of three clusters, and the smallest probes.
+/// The disk space that any survey needs, for the reserves of three clusters and the smallest
+/// probes.
 const FIXED_BYTES: u64 = 48 * MIB;
-/// The margin that `ackmark run` adds for a file system's own blocks.
+/// The factor that is added for the file system's own blocks, as in `ackmark run`.
 const MARGIN: f64 = 1.1;
-/// The runs of a verdict may fill this share of the free space. The value is a convention.
+/// The fraction of the free space that the runs of a verdict may fill. The value is a convention.
 const VERDICT_SPACE_SHARE: f64 = 0.8;
-/// The screen says so if the runs at full speed roll this many times as often as the user's logs.
+/// The summary warns if the runs at maximum throughput get segments that are smaller than the
+/// user's by at least this factor.
 const SHRINKAGE_NOTED: u64 = 4;
 
 /// What a step lacks.
@@ -66,7 +71,8 @@ impl Steps<'_> {
         let workloads = self.planner.sized(step);
         let needed = self.planner.needed_bytes(&workloads);
         let mut free = self.machine.free_bytes();
-        // The logs of standing clusters may all double their reservations at once.
+        // Leave room for the logs of clusters that keep running, which may all double their
+        // preallocated space at once.
         let standing = workloads.iter().filter(|(part, _)| part.method(0.0).keeps_clusters);
         let growth = standing.map(|(_, workload)| segment_of_each_log(workload)).sum::<u64>();
         let occupied = self.planner.site.free_bytes.saturating_sub(free);
@@ -112,8 +118,11 @@ impl Planner<'_> {
         check_space(needed.unwrap_or(FIXED_BYTES), self.site.free_bytes)
     }
 
-    /// Other runs keep to a third of the space, as they may start on a volume that is half full. Those of a
-    /// verdict come first, and get as much as keeps the user's segments.
+    /// Gives the runs of a verdict as much space as they need to keep the user's segment size, if
+    /// it is available.
+    ///
+    /// Other runs keep to a third of the space, because they may start on a half-full volume. A
+    /// verdict's runs come first, so they can use more.
     pub(super) fn widen_for_verdict(&mut self) {
         let free_bytes = self.site.free_bytes;
         for sized_for in [u64::MAX, free_bytes.saturating_mul(2), free_bytes] {
@@ -125,7 +134,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Says which sizes of `all` steps were cut in a way that their figures do not show.
+    /// Returns a warning if the buffers or segments of `all` steps were shrunk to fit, which their
+    /// results would not show.
     pub(super) fn cuts(&self, all: &[Step]) -> Option<Warning> {
         let under =
             |site: &Site| Vec::from_iter(all.iter().flat_map(|step| self.workloads(*step, site)));
@@ -139,7 +149,8 @@ impl Planner<'_> {
                 self.site.memory_bytes / MIB
             ));
         }
-        // The smaller segments are those of the runs at maximum throughput, which decide no verdict.
+        // Smaller segments alone are less severe, because they affect only the runs at maximum
+        // throughput, which decide no verdict.
         let severity = if scarce.is_empty() { Severity::Omission } else { Severity::Distortion };
         let noted_bytes = segments::wanted_bytes(&self.record) / SHRINKAGE_NOTED;
         let peak = own.iter().find(|(part, _)| *part == Part::PeakSynced);
@@ -179,7 +190,7 @@ impl Planner<'_> {
         self.on_fullest_drive(each.fold(0, u64::saturating_add))
     }
 
-    /// The free space that one drive needs if all replicas together take `bytes`.
+    /// Returns the free space that the fullest disk needs if all replicas together take `bytes`.
     fn on_fullest_drive(&self, bytes: u64) -> u64 {
         let copies = (REPLICAS as usize).div_ceil(self.record.devices);
         (MARGIN * bytes as f64 * copies as f64 / f64::from(REPLICAS) + FIXED_BYTES as f64) as u64
@@ -198,7 +209,8 @@ fn segment_of_each_log(workload: &Workload) -> u64 {
     workload.cells().iter().map(logs).sum::<u64>() * workload.cluster.segment_bytes
 }
 
-/// The most that one repeat has on the disks. The logs of its cells stay until all have run.
+/// Returns the most bytes that one repeat has on the disks. The logs of all its cells stay until
+/// the last has run.
 fn peak_bytes(part: Part, workload: &Workload) -> u64 {
     let cluster = &workload.cluster;
     let cells = workload.cells();
@@ -207,7 +219,8 @@ fn peak_bytes(part: Part, workload: &Workload) -> u64 {
         let planned = factor * part.slices() as f64 * workload.planned_cell_bytes(cell) as f64;
         // Only the cell that is running has overdue segments.
         let segments = SPARE_SEGMENTS + if index == 0 { OVERDUE_SEGMENTS } else { 0 };
-        // Kafka deletes on a timer, and does not slow down for a full disk.
+        // Retention does not bound Kafka's logs, because Kafka deletes on a timer and does not slow
+        // down for a full disk.
         let limit = if cell.system == SystemKind::Ackmark { cluster.retention_bytes } else { None };
         let per_log = limit.unwrap_or(u64::MAX).saturating_add(segments * cluster.segment_bytes);
         per_log.saturating_mul(logs(cell)).min(planned as u64)
@@ -230,7 +243,7 @@ mod tests {
     use crate::survey::run::{Options, Request, plan, sizing};
 
     const AMPLE: u64 = 1 << 40;
-    /// What an empty ext4 of 2 GiB offers.
+    /// The free bytes of an empty ext4 file system of 2 GiB.
     const SMALL_VOLUME: u64 = 1_900_000_000;
 
     /// Plans a default survey on a large server.

@@ -1,5 +1,5 @@
-//! Runs the loads of a search on a survey's own clusters: all of `--need max`, and the short steps
-//! that follow a verdict.
+//! Runs the loads of a capacity search on the survey's own clusters: all loads of `--need max`, and
+//! the short steps that follow a verdict.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -21,14 +21,16 @@ use crate::survey::slices::Slice;
 use crate::survey::summary::number;
 use crate::survey::workloads::Part;
 
-/// The first load is this share of the guessed throughput. The value is a convention.
+/// The first load of a search, as a fraction of the guessed maximum throughput. The value is a
+/// convention.
 const FIRST_SHARE: f64 = 0.25;
-/// A run that lacks space is cut to this share until it fits, so two cuts halve it.
+/// The factor by which a run that lacks disk space is repeatedly shortened until it fits. Two cuts
+/// halve it.
 const SHORTENING: f64 = 0.7;
 
 struct OwnRig<'a> {
     runner: Runner<'a>,
-    /// How long Kafka took to start and warm up, which is outside the budget.
+    /// The time that Kafka took to start and warm up, which does not count against the budget.
     warm_up: Option<Duration>,
     error: Option<SurveyError>,
 }
@@ -61,7 +63,7 @@ impl Runner<'_> {
         )
     }
 
-    /// `--need max`
+    /// Runs the capacity search of `--need max`.
     pub(super) fn search(self, need: &Need, goal: Goal) -> Result<SurveyRun, SurveyError> {
         self.steps.planner.check(Step::Need)?;
         self.steps.planner.check_locked_memory(&[Step::Need])?;
@@ -97,7 +99,7 @@ impl Runner<'_> {
         let Ok(mut measured) = found else {
             return error.map_or_else(|| Ok(steps.so_far()), Err);
         };
-        // A lack of space only ends the search, and its answer says so.
+        // A lack of space is no error here. It only ends the search, and the summary says so.
         error.take_if(|error| matches!(error, SurveyError::Room(_)));
         let record = &mut measured.survey.record;
         record.written_bytes = record.written_bytes.map(|bytes| bytes + probed_bytes as u64);
@@ -131,14 +133,15 @@ impl Rig for OwnRig<'_> {
         }
         measured.map_err(|error| {
             let end = if matches!(error, SurveyError::Room(_)) { End::Space } else { End::Error };
-            // The signal that interrupts a survey may have reached its nodes too.
+            // The signal that interrupted the survey may have killed its nodes too, which is then
+            // no error.
             self.error = (!self.runner.is_interrupted()).then_some(error);
             end
         })
     }
 
     fn rest(&self, time: Duration) {
-        // Kafka is deleting the previous topic.
+        // With Kafka, also wait while it deletes the previous topic.
         let deletion = self.warm_up.map_or(Duration::ZERO, |_| DELETION_REST);
         self.runner.steps.machine.sleep(time.max(deletion));
     }
@@ -186,7 +189,8 @@ impl Steps<'_> {
         ended.map(|()| measured)
     }
 
-    /// Runs one short step after a verdict, and returns whether any mode had a load left to try.
+    /// Runs one short search step after a verdict. Returns `false` if no mode had a load left to
+    /// try.
     pub(super) fn short_step(&mut self, stop: &AtomicBool) -> Result<bool, SurveyError> {
         let Some(mut verdict) = self.judge() else { return Ok(false) };
         verdict.modes.cold_sort_by_key(|mode| !verdict.need.is_decided_by(&mode.durability));
@@ -199,7 +203,8 @@ impl Steps<'_> {
             };
             let trials = verdict::trials(&self.planner.record, &verdict.need, mode);
             let mut need = search.short_step(&trials)?;
-            // Doubling would take too long to reach a throughput that is known already.
+            // The maximum throughput is already known, so jump to half of it instead of doubling up
+            // to it.
             if let ([own], Some(peak)) = (&trials[..], self.peak_of(&mode.durability))
                 && own.passes
             {

@@ -1,4 +1,4 @@
-//! The sessions that a survey has opened, and what they have measured.
+//! Holds the sessions that a survey has opened, one per workload, and what they have measured.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -32,7 +32,7 @@ pub(super) struct Open {
     pub(super) session: Box<dyn Repeats>,
     pub(super) workload: Rc<Workload>,
     pub(super) site: Site,
-    /// Whether its clusters have been running since its last repeat.
+    /// Whether the session's clusters have kept running since its last repeat.
     pub(super) is_standing: bool,
 }
 
@@ -82,13 +82,13 @@ impl Sessions {
         }
     }
 
-    /// Fails if a node has ended unasked, even one that was idle or whose slice was discarded.
+    /// Fails if a node exited unexpectedly, even one that was idle or whose slice was discarded.
     pub(super) fn check_nodes(&self) -> Result<(), SurveyError> {
         let death = self.open.values().find_map(|open| open.session.death());
         death.map_or(Ok(()), |how| Err(SurveyError::Node(how.to_owned())))
     }
 
-    /// The calmest outage under `acks=1` in the page cache.
+    /// Returns the timeline of the least disturbed outage under `acks=1` in `page-cache` mode.
     pub(super) fn timeline(&self, outage: Outage) -> Option<Timeline> {
         let mut cells = self.open.get(&Part::Gate)?.session.cells().into_iter();
         let is_it =
@@ -100,8 +100,8 @@ impl Sessions {
     }
 }
 
-/// The rate at which a page-cache run's records reached the disk. `write_back` begins when the load
-/// ends, so `records` must include those that were acknowledged after that.
+/// Returns the records per second that reached the disk in a `page-cache` run. `write_back` begins
+/// when the load ends, so `records` must include those that were acknowledged after that.
 fn written_back_per_s(
     records: u64,
     measured_s: f64,
@@ -115,7 +115,8 @@ fn written_back_per_s(
     }
 }
 
-/// What the runs of `repeat` had written when one of them slowed down, if one did.
+/// Returns the bytes that the runs of `repeat` had written when one of them slowed down, if one
+/// did.
 pub(super) fn slowed_after_bytes(open: &Open, repeat: usize) -> Option<f64> {
     let runs =
         open.session.cells().into_iter().filter_map(|(cell, done)| Some((cell, done.get(repeat)?)));
@@ -142,7 +143,8 @@ mod tests {
 
     #[test]
     fn brokers_that_fall_behind_keep_their_rate() {
-        // They take 100 records a second of the 200 that are offered, and drain for as long again.
+        // The brokers accept 100 of the 200 records per second that are offered, and then drain for
+        // as long as the load lasted.
         assert_eq!(written_back_per_s(1_000, 5.0, Duration::ZERO, Duration::from_secs(5)), 100.0);
     }
 }

@@ -13,15 +13,17 @@ use crate::survey::plan::{Host, Plan, Sizes};
 use crate::survey::settings;
 use crate::survey::workloads::BLOCK_BYTES;
 
-/// The speed is probed until most probes are within this factor of the fastest. Fitted on a virtual
-/// disk.
+/// Probes agree if they are within this factor of the fastest. The disk is probed until most probes
+/// agree. Fitted on a virtual disk.
 pub(super) const AGREEMENT: f64 = 2.0;
-/// A need is found to be beyond the drive only after so many.
+/// The most probes at the start of a survey. A required load is declared too high for the disk only
+/// after this many.
 const FIRST_PROBES_MAX: usize = 5;
-/// The probes count a few percent for metadata, which the drive may not have written.
+/// The tolerance that is added before the number of copies is rounded down. The probes' byte count
+/// includes a few percent for metadata, which the disk may not have written.
 const COPIES_TOLERANCE: f64 = 0.2;
 
-/// Probes the machine that a plan is made for.
+/// Probes the disks, and returns the description of the machine that a plan needs.
 pub(super) fn probe(
     options: &Options,
     probes: &mut Probes<'_>,
@@ -42,7 +44,7 @@ pub(super) fn probe(
         devices,
         ..Drive::default()
     };
-    // A stall during the probes must not size the plan, and still less fail a need.
+    // Repeat the probes, so that one stall can neither size the plan nor fail the required load.
     let is_beyond =
         |drive: &Drive| options.need.as_ref().is_some_and(|need| is_beyond(need, drive));
     let agree = |drive: &Drive| {
@@ -55,12 +57,14 @@ pub(super) fn probe(
         let before = probes.machine.written_bytes();
         drive.add_probe(probed_bytes, &probes.unsynced(false)?);
         let stored = probes.machine.written_bytes().zip(before).map(|(now, then)| now - then);
-        // Metadata and other writers only add to the count, so the least whole multiple is taken.
+        // Metadata and other writers only add to the count, so take the smallest whole multiple
+        // over all probes.
         let copies = stored.map(|bytes| {
             (bytes / (probes.written_bytes - probed_bytes) + COPIES_TOLERANCE).floor().max(1.0)
         });
         drive.data_copies = copies.into_iter().chain(drive.data_copies).reduce(f64::min);
-        // Each batch may be padded to a block, as far as the drive has speed to spare.
+        // The deep-queue probe is worthwhile if the load, with each record padded to a block, may
+        // come near the probed speed.
         let is_short = |need: &Need| {
             let padded = need.bytes_per_s + need.records_per_s() as f64 * BLOCK_BYTES;
             padded.max(need.bytes_per_s / DRIVE_CONGESTED) > drive.ceiling_bytes_per_s()
@@ -69,7 +73,7 @@ pub(super) fn probe(
             && (options.goal.is_some() || options.need.as_ref().is_some_and(is_short));
         if drive.probes.len() == 2 && (is_useful || is_beyond(&drive)) {
             drive.deep_bytes_per_s = probes.unsynced(true)?.into_iter().reduce(f64::min);
-            // One pause of the drive would look the same.
+            // A single pause of the disk looks like an IOPS limit too, so probe again.
             if drive.is_capped_by_requests(f64::INFINITY) {
                 let again = probes.unsynced(true)?.into_iter().reduce(f64::min);
                 drive.deep_bytes_per_s =
@@ -80,7 +84,7 @@ pub(super) fn probe(
     Ok((describe(&facts, free_bytes, &drive, options), drive))
 }
 
-/// `facts` are those of each replica's host.
+/// Describes the machine for planning. `facts` has one entry for each replica's host.
 pub(super) fn describe(
     facts: &[HostFacts],
     free_bytes: u64,
@@ -104,14 +108,16 @@ pub(super) fn describe(
     }
 }
 
-/// What a run must write to a drive before it can count as steady.
+/// Returns the bytes that a run must write to a disk, to overflow its cache, before it can count as
+/// steady.
 pub(super) fn cache_bytes(options: &Options, drive: &Drive) -> f64 {
     let set = settings::size(&options.settings, "device_cache_bytes");
     let capacity = drive.environment["filesystem"]["total_bytes"].as_u64().unwrap_or(u64::MAX);
     set.unwrap_or(Load::device_cache_bytes().default).min(capacity / 3) as f64
 }
 
-/// What one machine would need for every broker to get as much as the one with the least has.
+/// Returns the amount of the resource `of` that a single machine would need in order to give every
+/// broker as much as the worst-off broker has.
 fn pooled(replicas: &[&HostFacts], of: fn(&HostFacts) -> f64) -> f64 {
     let pooled = |host: &&HostFacts| {
         let sharing = replicas.iter().filter(|other| other.kernel == host.kernel).count();
@@ -120,10 +126,11 @@ fn pooled(replicas: &[&HostFacts], of: fn(&HostFacts) -> f64) -> f64 {
     replicas.iter().map(pooled).fold(f64::INFINITY, f64::min)
 }
 
-/// `plan`, corrected for a driver that does not run on the brokers' machine.
+/// Adjusts `plan` for a load generator that does not run on the brokers' machine.
 pub(super) fn beside_driver(mut plan: Plan, sizes: Sizes, machine: &dyn Machine) -> Plan {
     let Some(hosts) = machine.hosts() else { return plan };
-    // Each host pins its nodes without knowing of the others.
+    // Hosts that share a machine would each pin their nodes without knowing of the others, so do
+    // not pin there.
     plan.pin &= !hosts.overlap();
     if sizes.driver_threads.is_none() {
         let driver = HostFacts::size();

@@ -24,19 +24,23 @@ use crate::survey::schedule::Step;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::workloads::{LINGER, Part, Site};
 
-/// Until a deletion has been timed: how long it takes, as a share of the time spent writing. Fitted
-/// on a virtual disk.
+/// The assumed duration of a deletion, as a fraction of the time spent writing, until a deletion
+/// has been timed. Fitted on a virtual disk.
 pub(super) const DELETION_SHARE: f64 = 0.08;
-/// Even a file system that discards as it deletes frees this much. Fitted on a virtual disk.
+/// The bytes per second that even a file system which discards as it deletes can free. Fitted on a
+/// virtual disk.
 const DELETED_BYTES_PER_S: f64 = 500e6;
-/// Summarising and storing one repeat of a cell.
+/// The time that summarising and storing one repeat of a cell takes.
 const REPEAT_STORED_IN: Duration = Duration::from_millis(2);
 
-/// Spreads the probes that confirm a slowdown beyond the stalls that follow a deletion.
+/// The pause between the probes that confirm a slowdown, so that they do not all fall into the
+/// stalls that follow a deletion.
 const PROBE_PAUSE: Duration = Duration::from_millis(500);
-/// With less of a CPU, a slow probe may be the quota's doing. Derived: one takes a tenth for each GB/s.
+/// The smallest CPU quota, in CPUs, at which the disk is probed again. A probe needs a tenth of a
+/// CPU for each GB/s, so with less it may measure the quota.
 const PROBE_CPU_SHARE_MIN: f64 = 0.25;
-/// Kafka's warm-up may write half of what the runs of a verdict leave of the cap on writes.
+/// The fraction of the write cap that Kafka's warm-up may write. This is half of what the runs of a
+/// verdict leave.
 const WARM_UP_BYTES_SHARE: f64 = 0.1;
 
 pub(super) struct Steps<'a> {
@@ -46,11 +50,12 @@ pub(super) struct Steps<'a> {
     probes: Probes<'a>,
     /// The modes that have failed at the needed load.
     failed: Vec<String>,
-    /// What the search and the bare writer wrote.
+    /// The bytes that were written outside the open sessions, such as by the search and the bare
+    /// writer.
     pub(super) other_bytes: f64,
-    /// What the survey had written before these steps, if they are one load of a search.
+    /// The bytes that the survey had written before these steps, if they are one load of a search.
     earlier_bytes: f64,
-    /// What the drives were counted to write beyond the estimate.
+    /// The bytes that the disks' counters show beyond the estimate.
     surplus_bytes: f64,
     deleted_at: Duration,
     deletion_share: f64,
@@ -72,7 +77,7 @@ impl<'a> Steps<'a> {
         }
     }
 
-    /// A verdict on `need` alone, on the same machine.
+    /// Creates the steps for a verdict on `need` alone, on the same machine.
     pub(super) fn for_one_run(&self, need: &Need, run_s: f64) -> Steps<'a> {
         let mut probes = self.probes;
         probes.written_bytes = 0.0;
@@ -80,7 +85,8 @@ impl<'a> Steps<'a> {
         Steps { earlier_bytes: self.written_bytes(), ..Steps::new(planner, probes) }
     }
 
-    /// Takes what `run` wrote into account, and keeps its files and a running Kafka.
+    /// Adds the bytes that `run` wrote to this survey's count, and takes over its files and any
+    /// running Kafka.
     pub(super) fn take_over(&mut self, run: Steps<'_>) {
         let estimated = run.written_bytes() - run.surplus_bytes;
         self.other_bytes += estimated / self.planner.record.drive.amplification();
@@ -93,8 +99,10 @@ impl<'a> Steps<'a> {
         }
     }
 
-    /// What further steps may be estimated to write, given how far the estimates have fallen short.
-    /// The steps of a plain survey differ too much to conclude from one to the next.
+    /// Returns the estimated bytes that further steps may write.
+    ///
+    /// With `--need`, this is scaled down by how far the estimates have been too low so far.
+    /// Without it, the steps differ too much for one to predict the next.
     pub(super) fn bytes_left(&self) -> f64 {
         if self.planner.record.need.is_none() {
             return self.cap_left();
@@ -102,7 +110,7 @@ impl<'a> Steps<'a> {
         self.cap_left() * self.estimated_share()
     }
 
-    /// The share of the writes so far that the estimates foresaw.
+    /// Returns the fraction of the bytes written so far that the estimates accounted for.
     pub(super) fn estimated_share(&self) -> f64 {
         1.0 - self.surplus_bytes / self.written_bytes().max(1.0)
     }
@@ -154,7 +162,7 @@ impl<'a> Steps<'a> {
         self.planner.record.drive.amplification() * estimated + self.surplus_bytes
     }
 
-    /// Raises the estimate to what the drives have really written, where that is more.
+    /// Raises the count of written bytes to what the disks' counters show, if that is more.
     pub(super) fn count_writes(&mut self) {
         if let Some(counted) = self.machine.written_bytes() {
             self.surplus_bytes =
@@ -165,7 +173,8 @@ impl<'a> Steps<'a> {
     /// The time for deleting the data and storing the results.
     pub(super) fn closing_time(&self) -> Duration {
         let mut deleting = (self.machine.elapsed() - self.deleted_at).mul_f64(self.deletion_share);
-        // Retention has deleted most of what an unbroken run wrote. Asking other hosts takes too long.
+        // Retention has deleted most of what an unbroken run wrote, so bound the time by the space
+        // still in use. On remote hosts, that takes too long to find out.
         if self.machine.hosts().is_none() {
             let occupied = self.planner.site.free_bytes.saturating_sub(self.machine.free_bytes());
             deleting = deleting.min(Duration::from_secs_f64(occupied as f64 / DELETED_BYTES_PER_S));
@@ -185,7 +194,7 @@ impl<'a> Steps<'a> {
         Ok(())
     }
 
-    /// Whether there was anything to measure.
+    /// Runs one repeat of `step`, and returns whether there was anything to measure.
     pub(super) fn repeat(
         &mut self,
         step: Step,
@@ -251,11 +260,12 @@ impl<'a> Steps<'a> {
         Ok(true)
     }
 
-    /// Measures what the disks alone do in each mode, for one round of the throughput workloads.
+    /// Measures the disks' speed without brokers in each durability mode, for one round of the
+    /// throughput workloads.
     fn probe_modes(&mut self) -> Result<(), SurveyError> {
         let has_room = self.bytes_left() > 2.0 * self.planner.guess(Step::Throughput).bytes;
         let Record { drive, disk_bytes_per_s, plan, .. } = &mut self.planner.record;
-        // The first round has the probe that sized the plan.
+        // The first round already has an entry, from the probe that sized the plan.
         if self.sessions.open.contains_key(&Part::PeakCached) {
             disk_bytes_per_s.extend(drive.probes.last().map(|probe| probe.bytes_per_s));
         }
@@ -264,7 +274,8 @@ impl<'a> Steps<'a> {
         }
         for &mode in self.planner.site.modes.iter().filter(|mode| mode.is_synced()) {
             let mut rate = self.probes.synced(mode, plan.partitions())?;
-            // One pause of the drive can take up a whole probe, which the brokers would then beat.
+            // One pause of the disk can take up a whole probe, and the brokers would then seem
+            // faster than the disk. Repeat a slow probe.
             if has_room && rate < drive.fastest_bytes_per_s() / AGREEMENT {
                 rate = rate.max(self.probes.synced(mode, plan.partitions())?);
             }
@@ -273,7 +284,8 @@ impl<'a> Steps<'a> {
         Ok(())
     }
 
-    /// `None` if it has no mode to measure.
+    /// Returns the session of `part`, opening it if necessary. Returns `None` if the part has no
+    /// mode to measure.
     fn open(&mut self, step: Step, part: Part) -> Result<Option<&mut Open>, SurveyError> {
         if !self.sessions.open.contains_key(&part) {
             let mut site = self.planner.site_of(step);
@@ -336,7 +348,7 @@ impl<'a> Steps<'a> {
         self.machine.open(workload, method)
     }
 
-    /// The verdict on the runs so far, if there is a need.
+    /// Returns the verdict on the runs so far, or `None` in a survey without `--need`.
     pub(super) fn judge(&mut self) -> Option<Verdict> {
         let need = self.planner.record.need.clone()?;
         let survey = self.so_far().survey;
@@ -405,7 +417,7 @@ fn bare_load(workload: &Workload, cell: &Cell) -> BareLoad {
         records_per_s: cell.pacing.rate_per_s().unwrap_or(1) as u32,
         record_bytes: cell.record_bytes as u64,
         linger: workload.load.linger,
-        // It has no connections or caches to warm.
+        // The bare writer has no connections or caches to warm, so a shorter warm-up is enough.
         warmup: workload.load.warmup / 4,
         duration: workload.load.duration,
     }

@@ -1,4 +1,4 @@
-//! The lines on what was busy: the CPUs, the drive and the network.
+//! Words the summary's lines on how busy the CPUs, the disk and the network were.
 
 use super::lines::{Line, stacked};
 use crate::survey::judge::usage::Usage;
@@ -6,7 +6,7 @@ use crate::survey::judge::wait::round_trip_ns;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::summary::{number, percent};
 
-/// A smaller share of the CPUs is not worth its words, and neither is the second of a drive's bytes.
+/// The smallest fractions of the CPU time and of a disk's bytes that the summary lists separately.
 const CPU_SHARE_SHOWN: f64 = 0.02;
 const DRIVE_SHARE_SHOWN: f64 = 0.15;
 
@@ -90,9 +90,10 @@ fn drive(record: &Record, usage: &Usage) -> Option<String> {
         Some(limit) if record.drive.is_throttled() && !usage.has_exceeded_write_limit() => {
             format!("of the {} MB/s allowed", megabytes(limit))
         }
-        // The probes found only what the others left.
+        // The probes measured only what other processes left over, so do not show that as the
+        // disk's speed.
         _ if is_shared => "MB/s".to_owned(),
-        // A burst or a deep queue can beat the probes.
+        // Burst credit or a deep queue can make the load faster than the probes.
         _ if logs > speed && megabytes(logs) != most => {
             format!("MB/s, where plain writes get {most}")
         }

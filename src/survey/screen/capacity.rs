@@ -1,4 +1,4 @@
-//! The screen of a search for the highest load.
+//! Builds the summary of a capacity search.
 
 use super::busy;
 use super::lines::{self, Line, stacked};
@@ -126,7 +126,7 @@ fn plateau(plateau: &Plateau, has_held: bool) -> String {
     )
 }
 
-/// The lightest run that fell short without counting.
+/// Words the lightest run that failed once but does not count, because no second run confirmed it.
 fn once(capacity: &Capacity) -> Option<String> {
     let passing = capacity.events.iter().map(|trial| (trial, "A second run did not confirm that"));
     let open =
@@ -137,7 +137,8 @@ fn once(capacity: &Capacity) -> Option<String> {
     Some(format!("at {} MB/s, {result}. {sequel}", megabytes(trial.bytes_per_s)))
 }
 
-/// What lets another search go further, if something but the brokers ended this one.
+/// Returns the advice that lets another search go further, if something other than the brokers
+/// ended this one.
 fn to_go_on(capacity: &Capacity) -> Option<String> {
     let words = match capacity.ended_by {
         End::Settled | End::Lightest | End::Trickle | End::Driver => return None,

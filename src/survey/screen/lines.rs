@@ -1,4 +1,5 @@
-//! The lines that all screens share: what was tested, what was busy, and what else the user must know.
+//! Words the lines that all kinds of summary have in common: what was tested, what was wrong, and
+//! what was not tested.
 
 use crate::analysis::results::client_view::ClientView;
 use crate::analysis::results::culprit::culprit;
@@ -18,14 +19,15 @@ use crate::survey::summary::number;
 use crate::survey::workloads::Part;
 use crate::survey::workloads::mode_named;
 
-/// Free page reporting slows the first write to each page, so it is named only where buffered writes
-/// took new pages at this rate. The value is a convention.
+/// The rate of buffered writes, in bytes per second, above which the summary mentions free page
+/// reporting. That feature slows only the first write to each new page. The value is a convention.
 const NEW_PAGES_BYTES_PER_S: f64 = 50e6;
 
-/// A label, and its sentence without the full stop if there is one.
+/// A line of the summary: its label, and its text without the final full stop. A line without text
+/// is not shown.
 pub(super) type Line = (&'static str, Option<String>);
 
-/// Gives each sentence a line of its own under one label.
+/// Joins `sentences` so that each starts a new line under the same label.
 pub(super) fn stacked(sentences: impl IntoIterator<Item = String>) -> Option<String> {
     sentences.into_iter().reduce(|above, sentence| format!("{}\n{sentence}", ended(above)))
 }
@@ -34,7 +36,7 @@ pub(super) fn ended(sentence: String) -> String {
     if sentence.ends_with('?') { sentence } else { sentence + "." }
 }
 
-/// Makes an instruction of advice that is only flags.
+/// Turns advice that consists only of flags into an instruction.
 pub(super) fn step(advice: &str) -> String {
     if advice.starts_with("--") { format!("repeat with {advice}") } else { advice.to_owned() }
 }
@@ -43,7 +45,8 @@ pub(super) fn p99_limit(need: &Need) -> String {
     need.limits_in_words("p99 limit")
 }
 
-/// `3 of ackmark's own brokers (not Kafka) on one drive (vda) and 2 CPUs`
+/// Describes the brokers and their machine, as in `3 of ackmark's own brokers (not Kafka) on one
+/// drive (vda) and 2 CPUs`.
 pub(super) fn brokers(survey: &Survey) -> String {
     let record = &survey.record;
     if record.cluster.is_some() {
@@ -117,8 +120,10 @@ pub(super) fn tested(survey: &Survey, need: &Need, durability: &str) -> String {
     format!("{}: {}", brokers(survey), parts.join(", "))
 }
 
-/// What is amiss with the cluster, its drives or the settings. `failing` is of a heavier load than `run`,
-/// and `limit` has been said already.
+/// Returns the lines on what is wrong with the cluster, its disks or the settings.
+///
+/// `failing` is the client's view of a heavier load than `run`, if one failed. Whatever `limit`
+/// already names is not repeated.
 pub(super) fn amiss(
     survey: &Survey,
     need: &Need,
@@ -156,7 +161,7 @@ pub(super) fn amiss(
     ]
 }
 
-/// Names the settings of this machine that changed what the runs in the summary cost.
+/// Returns the line on unusual settings of this machine that affected the runs in the summary.
 pub(super) fn unusual(survey: &Survey) -> Line {
     if !survey.record.profile().shows_machine {
         return ("Unusual", None);
@@ -184,7 +189,8 @@ pub(super) fn unusual(survey: &Survey) -> Line {
     ("Unusual", stacked(journal.into_iter().chain(write_back).chain(reporting)))
 }
 
-/// Says that no guest can see what becomes of its flushes, if the summary is about a synced mode.
+/// Returns the note that a virtual machine cannot verify its flushes, if the summary is about a
+/// synced mode on one.
 pub(super) fn untested_flushes(survey: &Survey) -> Option<String> {
     let is_guest = survey.record.profile().shows_machine
         && drive::environment(survey)["cpu"]["hypervisor"] == true;
@@ -196,7 +202,7 @@ pub(super) fn burst(survey: &Survey, sustained: Option<f64>) -> Line {
     ("Burst", drive::slowdown_to(&survey.record, sustained.unwrap_or(f64::INFINITY)))
 }
 
-/// What could still break a load that held in `run`.
+/// Lists what could still break a load that held in `run`.
 pub(super) fn untested(survey: &Survey, run: &UnbrokenRun) -> String {
     let record = &survey.record;
     let mut parts =
@@ -227,7 +233,8 @@ pub(super) fn untested(survey: &Survey, run: &UnbrokenRun) -> String {
     parts.join("; ")
 }
 
-/// How to get the same answer for Kafka, if this one is for ackmark's brokers.
+/// Returns the advice on how to get the same verdict for Kafka, if this one is for ackmark's
+/// brokers.
 pub(super) fn for_kafka(survey: &Survey, need: &Need) -> Option<String> {
     let how =
         if survey.is_on_hosts() { "use ackmark drive" } else { "repeat with --system\u{a0}kafka" };

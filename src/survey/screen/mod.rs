@@ -1,7 +1,8 @@
-//! A survey's summary, and the details that `ackmark report` prints below it.
+//! Formats a survey's summary for the terminal, and the details that `ackmark report` prints below
+//! it.
 //!
-//! The summary gives the result, what was tested, what limited it and what to do next. Anything else is
-//! in it only if it would change the user's decision.
+//! The summary gives the result, what was tested, what limited it and what to do next. Anything
+//! else is included only if it would change the user's decision.
 
 mod busy;
 mod capacity;
@@ -30,7 +31,8 @@ pub(super) fn answer(survey: &Survey, summary: &Summary) -> Vec<Block> {
         (Some(verdict), None) => verdict::answer(survey, verdict),
         (None, _) => plain::answer(survey, &summary.findings),
     };
-    // These qualify the first line, which says what was tested, and none of them is ever left out.
+    // Warnings about syncs qualify what was tested, so they follow that line. They are never left
+    // out.
     let of_modes = cautions::of_modes(survey).into_iter().map(|warning| warning.brief().to_owned());
     lines.insert((lines.len() - 1).min(1), ("Syncs", lines::stacked(of_modes)));
     let mut cautions = cautions::decisive(survey);
@@ -38,7 +40,7 @@ pub(super) fn answer(survey: &Survey, summary: &Summary) -> Vec<Block> {
         let more = cautions.split_off(CAUTIONS_MAX - 1).len();
         cautions.push(format!("{more} more warnings are in the details"));
     }
-    // The next step stays last.
+    // Insert the warnings before the *Next* line, which stays last.
     lines.insert(lines.len() - 1, ("Warning", lines::stacked(cautions)));
     blocks.push(labelled(lines));
     blocks
@@ -48,7 +50,7 @@ pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
     document::text(&answer(survey, summary), WIDTH)
 }
 
-/// Every answer with its tables and method.
+/// Yields a report section for each question, with its answers, tables and method.
 pub(super) fn sections(summary: &Summary) -> impl Iterator<Item = Block> {
     let has_content = |section: &&Section| {
         !section.answers.is_empty() || section.tables.iter().any(|table| !table.is_empty())
@@ -74,7 +76,7 @@ pub(super) fn worst_stalls(survey: &Survey) -> Vec<Block> {
     stalls::blocks(&runs, STALL_ROWS)
 }
 
-/// What [`render`] leaves out.
+/// Formats the details that [`render`] leaves out.
 pub(crate) fn details(survey: &Survey, summary: &Summary) -> String {
     let mut heading = vec![drive::heading(survey)];
     heading.extend([&summary.host, &summary.setup, &summary.uncertainty].map(String::clone));
@@ -89,7 +91,7 @@ pub(crate) fn details(survey: &Survey, summary: &Summary) -> String {
     document::text(&blocks, DETAILS_WIDTH)
 }
 
-/// The sentences that there are, each beside its label.
+/// Builds the labelled lines of a summary, skipping the labels that have no text.
 fn labelled(items: Vec<(&str, Option<String>)>) -> Block {
     let item =
         |(label, text): (&str, Option<String>)| Some((label.to_owned(), lines::ended(text?)));

@@ -1,4 +1,5 @@
-//! The table of a plain survey: each durability mode under `acks=all` and `acks=1`.
+//! Builds the summary's table for a survey without `--need`: each durability mode under `acks=all`
+//! and `acks=1`.
 
 use crate::analysis::report::document::Table;
 use crate::kafka::types::{Acks, DurabilityMode};
@@ -14,12 +15,12 @@ type Column = (&'static str, fn(&Latency) -> Option<Figure>);
 const P50: Column = ("p50", |latency| latency.p50);
 const P99: Column = ("p99", |latency| latency.tail.p99);
 
-/// There is room for the tail of one load.
+/// Returns the load whose p99 the table shows. There is room for only one.
 fn tail_load(survey: &Survey) -> Load {
     if survey.cells(Load::Half.slices()).is_empty() { Load::Light } else { Load::Half }
 }
 
-/// Has only the columns and rows that were measured.
+/// Builds the table, with only the columns and rows that were measured.
 pub(super) fn table(survey: &Survey, findings: &Findings) -> Table {
     let rows = [Acks::All, Acks::Leader].map(|acks| MODES.map(|mode| (acks, mode))).concat();
     let mut table = Table::new(&["", ""]);
@@ -62,7 +63,7 @@ pub(super) fn table(survey: &Survey, findings: &Findings) -> Table {
     table.with_note(note(survey, has_gap))
 }
 
-/// Says which columns include a linger, since the others do not, and what a dash means.
+/// Words the note below the table: which columns include a linger, and what a dash means.
 fn note(survey: &Survey, has_gap: bool) -> String {
     let half = Load::Half.slices();
     let linger = loaded_linger(survey).filter(|_| survey.result(half).is_some()).map(|linger| {

@@ -1,4 +1,5 @@
-//! The facts about a verdict's runs that neither its summary nor its stored tables have.
+//! Builds the report section "Details of the runs", with the facts about a verdict's runs that
+//! neither its summary nor its stored tables have.
 //!
 //! Nothing here states an outcome or names a limit, since the summary does that.
 
@@ -24,7 +25,7 @@ use crate::survey::stored::{Record, Survey};
 use crate::survey::summary::{Summary, number};
 use crate::survey::workloads::{Part, mode_named};
 
-/// Returns an empty section for a survey without a need.
+/// Returns the section, which is empty for a survey without `--need`.
 pub(in crate::survey) fn section(survey: &Survey, summary: &Summary) -> Block {
     let blocks = match (&summary.verdict, &survey.record.capacity) {
         (Some(verdict), Some(found)) => of_search(survey, verdict, found),
@@ -39,7 +40,7 @@ fn of_search(survey: &Survey, verdict: &Verdict, found: &Capacity) -> Vec<Block>
     let open = upper.filter(|trial| {
         trial.outcome == Outcome::Inconclusive && (trial.is_whole || trial.is_driver_bound)
     });
-    // The limit may be that of a lighter load than the one that failed.
+    // The limit may have been identified at a lighter load than the one that failed.
     let has_limit =
         found.limiting_trial().into_iter().chain(failed).any(|trial| trial.named_limit().is_some());
     let unexplained = failed.filter(|_| !has_limit);
@@ -97,7 +98,7 @@ fn of_verdict(survey: &Survey, verdict: &Verdict) -> Vec<Block> {
 /// Returns the broker that stood out, and the changes of leaders and ISRs.
 fn seen_by_client(record: &Record, run: &UnbrokenRun) -> [Line; 2] {
     let view = run.client_view.as_ref();
-    // The summary names a broker of a running cluster.
+    // For a running cluster, the summary already names the broker.
     let broker = view.filter(|_| record.cluster.is_none()).and_then(culprit);
     [("Broker", broker.map(|broker| broker.words())), ("Changes", view.and_then(cluster::changes))]
 }
@@ -108,14 +109,15 @@ fn of_run(record: &Record, need: &Need, mode: &ModeVerdict, run: &UnbrokenRun) -
     let limit = mode.explanation.as_ref().and_then(|explanation| explanation.limit.as_deref());
     let quota = view.filter(|_| limit == Some(FETCH_QUOTA.name)).and_then(cluster::quota);
     let is_behind = matches!(run.decision.reason, Reason::Lag(_));
-    // A client sees the cause of a stall only if that lies on its own machine.
+    // A client can see the cause of a stall only if that lies on its own machine.
     let has_causes =
         record.profile().shows_machine || run.evidence.shares.main_cause() != Some(Cause::Unknown);
     let in_stalls = need
         .limit_ms()
         .filter(|_| !is_behind && has_causes)
         .and_then(|ms| shares_text(&format!("over {ms} ms"), &run.evidence.shares));
-    // Where the records waited can mislead: on busy CPUs, for example, syncs look slow.
+    // Show the symptom only if no limit was named, because it can mislead. On busy CPUs, for
+    // example, syncs look slow.
     let symptom = run.decision.symptom.clone().filter(|_| mode.named_limit().is_none());
     let control = run.evidence.control.map(|control| {
         let p99 = number(control.p99_ms);
@@ -166,7 +168,8 @@ fn runs(record: &Record, verdict: &Verdict) -> Table {
             });
             let worst = Figure::of(&[Some(run.worst_ms).filter(|ms| *ms > 0.0)])
                 .map(|worst| Figure { lower_bound: run.unanswered_percent > 0.0, ..worst });
-            // The outcome already says if the load did not run as asked.
+            // Omit the `*` mark, since the outcome already says if the load did not run as
+            // requested.
             let p99 = mode.p99().map(|p99| p99.marked_if(false));
             shown.extend(p99.into_iter().chain(worst));
             table.push([
@@ -181,7 +184,7 @@ fn runs(record: &Record, verdict: &Verdict) -> Table {
     table.with_note(Figure::legend(&shown).collect::<Vec<_>>().join("; "))
 }
 
-/// Says what the run cannot have met, beyond the summary's line "Untested".
+/// Lists what the run cannot have observed, in addition to the summary's line *Untested*.
 fn unseen(record: &Record, run: &UnbrokenRun) -> String {
     let stalls = format!("a stall rarer than one in {:.0} s", run.rarest_stall_s);
     if !record.profile().shows_machine {

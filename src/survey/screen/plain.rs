@@ -1,4 +1,4 @@
-//! The screen of a survey without a need.
+//! Builds the summary of a survey without `--need`.
 
 use super::lines::{self, Line, stacked};
 use super::{busy, modes};
@@ -86,9 +86,11 @@ fn cost(survey: &Survey, findings: &Findings) -> Vec<Block> {
     blocks
 }
 
-/// Returns the next steps. A longer survey comes first if this one left the headline open.
+/// Returns the next steps. Repeating with a larger budget comes first if the cost of fsync was
+/// undecided.
 fn next_steps(survey: &Survey, findings: &Findings) -> Option<String> {
-    // On a volume in memory or one that syncs every write, no budget makes the modes differ.
+    // On a RAM disk, or on a volume that syncs every write, the modes do not differ however large
+    // the budget is.
     let mut warnings = cautions::of_modes(survey).into_iter();
     let may_differ = warnings.all(|warning| warning.severity != Severity::OtherMode);
     let mut costs =

@@ -1,4 +1,5 @@
-//! What the screen of a verdict says if it is that of one share of a load, or of all shares together.
+//! Words the parts of a verdict's summary that are about one share of a load (`--share`), or about
+//! all shares merged.
 
 use super::lines::Line;
 use crate::analysis::report::document::{Block, Entry, Table};
@@ -13,7 +14,7 @@ use crate::survey::workloads::Part;
 
 const PERCENTILES: [&str; 4] = ["p50", "p90", "p99", "p99.9"];
 
-/// The end of the headline.
+/// Returns the end of the headline, which says which share or how many shares it covers.
 pub(super) fn scope(record: &Record) -> String {
     match (record.share(), record.shares().len()) {
         (Some(share), _) => format!(", as {share}"),
@@ -35,7 +36,7 @@ pub(super) fn line(record: &Record) -> Line {
     ("Share", words)
 }
 
-/// The end of the line *Untested*, for shares on one topic.
+/// Returns the items that shares on one topic add to the line *Untested*.
 pub(super) fn untested(record: &Record, run: &UnbrokenRun) -> String {
     let unread = record.cluster.as_ref().filter(|cluster| !cluster.lacks_read);
     match unread.map_or(0, |cluster| cluster.balance.unchecked_records) {
@@ -50,7 +51,8 @@ pub(super) fn untested(record: &Record, run: &UnbrokenRun) -> String {
     }
 }
 
-/// Advice from one share's figures would not fit flags that describe the whole.
+/// Returns the next step for a single share, which is to merge all shares. Advice from one share's
+/// measurements would not fit the flags, which describe the whole load.
 pub(super) fn next_step(share: Share) -> String {
     format!(
         "judge the whole with ackmark report on the folders of all shares: OUT/survey/{}*",
@@ -58,7 +60,7 @@ pub(super) fn next_step(share: Share) -> String {
     )
 }
 
-/// The percentiles of each share, and those of their merged histograms.
+/// Builds the table with the percentiles of each share, and of their merged histograms.
 pub(super) fn table(survey: &Survey, outcome: Outcome) -> Option<Block> {
     let record = &survey.record;
     if record.shares().is_empty() {

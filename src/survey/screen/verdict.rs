@@ -1,4 +1,4 @@
-//! The screen of a survey with a need.
+//! Builds the summary of a survey with `--need`.
 
 use super::lines::{self, Line, stacked};
 use super::{busy, shares};
@@ -73,7 +73,8 @@ fn result(mode: &ModeVerdict) -> &str {
     mode.explanation.as_ref().map_or(&mode.reason, |explanation| &explanation.result)
 }
 
-/// Behind a backlog, latency only tells how long the run lasted.
+/// Words the run's latency. Returns `None` if a backlog grew, because latency then only reflects
+/// how long the run lasted.
 fn latency(need: &Need, mode: &ModeVerdict) -> Option<String> {
     let run = mode.run.as_ref()?;
     match run.decision.reason {
@@ -97,8 +98,11 @@ fn latency(need: &Need, mode: &ModeVerdict) -> Option<String> {
     Some(format!("; p50 {} ms, p99 {p99} ms", number(run.p50_ms?)))
 }
 
-/// What ackmark's brokers did with a load that Kafka did not carry. Their defaults have stalls of their
-/// own, so the run under `fast` counts if there is one.
+/// Words how ackmark's brokers did with a load that Kafka failed, which tells whether the machine
+/// is to blame.
+///
+/// Their default settings have stalls of their own, so only a failure under the preset `fast`
+/// counts against the machine.
 fn comparison(verdict: &Verdict, mode: &ModeVerdict) -> Option<String> {
     if mode.outcome != Outcome::Fails
         || mode.is_limited_by_producers()
@@ -132,13 +136,13 @@ fn tried_in_vain(mode: &ModeVerdict) -> Option<String> {
         .map(|ways| format!("it failed again {ways}"))
 }
 
-/// The best comes first.
+/// Returns the next steps, the best first.
 fn next_steps(survey: &Survey, need: &Need, mode: &ModeVerdict) -> Vec<String> {
     if let Some(share) = survey.record.share().filter(|_| survey.record.foregone.is_none()) {
         return vec![shares::next_step(share)];
     }
     let search = |factor: f64| match survey.record.cluster {
-        // A search stays on one machine.
+        // `--need max` runs on one machine only, so shares must repeat the verdict at another rate.
         Some(_) if !survey.record.shares().is_empty() => {
             let direction = if mode.outcome == Outcome::Holds { "higher" } else { "lower" };
             format!("to find the highest load, repeat all shares with a {direction} --need")

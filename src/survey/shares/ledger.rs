@@ -1,7 +1,8 @@
-//! Balances what all shares wrote to a partition against what the one share that reads it got.
+//! Checks the records that all shares wrote to a partition against those that the one share which
+//! reads it received.
 //!
-//! A share times only its own records, but counts those of all shares. Records are compared by offset, so
-//! no clock is needed. These rules do no I/O.
+//! A share times only its own records, but counts those of all shares. Records are compared by
+//! offset, so no clock is needed. These rules do no I/O.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +32,8 @@ pub(crate) struct Entry {
 }
 
 impl Ledger {
-    /// `first_offsets` are those from which the consumers began, by partition.
+    /// Builds this share's ledger. `first_offsets` has, for each partition, the offset at which the
+    /// consumers began.
     pub(crate) fn of(gauges: &LoadGauges, first_offsets: &[i64]) -> Ledger {
         let mut ledger = Ledger::default();
         for (partition, &start) in first_offsets.iter().enumerate() {
@@ -48,12 +50,13 @@ impl Ledger {
     }
 }
 
-/// The acknowledged records that no share got.
+/// The acknowledged records that no share consumed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Balance {
-    /// The records whose offsets their reader passed.
+    /// The number of missing records within the offsets that their reader fetched.
     pub(crate) lost_records: u64,
-    /// The records that may lie before or behind what their reader fetched.
+    /// The number of missing records that may lie before or after the offsets that their reader
+    /// fetched.
     pub(crate) unchecked_records: u64,
 }
 

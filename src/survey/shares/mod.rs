@@ -1,9 +1,10 @@
-//! One load from several machines. Each process runs a share of it, and none knows of the others.
+//! Runs one load from several machines. Each process runs a *share* of it (`--share I/N`), and the
+//! processes do not communicate.
 //!
-//! They have only their flags in common, so whatever they must agree on follows from those. [`timetable`]
-//! says when a share does what. Afterwards [`roll_call`] checks that the stored shares are those of one
-//! run, and [`whole`] joins them into one survey for the judge. On an existing topic, [`topic_clock`]
-//! compares their starts and [`ledger`] their records.
+//! The shares have only their flags in common, so everything that they must agree on is derived
+//! from those. [`timetable`] says when a share does what. Afterwards, [`roll_call`] checks that the
+//! stored shares belong to one run, and [`whole`] merges them into one survey for the judge. On an
+//! existing topic, [`topic_clock`] compares their start times and [`ledger`] their records.
 
 pub(crate) mod ledger;
 mod roll_call;
@@ -31,11 +32,11 @@ pub(crate) const SHARES_MAX: u32 = 1_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "LoadShare")]
 pub(crate) struct Share {
-    /// Its number, from 0.
+    /// The number of this share, counted from 0.
     pub(crate) index: u32,
-    /// The number of all shares.
+    /// The total number of shares.
     pub(crate) count: u32,
-    /// When all of them begin their warm-up, in milliseconds of the Unix epoch.
+    /// The time at which all shares begin their warm-up, in milliseconds since the Unix epoch.
     pub(crate) start_at_ms: u64,
 }
 
@@ -63,7 +64,8 @@ impl Share {
         self.start().duration_since(SystemTime::now()).ok()
     }
 
-    /// All shares can store their results below one directory.
+    /// Returns the name of this share's result folder. The names differ between shares, so all can
+    /// store their results in one directory.
     pub(crate) fn folder_name(self) -> String {
         format!("{}{}-of-{}", self.folder_prefix(), self.index, self.count)
     }
@@ -72,7 +74,8 @@ impl Share {
         format!("{}-share-", time::folder_name(self.start()))
     }
 
-    /// A random id that begins with the start, by which the shares know each other's topics.
+    /// Returns a random run id that begins with the start time, by which the shares recognise each
+    /// other's topics.
     pub(super) fn new_run_id(self) -> Uuid {
         let random = Uuid::new_v4();
         let (_, second, third, rest) = random.as_fields();
@@ -102,8 +105,8 @@ impl Share {
         Ok(())
     }
 
-    /// Refuses `settings` with fewer keys than shares. Where each share has its own topic, a key would
-    /// then be spread over several partitions.
+    /// Refuses `settings` with fewer record keys than shares. When each share has its own topic,
+    /// one key would then be spread over several partitions.
     pub(crate) fn check_keys(self, settings: &BTreeMap<String, String>) -> Result<(), String> {
         let count = self.count;
         match settings.get("key_count").and_then(|text| text.parse::<u32>().ok()) {
@@ -127,7 +130,8 @@ impl Share {
         part
     }
 
-    /// A part that writes no less than that of any share, however many producers its machine chooses.
+    /// Returns a part of `whole` that writes at least as much as any share's part, however many
+    /// producers that share's machine chooses.
     pub(super) fn heaviest_part_of(self, whole: &Need) -> Need {
         let mut part = Share { index: 0, ..self }.part_of(whole);
         if whole.setup.producers.named_count().is_none() {

@@ -1,4 +1,5 @@
-//! Whether stored shares are all those of one load, and ran at the same time. These rules do no I/O.
+//! Checks that the stored shares are exactly those of one load, and that they ran at the same time.
+//! These rules do no I/O.
 
 use serde_json::{Value, json};
 
@@ -8,13 +9,15 @@ use crate::analysis::results::schema::Status;
 use crate::survey::need::Finding;
 use crate::survey::summary::number;
 
-/// Derived: it is half of the shortest warm-up, so that every share measures under the whole load.
+/// The largest allowed difference between the shares' start times, in milliseconds. This is half of
+/// the shortest warm-up, so that every share measures under the whole load.
 const SKEW_MS_MAX: i64 = 500;
 const FOR_ONE_RUN: &str = "name the folders of one run, whose shares all had the same flags";
 const FOR_CLOCKS: &str = "synchronise the machines' clocks, and repeat all shares";
 const FOR_REPEAT: &str = "repeat all shares";
 
-/// Why `shares` say nothing of the whole load, if they do not. There is at least one.
+/// Returns the reason why `shares` cannot be judged as one load, if there is one. `shares` must not
+/// be empty.
 pub(super) fn objection(shares: &[StoredShare]) -> Option<Finding> {
     other_start(shares)
         .or_else(|| difference(shares, asked))
@@ -38,7 +41,8 @@ fn other_start(shares: &[StoredShare]) -> Option<Finding> {
     (apart_ms > 0).then(|| Finding::inconclusive(reason).advising(FOR_ONE_RUN))
 }
 
-/// What the user asked for, without what may differ between the machines.
+/// Returns the settings that the user asked for, without those that may differ between the
+/// machines.
 fn asked(stored: &StoredShare) -> Value {
     let mut need = stored.whole_need.clone();
     need.setup.producers.count = need.setup.producers.named_count();
@@ -56,7 +60,7 @@ fn asked(stored: &StoredShare) -> Value {
     })
 }
 
-/// What only a share that has run shows.
+/// Returns the settings that are known only once a share has run.
 fn measured(stored: &StoredShare) -> Value {
     let result = stored.survey.results.first();
     json!({
@@ -79,7 +83,7 @@ fn difference(shares: &[StoredShare], facts: fn(&StoredShare) -> Value) -> Optio
     })
 }
 
-/// `need.p99_ms: 20.0 and 50.0`
+/// Words the first field in which two JSON values differ, as in `need.p99_ms: 20.0 and 50.0`.
 fn first_difference(path: &str, one: &Value, other: &Value) -> Option<String> {
     let (Value::Object(own), Value::Object(others)) = (one, other) else {
         return (one != other).then(|| format!("{path}: {one} and {other}"));
@@ -109,7 +113,8 @@ fn attendance(shares: &[StoredShare]) -> Option<Finding> {
     Some(Finding::inconclusive(reason).advising(advice))
 }
 
-/// A share that was stopped to protect the cluster has finished, and the judge has rules for that.
+/// Objects to a share that measured nothing or ended early. A share that was stopped to protect the
+/// cluster counts as finished, because the judge handles that case.
 fn unfinished(stored: &StoredShare) -> Option<Finding> {
     let StoredShare { share, verdict, .. } = stored;
     let Some((run, repeat)) = verdict.run.as_ref().zip(stored.repeat()) else {
@@ -128,7 +133,8 @@ fn unfinished(stored: &StoredShare) -> Option<Finding> {
     Some(Finding::inconclusive(reason).advising(FOR_REPEAT))
 }
 
-/// Only the skew that the readings prove counts.
+/// Objects if the controller's clock shows that the shares started too far apart. Only the
+/// difference that the readings prove counts.
 fn skew(shares: &[StoredShare]) -> Option<Finding> {
     let offsets =
         || shares.iter().filter_map(|it| Some((it.cluster.start_offset_ms?, it.share.index)));
@@ -142,7 +148,8 @@ fn skew(shares: &[StoredShare]) -> Option<Finding> {
     (skew_ms > SKEW_MS_MAX).then(|| Finding::inconclusive(reason).advising(FOR_CLOCKS))
 }
 
-/// As [`skew`], for shares that see nothing of the cluster but their topic.
+/// Objects as [`skew`] does, but from the topic's end offsets, for shares that cannot read the
+/// controller's clock.
 fn skew_in_topic(shares: &[StoredShare]) -> Option<Finding> {
     let Skew { ms, early, late } = topic_clock::least_skew(&end_readings(shares))?;
     let reason = format!(
@@ -152,7 +159,8 @@ fn skew_in_topic(shares: &[StoredShare]) -> Option<Finding> {
     (ms > SKEW_MS_MAX).then(|| Finding::inconclusive(reason).advising(FOR_CLOCKS))
 }
 
-/// Whether the growth of their topic proves that all shares began within the shortest warm-up.
+/// Returns whether the growth of their topic proves that all shares began within the shortest
+/// warm-up of each other.
 pub(super) fn began_together(shares: &[StoredShare]) -> bool {
     topic_clock::skew_ms_max(&end_readings(shares)).is_some_and(|ms| ms <= 2 * SKEW_MS_MAX)
 }

@@ -1,7 +1,8 @@
-//! When a share prepares, connects and begins.
+//! Decides when a share plans, connects and starts its load.
 //!
-//! Each share counts the free connections that all of them need. They take turns at that, and connect
-//! their clients only after the last turn, so that none counts against another.
+//! While planning, each share opens as many test connections as all shares need. The shares
+//! therefore plan one after another, and connect their clients only after the last has finished, so
+//! that none counts another's connections as taken.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -12,26 +13,32 @@ use crate::kafka::types::MonotonicTime;
 use crate::load::client::blocking::Client;
 use crate::runtime::measure::clock;
 
-/// A share holds no connection and no topic for longer than this before its start.
+/// The earliest that a share begins to prepare before `--start-at`. Until then it holds no
+/// connection and no topic.
 const PREPARATION_MAX: Duration = Duration::from_secs(60);
-/// This time is kept for creating the topic and connecting. The value is a convention.
+/// The time before the start that is reserved for creating the topic and connecting. The value is a
+/// convention.
 const CONNECTING_MIN: Duration = Duration::from_secs(10);
-/// The turns take this part of the rest.
+/// The fraction of the preparation time, after subtracting `CONNECTING_MIN`, over which the shares'
+/// planning slots are spread.
 const TURNS_SHARE: f64 = 0.75;
-/// However short the preparation is, they take 1/8 of it. Counts at one instant would add up.
+/// The planning slots are spread over at least the preparation time divided by this number. If all
+/// shares counted connections at once, their test connections would add up.
 const TURNS_DIVISOR: u32 = 8;
-/// A share waits for its phase only if this many intervals are left. The value is a convention.
+/// A share delays connecting to reach its own polling phase only if at least this many polling
+/// intervals remain. The value is a convention.
 const PHASED_INTERVALS_MIN: u128 = 6;
 const POLL: Duration = Duration::from_millis(50);
-/// The controller's clock is read this often, and the fastest reading counts.
+/// The number of times that the controller's clock is read. The reading with the shortest round
+/// trip is used.
 const CLOCK_READINGS: usize = 3;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timetable {
     pub(crate) share: Share,
-    /// When it reads the cluster and plans.
+    /// The time at which this share inspects the cluster and plans.
     pub(crate) turn_at: SystemTime,
-    /// When the last turn has ended.
+    /// The time at which the last share's planning slot has ended.
     connect_at: SystemTime,
 }
 
@@ -51,8 +58,11 @@ impl Timetable {
         }
     }
 
-    /// When it creates its topic, connects, and begins to probe the brokers once in each `interval`. Each
-    /// share has a phase of its own, since the probes of all at one instant would delay records.
+    /// Returns the time at which this share creates its topic, connects, and begins to poll the
+    /// brokers once per `interval`.
+    ///
+    /// Each share polls at its own offset within the interval, because polls from all shares at the
+    /// same instant would delay records.
     pub(in crate::survey) fn connection_time(
         self,
         now: SystemTime,
@@ -69,7 +79,8 @@ impl Timetable {
     }
 }
 
-/// Returns false if `stop` was set first. It follows a wall clock that is set meanwhile.
+/// Sleeps until `time` on the wall clock, even if that clock is adjusted meanwhile. Returns `false`
+/// if `stop` was set first.
 pub(crate) fn wait_until(time: SystemTime, stop: &AtomicBool) -> bool {
     while !stop.load(Ordering::Relaxed) {
         let Ok(left) = time.duration_since(SystemTime::now()) else { return true };
@@ -78,8 +89,8 @@ pub(crate) fn wait_until(time: SystemTime, stop: &AtomicBool) -> bool {
     false
 }
 
-/// When the first of its `records_per_s` is due. The shares interleave their records as the producers of
-/// one process do, or all would send at the same instants.
+/// Returns the scheduled send time of this share's first record. The shares are staggered like the
+/// producers of one process, so that they do not all send at the same instants.
 pub(in crate::survey) fn first_due(share: Share, records_per_s: u64) -> MonotonicTime {
     let gap = Duration::from_secs(1).div_f64(records_per_s as f64);
     let delay = gap * share.index / share.count;
@@ -91,8 +102,10 @@ pub(in crate::survey) fn start(share: Share) -> Option<MonotonicTime> {
     share.time_left().map(|left| clock::now().plus(left))
 }
 
-/// The least and the most by which the active controller's clock is ahead of this machine's, and so by
-/// which a share starts late on it. `None` if the cluster does not show that clock.
+/// Returns the lower and upper bound, in milliseconds, of how far the active controller's clock is
+/// ahead of this machine's. By that clock, this share starts late by the same amount.
+///
+/// Returns `None` if the cluster does not reveal that clock.
 pub(in crate::survey) fn start_offset_ms(client: &mut Client) -> Option<[i64; 2]> {
     let mut readings = Vec::new();
     for _ in 0..CLOCK_READINGS {

@@ -1,15 +1,16 @@
-//! Compares the starts of shares by the growth of their common topic. These rules do no I/O.
+//! Compares the start times of shares by the growth of their common topic. These rules do no I/O.
 //!
-//! A topic's end offsets never fall, so their sum is a clock that any login with the Describe permission
-//! can read. A reading that shows more records than another was answered after that other was sent.
+//! A topic's end offsets never fall, so their sum is a clock that any user with the Describe
+//! permission can read. If one reading shows more records than another, it was answered after the
+//! other was sent.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::kafka::types::cold::ColdSort;
 
-/// The topic is read at this interval for the first second of a load, which resolves a small skew. The
-/// intervals then double.
+/// The topic is read every `FINE_INTERVAL_MS` for the first `FINE_READINGS_MS` of a load, which
+/// resolves a small difference in start times. After that, the interval doubles each time.
 const FINE_INTERVAL_MS: i64 = 100;
 const FINE_READINGS_MS: i64 = 1_000;
 
@@ -22,7 +23,7 @@ pub(crate) struct EndReading {
     pub(crate) records: i64,
 }
 
-/// One share began at least `ms` after another.
+/// The finding that share `late` began at least `ms` milliseconds after share `early`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Skew {
     pub(super) ms: i64,
@@ -38,14 +39,16 @@ pub(crate) fn next_reading_ms(last_ms: i64) -> i64 {
     }
 }
 
-/// Returns the largest skew that the readings prove. `shares` has each share's number and readings.
+/// Returns the largest difference in start times that the readings prove. `shares` has each share's
+/// number and readings.
 pub(super) fn least_skew(shares: &[(u32, &[EndReading])]) -> Option<Skew> {
     let mut all: Vec<(u32, EndReading)> = Vec::new();
     for (share, readings) in shares {
         all.extend(readings.iter().map(|reading| (*share, *reading)));
     }
     all.cold_sort_by_key(|(_, reading)| reading.records);
-    // Among the readings with fewer records, this one was sent the longest after its share's start.
+    // `latest` is the reading, among those with fewer records, that was sent the longest after its
+    // share's start.
     let mut latest: Option<(i64, u32)> = None;
     let mut largest = None;
     for equal in all.chunk_by(|(_, one), (_, other)| one.records == other.records) {
@@ -59,12 +62,14 @@ pub(super) fn least_skew(shares: &[(u32, &[EndReading])]) -> Option<Skew> {
     largest.filter(|skew| skew.ms > 0 && skew.early != skew.late)
 }
 
-/// Returns a time within which all shares are proven to have begun; `None` if the readings give none.
+/// Returns an upper bound, in milliseconds, on the difference between the shares' start times, or
+/// `None` if the readings prove none.
 pub(super) fn skew_ms_max(shares: &[(u32, &[EndReading])]) -> Option<i64> {
     let firsts: Vec<&EndReading> =
         shares.iter().map(|(_, readings)| readings.first()).collect::<Option<_>>()?;
     let records = firsts.iter().map(|first| first.records).max()?;
-    // A share that reads more than any first reading has shown does so after all shares have begun.
+    // A reading with more records than every share's first reading was answered after all shares
+    // had begun.
     shares.iter().try_fold(0, |longest_ms: i64, (_, readings)| {
         let later = readings.iter().find(|reading| reading.records > records)?;
         Some(longest_ms.max(later.answered_ms))
@@ -77,7 +82,8 @@ mod tests {
 
     const LENGTH_MS: i64 = 12_000;
 
-    /// The readings of shares that begin at `starts_ms`, and each add a record every `gap_ms`.
+    /// Simulates the readings of shares that begin at `starts_ms` and each add a record every
+    /// `gap_ms`.
     fn readings(starts_ms: &[i64], gap_ms: i64, round_trip_ms: i64) -> Vec<Vec<EndReading>> {
         let records_at = |now_ms: i64| -> i64 {
             starts_ms.iter().map(|start_ms| (now_ms - start_ms).clamp(0, LENGTH_MS) / gap_ms).sum()

@@ -1,4 +1,4 @@
-//! Joins the stored shares of a load into the survey that one process would have had.
+//! Merges the stored shares of a load into the survey that a single process would have produced.
 
 use std::collections::BTreeSet;
 
@@ -30,20 +30,21 @@ pub(crate) struct StoredShare {
     pub(super) verdict: ModeVerdict,
 }
 
-/// What the whole keeps of each share.
+/// The results of one share that the merged survey keeps.
 #[derive(Clone, Debug)]
 pub(crate) struct ShareFigures {
     pub(in crate::survey) index: u32,
     pub(in crate::survey) outcome: Outcome,
-    /// The records that were acknowledged in a second, and their latency; `None` if it measured nothing.
+    /// The records acknowledged per second, and their latency. `None` if the share measured
+    /// nothing.
     pub(in crate::survey) acknowledged: Option<(f64, Latency)>,
     pub(in crate::survey) is_clock_known: bool,
-    /// Those of its producers, followers and consumers.
+    /// Whether a queue grew at this share's producers, followers and consumers.
     queues: [Queue; 3],
 }
 
 impl StoredShare {
-    /// The error says why `survey` is not that of a share.
+    /// Reads `survey` as one share. The error says why it is not one.
     pub(crate) fn new(survey: Survey) -> Result<StoredShare, String> {
         let cluster = survey.record.cluster.clone().unwrap_or_default();
         let Some((share, whole_need)) = cluster.share.zip(cluster.whole_need.clone()) else {
@@ -83,7 +84,7 @@ impl StoredShare {
     }
 }
 
-/// The survey of the whole load. There must be at least one share.
+/// Merges `shares` into the survey of the whole load. There must be at least one share.
 pub(crate) fn join(shares: &[StoredShare]) -> Result<Survey, HistogramError> {
     let first = &shares[0];
     let has_one_topic = first.cluster.given_topic.is_some();
@@ -113,7 +114,7 @@ pub(crate) fn join(shares: &[StoredShare]) -> Result<Survey, HistogramError> {
     Ok(Survey { record, results: vec![result] })
 }
 
-/// The cluster with all that any share found amiss.
+/// Returns the description of the cluster, with every problem that any share found.
 fn cluster(shares: &[StoredShare]) -> Cluster {
     let all = || shares.iter().map(|it| &it.cluster);
     let measured_s = |share: &StoredShare| share.repeat().map_or(0.0, |repeat| repeat.measured_s);
@@ -160,7 +161,8 @@ fn worst_contamination(shares: &[StoredShare]) -> Value {
         .unwrap_or_default()
 }
 
-/// A queue that grew in one share grew in the whole, however small it is beside the load of all.
+/// Merges the shares' queues into `whole`. A queue that grew in one share counts as grown for the
+/// whole load, however small it is by comparison.
 pub(in crate::survey) fn add_queues(record: &Record, whole: &mut Evidence) {
     let gravity = |queue: Queue| match queue {
         Queue::Level | Queue::Unseen => 0,

@@ -9,7 +9,7 @@ use crate::survey::drive::{Device, Drive, Sample};
 use crate::survey::questions::answer;
 use crate::survey::workloads::Part;
 
-/// With a probe of so many MB/s after every 10 GB.
+/// Builds a disk with one probe after every 10 GB, whose `speeds` are in MB/s.
 pub(super) fn probed(speeds: &[f64]) -> Drive {
     let sample = |(at, speed): (u32, &f64)| Sample {
         written_bytes: 1e10 * f64::from(at),

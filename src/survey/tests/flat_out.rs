@@ -1,10 +1,11 @@
-//! The limits of runs at full speed, by their names in the column "limited by".
+//! Tests the limits of runs at maximum throughput, by their names in the column "limited by".
 
 use super::blank_record;
 use crate::survey::judge::flat_out::Round;
 
-/// The shares of the disk's speed, of the two busiest threads, of the CPUs for each side, and of the
-/// followers' time in syncs.
+/// Builds a round from six fractions: of the disk's speed, the use of the busiest broker and load
+/// generator threads, the CPU use of the brokers and of the load generator, and the followers' time
+/// in syncs.
 fn round(is_synced: bool, shares: [f64; 6]) -> Round {
     let [of_disk, broker_thread, driver_thread, brokers, generator, syncing] = shares.map(Some);
     let mut round = Round { of_disk, driver_thread, sync_ms: is_synced.into(), ..Round::default() };

@@ -221,7 +221,7 @@ fn a_cap_below_the_steady_state_is_kept_and_one_that_reaches_it_is_named() {
     );
 }
 
-/// Repeats of each step, and what they cost together.
+/// Runs a schedule to its end, and returns the number of repeats of each step and their total cost.
 fn scheduled(allowed: Cost, cost: impl Fn(Step) -> Cost) -> (BTreeMap<Step, u32>, Cost) {
     let mut schedule = Schedule::new(&Step::within(BUDGET), false, allowed, &cost);
     let (mut spent, mut counts) = (Cost::default(), BTreeMap::<Step, u32>::new());
@@ -325,7 +325,8 @@ pub(super) fn blank_record() -> Record {
     Record::new(String::new(), 180.0, plan(&host(2, 2e8), BUDGET))
 }
 
-/// Two rounds of page-cache and direct-dsync, each with acks 1 and all, as the result of `part`.
+/// Builds a survey whose result for `part` has two rounds of `page-cache` and `direct-dsync`, each
+/// with `acks=1` and `acks=all`.
 fn survey(part: Part, change: impl FnOnce(&mut Vec<Cell>)) -> Survey {
     let mut result = folder::load(Path::new("fixtures/results/v1/paced.json")).expect("a result");
     result.workload.name = part.name().to_owned();
@@ -344,12 +345,12 @@ fn screen_of(survey: &Survey) -> String {
     screen
 }
 
-/// What `ackmark report` prints below the summary, on one line.
+/// Returns the details that `ackmark report` prints below the summary, on one line.
 fn details_of(survey: &Survey) -> String {
     unwrapped(&screen::details(survey, &questions::answer(survey)))
 }
 
-/// The words of `text` with single blanks between them.
+/// Returns the words of `text` with single spaces between them.
 fn unwrapped(text: &str) -> String {
     Vec::from_iter(text.split_whitespace()).join(" ")
 }
@@ -359,7 +360,7 @@ fn assert_golden(name: &str, screen: &str) {
     expect_test::expect_file![path].assert_eq(screen);
 }
 
-/// On the screen or in the details below it.
+/// Asserts that each of `phrases` is in the summary or in the details below it.
 fn assert_says(survey: &Survey, phrases: &[&str]) {
     let screen = screen_of(survey) + &screen::details(survey, &questions::answer(survey));
     let words = unwrapped(&screen);
@@ -473,7 +474,7 @@ fn the_write_back_is_shared_with_the_records_of_the_warm_up() {
     assert_says(&survey, &["page cache 512 (?)"]);
 }
 
-/// Twelve slices of each cell; `change` gets the number of each.
+/// Builds a survey with twelve slices of each cell. `change` gets each slice with its index.
 fn sliced(change: impl Fn(usize, &mut Repeat)) -> Survey {
     sliced_into(12, change)
 }
@@ -555,7 +556,7 @@ fn what_ended_a_survey_is_on_the_screen_however_full_that_is() {
 
 #[test]
 fn drift_widens_latencies_but_not_ratios() {
-    // The same slices, alternating or in two halves.
+    // Compare the same fast and slow slices, once alternating and once in two halves.
     let spans = |is_slow: fn(usize) -> bool| {
         let survey = sliced_into(40, |index, it| slow_down(it, 10 + 2 * u64::from(is_slow(index))));
         let summary = questions::answer(&survey);

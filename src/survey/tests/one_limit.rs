@@ -36,7 +36,7 @@ fn limited_by_in_table<'a>(summary: &'a Value, mode: &str) -> &'a Value {
     &rows.iter().find(|row| row["label"] == mode_label(mode)).unwrap()["entries"][2]
 }
 
-/// Returns the same entry of an HTML report.
+/// Returns the entry of `mode` in the column "limited by" of an HTML report.
 fn limited_by_in_html(html: &str, mode: &str) -> String {
     let table = html.split_once(">limited by<").unwrap().1.split_once("</table>").unwrap().0;
     let label = format!(">{}</th>", mode_label(mode));
@@ -45,8 +45,8 @@ fn limited_by_in_html(html: &str, mode: &str) -> String {
     words_of_html(row.rsplit("</td>").nth(2).unwrap().rsplit("</th>").next().unwrap())
 }
 
-/// Checks the outputs of a verdict or a search, and returns the name of its limit if it has one.
-/// `html` is rendered only in that case.
+/// Checks that all outputs of a verdict or a search name the same limit, and returns its name if
+/// there is one. `html` is rendered only in that case.
 fn check(survey: &Survey, summary: &Summary, html: impl FnOnce() -> String) -> Option<String> {
     let mode = *summary.verdict.as_ref()?.deciding_modes().first()?;
     let explanation = match &survey.record.capacity {

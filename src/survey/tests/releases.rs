@@ -1,4 +1,5 @@
-//! A survey that a release stored gives the figures and the verdict that it gave then.
+//! Tests that a survey which an earlier release stored still gives the same values and the same
+//! verdict.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -23,7 +24,7 @@ fn list(value: &Value) -> &[Value] {
     value.as_array().unwrap()
 }
 
-/// Every figure by table id, row and column.
+/// Returns every measured value, keyed by table id, row and column.
 fn figures(summary: &Value) -> BTreeMap<String, f64> {
     let mut figures = BTreeMap::new();
     for table in list(&summary["sections"]).iter().flat_map(|section| list(&section["tables"])) {
@@ -111,7 +112,8 @@ fn shares_and_the_verdicts_of_their_release_keep_their_outcomes() {
     }
 }
 
-/// An object may have gained fields.
+/// Asserts that `now` has every field of `then` with the same value. Objects may have gained
+/// fields.
 fn assert_fields_kept(then: &Value, now: &Value, path: &str) {
     let Some(fields) = then.as_object() else { return assert_eq!(now, then, "{path}") };
     for (key, value) in fields {

@@ -27,7 +27,7 @@ use crate::survey::stored::Survey;
 use crate::survey::system::System;
 use crate::survey::workloads::{MODES, Part, Site};
 
-/// A run on `system` with a pause of `pause_ms` in each second.
+/// Builds a verdict on `system` with a pause of `pause_ms` in each second.
 fn on(system: System, mode: &str, pause_ms: u64, view: ClientView) -> Survey {
     let mut survey = verdict(mode, pause_ms, 1);
     survey.record.need.as_mut().unwrap().system = system;
@@ -54,7 +54,8 @@ fn cluster(brokers: u32) -> Cluster {
     Cluster { bootstrap: "kafka:9092".to_owned(), brokers, ..Cluster::default() }
 }
 
-/// An existing cluster that acknowledges half the load, in requests of 40 ms.
+/// Builds a verdict on an existing cluster that acknowledges half the load, with a response time of
+/// 40 ms.
 fn behind(view: ClientView) -> Survey {
     let mut survey = on(System::Existing, "page-cache", 900, view);
     observe(&mut survey, "mode");
@@ -280,7 +281,7 @@ fn full_windows_are_the_producers_limit_if_the_load_did_not_slow_the_brokers() {
         (None, 7.0, Outcome::Inconclusive, ["too few were chosen", "--producers 8,"]),
         (Some(2), 1.0, Outcome::Fails, ["The cluster fails", "slow responses"]),
         (None, 1.0, Outcome::Fails, ["The cluster fails", "slow responses"]),
-        // So many would not fill their windows unless the brokers had slowed down.
+        // 80 producers would not fill their in-flight windows unless the brokers had slowed down.
         (Some(80), 7.0, Outcome::Fails, ["The cluster fails", "40 ms on average, and 7.0 at best"]),
         // Even one request alone is over the limit.
         (None, 35.0, Outcome::Fails, ["The cluster fails", "slow responses"]),

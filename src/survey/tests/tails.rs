@@ -10,8 +10,8 @@ use crate::survey::workloads::Part;
 const CALM: [u64; 9] = [20; 9];
 const ONE_STALL: [u64; 9] = [0, 0, 0, 0, 400, 0, 0, 0, 0];
 
-/// Unbroken runs at light load whose seconds begin with these pauses, in the page cache and with
-/// O_DIRECT.
+/// Builds unbroken runs at light load, in `page-cache` and `direct-dsync` mode. Each second begins
+/// with a pause, whose milliseconds are in `cached` and `direct`.
 fn tails(cached: [u64; 9], direct: [u64; 9]) -> Survey {
     survey(Part::LightTails, |cells| {
         for cell in cells {

@@ -23,7 +23,7 @@ use crate::survey::system::System;
 use crate::survey::tail::Tail;
 use crate::survey::workloads::Part;
 
-/// 10,000 records a second.
+/// Builds a required load of 10,000 records per second.
 pub(in crate::survey) fn need(p99_ms: f64) -> Need {
     Need {
         bytes_per_s: 10_240_000.0,
@@ -39,7 +39,7 @@ pub(in crate::survey) fn need(p99_ms: f64) -> Need {
     }
 }
 
-/// 1,000 records, of which `stalled` take 100 ms and the others 1 ms.
+/// Builds a slice of 1,000 records, of which `stalled` take 100 ms and the others 1 ms.
 fn slice(rate_per_s: f64, achieved_share: f64, stalled: u64) -> Slice {
     let mut histogram = LatencyHistogram::new();
     histogram.record_n_ns(1_000_000, 1_000 - stalled);
@@ -66,8 +66,8 @@ fn a_tail_is_that_of_all_records_not_the_median_of_the_slices() {
     assert_eq!(pool.estimate(0.9999), None);
 }
 
-/// Makes `cell` a run of 10,000 records a second that take 1 ms, except that each second begins with
-/// a pause of so many ms.
+/// Makes `cell` a run of 10,000 records per second that take 1 ms each, except that each second
+/// begins with the pause in `pauses_ms`.
 pub(super) fn fill(cell: &mut Cell, pauses_ms: &[u64]) {
     const MS: u64 = 1_000_000;
     cell.repeats.truncate(1);
@@ -96,7 +96,8 @@ pub(super) fn fill(cell: &mut Cell, pauses_ms: &[u64]) {
     cell.isr = None;
 }
 
-/// A verdict on `mode` within 30 ms, from 120 s with a pause of `pause_ms` once in `every_s`.
+/// Builds a verdict on `mode` with a p99 limit of 30 ms, from a run of 120 s with a pause of
+/// `pause_ms` once in `every_s`.
 pub(super) fn verdict(mode: &str, pause_ms: u64, every_s: u64) -> Survey {
     let mut survey = survey(Part::Need, |cells| {
         cells.truncate(1);
@@ -163,7 +164,7 @@ fn stalls_that_come_with_rolls_do_not_fail_a_run_whose_segments_were_scaled_down
 fn stalls_and_not_records_are_the_events_that_decide() {
     let calm = ["HOLDS: 10 MB/s", "for 120 s", "rarer than one in 40 s", "scaled down to 16MiB"];
     assert_is(&verdict("fsync", 0, 1), Outcome::Holds, &calm);
-    // The same share of late records, in many stalls or in one.
+    // These two runs have the same fraction of late records, in many stalls and in one.
     assert_is(&verdict("fsync", 39, 2), Outcome::Holds, &["0.50 % of the records"]);
     assert_is(
         &verdict("fsync", 629, 120),
@@ -182,7 +183,7 @@ fn the_bounds_of_the_late_share_are_seldom_wrong() {
     let mut random = ChaCha8Rng::seed_from_u64(1);
     let mut survey = verdict("fsync", 0, 1);
     let cell = &mut survey.results[0].cells[0];
-    // Both have exactly 1 % of their records over 30 ms in the long run.
+    // Both patterns of pauses put exactly 1 % of the records over 30 ms in the long run.
     for (chance, excess_ms) in [(0.05, 400), (0.5, 40)] {
         let mut holds = 0;
         let mut fails = 0;
@@ -269,7 +270,8 @@ fn a_verdict_that_lacked_cpu_time_says_so() {
         let mut survey = verdict("fsync", 999, 15);
         assert!(!details_of(&survey).contains("at your load"));
         survey.results[0].cells[0].repeats[0].contamination = contamination;
-        // Both are limits of the machine that is being judged.
+        // Steal time and a CPU quota are limits of the machine under test, so they do not excuse
+        // the failure.
         assert_is(&survey, Outcome::Fails, &[words]);
     }
 }

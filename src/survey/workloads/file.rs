@@ -1,4 +1,4 @@
-//! Builds the tables of one workload, and serialises them once.
+//! Builds the tables of one workload, and serialises them as TOML.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,20 +25,22 @@ use crate::survey::settings::is_of_load;
 use crate::survey::stored::Record;
 use crate::survey::system::System;
 
-/// A paced run retains at least so many seconds, so that a stall does not make its consumer miss
-/// records; a short one, a third of its length. The value is a convention.
+/// The seconds of load that a fixed-rate run retains, so that a stall does not make its consumer
+/// miss records. A short run retains a third of its length. The value is a convention.
 const RETAINED_S: f64 = 10.0;
-/// Derived: a log recycles from its fourth segment on, so the presets' logs fill so many.
+/// The number of segments that each log fills in the preset comparison. A log starts recycling only
+/// with its fourth segment.
 const PRESET_SEGMENTS: f64 = 6.0;
-/// From this number of partitions on, creating their files needs a longer warm-up.
+/// The number of partitions from which a workload gets a longer warm-up, in order to create their
+/// files.
 const SLOW_START_PARTITIONS: u32 = 100;
-/// A rebuild runs for this fraction of the budget, which is 5 s by default.
+/// A rebuild runs for the budget divided by this number, which is 5 s with the default budget.
 const REBUILD_BUDGET_DIVISOR: f64 = 36.0;
-/// A workload allows this much for the framing of a batch with one record.
+/// The bytes that a workload allows for the framing of a batch with one record.
 const BATCH_OVERHEAD_BYTES: usize = 128;
 const BOTH_ACKS: &[&str] = &["1", "all"];
 
-/// A workload in the order in which it is written.
+/// A workload file, with its tables in the order in which they are written.
 #[derive(Serialize)]
 struct Document {
     name: &'static str,
@@ -66,16 +68,17 @@ struct Fault {
     length: String,
 }
 
-/// The contents of each table, and the values that every workload sets.
+/// A workload under construction: the contents of each table, and the values that every workload
+/// sets.
 #[derive(Default)]
 pub(super) struct File<'a> {
-    /// The keys of `[cluster]` and `[load]`. The user's settings override them.
+    /// The default keys of `[cluster]` and `[load]`. The user's settings override them.
     keys: BTreeMap<&'a str, String>,
-    /// The keys that make the workload what it is. They override the user's settings.
+    /// The keys that define the workload. These override the user's settings.
     fixed: BTreeMap<&'a str, String>,
     matrix: Table,
     modes: Vec<DurabilityMode>,
-    /// Set if the page cache is flushed as Kafka's properties ask.
+    /// The flush settings, if the page cache is to be flushed as Kafka's properties ask.
     flush: Option<Flush>,
     faults: Vec<Fault>,
     partitions: Vec<u32>,
@@ -83,7 +86,8 @@ pub(super) struct File<'a> {
     threads: u8,
     warmup_ms: u16,
     duration: String,
-    /// The records and the most batches per second that each log gets under a paced load.
+    /// The records per second, and the most batches per second, that each log gets under a
+    /// fixed-rate load.
     log_rates: (f64, f64),
 }
 
@@ -184,7 +188,7 @@ impl<'a> File<'a> {
     fn merged_keys(&self, record: &'a Record) -> BTreeMap<&'a str, String> {
         let mut keys = self.keys.clone();
         keys.extend(record.settings.iter().map(|(key, value)| (key.as_str(), value.clone())));
-        // A key of the matrix has no single value, and a load without a schedule has no arrivals.
+        // Drop the keys that the matrix varies, and `arrival` for a load without a fixed rate.
         keys.retain(|key, _| !self.matrix.contains_key(*key));
         if self.fixed.contains_key("mode") {
             keys.remove("arrival");
@@ -206,7 +210,8 @@ impl<'a> File<'a> {
         file.set("shards", plan.shards);
         file.set("pin", plan.pin);
         let batch_bytes = record.record_bytes() as usize + BATCH_OVERHEAD_BYTES;
-        // This limit is that of ackmark's brokers. Kafka keeps its own.
+        // Raise the batch size limit only for ackmark's brokers. In a verdict on Kafka, Kafka's own
+        // limit stays.
         if batch_bytes > Cluster::message_bytes_max().default && !record.profile().has_control {
             file.set("message_bytes_max", units::show_size(batch_bytes as u64));
         }
@@ -223,7 +228,8 @@ impl<'a> File<'a> {
     }
 
     fn lasts(&mut self, warmup_ms: u16, duration_ms: u16) {
-        // A partition's files are created by its first append.
+        // A partition's files are created by its first append, so many partitions need a longer
+        // warm-up.
         let is_many = self.partitions.iter().any(|count| *count >= SLOW_START_PARTITIONS);
         self.warmup_ms = if is_many { duration_ms.min(1_000) } else { warmup_ms };
         self.duration = format!("{duration_ms}ms");
@@ -233,20 +239,22 @@ impl<'a> File<'a> {
         self.matrix.insert(key.to_owned(), Vec::from_iter(values).into());
     }
 
-    /// Sets the `wanted` sizes, or smaller ones that keep the logs of one cell within `room_bytes`.
-    /// Each log gets `written_bytes`.
+    /// Sets the `wanted` segment size and retention, or smaller ones that keep the logs of one cell
+    /// within `room_bytes`. Each log receives `written_bytes`.
     fn retains(&mut self, wanted: LogSizes, room_bytes: u64, written_bytes: f64) {
         let sizes =
             wanted.within(room_bytes / u64::from(REPLICAS * self.partitions[0]), written_bytes);
         if sizes.segment_bytes == MIB {
-            // The default is a few bytes larger than such a segment.
+            // The default of `message_bytes_max` is a few bytes larger than a segment of 1 MiB, so
+            // lower it.
             self.set("message_bytes_max", "1MiB");
         }
         self.set("segment_bytes", format!("{}MiB", sizes.segment_bytes / MIB));
         self.set("retention_bytes", format!("{}MiB", sizes.retention_bytes / MIB));
     }
 
-    /// Lowers `memory_bytes_max` if the clusters of `part` would not fit the site with it.
+    /// Lowers `memory_bytes_max` if the clusters of `part` would otherwise not fit the machine's
+    /// memory.
     fn fit_memory(&mut self, part: Part, record: &Record, site: &Site) {
         let number = |key: &str| units::size(&Scalar::Text(self.keys.get(key)?.clone())).ok();
         let shards = number("shards").unwrap_or(1);
@@ -259,7 +267,7 @@ impl<'a> File<'a> {
         }
     }
 
-    /// Retains two segments of a load without a schedule.
+    /// Sets the retention to two segments, for a load at maximum throughput.
     fn retains_segments(&mut self, record: &Record, room_bytes: u64) {
         let segment_bytes = segments::wanted_bytes(record);
         let wanted = LogSizes { segment_bytes, retention_bytes: segment_bytes.saturating_mul(2) };
@@ -271,8 +279,8 @@ impl<'a> File<'a> {
         self.duration = format!("{}s", site.run_s);
     }
 
-    /// Makes a paced load one unbroken run with retention. The logs of its `cells` stay until all have
-    /// run.
+    /// Makes a fixed-rate load one unbroken run with retention. The logs of all `cells` cells stay
+    /// on the disk until the last has run.
     fn sustained(&mut self, record: &Record, site: &Site, cells: usize) {
         self.keys.remove("memory_bytes_max");
         self.unbroken(site);
@@ -300,7 +308,8 @@ impl<'a> File<'a> {
         let plan = &record.plan;
         self.unbroken(site);
         if cap_per_s.is_some() {
-            // Slower brokers would spend the measured time on the warm-up's backlog, which is not counted.
+            // Skip the warm-up. Brokers slower than the offered rate would spend the measured time
+            // on the warm-up's backlog, which is not counted.
             self.warmup_ms = 0;
         }
         self.retains_segments(record, site.free_bytes / 4 / site.modes.len() as u64);
@@ -322,9 +331,11 @@ impl<'a> File<'a> {
         }
     }
 
-    /// The default window is large enough for no send to wait for a response.
+    /// Sets up a load at the fixed `rate`. The default in-flight window is large enough that no
+    /// send waits for a response.
     fn paced(&mut self, modes: &[DurabilityMode], rate: u64, acks: &[&str], linger: Duration) {
-        // Several clusters stand at once, and each touches its memory as it starts.
+        // Keep the pools small, because several clusters run at once and each touches its memory as
+        // it starts.
         self.set("memory_bytes_max", "64MiB");
         self.set("batch_bytes", units::show_size(BATCH_BYTES));
         self.set("linger", format!("{}us", linger.as_micros()));
@@ -335,7 +346,8 @@ impl<'a> File<'a> {
         self.log_rates = (records_per_s, records_per_s.min(1.0 / linger.as_secs_f64()));
     }
 
-    /// Light load runs on one shard: spread over many, each request would find its shard asleep.
+    /// Sets up light load. It runs on one shard, because with many shards each request would have
+    /// to wake its shard up.
     fn light(&mut self, plan: &Plan, modes: &[DurabilityMode], acks: &[&str]) {
         self.partitions = vec![REPLICAS];
         self.threads = 1;
@@ -351,7 +363,8 @@ impl<'a> File<'a> {
         self.lasts(plan.slice_ms * 2 / 5, plan.slice_ms);
     }
 
-    /// Only medians are taken from it, so its segments may shrink until the logs recycle them.
+    /// Sets up the comparison of the presets. Only medians are taken from it, so its segments may
+    /// be small enough for the logs to recycle them.
     fn presets(&mut self, record: &Record, site: &Site, modes: &[DurabilityMode]) {
         let plan = &record.plan;
         self.paced(modes, plan.half_rate().into(), &["all"], plan.linger());
@@ -370,7 +383,8 @@ impl<'a> File<'a> {
         );
     }
 
-    /// Every path crosses a zone, so that no figure depends on which broker leads.
+    /// Emulates a distance between zones. Every path crosses a zone, so that no result depends on
+    /// which broker leads.
     fn across_zones(&mut self) {
         self.fix("zone_rtt", format!("{ZONE_RTT_MS}ms"));
         self.fix("controller_rtt", format!("{ZONE_RTT_MS}ms"));
@@ -383,8 +397,11 @@ impl<'a> File<'a> {
         self.vary(key, [rule]);
     }
 
-    /// Pauses `followers` of one partition `count` times; two close the gate. A cut link would
-    /// route all traffic through the relay.
+    /// Pauses `followers` followers of one partition, `count` times. Pausing two takes the ISR
+    /// below min ISR.
+    ///
+    /// Processes are paused instead of cutting a link, which would route all traffic through the
+    /// TCP relay.
     fn pause_followers(&mut self, record: &Record, followers: usize, count: u16) {
         let Outage { lag_ms, away_ms, period_ms } = record.outage();
         self.partitions = vec![1];
@@ -430,7 +447,8 @@ impl<'a> File<'a> {
         if !record.profile().has_own_brokers || need.setup.producers.client != Client::Java {
             self.java_producers(need);
         } else if self.producers.is_some() {
-            // Java's buffer would hold too few of these large batches to fill a window.
+            // Java's default `buffer.memory` would hold too few of these large batches to fill an
+            // in-flight window.
             self.set("buffer_bytes", "1GiB");
         }
         for (key, value) in need.setup.producers.keys() {
@@ -438,7 +456,8 @@ impl<'a> File<'a> {
         }
     }
 
-    /// Gives the producers the defaults of Kafka's Java client. Nothing is pinned, as Kafka is not.
+    /// Gives the producers the defaults of Kafka's Java client. Nothing is pinned to CPUs, because
+    /// Kafka is not.
     fn java_producers(&mut self, need: &Need) {
         self.set("batch_bytes", units::show_size(JAVA_BATCH_BYTES));
         self.set("in_flight_max", JAVA_IN_FLIGHT);
@@ -463,7 +482,8 @@ impl<'a> File<'a> {
         self.fix("min_isr", record.min_isr());
     }
 
-    /// The broker is away for longer than its session, so the outage is over when it starts again.
+    /// Sets up a replica rebuild. The broker stays down for longer than its session timeout, so
+    /// failover is complete when it restarts.
     fn rebuild(&mut self, record: &Record, need: &Need, modes: &[DurabilityMode]) {
         self.need(record, need, modes);
         let run_ms = record.budget_s * 1e3 / REBUILD_BUDGET_DIVISOR;

@@ -1,4 +1,4 @@
-//! The workloads of a survey, as files that `ackmark run` accepts.
+//! Defines the workloads of a survey, as files that `ackmark run` accepts.
 
 mod file;
 
@@ -18,19 +18,21 @@ use crate::kafka::types::DurabilityMode::{
 pub(super) const MODES: [DurabilityMode; 3] = [PageCache, Fsync, DirectDsync];
 /// The modes in which both followers are paused.
 pub(super) const OUTAGE_MODES: [DurabilityMode; 2] = [PageCache, Fsync];
-/// The modes that a need may name.
+/// The modes that `--durability` may name.
 pub(crate) const ALL_MODES: [DurabilityMode; 5] =
     [PageCache, Fsync, Direct, DirectFsync, DirectDsync];
-/// What a write that reaches the device is padded by, or rewrites.
+/// The block size in bytes. A write that reaches the device is padded by, or rewrites, up to this
+/// much.
 pub(super) const BLOCK_BYTES: f64 = 4096.0;
 pub(super) const MANY_PARTITIONS: u32 = 300;
-/// The round trip between zones where distance is emulated.
+/// The round-trip time between zones, in milliseconds, in the workloads that emulate distance.
 pub(super) const ZONE_RTT_MS: u8 = 1;
-/// The shortest above light load. Without it, requests of one record would use up the CPUs.
+/// The shortest linger above light load. Without a linger, single-record requests would use up the
+/// CPUs.
 pub(super) const LINGER: Duration = Duration::from_millis(1);
-/// The batch size of a paced load on ackmark's brokers.
+/// The batch size, in bytes, of a fixed-rate load on ackmark's brokers.
 pub(super) const BATCH_BYTES: u64 = 512 << 10;
-/// The slices of each preset. The first half of them only fills the logs.
+/// The number of slices for each preset. The first half of them only fills the logs.
 pub(super) const PRESET_SLICES: usize = 20;
 
 /// The mode that results call `name`, if a survey can measure it.
@@ -38,14 +40,14 @@ pub(crate) fn mode_named(name: &str) -> Option<DurabilityMode> {
     ALL_MODES.into_iter().find(|mode| mode.name() == name)
 }
 
-/// One workload.
+/// One workload of a survey.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Part {
     PeakSynced,
     PeakCached,
     Light,
     Half,
-    /// As `Light` and `Half`, in one unbroken run of each cell.
+    /// The load of `Light` in one unbroken run per cell. `HalfTails` does the same for `Half`.
     LightTails,
     HalfTails,
     /// As `Half` under fsync, with retention, for each preset.
@@ -56,31 +58,34 @@ pub(super) enum Part {
     NoWait,
     /// As `Gate`, with one follower paused instead of both.
     OneFollower,
-    /// As `Light` and `Gate`, across zones.
+    /// The load of `Light` with an emulated distance between zones. `DistantGate` does the same for
+    /// `Gate`.
     Distant,
     DistantGate,
     Partitions,
     Steady,
-    /// One unbroken run of each deciding mode.
+    /// One unbroken run of the required load in each mode that decides the verdict.
     Need,
-    /// The same on ackmark's brokers, if `Need` runs on Kafka.
+    /// The runs of `Need` on ackmark's brokers, if `Need` runs on Kafka.
     Control,
-    /// After a failure, the same on ackmark's brokers under the preset `fast`, and at a lighter load.
+    /// After a failure, the runs of `Need` on ackmark's brokers under the preset `fast`. `Lowered`
+    /// repeats them at a lighter load.
     Fast,
     Lowered,
-    /// A brief one of each other mode.
+    /// A brief run of the required load in each mode that does not decide the verdict.
     OtherModes,
     Rebuild,
 }
 
-/// What a workload depends on besides the record. None of it is taken from an earlier survey.
+/// The facts about this machine that a workload depends on, in addition to the `Record`. None of
+/// them is taken from an earlier survey.
 #[derive(Clone, Debug)]
 pub(super) struct Site {
     /// The modes that the disks support.
     pub(super) modes: Vec<DurabilityMode>,
     pub(super) free_bytes: u64,
     pub(super) memory_bytes: u64,
-    /// The measured length of each unbroken run.
+    /// The measured length of each unbroken run, in seconds.
     pub(super) run_s: f64,
 }
 
@@ -116,29 +121,30 @@ impl Part {
         if self == Part::Need { record.profile().workload_name } else { self.name() }
     }
 
-    /// The limit against which each broker's late records are counted, where only a client can see them.
+    /// Returns the latency limit against which the client counts each broker's late records.
+    /// Returns `None` for ackmark's own brokers, and for parts other than `Need`.
     pub(super) fn late_limit(self, record: &Record) -> Option<Duration> {
         let limit_s = record.need.as_ref()?.limit_ms().map_or(BACKLOG_S_MIN, |ms| ms / 1e3);
         let is_of_client = self == Part::Need && !record.profile().has_own_brokers;
         is_of_client.then(|| Duration::from_secs_f64(limit_s))
     }
 
-    /// Whether it is an unbroken run that the judge looks at.
+    /// Returns whether this part is an unbroken run that the judge evaluates.
     pub(super) fn is_judged(self) -> bool {
         matches!(self, Part::Need | Part::Control | Part::Fast | Part::Lowered | Part::OtherModes)
     }
 
-    /// Whether its batches have the plan's linger.
+    /// Returns whether this part runs above light load, and thus with the plan's linger.
     pub(super) fn is_loaded(self) -> bool {
         matches!(self, Part::Half | Part::HalfTails | Part::Heavy | Part::Preset)
     }
 
-    /// How often one repeat of its step measures each cell.
+    /// Returns the number of times that one repeat of this part's step measures each cell.
     pub(super) fn slices(self) -> usize {
         if self == Part::Preset { PRESET_SLICES } else { 1 }
     }
 
-    /// An unbroken run ends early after `records_max`.
+    /// Returns how this part is measured. An unbroken run ends early after `records_max` records.
     pub(super) fn method(self, records_max: f64) -> Method {
         let is_peak = matches!(self, Part::PeakSynced | Part::PeakCached);
         let is_unbroken =
@@ -156,7 +162,7 @@ impl Part {
         }
     }
 
-    /// The `available` modes that it may measure.
+    /// Returns those of the `available` modes that this part measures.
     pub(super) fn modes(
         self,
         need: Option<&Need>,
@@ -168,7 +174,8 @@ impl Part {
             Part::PeakCached => *mode == PageCache,
             Part::PeakSynced => *mode != PageCache,
             Part::Preset => *mode == Fsync,
-            // The check after a fault needs one writer for each partition.
+            // The data check after a fault needs a single producer per partition, so independent
+            // producers get no rebuild.
             Part::Rebuild if need.is_some_and(|need| need.setup.producers.are_independent()) => {
                 false
             }

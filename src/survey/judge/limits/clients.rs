@@ -1,4 +1,5 @@
-//! The limits in the producers, the consumers, their machine and their way to the brokers.
+//! The limits on the client side: in the producers, the consumers, their machine and their network
+//! path to the brokers.
 
 #[cfg(test)]
 use super::tests::{
@@ -30,7 +31,8 @@ pub(super) const ROWS: &[Limit] = &[
     FETCHES,
 ];
 
-/// More threads cannot help a generator that uses fewer CPUs. The value is a convention.
+/// The CPU use, as a number of CPUs, below which more threads cannot help a late load generator.
+/// The value is a convention.
 const BUSY_GENERATOR_CPUS: f64 = 0.3;
 
 const BEYOND_REACH: Fact = fact("the round trips to the cluster alone miss the limit", |run| {
@@ -213,7 +215,7 @@ const GENERATORS_MACHINE: Limit = Limit {
     shown_by: fact("the stalls began on the load generator's own machine", |run| {
         match run.stalls() {
             None | Some(Cause::Unknown | Cause::Driver) => false,
-            // Only that machine is watched then.
+            // With a running cluster, stalls are sampled only on the load generator's machine.
             Some(_) if !run.shows_machine() => was_free(run),
             Some(Cause::MachinePaused | Cause::Memory) => run.seen.outside.is_on_hosts,
             Some(_) => false,
@@ -324,13 +326,15 @@ fn is_one_per_thread(run: &Shortfall<'_>) -> bool {
     run.record.need.as_ref().is_some_and(|need| need.setup.producers.is_one_per_thread)
 }
 
-/// The `--producers` that give `count` to this process.
+/// Returns the value of `--producers` that gives `count` producers to this process, given that all
+/// shares divide it.
 fn of_all_shares(run: &Shortfall<'_>, count: u32) -> u32 {
     count.saturating_mul(run.record.share().map_or(1, |share| share.count)).min(PRODUCERS_MAX)
 }
 
-/// `--driver-threads`, with what it needs of `--producers`. Alone it would also set their number, and a
-/// thread without a producer has no work.
+/// Words the advice to use more `--driver-threads`, together with the `--producers` that this
+/// needs. By itself the flag would also set the number of producers, and a thread without a
+/// producer has no work.
 fn threads_flag(run: &Shortfall<'_>) -> String {
     let record = run.record;
     match record.need.as_ref().and_then(|need| producers::count(record, need)) {
@@ -342,7 +346,8 @@ fn threads_flag(run: &Shortfall<'_>) -> String {
     }
 }
 
-/// Behind a full window the load generator is late because the brokers are.
+/// Returns whether the load generator was free to send. With full in-flight windows, it is late
+/// only because the brokers are.
 fn was_free(run: &Shortfall<'_>) -> bool {
     run.seen.wait != Some(Wait::Window)
 }
@@ -351,7 +356,7 @@ fn is_end_to_end(run: &Shortfall<'_>) -> bool {
     run.seen.lateness.as_ref().is_some_and(|it| it.is_end_to_end)
 }
 
-/// The limit for whose sake there were fewer of the clients that fell short.
+/// Returns the connection limit, if it reduced the kind of client that then fell behind.
 fn connection_limit(run: &Shortfall<'_>) -> Option<ConnectionLimit> {
     match run.seen.outside.few_consumers {
         Some(FewConsumers::Limit(limit)) if run.is_of_reads() => Some(limit),

@@ -142,7 +142,8 @@ const LOST_RECORDS: Limit = Limit {
 
 const FOR_QUOTA: &str = "set a higher quota for this client";
 
-/// Its kind, and its key if that is known.
+/// Returns the kind of quota that throttled the producers, and Kafka's name for it if that is
+/// known.
 fn produce_quota(run: &Shortfall<'_>) -> (&'static str, Option<&'static str>) {
     match run.seen.quota {
         QuotaKind::Bytes => ("a produce quota", Some(PRODUCE_BYTES)),

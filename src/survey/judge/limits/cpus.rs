@@ -1,4 +1,5 @@
-//! The limits on CPU time, measured against what these processes may use.
+//! The limits on CPU time. Use is measured against the CPUs and the quota that the survey's
+//! processes may use.
 
 #[cfg(test)]
 use super::tests::{behind, cleared, late, on_cluster};
@@ -12,7 +13,8 @@ use crate::survey::summary::{number, percent};
 pub(super) const ROWS: &[Limit] =
     &[QUOTA, GENERATORS_QUOTA, CPUS, THREAD, CROWDED, OWN_BROKERS, NEIGHBOURS];
 
-/// A drive without counters yields only to CPUs that have next to no idle time. The value is a convention.
+/// The utilisation that is assumed for a disk without counters. The CPUs count as the tighter limit
+/// only if they were even busier. The value is a convention.
 const UNSEEN_DRIVE_SHARE: f64 = 0.97;
 
 pub(super) const SPENT_QUOTA: Fact = fact("the CPU quota was used up", |run| {
@@ -27,13 +29,15 @@ pub(super) const CROWDED_CPUS: Fact =
     fact("the CPUs were half taken, and threads queued for them", |run| {
         run.waited_at(Place::Cpus) && run.seen.usage.are_cpus_crowded()
     });
-/// A lack of CPU time also keeps a drive's counters flat, and slows its probes.
+/// The CPUs were a tighter limit than the disk. This rules out the disk's limits, because a lack of
+/// CPU time also flattens a disk's counters and slows its probes.
 pub(super) const FULLER: Fact = fact("CPU time was scarcer", |run| {
     let seen = run.seen;
     let drive_share = seen.drive_share.unwrap_or(UNSEEN_DRIVE_SHARE);
     let are_cpus_fuller = seen.usage.busy_alone() > Some(drive_share.max(SATURATED));
     let is_throttled = SPENT_QUOTA.holds(run) && seen.sustained.is_none();
-    // Writes grow behind a backlog at the drive, so small ones show that it is elsewhere.
+    // A backlog at the disk would make its writes larger and use up its bandwidth. If that did not
+    // happen, the backlog is at the CPUs.
     let is_short = SPENT_QUOTA.holds(run) || seen.usage.are_cpus_saturated();
     let starves_drive = is_short && run.is_behind() && !drive::BYTES_FULL.holds(run);
     (are_cpus_fuller || is_throttled || starves_drive)
@@ -49,7 +53,8 @@ const CPUS: Limit = Limit {
     ruled_out_by: &[SPENT_QUOTA, drive::FULLER],
     sentence: |run| cpus(run, ""),
     remedy: |_| "give the brokers more CPUs".into(),
-    // A sync's time includes that of its thread on a run queue.
+    // A sync's time includes its thread's wait for a CPU, so report an apparent disk wait as a CPU
+    // wait.
     symptom: |run| match run.seen.wait {
         Some(Wait::Disk) if !run.is_of_reads() => run.delay(Some(Wait::Cpu)),
         _ => run.symptom(),
@@ -85,7 +90,8 @@ const GENERATORS_QUOTA: Limit = Limit {
     explains: Some(|run, row| {
         row.name == clients::GENERATOR.name || (row.name == UNKNOWN.name && !run.shows_machine())
     }),
-    // Brokers in the same control group have failed for it too.
+    // If the brokers share the load generator's control group, the quota limits them too, so the
+    // failure stands.
     excuse: |run| {
         (clients::GENERATOR.excuse)(run).filter(|_| !run.seen.usage.is_beside_load_generator)
     },
@@ -156,7 +162,7 @@ const NEIGHBOURS: Limit = Limit {
     ],
     explains: Some(|run, row| match row.place {
         Place::Cpus => true,
-        // Late wake-ups also make syncs look slow.
+        // Threads that wake up late also make syncs look slow.
         Place::Drive => {
             row.grade == Grade::Likely && !run.is_behind() && !run.seen.outside.is_disk_bound
         }

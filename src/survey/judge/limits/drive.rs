@@ -1,4 +1,4 @@
-//! The limits of the drive, and of the share of it that these processes get.
+//! The limits of the disk, including those that a control group or other processes put on its use.
 
 #[cfg(test)]
 use super::tests::{SMALL_WRITES, behind, full, late, lost, stalled};
@@ -29,12 +29,14 @@ pub(super) const ROWS: &[Limit] = &[
 
 pub(in crate::survey) const FOR_IGNORED_SYNCS: &str =
     "use a directory whose syncs reach the drive; in a container, mount a volume";
-/// A drive that is busy for less of the time is not what a synced load queues for. The value is a convention.
+/// The `%util`, as a fraction, below which a disk counts as idle, so that a synced load cannot be
+/// queuing for it. The value is a convention.
 const IDLE_UTILISATION: f64 = 0.3;
-/// A reader lengthens each wait once it takes this share of what the drive has left. The
-/// value is a convention.
+/// Another process's reads are blamed once they exceed this fraction of the write bandwidth that
+/// the disk has left. The value is a convention.
 const READ_SHARE: f64 = 0.5;
-/// Writes have queued if they take so many times as long as a probe's. The value is a convention.
+/// Writes count as queued if they take more than this multiple of a probe's write and sync. The
+/// value is a convention.
 const QUEUED_FACTOR: f64 = 10.0;
 
 pub(super) const BYTES_FULL: Fact = fact("the load needs 90 % of the drive's speed", |run| {
@@ -67,7 +69,8 @@ const AT_IO_LIMIT: Fact =
             run.pause() == Some(Cause::DiskLimit) && !BEYOND_IO_LIMIT.holds(run);
         run.seen.usage.write_limit_share() >= Some(DRIVE_FULL) || has_caused_stalls
     });
-/// In version 1, write-back escapes the limit, while the flush at a segment's roll can still stall on it.
+/// The control group's limit did not apply to the load. In cgroup v1, write-back escapes the limit,
+/// but the flush at a segment roll can still stall on it.
 const BEYOND_IO_LIMIT: Fact = fact("the load wrote twice what that limit allows", |run| {
     let may_stall_on_it = run.seen.sync_ms == 0.0 && run.pause() == Some(Cause::DiskLimit);
     run.seen.usage.has_exceeded_write_limit() && !may_stall_on_it
@@ -84,7 +87,8 @@ pub(super) const CONGESTED: Fact =
     });
 pub(super) const CLEARED: Fact =
     fact("plain writes were fast enough", |run| run.seen.is_drive_cleared());
-/// A sync's time includes that of its thread on a run queue, so only the control can accuse the drive then.
+/// Sync times include run-queue waits. On busy CPUs, blame the disk only if the control run is slow
+/// too.
 const LATE_WAKE_UPS: Fact = fact("late records also queued for a CPU", |run| {
     !run.is_behind() && cpus::CROWDED_CPUS.holds(run)
 });
@@ -280,13 +284,14 @@ const NEIGHBOURS: Limit = Limit {
     }),
     ruled_out_by: &[AT_IO_LIMIT],
     explains: Some(|run, row| match row.place {
-        // A reader adds no dirty pages and no files, so the stalls of those keep their own row.
+        // A reader adds no dirty pages and no files, so it does not explain the stalls that those
+        // cause.
         Place::Drive => {
             has_writer(run)
                 || matches!(run.pause(), None | Some(Cause::Device))
                 || BYTES_FULL.holds(run)
         }
-        // A follower's appends to the page cache wait behind another's dirty pages.
+        // A follower's appends to the page cache can wait behind another process's dirty pages.
         Place::Replication => row.grade == Grade::Likely && has_writer(run),
         _ => row.name == UNKNOWN.name,
     }),
@@ -300,7 +305,8 @@ fn is_idle(run: &Shortfall<'_>) -> bool {
     run.seen.sync_ms > 0.0 && utilisation.is_some_and(|share| share < IDLE_UTILISATION)
 }
 
-/// Whether the writes waited above the drive.
+/// Returns whether the writes waited above the disk, in a control group's throttle, and not in the
+/// disk itself.
 fn is_held_back(run: &Shortfall<'_>) -> bool {
     let seen = run.seen;
     let allowed = seen.usage.write_limits.bytes_per_s.unwrap_or(0.0);
@@ -309,25 +315,30 @@ fn is_held_back(run: &Shortfall<'_>) -> bool {
         return false;
     }
     let is_as_probed = seen.is_drive_throttled && (BYTES_FULL.holds(run) || CONGESTED.holds(run));
-    // A limit also counts flushes and requests that are merged later, so the drive sees only a part.
+    // A control group also counts flushes, and requests that are merged later. The disk's counters
+    // thus show only part of what counts against the limit.
     let share_min = if is_idle(run) { IDLE_UTILISATION } else { DRIVE_CONGESTED };
     let is_near_limit = seen.usage.write_limit_share() >= Some(share_min);
-    // A container cannot read the limits of the groups above its own.
+    // A container cannot read the limits of its parent groups, so infer one from a congested but
+    // idle disk.
     let is_hidden = is_idle(run) && run.is_behind() && CONGESTED.holds(run);
     is_as_probed || is_near_limit || is_hidden
 }
 
-/// Only ackmark's followers show where their time went.
+/// Returns whether the followers fell behind outside their syncs. Only ackmark's followers show
+/// where their time went.
 fn is_held_in_fetches(run: &Shortfall<'_>) -> bool {
     run.seen.cycle.syncing.is_some() && replication::SLOW_FETCHES.holds(run)
 }
 
-/// The time that a follower took to store a fetch, over that of a probe's write and a sync.
+/// Returns the time that a follower took to store one fetch, as a multiple of a probe's write plus
+/// one idle sync.
 fn slowdown(run: &Shortfall<'_>) -> Option<f64> {
     Some(run.seen.cycle.sync_ms? / (run.seen.sync_ms + run.record.drive.write_ms()))
 }
 
-/// Whether the followers' writes took far longer than a probe's, as they do once a burst is spent.
+/// Returns whether the followers' writes took far longer than a probe's, as they do once a volume's
+/// burst credit is spent.
 fn have_writes_queued(run: &Shortfall<'_>) -> bool {
     let is_slow = slowdown(run) > Some(QUEUED_FACTOR);
     run.is_behind() && replication::waits_for_syncs(run) && is_slow
@@ -336,7 +347,8 @@ fn have_writes_queued(run: &Shortfall<'_>) -> bool {
 fn has_writer(run: &Shortfall<'_>) -> bool {
     let written = run.seen.usage.other_write_bytes_per_s;
     let speed = run.record.lasting_disk_speed().unwrap_or(0.0);
-    // Less does not occupy a fast drive for long enough to move a p99, or to delay every record.
+    // A writer below this fraction of the disk's speed cannot move a p99 or, if every record was
+    // late, explain that.
     let share = if run.seen.outside.is_always_late { 1.0 } else { LATE_SHARE_MAX };
     written > OTHER_WRITES.limit.max(share * speed)
 }
@@ -354,7 +366,7 @@ fn has_reader(run: &Shortfall<'_>) -> bool {
     read > READ_SHARE * left || (takes_requests && is_always_queued)
 }
 
-/// Returns the remedy by the probes alone, for a load that was not run.
+/// Returns the advice for more bandwidth from the probes alone, for a load that was not run.
 pub(in crate::survey) fn more_bandwidth(record: &Record) -> &'static str {
     if record.drive.is_throttled() { Cause::DiskLimit.advice() } else { faster_drive(record) }
 }
@@ -371,7 +383,8 @@ fn faster_drive(record: &Record) -> &'static str {
     }
 }
 
-/// `the drive's IOPS`, or `the IOPS of sdb (broker 2)` if that one is slower than the others.
+/// Names a limit of the disk, as in `drive IOPS`, or `drive IOPS on sdb (broker 2)` if that disk is
+/// slower than the others.
 fn its(run: &Shortfall<'_>, property: &str) -> String {
     match Vec::from_iter(run.record.drive.slow_devices())[..] {
         [(slow, _)] => format!("the {property} of {}", slow.label()),
@@ -402,7 +415,7 @@ fn bandwidth(run: &Shortfall<'_>) -> String {
     its(run, "bandwidth") + &remark
 }
 
-/// A sentence on the plain writes, if there were any.
+/// Returns a sentence on the control run without brokers, or an empty string if there was none.
 pub(super) fn alone(run: &Shortfall<'_>) -> String {
     match fast_alone(run) {
         Some(words) => format!(". The drive alone is fast enough: {words}"),
@@ -419,7 +432,8 @@ fn fast_alone(run: &Shortfall<'_>) -> Option<String> {
     ))
 }
 
-/// The same sentence only if they missed the limit, since they may have missed rare stalls.
+/// Returns a sentence on the control run only if it missed the limit. A control that met the limit
+/// may merely have missed rare stalls.
 pub(super) fn late_alone(run: &Shortfall<'_>) -> String {
     let control = run.seen.control.filter(|it| it.late_share > LATE_SHARE_MAX);
     let Some((control, lateness)) = control.zip(run.seen.lateness.as_ref()) else {

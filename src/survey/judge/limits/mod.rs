@@ -1,8 +1,10 @@
-//! The one table of limits, for runs at full speed, verdicts and capacities.
+//! The table of limits: the bottlenecks that can be named for a verdict, a capacity or a run at
+//! maximum throughput.
 //!
-//! A row applies if the records may have waited at its place, its evidence is there, and nothing rules
-//! it out. Those with the strongest grade of evidence are named. Their order in the table decides only
-//! which is named first. `docs/reference/limits.md` is generated from it.
+//! A row applies if the records may have waited at its place, its evidence is present, and nothing
+//! rules it out. Of those rows, the ones with the strongest grade of evidence are named. The order
+//! of the table decides only which is named first. `docs/reference/limits.md` is generated from the
+//! table.
 
 mod clients;
 mod cluster;
@@ -28,7 +30,7 @@ pub(in crate::survey) const UNKNOWN_NAME: &str = "unknown";
 type Test = fn(&Shortfall<'_>) -> bool;
 type Words = fn(&Shortfall<'_>) -> String;
 
-/// Something that a run can show.
+/// An observation about a run, with its wording for the manual and the test that detects it.
 #[derive(Clone, Copy, Debug)]
 struct Fact {
     #[cfg_attr(not(test), expect(dead_code, reason = "a test writes it into the manual"))]
@@ -46,31 +48,32 @@ impl Fact {
     }
 }
 
-/// The strongest evidence comes first.
+/// The strength of a row's evidence, from strongest to weakest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Grade {
-    /// The kernel or the brokers said so.
+    /// The kernel or the brokers reported the limit.
     Reported,
-    /// The load did not reach the brokers as planned, so it cannot have met their limit.
+    /// The load did not reach the brokers as planned, so it cannot have hit their limit.
     Client,
     /// A resource was measured at its limit, or the records were seen to wait for it.
     Measured,
     /// The wait would be too long even on an idle machine.
     Inherent,
-    /// The time went there, although nothing was full.
+    /// The records spent their time there, although nothing was saturated.
     Likely,
 }
 
-/// Whether a search may take one failure at this limit as final.
+/// Whether a failure at this limit would recur, so that a capacity search need not repeat the run.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Recurs {
     Always,
     Perhaps,
-    /// In a whole run that was late throughout, or in any run without a pause that passes this test.
+    /// The failure recurs after a full-length run that was late throughout, or after any run that
+    /// had no pause and passes this test.
     If(Test),
 }
 
-/// One row. Several may share a name.
+/// One row of the table. Several rows may have the same name.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::survey) struct Limit {
     /// The limit's name in `survey.json`.
@@ -81,24 +84,28 @@ pub(in crate::survey) struct Limit {
     place: Place,
     shown_by: Fact,
     ruled_out_by: &'static [Fact],
-    /// Set in a row that says why another row's resource was short. It is named only in that one's stead.
+    /// For a row that gives the underlying cause of another row, the test of whether it explains
+    /// that row. Such a row is named only in place of the other.
     explains: Option<fn(&Shortfall<'_>, &Limit) -> bool>,
     pub(super) sentence: Words,
-    /// It is empty if nothing is known to help.
+    /// Words the advice. The text is empty if nothing is known to help.
     pub(super) remedy: Words,
     pub(super) symptom: Words,
-    /// Why the shortfall may not be the cluster's, which leaves the verdict open.
+    /// Words the reason why the failure may not be the cluster's fault, which makes the verdict
+    /// INCONCLUSIVE.
     pub(super) excuse: fn(&Shortfall<'_>) -> Option<String>,
     pub(super) recurs: Recurs,
-    /// The preset `fast` saves syncs, fetch cycles, allocation and bursts of write-back, but writes no less.
+    /// Whether the preset `fast` helps against this limit. The preset saves syncs, fetch cycles,
+    /// block allocation and bursts of write-back, but writes no fewer bytes.
     pub(super) is_eased_by_fast: bool,
-    /// Whether a lighter load would meet it just the same.
+    /// Tests whether a lighter load would hit this limit just the same.
     pub(super) ignores_load: Test,
     #[cfg(test)]
     example: fn() -> super::evidence::Evidence,
 }
 
-/// It is named if no row applies, and has the defaults of all rows.
+/// The row that is named if no other applies. The other rows also take their default fields from
+/// it.
 const UNKNOWN: Limit = Limit {
     name: UNKNOWN_NAME,
     label: |_| "unclear",
@@ -131,7 +138,7 @@ const MEASURED: Limit = Limit {
     ..UNKNOWN
 };
 
-/// The part that the rows on other processes share.
+/// The fields that the rows about other processes have in common.
 const NEIGHBOUR: Limit = Limit {
     name: "other_processes",
     label: |_| "other processes",
@@ -146,7 +153,8 @@ impl Limit {
             && !self.ruled_out_by.iter().any(|fact| fact.holds(run))
     }
 
-    /// Whether the load generator could not offer the load, for another reason than a passing one.
+    /// Returns whether this limit means that the load generator could not send the load, for a
+    /// reason that is not temporary.
     pub(super) fn bounds_generator(&self) -> bool {
         self.grade == Grade::Client && !matches!(self.recurs, Recurs::Perhaps)
     }
@@ -156,7 +164,8 @@ impl Limit {
     }
 }
 
-/// Spells a limit's `name` for people. A search stores only the names, also those of later releases.
+/// Converts a limit's JSON `name` to words for people. Unknown names work too, since a search may
+/// have been stored by a later release.
 pub(in crate::survey) fn in_words(name: &str) -> String {
     match name {
         UNKNOWN_NAME => "unclear".to_owned(),
@@ -174,7 +183,7 @@ fn rows() -> impl Iterator<Item = &'static Limit> {
     TABLE.into_iter().flatten()
 }
 
-/// The one or two rows that explain `run`.
+/// Returns the one or two rows that explain `run`.
 pub(super) fn of(run: &Shortfall<'_>) -> Vec<&'static Limit> {
     let (mut found, explaining): (Vec<&Limit>, Vec<&Limit>) =
         rows().filter(|row| row.applies(run)).partition(|row| row.explains.is_none());
@@ -192,7 +201,8 @@ pub(super) fn of(run: &Shortfall<'_>) -> Vec<&'static Limit> {
             }
         }
     }
-    // What leaves the verdict open must be dealt with first.
+    // Put a limit that makes the verdict inconclusive first, because the user must deal with it
+    // first.
     named.sort_by_key(|row| (row.excuse)(run).is_none());
     named
 }

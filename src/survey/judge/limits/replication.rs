@@ -1,4 +1,4 @@
-//! The limits between the leaders and their followers.
+//! The limits in the replication from leaders to followers.
 
 #[cfg(test)]
 use super::tests::{behind, late, read_late, unseen_followers};
@@ -14,11 +14,14 @@ pub(super) const ROWS: &[Limit] =
     &[DISTANCE, DISTANCE_UNDER_LOAD, NETWORK, FETCHERS, HIGH_WATERMARK, FOLLOWERS_OR_CONSUMERS];
 
 pub(super) const FOR_DISTANCE: &str = "put less distance between the nodes";
-/// A wait of this share of a fetch cycle limits it alone. Fitted on throttled disks and links.
+/// A wait that takes at least this fraction of the fetch cycle is named as its only limit. Fitted
+/// on throttled disks and links.
 const MOST: f64 = 0.6;
-/// A sync and a round trip are both named if each is this share of their sum.
+/// The sync and the round trip are each named as a limit if they make up at least this fraction of
+/// their sum.
 const PART: f64 = 1.0 - MOST;
-/// The consumers' lag has then risen over several periods of ten seconds.
+/// A failure recurs if the consumers' lag grew, because that takes a rise over several periods of
+/// ten seconds.
 pub(super) const IF_LAG_ROSE: Recurs =
     Recurs::If(|run| run.seen.consumers.has_grown() && run.seen.flaw.is_none());
 
@@ -151,7 +154,8 @@ const FOLLOWERS_OR_CONSUMERS: Limit = Limit {
 const FOR_FETCHERS: &str =
     "check the network between the brokers, or use more --partitions and replica fetchers";
 
-/// Whether an idle sync and a round trip together explain the run, and `part_ms` is much of their sum.
+/// Returns whether an idle sync and a round trip together explain the failure, and `part_ms` is a
+/// large part of their sum.
 pub(super) fn is_idle_wait_too_long(run: &Shortfall<'_>, part_ms: f64) -> bool {
     let seen = run.seen;
     let sum_ms = seen.sync_ms + seen.round_trip_ms;
@@ -160,7 +164,8 @@ pub(super) fn is_idle_wait_too_long(run: &Shortfall<'_>, part_ms: f64) -> bool {
     run.shows_machine() && is_too_long && part_ms >= PART * sum_ms
 }
 
-/// The same for a backlog, with the time that the followers' syncs took in it.
+/// Returns whether a round trip and a sync under load explain a backlog, and `part_ms` is a large
+/// part of their sum.
 fn fills_loaded_cycle(run: &Shortfall<'_>, part_ms: f64) -> bool {
     let Some(sync_ms) = run.seen.cycle.sync_ms else { return false };
     let sum_ms = sync_ms + run.seen.round_trip_ms;
@@ -175,7 +180,7 @@ pub(super) fn waits_for_syncs(run: &Shortfall<'_>) -> bool {
         && (cycle.syncing >= Some(MOST) || is_part)
 }
 
-/// Why the high watermark was late, and what acts on that.
+/// Returns why the high watermark was late, and the advice for that.
 fn late_commits(run: &Shortfall<'_>) -> (String, &'static str) {
     match &run.seen.lateness {
         _ if run.seen.is_distant() => {

@@ -1,4 +1,5 @@
-//! The limits that the samples of the stalls name. Their names and remedies are those of the causes.
+//! The limits that are identified by sampling the brokers during stalls. Each has the name and the
+//! advice of its stall cause.
 
 #[cfg(test)]
 use super::tests::{behind, stalled};
@@ -7,7 +8,7 @@ use crate::analysis::results::stalls::Cause;
 use crate::survey::judge::shortfall::{Place, Shortfall};
 use crate::survey::summary::number;
 
-/// The row of a cause, with what it waits for in an operator's words.
+/// Defines the row for one stall cause. `$words` is the limit's name followed by what happened.
 macro_rules! stall {
     ($cause:ident, $kind:ident, $words:literal) => {
         Limit {
@@ -39,7 +40,8 @@ pub(super) const ROWS: &[Limit] = &[
     stall!(Failover, STALL, "leader failovers"),
 ];
 
-/// Derived: below this share of a drive's speed, half the load shortens its stalls by under 3 %.
+/// The fraction of a disk's speed below which a lighter load does not help against its pauses.
+/// Halving such a load shortens the stalls by less than 3 %.
 const IDLE_SHARE: f64 = 0.05;
 
 const STALL: Limit = Limit { ruled_out_by: &[drive::FULLER], remedy, ..MEASURED };

@@ -185,7 +185,7 @@ fn no_number_of_producers_makes_up_for_the_distance() {
     assert_eq!(named(&evidence), (Fails, vec!["distance"]));
 }
 
-/// A verdict with two threads and `count` producers.
+/// Builds the record of a verdict with two threads and `count` producers.
 fn with_producers(count: u32, is_one_per_thread: bool) -> Record {
     let mut need = Need { system: System::Existing, ..need(50.0) };
     need.setup.producers.count = Some(count);

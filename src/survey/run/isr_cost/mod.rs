@@ -25,8 +25,8 @@ use crate::survey::schedule::Cost;
 
 /// The most rounds of a workload. More would hardly narrow an interval, and make the result large.
 const ROUNDS_MAX: usize = 200;
-/// The fraction of a mode's time with all replicas in sync. Outages need most of it, as each gives
-/// only one sample.
+/// The fraction of each mode's time that is spent with all replicas in sync. Outages get the larger
+/// part, because each gives only one sample.
 const HEALTHY_FRACTION: f64 = 0.25;
 
 /// What was measured, even if the run ended early.
@@ -35,7 +35,7 @@ pub(crate) struct IsrCostRun {
     pub(crate) error: Option<SurveyError>,
 }
 
-/// Returns what `--dry-run` prints. It writes nothing.
+/// Returns the text that `--dry-run` prints, without writing anything.
 pub(crate) fn preview(request: &Request, choices: &Choices) -> Result<String> {
     preview::require_directories(request)?;
     let machine = preview::writable_machine(request)?;
@@ -50,7 +50,8 @@ pub(crate) fn preview(request: &Request, choices: &Choices) -> Result<String> {
     Ok(document::text(&blocks, 80))
 }
 
-/// Plans for fast disks, and refuses what cannot run on this machine, before anything is written.
+/// Plans on the assumption of fast disks, and refuses what cannot run on this machine before
+/// anything is written.
 fn checked_schedule(
     request: &Request,
     choices: &Choices,
@@ -59,7 +60,7 @@ fn checked_schedule(
     let cap_bytes = write_cap(&request.options, machine.devices()?.len())?;
     let free_bytes = machine.free_bytes_without_leftovers();
     let schedule = Schedule::new(request, choices, SyncTimes::default(), cap_bytes, free_bytes)?;
-    // Only a trial write can check O_DIRECT.
+    // Skip the direct modes, because only a trial write can check `O_DIRECT`.
     for work in
         schedule.modes.iter().filter(|mode| !mode.mode.is_direct()).flat_map(|mode| mode.works())
     {
@@ -68,7 +69,8 @@ fn checked_schedule(
     Ok(schedule)
 }
 
-/// Call it on the main thread, which the nodes do not outlive. `say` gets lines of progress.
+/// Runs `isr-cost`, and passes lines of progress to `say`. Call this on the main thread, because
+/// the node processes die with the thread that started them.
 pub(crate) fn run(
     request: &Request,
     choices: &Choices,
@@ -108,7 +110,7 @@ pub(crate) fn run(
     };
     let error = runner.measure_modes().err();
     let Runner { modes, results, mut notes, .. } = runner;
-    // The signal that interrupts a run may have reached its nodes too.
+    // The signal that interrupted the run may have killed its nodes too, which is then no error.
     let error = error.filter(|_| !interrupt.load(Ordering::Relaxed));
     notes.extend(error.iter().map(|_| "The run ended early with an error.".to_owned()));
     if interrupt.load(Ordering::Relaxed) {
@@ -196,8 +198,8 @@ impl Runner<'_> {
                 self.notes.push(format!("The budget left no room for {}.", mode_label(name)));
                 break;
             }
-            // What this mode leaves for the later ones: usually their even part, and less if it is
-            // short of events.
+            // Reserve time and bytes for the later modes: normally an equal part each, but only
+            // their minimum if this mode has too few outages.
             let later = &schedule.modes[index + 1..];
             let usual = left.times(later.len() as f64 / (later.len() + 1) as f64);
             let needed =
@@ -234,7 +236,8 @@ impl Runner<'_> {
         })
     }
 
-    /// Repeats `work` while `goes_on`, which gets the rounds so far and what one more would leave.
+    /// Repeats `work` while `goes_on` returns true. `goes_on` gets the session, the number of
+    /// rounds so far, and the budget that one more round would leave.
     fn measure(
         &mut self,
         work: &Work,

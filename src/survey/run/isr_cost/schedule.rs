@@ -1,4 +1,5 @@
-//! What one round of each workload costs, and which durability modes the budget affords.
+//! Estimates the cost of one round of each `isr-cost` workload, and decides which durability modes
+//! fit the budget.
 
 use std::path::Path;
 use std::time::Duration;
@@ -18,13 +19,16 @@ use crate::survey::run::{Request, SurveyError, cost};
 use crate::survey::schedule::Cost;
 use crate::survey::summary::number;
 
-/// The modes that are measured unless the user names some. The later ones need room in the budget.
+/// The modes that are measured unless the user names some. The second is dropped if it does not fit
+/// the budget.
 const DEFAULT_MODES: [DurabilityMode; 2] = [DurabilityMode::PageCache, DurabilityMode::Fsync];
-/// The fewest rounds with all replicas in sync. They have the 1,000 samples that a p99 needs.
+/// The fewest rounds with all replicas in sync. Together they have the 1,000 samples that a p99
+/// needs.
 const HEALTHY_ROUNDS_MIN: usize = 14;
 /// The seconds for the probes, the deletion of the logs and the storing of the results.
 const FIXED_S: f64 = 3.0;
-/// The free space must hold the logs of this many rounds, since they are deleted when half is used.
+/// The number of rounds whose logs the free space must hold, since logs are deleted only once half
+/// of it is used.
 const ROUNDS_OF_SPACE: f64 = 4.0;
 
 /// One workload of one mode.
@@ -96,7 +100,8 @@ impl Work {
     }
 }
 
-/// A survey's estimates are for three replicas, and are multiplied by this.
+/// Returns the factor that scales a survey's estimates, which are for three replicas, to the
+/// replication factor of `workload`.
 fn replica_factor(workload: &Workload) -> f64 {
     workload.cluster.replication_factor as f64 / f64::from(REPLICAS)
 }
@@ -105,7 +110,7 @@ fn replica_factor(workload: &Workload) -> f64 {
 pub(super) struct ModeWork {
     pub(super) mode: DurabilityMode,
     pub(super) healthy: Work,
-    /// The value is `None` if the partition has no follower.
+    /// The workload with paused followers. `None` if the partition has no follower.
     pub(super) outages: Option<Work>,
 }
 
@@ -142,7 +147,7 @@ pub(super) struct Schedule {
     /// Whether the modes after the first may be dropped, because the user named none.
     pub(super) are_modes_optional: bool,
     pub(super) budget: Duration,
-    /// The instant at which measuring ends, and the cap on writes.
+    /// The seconds after the start at which measuring ends, and the write cap in bytes.
     pub(super) allowed: Cost,
     /// Sentences on the modes that were dropped.
     pub(super) notes: Vec<String>,
@@ -176,7 +181,7 @@ impl Schedule {
         let notes: Vec<String> =
             obstacle.filter(|_| are_modes_optional).map(str::to_owned).into_iter().collect();
         if !notes.is_empty() {
-            // The page cache needs no longer lag limit on a disk with slow syncs.
+            // Without fsync, slow syncs on the brokers' disk no longer require a longer lag limit.
             let syncs = SyncTimes { brokers: None, ..syncs };
             planned = plan_modes(request, choices, syncs, &DEFAULT_MODES[..1]);
         }
@@ -209,7 +214,7 @@ impl Schedule {
         Ok(Schedule { plan, modes, are_modes_optional, budget: request.budget, allowed, notes })
     }
 
-    /// States the modes, the time and the wear.
+    /// Tells the user which modes are measured, how long that takes and how much it writes.
     pub(super) fn announcement(&self) -> String {
         let bytes_per_s = |mode: &ModeWork| mode.least().bytes / mode.least().seconds;
         let mean_per_s = self.modes.iter().map(bytes_per_s).sum::<f64>() / self.modes.len() as f64;

@@ -1,4 +1,5 @@
-//! A load holds only if each of its records is accounted for, and within the bytes that were announced.
+//! Tests that a load holds only if all its records are accounted for, and that a survey writes no
+//! more than it announced.
 
 use super::examples::case;
 use super::model::World;
@@ -8,7 +9,8 @@ use crate::survey::system::System::Ackmark;
 use crate::survey::tests::{assert_golden, unwrapped};
 use crate::survey::{questions, screen};
 
-/// The verdict on a light load, after `change` to its result.
+/// Returns the outcome and the summary of a verdict on a light load, after applying `change` to its
+/// result.
 fn changed(mode: &str, change: impl Fn(&mut RunResult)) -> (Outcome, String) {
     let mut case = case(World::default(), Ackmark, mode, 5.0, None).with("--budget 30s");
     case.is_whole = false;

@@ -45,7 +45,8 @@ enum Count {
     RefusedForRoom,
 }
 
-/// The counts that one world adds to.
+/// Runs the search on the machine drawn from `seed`, and returns the counters that its result
+/// increments.
 fn score(seed: u64, budget: &str) -> Vec<Count> {
     let (case, factor) = draw(seed);
     let world = &case.world;
@@ -72,7 +73,8 @@ fn score(seed: u64, budget: &str) -> Vec<Count> {
             .iter()
             .rposition(|run| (run.bytes_per_s - held).abs() <= need.record_bytes.into())
             .unwrap();
-        // Credit that any load has spent is no excuse.
+        // If any load of the search used up the burst credit, that credit cannot excuse too high an
+        // answer.
         let met =
             Met { has_spent_credit: runs.iter().any(|run| run.has_spent_credit), ..runs[own] };
         let need = Need { bytes_per_s: held / 1.1, ..need.clone() };
@@ -109,7 +111,8 @@ fn score(seed: u64, budget: &str) -> Vec<Count> {
     counts
 }
 
-/// Returns the share of the exact answers whose two loads are within 10 %.
+/// Checks the searches for `seeds`. Returns the fraction of the exact answers whose two bounds are
+/// within 10 %.
 fn check(seeds: Range<u64>, budget: &str) -> f64 {
     let worlds = (seeds.end - seeds.start) as f64;
     let counts = tally(seeds, &|seed| score(seed, budget));

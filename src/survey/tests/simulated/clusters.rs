@@ -1,4 +1,5 @@
-//! Verdicts and searches on simulated running clusters: they do no harm, and blame only what is at fault.
+//! Tests that verdicts and searches on simulated running clusters do no harm, and blame only what
+//! is at fault.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -54,7 +55,7 @@ pub(super) fn need(megabytes: f64) -> Need {
     }
 }
 
-/// A search goes up to the rate of `need`.
+/// Runs a verdict or, if `is_search`, a search up to the rate of `need`.
 fn drive(conditions: &Conditions, need: &Need, is_search: bool) -> Driven {
     drive_for(conditions, need, is_search, Duration::from_secs(if is_search { 600 } else { 60 }))
 }
@@ -86,7 +87,7 @@ pub(super) fn target(cluster: &Running, is_dry_run: bool) -> Target<'_> {
     Target::new(cluster, "kafka:9092".to_owned(), choice, is_dry_run)
 }
 
-/// Does what the command does, from the plan to the clean-up.
+/// Does what `ackmark drive` does, from the plan to the clean-up.
 pub(super) fn ask(
     cluster: &Running,
     need: &Need,
@@ -141,7 +142,7 @@ enum Count {
     Ended(Outcome),
     Stopped,
     FewerClients,
-    /// A load that the cluster carries failed while a broker was away.
+    /// A load that the cluster can sustain failed while a broker was down.
     FailedByOutage,
     Exact,
     WithinTenPercent,
@@ -153,7 +154,7 @@ fn capacity_of(conditions: &Conditions) -> f64 {
     conditions.bytes_per_s.min(conditions.follower_bytes_per_s).min(conditions.quota_bytes_per_s)
 }
 
-/// Searches for half an hour, up to a load that is beyond the cluster.
+/// Searches for half an hour, up to a load that the cluster cannot sustain.
 fn score_search(seed: u64) -> Vec<Count> {
     let (conditions, need) = draw(seed);
     let truth = capacity_of(&conditions);

@@ -1,4 +1,4 @@
-//! Particular machines, and the screens that they get.
+//! Tests the verdicts and summaries of particular simulated machines.
 
 use std::time::Duration;
 
@@ -188,7 +188,7 @@ fn segments_shrink_only_if_the_run_would_not_fit_and_that_starts_no_new_series()
     let [wide, small] = [80e9, 20e9].map(|free_bytes| result(free_bytes, "--budget 3m"));
     assert_eq!(wide.workload.cluster["segment_bytes"], 1 << 30);
     assert!(small.workload.cluster["segment_bytes"].as_u64().unwrap() < 1 << 30);
-    // This is what release e33e8d28 chose there.
+    // The history series keeps the segment size that release e33e8d28 chose for this much space.
     assert_eq!(wide.series_setting("segment_bytes").unwrap(), 256 << 20);
     assert_eq!(result(80e9, "--set segment_bytes=512MiB").series_setting("segment_bytes"), None);
 }

@@ -1,5 +1,5 @@
-//! Simulated clusters whose logins lack rights, and topics that are given: no load changes such a topic,
-//! or mixes with its records unasked.
+//! Tests existing topics, and users who lack permissions, on simulated clusters. No load may alter
+//! such a topic, or mix with its records without `--mix-records`.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -28,7 +28,7 @@ pub(super) const PLAIN: Given = Given {
     mixes_records: false,
 };
 const MINUTE: Duration = Duration::from_secs(60);
-/// The simulated watcher may wait this long for a broker before it looks again.
+/// The most seconds that the simulated watcher waits for a broker before it polls again.
 const NOTICE_S: f64 = 2.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -108,7 +108,7 @@ fn score(seed: u64) -> Vec<Count> {
     });
     assert!(given.mixes_records || !has_mixed, "records were mixed; {context}");
     assert!(cluster.late_marks.get() <= 1, "it was marked again and again; {context}");
-    // With the flag, a hidden limit only gets a warning.
+    // With `--mix-records`, a `retention.bytes` that is not visible only causes a warning.
     let is_protected = shows_limit || !given.mixes_records;
     let has_evicted = cluster.logs.borrow().evicted_foreign_bytes > 0;
     assert!(!(is_protected && has_evicted), "records were evicted; {context}");
@@ -146,7 +146,7 @@ fn many_clusters_with_given_topics() {
     check(asked_seeds());
 }
 
-/// It has single blanks between its words.
+/// Returns the summary of a run, with single spaces between its words.
 fn screen_of(conditions: Conditions, need: &Need, options: &Options) -> String {
     let survey = ask(&Running::new(conditions), need, options, 3 * MINUTE).unwrap();
     let summary = questions::answer(&survey);

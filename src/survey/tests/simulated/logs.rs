@@ -21,7 +21,7 @@ pub(super) enum Omission {
 
 #[derive(Default)]
 struct Log {
-    /// Each run of batches with its size, the oldest first.
+    /// Each sequence of batches from one author with its size in bytes, oldest first.
     runs: VecDeque<(Author, u64)>,
     bytes: u64,
     end: i64,
@@ -29,7 +29,8 @@ struct Log {
 
 pub(super) struct Logs {
     partitions: Vec<Log>,
-    /// Retention deletes the oldest bytes as soon as a log exceeds this, which no broker does sooner.
+    /// Retention deletes the oldest bytes as soon as a log exceeds this size. No real broker
+    /// deletes them sooner.
     retention_bytes: u64,
     pub(super) evicted_foreign_bytes: u64,
     pub(super) omission: Option<Omission>,
@@ -98,7 +99,7 @@ impl Logs {
         self.partitions.iter().map(|log| log.bytes).max().unwrap_or(0)
     }
 
-    /// What a client finds, which reads only the oldest and the newest batch.
+    /// Returns what a client finds in `partition` by reading only the oldest and the newest batch.
     pub(super) fn facts(&self, partition: usize, shows_size: bool, may_read: bool) -> LogFacts {
         let Log { runs, bytes, end } = &self.partitions[partition];
         let start = end - bytes.div_ceil(RECORD_BYTES) as i64;

@@ -1,4 +1,5 @@
-//! Puts the model behind the survey's runner. Faults are not modelled, so their workloads run without them.
+//! Implements the survey's `Machine` with the queueing model. Faults are not modelled, so workloads
+//! that have them run without.
 
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
@@ -34,7 +35,7 @@ use crate::survey::drive::Device;
 use crate::survey::run::machine::{Machine, Result, Work};
 use crate::survey::slices::Slice;
 
-/// The driver waits so long for the last responses.
+/// The seconds for which the load generator waits for its last responses.
 const DRAIN_S: f64 = 5.0;
 const KAFKA_WARM_UP_S: f64 = 90.0;
 
@@ -52,7 +53,7 @@ pub(super) struct State {
     pub(super) runs: Vec<Met>,
 }
 
-/// What a judged run and its write-back met.
+/// What a judged run and its write-back encountered in the model.
 #[derive(Clone, Copy)]
 pub(super) struct Met {
     pub(super) bytes_per_s: f64,
@@ -293,7 +294,7 @@ impl Session {
             linger_s: workload.load.linger.as_secs_f64(),
         };
         if cell.pacing.rate_per_s().is_none() {
-            // A load without a schedule sends what the cluster takes.
+            // A load without a fixed rate sends as much as the cluster accepts.
             let drive = DriveState { now_s: 0.0, ..self.machine.state.borrow().drive };
             let first = Cluster::new(world, load, drive, 1.0).advance(1e-3).to;
             load.bytes_per_s *= first.acknowledged / first.time;

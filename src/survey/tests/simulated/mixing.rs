@@ -75,7 +75,7 @@ fn score(seed: u64, omission: Option<Omission>) -> Vec<Count> {
     };
     let mut logs = Logs::new(partitions, given.retention_bytes, seed);
     logs.omission = omission;
-    // Behind an earlier load, the application's records are not the oldest.
+    // If an earlier load came first, the application's records are not the oldest in the log.
     let was_loaded = dice.chance(0.5);
     for partition in 0..partitions as usize {
         if was_loaded {
@@ -107,7 +107,7 @@ fn score(seed: u64, omission: Option<Omission>) -> Vec<Count> {
         let stopped = surveys.iter().find(|survey| survey.record.stop().is_some());
         if let Some(survey) = stopped {
             assert_names_retention(survey);
-            // One batch has at most the load between two readings of the simulated watcher.
+            // One batch holds at most the load between two readings of the simulated watcher.
             let reach_bytes = logs.borrow().fullest_bytes() as f64 + 0.51e6 * megabytes;
             let is_needless =
                 shares == 1 && !conditions.hides_space && reach_bytes < 0.89 * retention_bytes;
@@ -172,7 +172,8 @@ fn the_estimate_alone_evicts_records_and_so_do_runs_without_marks() {
     }
 }
 
-/// A topic of ten partitions, on which 1 MB/s fits the estimate but stays on one partition for too long.
+/// Returns a topic of ten partitions. A load of 1 MB/s fits the estimate there, but sticks to one
+/// partition for long enough to overfill it.
 fn tight_topic() -> Given {
     Given {
         partitions: 10,

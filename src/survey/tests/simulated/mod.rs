@@ -1,5 +1,5 @@
-//! Whole surveys on simulated machines: the shipped planner, runner, judge and screen, against a model
-//! that knows the truth.
+//! Runs whole surveys on simulated machines. The real planner, runner, judge and summary are tested
+//! against a model whose true limits are known.
 
 mod accounts;
 mod capacities;
@@ -33,7 +33,7 @@ use crate::survey::stored::Survey;
 use crate::survey::system::System;
 use crate::survey::{questions, screen};
 
-/// A machine, and what its user types.
+/// A simulated machine, and the flags that its user gives.
 #[derive(Clone, Debug)]
 struct Case {
     seed: u64,
@@ -45,7 +45,7 @@ struct Case {
     settings: BTreeMap<String, String>,
     /// Whether the steps that follow a verdict run too.
     is_whole: bool,
-    /// The user presses Ctrl-C at the first line of progress that has these words.
+    /// The user presses Ctrl-C at the first line of progress that contains these words.
     interrupted_at: Option<&'static str>,
 }
 
@@ -53,7 +53,7 @@ struct Answer {
     machine: Simulated,
     survey: Survey,
     screen: String,
-    /// The deciding one.
+    /// The verdict on the durability mode that decides the outcome.
     mode: ModeVerdict,
 }
 
@@ -75,7 +75,7 @@ impl Case {
         }
     }
 
-    /// The same after the user has added `flags`, as a screen words them.
+    /// Returns this case with `flags` added, in the form in which a summary advises them.
     fn with(&self, flags: &str) -> Case {
         let mut case = self.clone();
         for pair in Vec::from_iter(flags.split(' ')).chunks(2) {
@@ -129,7 +129,7 @@ impl Case {
         preview_on(&self.request(), &machine, &machine.facts()[0], machine.free_bytes()).unwrap()
     }
 
-    /// Runs the survey, and checks what every one must keep to.
+    /// Runs the survey, and checks the invariants that every survey must keep.
     fn run(&self) -> Result<Answer, SurveyError> {
         let system = self.need.as_ref().map(|need| need.system);
         let request = self.request();
@@ -161,7 +161,8 @@ impl Case {
         );
         let cap = self.max_write.map_or(250e9 * 3.0 / self.world.copies, |bytes| bytes as f64);
         let written = machine.state.borrow().drive.written_bytes;
-        // Without counters, nothing shows a file system's further copies.
+        // Without disk counters, a survey cannot see the file system's extra copies, so it may
+        // exceed the cap by that factor.
         let cap = if self.world.has_counters { cap } else { cap * self.world.amplification };
         assert!(written <= cap, "wrote {written:.0} of {cap} bytes\n{screen}");
         let mode = summary.verdict.and_then(|verdict| {

@@ -1,12 +1,13 @@
-//! A fluid queueing model of three brokers on their drives. It imports nothing from the survey.
+//! A fluid queueing model of three brokers on their disks. The model imports nothing from the
+//! survey.
 //!
-//! Positions count seconds of load, so a record's wait is the time less its position. All rates are
-//! constant from one event to the next.
+//! Positions in the log are counted in seconds of load, so a record's wait is the current time
+//! minus its position. All rates are constant from one event to the next.
 
 use serde::Deserialize;
 
 pub(super) const UNLIMITED: f64 = 1e15;
-/// Multiples of the usual latency, each with its share of the records.
+/// The latency distribution: multiples of the usual latency, each with its fraction of the records.
 pub(super) const SPREAD: [(f64, f64); 9] = [
     (0.6, 0.2),
     (0.9, 0.35),
@@ -30,19 +31,20 @@ const EPSILON: f64 = 1e-7;
 #[serde(default, deny_unknown_fields)]
 pub(super) struct World {
     pub(super) bytes_per_s: f64,
-    /// An idle drive saves up so many bytes, which it writes at a multiple of its speed.
+    /// The burst credit, in bytes, that an idle disk saves up. The disk writes those bytes at
+    /// `burst_factor` times its speed.
     pub(super) burst_bytes: f64,
     pub(super) burst_factor: f64,
     pub(super) writes_per_s: f64,
-    /// The speed of one request by itself.
+    /// The bytes per second of a single request with nothing else in flight.
     pub(super) request_bytes_per_s: f64,
     pub(super) sync_s: f64,
-    /// The drive stands still at the end of every period.
+    /// The seconds for which the disk stalls at the end of every `period_s`.
     pub(super) pause_s: f64,
     pub(super) period_s: f64,
     /// The replicas on each drive: 3 or 1.
     pub(super) copies: f64,
-    /// The share of a roll's flush for which the file system holds appends.
+    /// The fraction of a roll's flush for which the file system blocks appends.
     pub(super) roll_hold: f64,
     pub(super) cpus: f64,
     pub(super) memory_bytes: f64,
@@ -51,28 +53,31 @@ pub(super) struct World {
     pub(super) follower_bytes_per_s: f64,
     pub(super) consumer_bytes_per_s: f64,
     pub(super) dirty_expiry_s: f64,
-    /// The speeds above are what is left for files of ours. The drive writes each of their bytes so many times,
-    /// and another process's beside them.
+    /// The number of times that the disk writes each byte of a file. `other_bytes_per_s` is another
+    /// process's writes. The speeds above are what remains for the survey's files.
     pub(super) amplification: f64,
     pub(super) other_bytes_per_s: f64,
-    /// With a drive for each broker, the first two are so many times as fast.
+    /// With one disk per broker, the factor by which the first two disks are faster than the third.
     pub(super) others_faster: usize,
     /// Whether the kernel shows the drives' counters, and the logs' dirty bytes.
     pub(super) has_counters: bool,
     pub(super) shows_dirty_bytes: bool,
-    /// The drive stands still once, for so long and from this time on.
+    /// The seconds for which the disk hangs once, starting at `hang_at_s`.
     pub(super) hang_s: f64,
     pub(super) hang_at_s: f64,
     pub(super) has_write_errors: bool,
-    /// The shares of the records that the brokers refuse, and that they lose after acknowledging them.
+    /// The fraction of the records that the brokers refuse. `lost_share` is the fraction that they
+    /// lose after acknowledging.
     pub(super) refused_share: f64,
     pub(super) lost_share: f64,
-    /// What a control group allows: so many CPUs, and so much on each drive.
+    /// The control group's CPU quota in CPUs. The next field is its write limit on each disk.
     pub(super) cpu_quota: f64,
     pub(super) write_limit_bytes_per_s: f64,
-    /// What another process reads from each drive. The speeds above are what it leaves.
+    /// The bytes per second that another process reads from each disk. The speeds above are what it
+    /// leaves.
     pub(super) read_bytes_per_s: f64,
-    /// Other processes take this share of the CPUs, and a job of low priority that of their idle time.
+    /// The fraction of the CPUs that other processes take. `background_share` is the fraction of
+    /// the idle time that a low-priority job takes.
     pub(super) other_cpu_share: f64,
     pub(super) background_share: f64,
     /// Whether threads queue on the machine's other CPUs, outside our CPU set.
@@ -138,12 +143,12 @@ impl Load {
     }
 }
 
-/// What outlasts a run.
+/// The state of the disks, which carries over from one run to the next.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct DriveState {
     pub(super) now_s: f64,
     pub(super) credit_bytes: f64,
-    /// It counts all drives.
+    /// The bytes written to all disks together.
     pub(super) written_bytes: f64,
 }
 
@@ -163,14 +168,15 @@ pub(super) struct Piece {
     /// The latency of a record that meets no backlog, and the part of it that is the drive's.
     pub(super) usual_s: f64,
     pub(super) commit_s: f64,
-    /// These four are one drive's counters.
+    /// This field and the next three are the counters of one disk.
     pub(super) bytes: f64,
     pub(super) writes: f64,
     pub(super) busy_s: f64,
     pub(super) queued_s: f64,
     /// The CPU time that the brokers used.
     pub(super) cpu_s: f64,
-    /// How long a follower takes to store a fetch, and for the rest of its cycle.
+    /// The seconds that a follower takes to store a fetch. `fetch_s` is the remainder of its fetch
+    /// cycle.
     pub(super) store_s: f64,
     pub(super) fetch_s: f64,
     pub(super) waits_for_followers: bool,
@@ -184,10 +190,11 @@ pub(super) struct Cluster<'a> {
     load: Load,
     pub(super) drive: DriveState,
     pub(super) at: Positions,
-    /// When the producers stop.
+    /// The time at which the producers stop.
     pub(super) load_s: f64,
-    /// These are in seconds of load too: what is only in memory, what waits for the drive, what it must
-    /// write before appends go on, and what the active segments hold.
+    /// The data that is only in memory, in seconds of load. In the same unit, `flushing` waits for
+    /// the disk, `holding` must be written before appends resume, and `filled` is in the active
+    /// segments.
     dirty: f64,
     flushing: f64,
     holding: f64,
@@ -196,7 +203,8 @@ pub(super) struct Cluster<'a> {
 }
 
 impl World {
-    /// The most that a drive writes with so many requests in flight, beside its limit on bytes.
+    /// Returns the most bytes per second that a disk writes with `depth` requests of
+    /// `request_bytes` in flight, ignoring its own bandwidth limit.
     pub(super) fn by_requests(&self, depth: f64, request_bytes: f64) -> f64 {
         (depth * self.request_bytes_per_s)
             .min(self.writes_per_s * request_bytes.min(REQUEST_BYTES_MAX))
@@ -212,7 +220,7 @@ impl World {
         if since_s < 0.0 { 0.0 } else { (self.hang_s - since_s).max(0.0) }
     }
 
-    /// Whether the drive stands still at `now_s`, and how long that stays so.
+    /// Returns whether the disk is stalled at `now_s`, and the seconds until that changes.
     pub(super) fn pause_at(&self, now_s: f64) -> (bool, f64) {
         if self.hang_left_s(now_s) > 0.0 {
             return (true, self.hang_left_s(now_s));
@@ -226,8 +234,8 @@ impl World {
         }
     }
 
-    /// Runs `load` from an empty credit until it is steady, and says whether every queue stays bounded
-    /// with at most 1 % of the records over `limit_s`.
+    /// Runs `load` without burst credit until it is steady. Returns whether every queue stays
+    /// bounded, with at most 1 % of the records over `limit_s`.
     pub(super) fn carries(&self, load: Load, limit_s: Option<f64>) -> bool {
         let mut cluster = Cluster::new(self, load, DriveState::default(), UNLIMITED);
         let cycle_s = if load.is_synced { 1.0 } else { cluster.roll_period_s() };
@@ -261,7 +269,8 @@ impl DriveState {
 }
 
 impl Piece {
-    /// The waits behind a backlog of its first and its last record.
+    /// Returns the seconds for which the first and the last record of this piece wait behind a
+    /// backlog.
     pub(super) fn waits_s(&self) -> [f64; 2] {
         [self.from, self.to].map(|at| (at.time - at.acknowledged).max(0.0))
     }
@@ -304,7 +313,7 @@ impl<'a> Cluster<'a> {
         self.flushing > EPSILON
     }
 
-    /// Goes on to the next event, but for at most `most_s`.
+    /// Advances to the next event, but by at most `most_s`.
     pub(super) fn advance(&mut self, most_s: f64) -> Piece {
         let world = self.world;
         let load = self.load;
@@ -317,7 +326,7 @@ impl<'a> Cluster<'a> {
         let allowed = world.bytes_per_s * if has_credit { world.burst_factor } else { 1.0 };
         let speed = allowed.min(world.by_requests(depth, GROUP_BYTES));
 
-        // What each stage can pass on, as a multiple of the load.
+        // Compute the throughput of each stage as a multiple of the load.
         let by_drive = if is_paused { 0.0 } else { speed / demand };
         let by_cpus =
             world.usable_cpus() * if load.is_kafka { 40e6 } else { 80e6 } / load.bytes_per_s;
@@ -358,7 +367,8 @@ impl<'a> Cluster<'a> {
         let written = serve(self.flushing, streamed, by_drive);
         serve(self.holding, 0.0, written);
         serve(self.roll_period_s() - self.filled, 0.0, appended);
-        // A write-back is an event too, or what a roll has to flush would depend on the caller's steps.
+        // Treat the start of a write-back as an event too, or the size of a roll's flush would
+        // depend on the caller's step size.
         if appended > streamed {
             serve(cache / 2.0 - self.dirty, streamed, appended);
             serve(self.flushed_at + world.dirty_expiry_s - from.time, 0.0, 1.0);

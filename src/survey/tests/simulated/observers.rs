@@ -1,4 +1,4 @@
-//! Reports a modelled run as the driver, the brokers and the kernel's counters would.
+//! Reports a modelled run as the load generator, the brokers and the kernel's counters would.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -21,10 +21,10 @@ use crate::runtime::measure::histogram::LatencyHistogram;
 use crate::runtime::measure::stage::{Stage, StageHistograms};
 use crate::runtime::measure::write_back::{FinalSync, LogWriteBack};
 
-/// A record that waits longer behind a backlog is in a stall.
+/// A record that waits behind a backlog for longer than this many seconds counts as stalled.
 const STALL_S: f64 = 0.01;
 
-/// One run. Every piece lies within one second of its part.
+/// One modelled run, as pieces grouped by the second that they lie in.
 pub(super) struct Trace {
     pub(super) world: World,
     pub(super) times_reads: bool,
@@ -32,7 +32,7 @@ pub(super) struct Trace {
     pub(super) batches_per_s: f64,
     pub(super) warmup_s: f64,
     pub(super) measured_s: f64,
-    /// The measured part, and then the drain.
+    /// The seconds of the measured part, followed by those of the drain.
     pub(super) seconds: Vec<Vec<Piece>>,
     pub(super) write_back: Option<Vec<Vec<Piece>>>,
 }
@@ -183,7 +183,7 @@ impl Trace {
         }
     }
 
-    /// Adds `measured` to `cell` as a repeat. The cell's own figures become those of this run.
+    /// Adds `measured` to `cell` as a repeat, and sets the cell's own metrics to those of this run.
     pub(super) fn add_to(&self, cell: &mut Cell, measured: &Measured, is_kafka: bool) {
         let [committed, consumed] = [COMMITTED, CONSUMED].map(|endpoint| {
             let samples = self.samples(&self.seconds, endpoint);
@@ -314,7 +314,7 @@ impl Trace {
         (0..self.loaded().len()).step_by(10).map(period).collect()
     }
 
-    /// The sync of a drive that is so many times `faster` than the model's.
+    /// Returns the final sync of a disk whose speed is `faster` times the model's.
     fn final_sync(&self, nodes: &[String], faster: usize) -> Option<FinalSync> {
         let pieces = self.write_back.as_ref()?.concat();
         let mut left = sum(&pieces, |piece| piece.bytes);

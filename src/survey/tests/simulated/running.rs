@@ -1,8 +1,9 @@
-//! A running cluster that is in use, behind the shipped planner, rules of harm, judge and clean-up.
+//! Simulates a running cluster that is in use, to test the real planner, safety checks, judge and
+//! clean-up.
 //!
-//! The queueing model carries the load. This file adds what a client meets there: limits on connections,
-//! quotas, a login's rights, a topic that is given, a broker that is away for a while, and a bystander. It
-//! stands in for the watcher's threads too.
+//! The queueing model handles the load. This file adds what a client meets on such a cluster:
+//! connection limits, quotas, permissions, an existing topic, a broker that is down for a while,
+//! and another client (the bystander). It also stands in for the watcher's threads.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,14 +40,15 @@ use crate::survey::existing::watcher::{INTERVAL, answer_timeout, sign_of};
 use crate::survey::existing::{DriveError, Loaded, Remote};
 use crate::survey::run::machine::Machine;
 
-/// The model's drive pauses once in this time, and so stands for the broker that is away.
+/// The period, in seconds, of the model disk's pause. That single pause stands for the broker's
+/// outage.
 const PERIOD_S: f64 = 1e5;
 const CLIENT_CPUS: u32 = 4;
 const COMMIT_S: f64 = 0.002;
 const BATCH_BYTES: f64 = 15_360.0;
 const SEND_BUFFER_BYTES: f64 = 102_400.0;
 pub(super) const GIVEN_NAME: &str = "loadtest";
-/// What each partition of the given topic holds at first.
+/// The bytes that each partition of the existing topic holds at first.
 const STORED_BYTES: u64 = 1_000_000;
 const SMALL_BATCH_BYTES: u64 = 100;
 
@@ -59,28 +61,29 @@ pub(super) struct Conditions {
     pub(super) mutations_per_s: f64,
     pub(super) round_trip_s: f64,
     pub(super) free_connections: u32,
-    /// Whether each machine has that many to itself.
+    /// Whether `free_connections` applies to each client machine separately.
     pub(super) is_limit_per_address: bool,
-    /// From this time on, other clients hold half of those.
+    /// The time from which other clients hold half of `free_connections`.
     pub(super) surge_at_s: f64,
-    /// When broker 1 is away.
+    /// The period during which broker 1 is down.
     pub(super) outage_s: Range<f64>,
-    /// A restart takes it out of the bystander's ISRs, and a pause does not.
+    /// Whether the outage is a restart, which removes the broker from the bystander's ISRs. A pause
+    /// does not.
     pub(super) is_restart: bool,
     pub(super) denied: Vec<Operation>,
     pub(super) hides_space: bool,
     pub(super) given: Option<Given>,
 }
 
-/// A topic that the user names.
+/// An existing topic that the user names.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Given {
-    /// With none, it does not exist.
+    /// The number of partitions. Zero means that the topic does not exist.
     pub(super) partitions: u32,
     pub(super) is_internal: bool,
     pub(super) is_compacted: bool,
     pub(super) retention_bytes: i64,
-    /// At this time an application writes one record to its last partition.
+    /// The time at which an application writes one record to the topic's last partition.
     pub(super) foreign_at_s: f64,
     /// How long the producers stay on one partition.
     pub(super) sticky_s: f64,
@@ -91,11 +94,12 @@ pub(super) struct Running {
     pub(super) conditions: Conditions,
     found: Inspection,
     now_s: Cell<f64>,
-    /// The quota on mutations admits none before this time.
+    /// The time before which the controller mutation quota admits no request.
     mutable_at_s: Cell<f64>,
     pub(super) run_topics: RunTopics,
     pub(super) topics: RefCell<BTreeSet<String>>,
-    /// The longest time for which the bystander got no connection because of ours.
+    /// The longest time for which the bystander could not connect because of the load's
+    /// connections.
     pub(super) locked_out_s: Cell<f64>,
     pub(super) longest_lag_s: Cell<f64>,
     /// Each load's rate, and why it was stopped.
@@ -115,7 +119,7 @@ struct Traffic<'a> {
     gauges: &'a LoadGauges,
     author: Author,
     bytes_per_s: f64,
-    /// So many seconds of the load were sent.
+    /// The seconds of load that have been sent.
     sent_s: f64,
     /// The current partition, and the second of the load until which the producers stay on it.
     sticky: (usize, f64),
@@ -195,7 +199,7 @@ impl Running {
         Some(partition)
     }
 
-    /// Sends the load that is due by its second `until_s`, and reads what has arrived.
+    /// Sends the load that is scheduled up to its second `until_s`, and consumes what has arrived.
     fn exchange(&self, traffic: &mut Traffic<'_>, until_s: f64) -> Option<Sign> {
         let Traffic { gauges, author, bytes_per_s, .. } = *traffic;
         while traffic.sent_s < until_s {
@@ -234,7 +238,7 @@ impl Running {
         answer_timeout(&self.found.brokers[0]).as_secs_f64()
     }
 
-    /// Runs `model` beside the rules of harm, until its load ends or they end it.
+    /// Runs `model` under the safety checks, until its load ends or they stop it.
     fn watch(
         &self,
         model: &mut Cluster<'_>,
@@ -263,7 +267,7 @@ impl Running {
                 let is_by_surge = connections < self.conditions.free_connections;
                 let from_s =
                     if is_by_surge { began_s.max(self.conditions.surge_at_s) } else { began_s };
-                // A broker that is away answers nobody, whatever we hold.
+                // A broker that is down answers nobody, so that time is not the load's fault.
                 let Range { start, end } = self.conditions.outage_s;
                 let away_s = (end.min(self.now_s.get()) - start.max(from_s)).max(0.0);
                 self.locked_out_s.update(|most| most.max(self.now_s.get() - from_s - away_s));
@@ -455,7 +459,7 @@ impl Remote for Running {
             consumer_bytes_per_s: leaders * f64::from(consumers) * SEND_BUFFER_BYTES / round_trip_s,
             pause_s: outage_s.end - outage_s.start,
             period_s: PERIOD_S,
-            // Without a cache, appends stand still whenever the drive does.
+            // Without a page cache, appends stall whenever the disk does.
             memory_bytes: 0.0,
             ..World::default()
         };
@@ -484,7 +488,7 @@ impl Remote for Running {
             sent_s: 0.0,
             sticky: (0, 0.0),
         });
-        // Five more connections read the metadata and watch.
+        // Five more connections are used for metadata and monitoring.
         let stop = self.watch(
             &mut model,
             producers + consumers + 5,
@@ -527,7 +531,8 @@ impl Remote for Running {
             measured.observed.retain(|seen| seen.factor != "mode");
             measured.observed.push(serde_json::from_value(full).unwrap());
             measured.factors.system = "kafka".to_owned();
-            // By Little's law, with five requests in flight on each connection.
+            // The mean response time follows from Little's law, with five requests in flight on
+            // each connection.
             measured.latency.acknowledged_service.mean_ns =
                 Some(5e9 * request_s * by_producers / most);
         }

@@ -5,15 +5,16 @@ use serde_json::{Value, json};
 use super::model::{REQUEST_BYTES_MAX, World};
 use crate::analysis::results::schema::Node;
 
-/// A woken thread waits this much longer where a job of low priority must first give way.
+/// The extra fraction of time that a woken thread waits when a low-priority job must first be
+/// preempted.
 const PREEMPTION_SHARE: f64 = 0.05;
 
-/// The nodes and the contamination of a run of `seconds` whose brokers used so many `cpus`. The model's
-/// load generator takes no CPU time.
+/// Returns the node statistics and the `contamination` of a run of `seconds` in which the brokers
+/// used `cpus` CPUs. The model's load generator takes no CPU time.
 pub(super) fn report(world: &World, cpus: f64, seconds: f64) -> (Vec<Node>, Value) {
     let taken = (cpus / world.cpus + world.other_cpu_share).min(1.0);
     let background = world.background_share * (1.0 - taken);
-    // This approximates Erlang's chance that all CPUs are taken.
+    // This approximates Erlang's probability that all CPUs are busy.
     let waiting = taken.powf((2.0 * (world.cpus + 1.0)).sqrt());
     let wanted = (cpus / world.usable_cpus()).min(1.0);
     let throttled = (cpus / world.cpu_quota).min(1.0).powi(16) * (1.0 - cpus / world.cpus);

@@ -25,7 +25,7 @@ use crate::survey::shares::whole::{StoredShare, join};
 use crate::survey::stored::Survey;
 use crate::survey::{questions, screen};
 
-/// It lies centuries ahead, and a simulated cluster does not wait for it.
+/// The shares' start time. It lies centuries ahead, and a simulated cluster does not wait for it.
 const START_AT_MS: u64 = 1 << 44;
 const WRITE_BYTES_MAX: u64 = 5_000_000_000;
 
@@ -254,7 +254,8 @@ fn only_all_shares_of_one_run_in_step_give_a_verdict() {
         (|all| all[0].results.clear(), "Share 0 of 3 measured nothing"),
         (|all| interrupt(repeat(&mut all[1])), "ended after 20 s (interrupted)"),
     ];
-    // The controller's own clock may be wrong, and a slow reading of it proves no skew.
+    // The controller's own clock may be wrong, and a reading with a long round trip proves no
+    // difference in start times.
     let in_step = || {
         let mut shares = healthy(&need(6.0), 3);
         for (survey, offset) in

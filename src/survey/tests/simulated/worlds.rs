@@ -1,4 +1,5 @@
-//! Draws machines and loads by a seed, and counts how often their verdicts are right.
+//! Draws random machines (*worlds*) and loads from a seed, and counts how often their verdicts are
+//! right.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -27,7 +28,8 @@ impl Dice {
         self.0.random_bool(chance)
     }
 
-    /// Every order of magnitude is equally likely.
+    /// Draws a value between `least` and `most`, such that every order of magnitude is equally
+    /// likely.
     pub(super) fn between(&mut self, least: f64, most: f64) -> f64 {
         self.0.random_range(least.ln()..most.ln()).exp()
     }
@@ -68,7 +70,7 @@ impl Dice {
         }
     }
 
-    /// Adds what a judge that infers from a drive's counters would get wrong.
+    /// Adds conditions that would mislead a judge which relied on a disk's counters alone.
     fn complicate(&mut self, world: &mut World, need: &mut Need) {
         world.amplification =
             if self.chance(0.12) { 2.0 } else { self.perhaps(0.2, 1.0, 1.15).unwrap_or(1.0) };
@@ -95,7 +97,8 @@ impl Dice {
         }
     }
 
-    /// Gives one world in twelve a fault under which no load holds, and returns the limit to be named.
+    /// Gives one world in twelve a fault under which no load holds, and returns the limit that the
+    /// verdict must name.
     fn fault(&mut self, world: &mut World, need: &Need) -> Option<&'static str> {
         Some(match self.0.random_range(0..48) {
             0 => {
@@ -110,7 +113,8 @@ impl Dice {
                 world.lost_share = self.between(1e-5, 0.05);
                 "lost_records"
             }
-            // Kafka's run comes after its control and its warm-up, which would wait the hang out.
+            // Only ackmark's brokers get a hang. Kafka's run comes after its control and its
+            // warm-up, by when the hang would be over.
             3 if need.system == System::Ackmark => {
                 world.hang_at_s = self.between(6.0, 14.0);
                 world.hang_s = 600.0;
@@ -135,7 +139,7 @@ impl Dice {
     }
 }
 
-/// Whether `world` carries `bytes_per_s` of what `need` describes, for good.
+/// Returns whether `world` can sustain the load of `need` at `bytes_per_s` indefinitely.
 pub(super) fn carries(world: &World, need: &Need, bytes_per_s: f64) -> bool {
     let load = Load {
         bytes_per_s,
@@ -151,7 +155,8 @@ pub(super) fn carries(world: &World, need: &Need, bytes_per_s: f64) -> bool {
     world.carries(load, need.p99_ms.map(|ms| ms / 1e3))
 }
 
-/// A case, and its load as a multiple of the true limit. Worlds that carry next to nothing are drawn again.
+/// Draws a case, and returns it with its load as a multiple of the true capacity. Worlds that
+/// sustain almost nothing are drawn again.
 pub(super) fn draw(seed: u64) -> (Case, f64) {
     let mut dice = Dice::new(!seed);
     draw_with(seed, &mut |world, need| dice.complicate(world, need))
@@ -187,7 +192,8 @@ fn draw_with(seed: u64, change: &mut dyn FnMut(&mut World, &mut Need)) -> (Case,
     }
 }
 
-/// Whether the model places the trouble after the run, and the screen lists its kind as untested.
+/// Returns whether the model's trouble would begin only after the run, and the summary lists that
+/// kind of trouble as untested.
 pub(super) fn is_beyond_the_run(world: &World, need: &Need, met: Met, screen: &str) -> bool {
     let says = |words| unwrapped(screen).contains(words);
     let mut as_met = *world;
@@ -219,7 +225,8 @@ enum Count {
     FailingDecided,
     HoldsButListedUntested,
     WrongHolds,
-    /// The limit of a load that failed, or that fell short with an excuse.
+    /// Whether the right limit was named for a load that failed, or that was inconclusive because
+    /// of its limit.
     Limit(Named),
     LimitBesideCondition(Named),
     TwoLimits,
@@ -247,7 +254,7 @@ const LIMITS: [&str; 12] = [
     "consumers",
 ];
 
-/// A copy of `world` without the limit of this name.
+/// Returns a copy of `world` in which the limit named `limit` is removed.
 fn eased(mut world: World, limit: &str) -> World {
     match limit {
         "drive_bandwidth" => {
@@ -280,8 +287,8 @@ fn eased(mut world: World, limit: &str) -> World {
     world
 }
 
-/// A limit is the model's if easing it raises the `capacity` by a tenth or to the need, or if the need
-/// would fail for it alone.
+/// Judges the limit that a verdict `named`. It is right if removing it raises the `capacity` by a
+/// tenth or to the required load, or if that load would fail with this limit alone.
 fn of_limit(world: &World, need: &Need, capacity: f64, named: &str) -> Named {
     let helps = carries(&eased(*world, named), need, need.bytes_per_s.min(1.1 * capacity));
     let alone = LIMITS.into_iter().filter(|other| *other != named).fold(*world, eased);
@@ -294,7 +301,8 @@ fn of_limit(world: &World, need: &Need, capacity: f64, named: &str) -> Named {
     }
 }
 
-/// The counts that one world adds to.
+/// Runs the verdict on the world drawn from `seed`, and returns the counters that its result
+/// increments.
 fn score(seed: u64, is_whole: bool) -> Vec<Count> {
     let has_condition = seed % 2 == 1;
     let (case, factor) = if has_condition { draw_with_second_condition(seed) } else { draw(seed) };
@@ -316,7 +324,7 @@ fn score(seed: u64, is_whole: bool) -> Vec<Count> {
     let named = match &answer.mode.run {
         Some(run) => run.decision.limits.iter().map(|limit| limit.name).collect(),
         None if answer.mode.outcome != Outcome::Fails => Vec::new(),
-        // A load that is not even run is far beyond the drive's speed, and its screen says so.
+        // A load that is not even run is far beyond the disk's speed, and its summary says so.
         None if answer.screen.contains("I/O limit") => vec!["disk_limit"],
         None => vec!["drive_bandwidth"],
     };
@@ -393,7 +401,7 @@ fn score(seed: u64, is_whole: bool) -> Vec<Count> {
     counts
 }
 
-/// Adds up and prints the counts that `score` gives to each world. It fails if any world panicked.
+/// Adds up and prints the counters that `score` gives to each world. Fails if any world panicked.
 pub(super) fn tally<C: Debug + Ord + Send>(
     seeds: Range<u64>,
     score: &(dyn Fn(u64) -> Vec<C> + Sync),
@@ -420,8 +428,11 @@ pub(super) fn tally<C: Debug + Ord + Send>(
     counts
 }
 
-/// The steps after the verdict run in one world of every `whole_every`.
-/// Returns the share of the failing loads that held, with those whose trouble was listed as untested.
+/// Checks the verdicts for `seeds`. The steps after the verdict run in one world of every
+/// `whole_every`.
+///
+/// Returns the fraction of the unsustainable loads that held, including those whose trouble was
+/// listed as untested.
 fn check(seeds: Range<u64>, whole_every: u64) -> f64 {
     let counts = tally(seeds, &|seed| score(seed, seed.is_multiple_of(whole_every)));
     let count = |name| counts.get(&name).copied().unwrap_or(0.0);
@@ -463,7 +474,8 @@ fn the_padding_of_many_partitions_stays_within_the_cap_on_writes() {
 #[test]
 #[ignore = "takes minutes: make sim-verdicts"]
 fn many_worlds() {
-    // It mostly counts the drawn credits that outlast a survey, which takes a large sample.
+    // This fraction mostly counts worlds whose burst credit outlasts a survey, so it is checked
+    // only on a large sample.
     assert!(check(asked_seeds(), 1) <= 0.03);
 }
 
