@@ -1,8 +1,9 @@
-//! What a workload runs, in which order: cells, blocks of cells that share a cluster, repeats.
+//! Expands a workload into its cells, groups them into blocks that share a cluster, and orders the
+//! repeats.
 //!
-//! Repeats are interleaved (ABAB, not AABB): the whole matrix runs once before any cell runs again,
-//! and each repeat starts at another block, so that a drift of the machine does not always hit the
-//! same durability mode.
+//! Repeats are interleaved (ABAB, not AABB): the whole matrix runs once before any cell runs again.
+//! Each repeat starts at a different block, so that a drift of the machine does not always affect
+//! the same durability mode.
 
 pub use crate::config::keys::replication::matrix::{Cell, ClusterVariant};
 
@@ -13,30 +14,31 @@ use super::workload::{GroupExperiment, Workload};
 /// Cells that run one after the other on one cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Block {
-    /// Whose nodes the cluster has.
+    /// The system under test: ackmark or Apache Kafka.
     pub system: SystemKind,
-    /// Event loop of the cluster.
+    /// The brokers' I/O engine.
     pub engine: EngineKind,
-    /// Durability mode of the cluster; of Kafka's the first cell's, since there topics have it.
+    /// The cluster's durability mode. For Kafka it is that of the first cell, because Kafka sets
+    /// durability per topic.
     pub durability: DurabilityMode,
-    /// What else it is started with.
+    /// The other settings with which the cluster is started.
     pub cluster: ClusterVariant,
-    /// In running order.
+    /// The cells, in the order in which they run.
     pub cells: Vec<Cell>,
 }
 
 /// One pass over the whole matrix.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Round {
-    /// From 0.
+    /// The index of the repeat, counted from 0.
     pub repeat: usize,
-    /// In running order.
+    /// The blocks, in the order in which they run.
     pub blocks: Vec<Block>,
 }
 
 impl Workload {
-    /// Every cell, in the order of the matrix's keys, the last varying fastest and the preset
-    /// most slowly.
+    /// Returns every cell of the matrix. The matrix's last key varies fastest, and the preset most
+    /// slowly.
     pub fn cells(&self) -> Vec<Cell> {
         let plain = (0..self.matrix.cell_count()).map(|index| self.matrix.cell(index));
         let Some(GroupExperiment { group, varied, .. }) = &self.group else {
@@ -54,7 +56,7 @@ impl Workload {
         self.with_presets(numbered.collect())
     }
 
-    /// The running order.
+    /// Returns one round per repeat, with its blocks and cells in the order in which they run.
     pub fn rounds(&self) -> Vec<Round> {
         let blocks = self.blocks();
         let round = |repeat: usize| {
@@ -95,14 +97,17 @@ impl Workload {
     }
 }
 
-/// A fault also changes the ISRs of earlier cells' topics. With so many partitions that would add
-/// to a later cell's figures, so such a cell shares its cluster with no other.
+/// The number of partitions from which a cell with faults gets a cluster of its own. A fault also
+/// changes the ISRs of earlier cells' topics, and with this many partitions that work would distort
+/// a later cell's metrics.
 const OWN_CLUSTER_PARTITIONS_MIN: u32 = 32;
 
-/// All replicas together; about what one fast local disk takes through the page cache.
+/// The write rate that is assumed for a load without a fixed rate, in bytes per second over all
+/// replicas. It is about what one fast local disk sustains through the page cache.
 pub const UNPACED_BYTES_PER_S: u64 = 1_000_000_000;
 
-/// Repeat `r` of `n` starts `r/n` of the way round.
+/// Rotates `items` so that repeat number `repeat` starts `repeat / repeats` of the way through
+/// them.
 fn rotate<T>(items: &mut [T], repeat: usize, repeats: usize) {
     if items.is_empty() {
         return;
@@ -165,7 +170,7 @@ mod tests {
         assert!(blocks.iter().all(|block| block.cells.len() == 8));
     }
 
-    /// Four Java processes take seconds to start, and a topic says what its records are due.
+    /// Kafka's four Java processes take seconds to start, and Kafka sets durability per topic.
     #[test]
     fn kafka_has_one_cluster_for_all_durability_modes() {
         let text = format!("{TWO_BY_TWO}system = [\"ackmark\", \"kafka\"]\n");

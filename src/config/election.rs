@@ -1,4 +1,4 @@
-//! The `[election]` table, the same in a controller's file and in a workload.
+//! Reads the `[election]` table, which is the same in a controller's file and in a workload.
 
 use super::defaults;
 use super::node::ElectionConfig;
@@ -8,6 +8,8 @@ use super::units::{self, Scalar};
 use crate::config::keys::table::Read;
 use crate::kafka::types::Compat;
 
+/// Reads the table, with the default and the limit of `elr_level` that `compat` implies.
+///
 /// # Errors
 /// [`ConfigError`] for a value that is not allowed, by itself or under `compat`.
 pub(super) fn checked(reader: &Reader<'_, impl Known>) -> Result<ElectionConfig, ConfigError> {

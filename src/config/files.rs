@@ -1,13 +1,14 @@
-//! Paths and small text files as people and their editors write them.
+//! Reads paths and small text files as people write them: with `~`, byte order marks, UTF-16 and
+//! pasted invisible characters.
 
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
-/// The largest configuration file.
+/// The size limit of a configuration file, in bytes.
 pub(crate) const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// `path` with a leading `~/` replaced by the home directory.
+/// Returns `path` with a leading `~/` replaced by the home directory.
 pub(crate) fn expand_home(path: impl AsRef<Path>) -> PathBuf {
     let path = path.as_ref();
     let below_home = path.strip_prefix("~").ok();
@@ -15,8 +16,8 @@ pub(crate) fn expand_home(path: impl AsRef<Path>) -> PathBuf {
     expanded.unwrap_or_else(|| path.to_owned())
 }
 
-/// The content of a configuration file without its byte order mark. UTF-16, which PowerShell
-/// writes, becomes UTF-8; anything else is returned unchanged.
+/// Reads a configuration file, and strips its byte order mark. UTF-16, which PowerShell writes, is
+/// converted to UTF-8; anything else is returned unchanged.
 pub(crate) fn read_text(file: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(file)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
@@ -27,7 +28,8 @@ pub(crate) fn read_text(file: &Path) -> io::Result<Vec<u8>> {
     Ok(decoded(bytes))
 }
 
-/// As [`read_text`], for bytes that have been read.
+/// Strips the byte order mark and converts UTF-16 as [`read_text`] does, for bytes that have
+/// already been read.
 pub(crate) fn decoded(bytes: Vec<u8>) -> Vec<u8> {
     let decoded = match &bytes[..] {
         [0xef, 0xbb, 0xbf, rest @ ..] => Some(rest.to_vec()),
@@ -51,7 +53,8 @@ pub(super) fn is_odd_space(letter: char) -> bool {
         && (letter.is_whitespace() || matches!(letter, '\u{200b}' | '\u{2060}' | '\u{feff}'))
 }
 
-/// Finds the first [odd space](is_odd_space) in `text`, and says what to do about it.
+/// Returns the byte position of the first [odd space](is_odd_space) in `text`, and a message that
+/// says how to fix it.
 pub(super) fn odd_space(text: &str) -> Option<(usize, String)> {
     let (position, letter) = text.char_indices().find(|(_, letter)| is_odd_space(*letter))?;
     let name = match letter {

@@ -1,14 +1,16 @@
-//! This process's control groups, and the memory to which defaults and surveys are sized.
+//! Reads this process's cgroups and its memory limit, by which defaults and surveys are sized.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Above `memory.high` a process is not killed, but sleeps at every allocation.
+/// The cgroup files that limit memory. `memory.high` counts too: above it a process is not killed,
+/// but sleeps at every allocation.
 const MEMORY_LIMITS: [&str; 3] = ["memory.max", "memory.high", "memory.limit_in_bytes"];
-/// Version 1 writes "no limit" as the largest page-aligned i64.
+/// The number of bytes from which a limit means "no limit". Cgroup version 1 writes that as the
+/// largest page-aligned `i64`.
 const UNLIMITED_FROM: u64 = 1 << 62;
 
-/// The installed memory, or the memory limit if that is lower.
+/// Returns the installed memory in bytes, or the cgroup's memory limit if that is lower.
 pub(crate) fn memory_bytes() -> Option<u64> {
     let [memory, groups] = ["/proc/meminfo", "/proc/self/cgroup"]
         .map(|file| fs::read_to_string(file).unwrap_or_default());
@@ -16,7 +18,8 @@ pub(crate) fn memory_bytes() -> Option<u64> {
     Some(memory_limit(&groups).unwrap_or(u64::MAX).min(kibibytes << 10))
 }
 
-/// The lowest limit of `groups` and their ancestors: `u64::MAX` if none is set, and `None` if none
+/// Returns the lowest memory limit in bytes of the cgroups in `groups` (the text of
+/// `/proc/self/cgroup`) and their ancestors. It is `u64::MAX` if none is set, and `None` if none
 /// can be read.
 pub(crate) fn memory_limit(groups: &str) -> Option<u64> {
     lowest_memory_limit(&["", "memory"].map(|name| cgroup_directories(groups, name)).concat())
@@ -32,8 +35,8 @@ fn lowest_memory_limit(directories: &[PathBuf]) -> Option<u64> {
     Some(if lowest < UNLIMITED_FROM { lowest } else { u64::MAX })
 }
 
-/// The directories of the process's group and of its ancestors, for a version 1 controller, or for
-/// version 2 if `controller` is empty.
+/// Returns the directories of the process's cgroup and its ancestors, for a version 1 `controller`,
+/// or for version 2 if `controller` is empty.
 pub(crate) fn cgroup_directories(groups: &str, controller: &str) -> Vec<PathBuf> {
     let path = groups.lines().find_map(|line| {
         let mut parts = line.splitn(3, ':');

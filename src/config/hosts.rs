@@ -1,4 +1,4 @@
-//! A host file: the machines that `ackmark run --hosts` starts its nodes on.
+//! Parses a host file, which lists the machines that `ackmark run --hosts` starts its nodes on.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -15,20 +15,22 @@ use crate::config::keys::table::Table;
 
 pub use crate::config::keys::hosts::Host;
 
-/// Those keys of a host that must be there.
+/// The keys that every `[[host]]` must have.
 const HOST_HEAD: [&str; 2] = ["ssh", "address"];
 
-/// Where the load is, unless the file says so.
+/// The rack of the load generator, unless the file sets `driver_rack`.
 const DRIVER_RACK: &str = "driver";
 
 /// The parsed hosts file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostFile {
-    /// What `ssh` reads instead of the user's own configuration; relative to the file's folder.
+    /// The configuration file that `ssh` reads instead of the user's own. A relative path is
+    /// resolved against the host file's folder.
     pub ssh_config: Option<PathBuf>,
-    /// The rack of the machine that drives.
+    /// The rack of the machine that runs the load generator.
     pub driver_rack: String,
-    /// At least one. Brokers take them in turn, and controllers do.
+    /// The hosts, of which there is at least one. Brokers are assigned to them round-robin, and so
+    /// are controllers.
     pub hosts: Vec<Host>,
 }
 
@@ -41,7 +43,7 @@ struct RawFile {
     host: Vec<Spanned<Raw<HostTable>>>,
 }
 
-/// A host's table.
+/// The marker type for the keys of a `[[host]]` table.
 struct HostTable;
 
 impl Known for HostTable {
@@ -54,15 +56,16 @@ impl HostFile {
     /// Reads a host file.
     ///
     /// # Errors
-    /// [`ConfigError`]: unreadable, not TOML, an unknown key, a value that is not allowed.
+    /// [`ConfigError`] if the file cannot be read, is not TOML, or has an unknown key or an invalid
+    /// value.
     pub fn from_file(file: &Path) -> Result<HostFile, ConfigError> {
         HostFile::from_text(file, &text_of(file)?)
     }
 
-    /// As [`HostFile::from_file`] for text in memory.
+    /// Parses `text` as the contents of the host file `file`.
     ///
     /// # Errors
-    /// As [`HostFile::from_file`], but for reading.
+    /// [`ConfigError`] if the text is not TOML, or has an unknown key or an invalid value.
     pub fn from_text(file: &Path, text: &str) -> Result<HostFile, ConfigError> {
         let source = Source::new(file, text);
         let raw: RawFile = source.raw()?;
@@ -96,7 +99,7 @@ impl HostFile {
         })
     }
 
-    /// Where brokers, controllers and the load are.
+    /// Returns the zones of the brokers, the controllers and the load generator.
     pub fn zones(&self) -> Zones {
         let racks = self.hosts.iter().map(|host| host.rack.clone());
         Zones::of_hosts(racks.collect(), self.driver_rack.clone())
@@ -112,7 +115,7 @@ fn host(source: &Source<'_>, table: &Spanned<Raw<HostTable>>) -> Result<Host, Co
         ..Host::read(&Reader { source, prefix: "host.", raw })?
     };
     let rack = if host.rack.is_empty() { address.to_string() } else { host.rack };
-    // The home directory is that host's, and ssh starts commands in it.
+    // Replace `~` by `.`: it means the remote host's home directory, where ssh starts commands.
     let at_home = |path: &str| match path.strip_prefix('~') {
         Some(rest) if rest.is_empty() || rest.starts_with('/') => format!(".{rest}"),
         _ => path.to_owned(),
@@ -121,7 +124,8 @@ fn host(source: &Source<'_>, table: &Spanned<Raw<HostTable>>) -> Result<Host, Co
     Ok(Host { rack, data, ..host })
 }
 
-/// One that begins with a dash would be an option.
+/// Parses an ssh destination. One that begins with a dash is rejected, because ssh would read it as
+/// an option.
 fn destination(value: &Scalar) -> Result<String, String> {
     let text = units::text(value)?;
     match text.is_empty() || text.starts_with('-') {

@@ -1,5 +1,5 @@
-//! Keeps ackmark's folders out of Apache Kafka's log directories. Kafka takes every folder there for a
-//! partition, and does not start if one is anything else.
+//! Keeps ackmark's folders out of Apache Kafka's log directories. Kafka treats every folder there
+//! as a partition, and does not start if one is anything else.
 
 use std::fs;
 use std::io;
@@ -10,9 +10,10 @@ use rustix::fs::{Access, access};
 
 use super::files;
 
-/// ackmark's nodes have this file too, but only theirs states a role.
+/// The file that identifies a Kafka log directory. ackmark's nodes have a file of this name too,
+/// but only theirs has the key `role`.
 const META_FILE: &str = "meta.properties";
-/// Only Kafka writes these. They identify a directory that lacks [`META_FILE`].
+/// Checkpoint files that only Kafka writes. They identify a log directory that lacks [`META_FILE`].
 const CHECKPOINTS: [&str; 5] = [
     "bootstrap.checkpoint",
     "cleaner-offset-checkpoint",
@@ -22,17 +23,20 @@ const CHECKPOINTS: [&str; 5] = [
 ];
 const REASON: &str = "is a Kafka log directory, where any other folder stops Kafka from starting";
 
-/// A path that leads into a log directory. Both parts are free of links.
+/// The error for a path that leads into a Kafka log directory. Symbolic links are resolved in both
+/// of its parts.
 #[derive(Debug, thiserror::Error)]
 #[error("{} {REASON}", log_dir.display())]
 pub(crate) struct InLogDir {
     pub(crate) log_dir: PathBuf,
-    /// The rest of the path, which is empty for the log directory itself.
+    /// The remainder of the path below the log directory, which is empty for the log directory
+    /// itself.
     pub(crate) below: PathBuf,
 }
 
 impl InLogDir {
-    /// The log directory that would gain a folder if `path` were made, or a folder in it.
+    /// Returns the Kafka log directory that would gain a folder if `path`, or a folder in it, were
+    /// created.
     pub(crate) fn find(path: &Path) -> Option<InLogDir> {
         let mut resolved = PathBuf::new();
         for part in std::path::absolute(Path::new(".").join(path)).ok()?.components() {
@@ -40,7 +44,7 @@ impl InLogDir {
                 resolved.push(part);
                 resolved = resolved.canonicalize().unwrap_or(resolved);
             } else if let Some(found) = InLogDir::around(&resolved).filter(|_| !resolved.exists()) {
-                // Making `new/../..` makes `new` on the way.
+                // Creating `new/../..` also creates `new` on the way.
                 return Some(found);
             } else {
                 resolved.pop();
@@ -55,7 +59,8 @@ impl InLogDir {
         Some(InLogDir { log_dir: log_dir.to_owned(), below })
     }
 
-    /// The directory that takes folders beside the log directory, or why there is none.
+    /// Returns the log directory's parent if folders can be created there, on the same file system.
+    /// Otherwise returns the reason why not.
     pub(crate) fn parent(&self) -> Result<&Path, String> {
         let device = |path: &Path| Some(path.ancestors().find_map(|it| it.metadata().ok())?.dev());
         let wanted = device(&self.log_dir.join(&self.below));
@@ -72,7 +77,8 @@ impl InLogDir {
 fn is_log_dir(directory: &Path) -> bool {
     let meta = directory.join(META_FILE);
     let Ok(text) = meta.is_file().then(|| files::read_text(&meta)).transpose() else {
-        // Kafka often runs as a user whose files others cannot read.
+        // Treat an unreadable file as Kafka's, since Kafka often runs as a user whose files others
+        // cannot read.
         return true;
     };
     let text = String::from_utf8_lossy(text.as_deref().unwrap_or_default());
@@ -81,7 +87,7 @@ fn is_log_dir(directory: &Path) -> bool {
     !has("role") && (has("broker.id") || has("node.id") || has_checkpoint())
 }
 
-/// Fails if `path` is a log directory or lies in one.
+/// Fails if `path` is a Kafka log directory or lies in one.
 pub(crate) fn require_outside(path: &Path) -> io::Result<()> {
     InLogDir::find(path).map_or(Ok(()), |found| {
         let message = format!("{found}; the path must be outside it");
@@ -89,18 +95,18 @@ pub(crate) fn require_outside(path: &Path) -> io::Result<()> {
     })
 }
 
-/// As [`fs::create_dir`], for a path that comes from the user.
+/// Calls [`fs::create_dir`] for a path from the user, unless it lies in a Kafka log directory.
 pub(crate) fn create_outside(path: &Path) -> io::Result<()> {
     require_outside(path).and_then(|()| fs::create_dir(path))
 }
 
-/// As [`fs::create_dir_all`], for a path that comes from the user.
+/// Calls [`fs::create_dir_all`] for a path from the user, unless it lies in a Kafka log directory.
 pub(crate) fn create_all_outside(path: &Path) -> io::Result<()> {
     require_outside(path).and_then(|()| fs::create_dir_all(path))
 }
 
-/// [`require_outside`] as a script for a host that does not have this program yet. The
-/// `directories` are quoted for the shell.
+/// Returns a shell script that does what [`require_outside`] does, for a host that does not have
+/// this program yet. `directories` must already be quoted for the shell.
 pub(crate) fn script_requiring_outside(directories: &str) -> String {
     let checkpoints = CHECKPOINTS.map(|name| format!("test -e \"$p/{name}\"")).join(" || ");
     format!(

@@ -1,5 +1,5 @@
-//! The TOML file of a group's member that is a process of its own, both ways: written by the harness,
-//! read by `ackmark member`.
+//! Reads and writes the TOML file of a consumer group member that runs as its own process. The
+//! harness writes the file, and `ackmark member` reads it.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -12,26 +12,27 @@ use crate::config::keys::table::Table;
 
 const HEAD: [&str; 6] = ["bootstrap", "group_id", "topic", "partitions", "number", "notes"];
 
-/// What a member is told.
+/// The configuration of one group member's process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberConfig {
-    /// Any broker of the cluster.
+    /// The address of any broker of the cluster.
     pub bootstrap: SocketAddr,
     /// The group's id.
     pub group_id: String,
-    /// What it reads.
+    /// The topic that the member consumes.
     pub topic: String,
-    /// The topic's partitions.
+    /// The number of the topic's partitions.
     pub partitions: u32,
     /// The member's number in its experiment.
     pub number: u32,
-    /// Where it writes what it sees; relative to its file's folder.
+    /// The file in which the member records its observations. A relative path is resolved against
+    /// the member file's folder.
     pub notes: PathBuf,
-    /// How the group is run.
+    /// The group's settings.
     pub group: Group,
 }
 
-/// The file's keys.
+/// The marker type for the keys of a member's file.
 struct MemberFile;
 
 impl Known for MemberFile {
@@ -45,7 +46,8 @@ impl MemberConfig {
     /// Reads a member's file.
     ///
     /// # Errors
-    /// [`ConfigError`]: unreadable, not TOML, an unknown key, a value that is not allowed.
+    /// [`ConfigError`] if the file cannot be read, is not TOML, or has an unknown key or an invalid
+    /// value.
     pub fn from_file(file: &Path) -> Result<MemberConfig, ConfigError> {
         let text = text_of(file)?;
         let source = Source::new(file, &text);
@@ -72,10 +74,10 @@ impl MemberConfig {
         })
     }
 
-    /// The file that reads back as this configuration.
+    /// Returns the TOML text that reads back as this configuration.
     ///
     /// # Errors
-    /// [`ConfigError::Unwritable`] when the path of the notes is not UTF-8.
+    /// [`ConfigError::Unwritable`] if the path `notes` is not UTF-8.
     pub fn to_toml(&self) -> Result<String, ConfigError> {
         let unwritable = |value: String, problem: &str| ConfigError::Unwritable {
             key: "member file".to_owned(),

@@ -1,4 +1,4 @@
-//! Configuration of one controller or broker process, as meant: every value present and checked.
+//! The validated configuration of one controller or broker process, with every default filled in.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -19,164 +19,177 @@ use crate::kafka::types::{
 };
 
 keys! {
-    /// How a broker's logs are kept.
+    /// The settings of a broker's partition logs.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct LogConfig in "log" {
-        /// Commit groups in flight per partition; at least 1.
+        /// The most commit groups in flight per partition; at least 1.
         commit_pipeline_depth: usize = Cluster::commit_pipeline_depth();
-        /// Segment size; a segment is rolled before it would grow past this.
+        /// The size of a segment in bytes. A segment is rolled before it would grow past this.
         segment_bytes: u64 = Cluster::segment_bytes();
-        /// Recent batches kept in memory per partition for followers and consumers.
+        /// The most bytes of recent batches kept in memory per partition, for followers and
+        /// consumers.
         memory_bytes: usize = Cluster::memory_bytes();
-        /// Largest batch accepted (Kafka `max.message.bytes`).
+        /// The largest batch accepted, in bytes (Kafka's `max.message.bytes`).
         message_bytes_max: usize = Cluster::message_bytes_max();
     }
     besides {
-        /// What an acknowledgement promises.
+        /// The durability mode, which says how a record is stored before it is acknowledged.
         durability: DurabilityMode = DurabilityMode::PageCache;
-        /// How a commit group reaches the disk.
+        /// The kind of I/O with which a commit group is written and synced.
         commit_route: CommitRoute = CommitRoute::Inline;
     }
 }
 
 keys! {
-    /// What a coordinator of groups allows.
+    /// The settings of a broker's group coordinator.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct GroupConfig in "group" {
-        /// `group.initial.rebalance.delay.ms`.
-        // Kafka waits 3 s for company, which every first round would last.
+        /// How long a new group's first rebalance waits for more members
+        /// (`group.initial.rebalance.delay.ms`).
+        // Kafka's default of 3 s would be added to every group's first rebalance.
         initial_rebalance_delay: Duration = key(Duration::ZERO, time());
-        /// `group.min.session.timeout.ms`.
-        // Scaled down from 6 s, as sessions of experiments are.
+        /// The shortest session timeout that a member may ask for (`group.min.session.timeout.ms`).
+        // Lower than Kafka's 6 s, because experiments use short session timeouts.
         session_timeout_min: Duration = key(Duration::from_millis(100), time_above_zero());
-        /// `group.max.session.timeout.ms`.
+        /// The longest session timeout that a member may ask for (`group.max.session.timeout.ms`).
         session_timeout_max: Duration = key(Duration::from_secs(1_800), time_above_zero());
-        /// `group.max.size`: members of one group.
+        /// The most members of one group (`group.max.size`).
         size_max: usize = key(1_000, count(1..=1 << 20));
-        /// Whether groups without rounds are served (KIP-848): clients use what a broker offers.
+        /// Whether the broker offers server-side assignment (KIP-848). Clients use it if it is
+        /// offered.
         reconcile: bool = key(false, Flag);
     }
     besides {}
 }
 
 keys! {
-    /// The internal topic of groups and offsets, as this broker has it created.
+    /// The settings with which this broker creates `__consumer_offsets`, the internal topic of
+    /// groups and offsets.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct OffsetsTopicConfig in "offsets_topic" {
-        /// `offsets.topic.num.partitions`.
+        /// The topic's number of partitions (`offsets.topic.num.partitions`).
         partitions: usize = OffsetsTopic::partitions();
-        /// `offsets.topic.replication.factor`.
+        /// The topic's replication factor (`offsets.topic.replication.factor`).
         replication_factor: usize = key(3, count(1..=64));
-        /// Its `min.insync.replicas`.
+        /// The topic's `min.insync.replicas`.
         min_isr: usize = OffsetsTopic::min_isr();
     }
     besides {
-        /// What an acknowledgement in this broker's replicas of it promises; as in all others if
-        /// `None`.
+        /// The durability mode of this broker's replicas of the topic; `None` uses that of its
+        /// other logs.
         durability: Option<DurabilityMode> = None;
     }
 }
 
 keys! {
-    /// One broker.
+    /// The configuration of one broker.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct BrokerConfig in "" {
-        /// Which event loop.
+        /// The I/O engine of the broker's event loops.
         engine: EngineKind = Cluster::engine();
-        /// Event loops, one thread each; at least 1.
+        /// The number of shards, each an event loop on its own thread; at least 1.
         shards: usize = Cluster::shards();
-        /// Pin shard *i* to the *i*-th CPU of the process's set; refused when shards exceed CPUs.
+        /// Whether shard *i* is pinned to the *i*-th CPU of the process's set. It is an error if
+        /// shards outnumber CPUs.
         pin: bool = Cluster::pin();
-        /// What an event loop does once it has nothing to do.
+        /// Whether an idle event loop sleeps at once or spins first.
         idle: Idle = Cluster::idle();
-        /// `broker.heartbeat.interval.ms`.
+        /// The interval between heartbeats to the controller (`broker.heartbeat.interval.ms`).
         heartbeat_interval: Duration = Cluster::heartbeat_interval();
-        /// `socket.request.max.bytes`.
+        /// The largest request accepted, in bytes (`socket.request.max.bytes`).
         request_bytes_max: usize = key(104_857_600, bytes(1 << 10..=i32::MAX as u64));
-        /// `max.connections`. By default one for every 16 files that the process may open; if more are
-        /// asked for, up to three quarters of the files are theirs, and fewer replicas have room.
+        /// The most client connections (`max.connections`). The default is one for every 16 files
+        /// that the process may open. A higher value may take up to three quarters of those files,
+        /// which leaves room for fewer replicas.
         connections_max: usize = key(i32::MAX as usize, count(1..=i32::MAX as u64));
-        /// `connections.max.idle.ms`: a client that asks nothing for so long, and waits for nothing,
-        /// is hung up on.
+        /// The time after which a connection with no new or pending request is closed
+        /// (`connections.max.idle.ms`).
         connections_idle_max: Duration = key(Duration::from_secs(600), time_above_zero());
-        /// The same in the middle of a frame.
-        // Scaled down: nothing idles inside a frame for ten minutes.
+        /// The time after which a connection that has stalled in the middle of a frame is closed.
+        // Shorter than `connections_idle_max`, because no working client pauses inside a frame for
+        // ten minutes.
         half_frame_idle_max: Duration = key(Duration::from_secs(30), time_above_zero());
-        /// Unanswered requests per connection before reading pauses.
+        /// The number of unanswered requests on a connection at which the broker stops reading from
+        /// it.
         in_flight_requests_max: usize = key(1_024, count(1..=1 << 20));
-        /// Bytes of appends not yet durable per shard before producers are no longer read from.
+        /// The bytes of appends per shard that may wait to become durable before the shard stops
+        /// reading from producers.
         undurable_bytes_max: usize = Cluster::undurable_bytes_max();
-        /// Recent batches kept in memory per shard.
+        /// The most bytes of recent batches kept in memory per shard.
         memory_bytes_max: usize = Cluster::memory_bytes_max();
-        /// `replica.lag.time.max.ms`.
+        /// How long a follower may lag before it is removed from the ISR
+        /// (`replica.lag.time.max.ms`).
         replica_lag_time_max as "replica.lag_time_max": Duration = Cluster::replica_lag_time_max();
-        /// `replica.fetch.wait.max.ms`.
+        /// How long a follower's fetch waits for new records (`replica.fetch.wait.max.ms`).
         replica_fetch_wait_max as "replica.fetch_wait_max": Duration =
             Cluster::replica_fetch_wait_max();
-        /// `replica.fetch.backoff.ms`.
+        /// How long a follower waits after a failed fetch (`replica.fetch.backoff.ms`).
         replica_fetch_backoff as "replica.fetch_backoff": Duration =
             Cluster::replica_fetch_backoff();
-        /// `replica.fetch.max.bytes` per partition.
+        /// The most bytes that a follower fetches per partition and request
+        /// (`replica.fetch.max.bytes`).
         replica_fetch_bytes_max as "replica.fetch_bytes_max": usize =
             Cluster::replica_fetch_bytes_max();
-        /// `replica.fetch.pipeline`: when the next fetch leaves.
+        /// Whether a follower fetches again at once, or only when the previous records are durable.
         replica_fetch_pipeline as "replica.fetch_pipeline": FetchPipeline =
             Cluster::fetch_pipeline();
-        /// `replica.serve.followers`: from when on this broker serves an append to its followers.
+        /// Whether a leader serves an append to its followers before or after its own sync.
         replica_serve_followers as "replica.serve_followers": ServeFollowers =
             Cluster::serve_followers();
-        /// How what it leads gets to its followers: all brokers of a cluster should agree.
+        /// How records get from this broker to its followers. All brokers of a cluster should have
+        /// the same value.
         replication: Replication = Cluster::replication();
-        /// `remote.wal.upload.interval.ms`.
+        /// How long a remote WAL object collects batches before it is uploaded.
         upload_interval as "remote_wal.upload_interval": Duration = Cluster::upload_interval();
-        /// `remote.wal.upload.max.bytes`.
+        /// The largest remote WAL object, in bytes.
         upload_bytes_max as "remote_wal.upload_max_bytes": usize = Cluster::upload_bytes_max();
-        /// `remote.wal.upload.eager`.
+        /// Whether a remote WAL object is uploaded as soon as the broker is idle.
         upload_eager as "remote_wal.upload_eager": bool = Cluster::upload_eager();
-        /// `remote.wal.profile`.
+        /// The latency profile that is emulated for the object store.
         store_profile as "remote_wal.profile": StoreProfile = Cluster::store_profile();
     }
     besides {
-        /// `node.id`.
+        /// The broker's id (`node.id`).
         node_id: BrokerId = BrokerId(0);
-        /// Must be the controller's.
+        /// The cluster id, which must equal the controllers'.
         cluster_id: String = String::new();
-        /// Where to listen; port 0 picks one. Every address of the machine only with `advertised`.
+        /// The address to listen on; port 0 picks a free one. A wildcard address needs
+        /// `advertised`.
         listen: SocketAddr = SocketAddr::from(([127, 0, 0, 1], 0));
-        /// `advertised.listeners`: where clients and followers are told to connect; `listen` if
-        /// `None`.
+        /// The address that clients and followers are told to connect to (`advertised.listeners`);
+        /// `None` uses `listen`.
         advertised: Option<SocketAddr> = None;
-        /// Holds the partitions' directories.
+        /// The directory that holds the partitions' directories.
         data_dir: PathBuf = PathBuf::new();
-        /// The controllers' addresses, at least one; whichever is active is found by asking.
+        /// The controllers' addresses, at least one. The broker asks them to find the active one.
         controllers: Vec<SocketAddr> = Vec::new();
-        /// `broker.rack`: the zone it is in.
+        /// The broker's zone (`broker.rack`).
         rack: Option<String> = None;
-        /// Where to serve metrics over HTTP, if anywhere; port 0 picks one.
+        /// The address at which metrics are served over HTTP, if any; port 0 picks a free one.
         metrics_listen: Option<SocketAddr> = None;
-        /// Where to append what happens to ISRs, if anywhere: one JSON object a line. Best outside
-        /// `data_dir`.
+        /// The file to which ISR events are appended, one JSON object per line. It is best kept
+        /// outside `data_dir`.
         events_file: Option<PathBuf> = None;
-        /// Holds the bucket of each zone, for `replication = "remote-wal"`.
+        /// The location of the zones' buckets, for `replication = "remote-wal"`.
         buckets: Option<StorePlace> = None;
-        /// How logs are kept.
+        /// The settings of the partition logs.
         log: LogConfig = LogConfig::plain();
-        /// What groups may do.
+        /// The settings of the group coordinator.
         group: GroupConfig = GroupConfig::plain();
-        /// The topic that groups are stored in.
+        /// The settings of the topic that stores groups and their offsets.
         offsets_topic: OffsetsTopicConfig = OffsetsTopicConfig::plain();
-        /// Whether lines on standard input make its disk fail (the harness's tool; see
-        /// `node::broker`).
+        /// Whether commands on standard input can inject disk faults. The harness uses this; see
+        /// `node::broker`.
         fault_control: bool = false;
-        /// How ISR proposals are sent.
+        /// How AlterPartition requests are batched and pipelined.
         alter_partition: AlterPartitionPolicy = AlterPartitionPolicy::default();
-        /// Log layout, segment preparation and journal.
+        /// The log layout, segment preparation and journal settings.
         storage: StorageConfig = StorageConfig::default();
     }
 }
 
 impl BrokerConfig {
-    /// [`BrokerConfig::plain`] under `preset=fast`.
+    /// Returns [`BrokerConfig::plain`] with the preset `fast` applied.
     pub(crate) fn fast() -> BrokerConfig {
         let plain = BrokerConfig::plain();
         let cluster = Cluster::plain().with_preset(Preset::Fast, plain.log.durability);
@@ -187,7 +200,8 @@ impl BrokerConfig {
         }
     }
 
-    /// `None` leaves the choice to what the host allows.
+    /// Returns the engine that the configuration names, or `None` if the choice is left to what the
+    /// host allows.
     pub(crate) fn named_engine(&self) -> Option<Engine> {
         let named = self.storage.named_engine;
         (named.is_some() || self.engine != EngineKind::Uring)
@@ -200,17 +214,19 @@ impl BrokerConfig {
         self
     }
 
-    /// The depth that takes effect: only pipelined followers that fetch records use streams.
+    /// Returns the effective fetch depth. It is 1 unless followers are pipelined and fetch records
+    /// directly, since only those use fetch streams.
     pub(crate) fn fetch_depth(&self) -> usize {
         let is_pipelined = self.replica_fetch_pipeline == FetchPipeline::Pipelined;
         if is_pipelined && !self.replication.has_store() { self.storage.fetch_depth } else { 1 }
     }
 
-    /// How the logs of the offsets topic are kept.
+    /// Returns the log configuration for the offsets topic.
     pub fn offsets_log(&self) -> LogConfig {
         match self.offsets_topic.durability {
             Some(durability) if durability != self.log.durability => {
-                // A route that every mode has stays.
+                // Keep the inline route, which every mode supports. Any other is replaced by the
+                // mode's default.
                 let commit_route = match self.log.commit_route {
                     CommitRoute::Inline => CommitRoute::Inline,
                     _ => defaults::commit_route(durability),
@@ -223,41 +239,43 @@ impl BrokerConfig {
 }
 
 keys! {
-    /// The controller.
+    /// The configuration of one controller.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct ControllerConfig in "" {
-        /// `broker.session.timeout.ms`.
+        /// The time without a heartbeat after which a broker is fenced
+        /// (`broker.session.timeout.ms`).
         session_timeout: Duration = Cluster::session_timeout();
-        /// `metadata.append.linger`: maximum batching delay before the append.
+        /// The longest time that metadata records wait to be batched before they are appended.
         metadata_append_linger: Duration = Cluster::metadata_append_linger();
-        /// `commit.delay`: each batch of records is held this long before it is proposed to the
-        /// quorum, as if every commit took so much longer. For experiments.
+        /// A delay before each batch of metadata records is proposed to the quorum. Experiments use
+        /// it to emulate slower commits.
         commit_delay: Duration = Cluster::commit_delay();
-        /// `socket.request.max.bytes`.
+        /// The largest request accepted, in bytes (`socket.request.max.bytes`).
         request_bytes_max: usize = BrokerConfig::request_bytes_max();
-        /// `controller.quorum.election.timeout.ms`: a voter that heard from no leader for once to
-        /// twice this long, after twice this long in which the last leader must not be replaced,
-        /// stands itself.
+        /// The election timeout (`controller.quorum.election.timeout.ms`). A voter that hears from
+        /// no leader first waits twice this time, during which the last leader must not be
+        /// replaced. It starts an election after a further one to two times this time.
         election_timeout: Duration = Cluster::controller_election_timeout();
-        /// A snapshot replaces the entries of the metadata log each time it grew by so many.
-        // They are kept in memory: at a few hundred bytes each, some megabytes. Kafka counts bytes,
-        // 20 MiB.
+        /// The number of new metadata log entries after which a snapshot replaces them.
+        // The entries are kept in memory, where this many take a few megabytes. Kafka's limit is 20
+        // MiB.
         snapshot_interval_entries: u64 = key(10_000, count(2..=1 << 32));
     }
     besides {
-        /// `node.id`.
+        /// The controller's id (`node.id`).
         node_id: BrokerId = BrokerId(0);
-        /// Shared by all nodes of the cluster.
+        /// The cluster id, which all nodes of the cluster share.
         cluster_id: String = String::new();
-        /// Where to listen; port 0 picks one.
+        /// The address to listen on; port 0 picks a free one.
         listen: SocketAddr = SocketAddr::from(([127, 0, 0, 1], 0));
-        /// Holds the metadata log.
+        /// The directory that holds the metadata log.
         data_dir: PathBuf = PathBuf::new();
-        /// `controller.quorum.voters`: all of them, this one included. Empty if it is the only one.
+        /// All voters, including this one (`controller.quorum.voters`). The list is empty for a
+        /// single controller.
         voters: Vec<(BrokerId, SocketAddr)> = Vec::new();
-        /// Where to serve metrics over HTTP, if anywhere; port 0 picks one.
+        /// The address at which metrics are served over HTTP, if any; port 0 picks a free one.
         metrics_listen: Option<SocketAddr> = None;
-        /// How leaders are elected and recovered.
+        /// The rules for electing partition leaders and for unclean recovery.
         election: ElectionConfig = ElectionConfig::plain();
     }
 }

@@ -1,31 +1,37 @@
-//! The disk space that a workload needs, and a retention limit for one that needs too much.
+//! Estimates the disk space that a workload needs, and chooses a retention limit for one that needs
+//! too much.
 
 use super::cells::{Block, Cell, UNPACED_BYTES_PER_S};
 use super::storage::StorageConfig;
 use super::workload::{Cluster, Pacing, Workload};
 use crate::kafka::types::{LogLayout, Preparation, SystemKind};
 
-/// Batch header and framing, if every record is a batch.
+/// The bytes of batch header and framing per record, assuming that every record is its own batch.
 const RECORD_OVERHEAD_BYTES: u64 = 80;
-/// Commit groups are padded to the file system's block. This is the default of ext4, XFS and btrfs.
+/// The file system block size in bytes, to which commit groups are padded. It is the default of
+/// ext4, XFS and btrfs.
 const BLOCK_BYTES: u64 = 4096;
-/// A replica's directory and small files.
+/// The bytes that a replica's directory and small files take.
 const REPLICA_BYTES: u64 = 16 << 10;
-/// The least that fallocate reserves for a log.
+/// The fewest bytes that fallocate reserves for a log.
 const RESERVED_BYTES_MIN: u64 = 1 << 20;
-/// How long a segment may outlive the retention limit.
+/// The seconds for which a segment is assumed to outlive the retention limit.
 const DELETION_DELAY_S: u64 = 2;
 
 impl Workload {
-    /// Bytes the data directory must have room for: the block that needs most, with all replicas,
-    /// space allocated ahead of them, and journals. A closed or max load counts as
-    /// [`UNPACED_BYTES_PER_S`] for each driver thread or device; a cell whose saturation is not known
-    /// yet as no load: there must be room before each probe, and for the cell once its rate is known.
+    /// Returns the bytes that the data directory must have free for the block of cells that needs
+    /// most.
+    ///
+    /// This includes all replicas, the space allocated ahead of them, and journals. A `closed` or
+    /// `max` load counts as [`UNPACED_BYTES_PER_S`] for each load generator thread or device. A
+    /// cell whose saturation rate is not known yet counts as no load, so space must be checked
+    /// again before each probe and once its rate is known.
     pub fn planned_bytes(&self) -> u64 {
         self.blocks().iter().map(|block| self.block_bytes(block)).max().unwrap_or(0)
     }
 
-    /// As [`Workload::planned_bytes`], but at least what a search for the saturation asks for.
+    /// Returns [`Workload::planned_bytes`], or the space for a search for the saturation rate if
+    /// that is more.
     pub(crate) fn required_bytes(&self) -> u64 {
         let cells = self.cells();
         let searched = cells.iter().filter(|cell| matches!(cell.pacing, Pacing::Share { .. }));
@@ -34,7 +40,7 @@ impl Workload {
             .fold(self.planned_bytes(), u64::max)
     }
 
-    /// The share of `cell` in [`Workload::planned_bytes`].
+    /// Returns the bytes that `cell` contributes to [`Workload::planned_bytes`].
     pub fn planned_cell_bytes(&self, cell: &Cell) -> u64 {
         let replicas = self.cluster.replication_factor as u64;
         let logs = replicas * u64::from(cell.partitions);
@@ -45,7 +51,8 @@ impl Workload {
                 let record_bytes = cell.record_bytes as u64 + RECORD_OVERHEAD_BYTES;
                 let records = rate_per_s.saturating_mul(record_bytes).saturating_mul(replicas);
                 let padding = self.padding_per_s(cell, rate_per_s).saturating_mul(replicas);
-                // On a busy drive groups grow, and their padding shrinks.
+                // Cap the padding at the unpaced rate, because on a busy disk commit groups grow
+                // and need less of it.
                 records.saturating_add(padding).min(unpaced).max(records)
             }
             None if matches!(cell.pacing, Pacing::Share { .. }) => 0,
@@ -72,7 +79,8 @@ impl Workload {
         written.min(retained).saturating_add(ahead)
     }
 
-    /// The padding that one replica of each partition writes, if every batch is a commit group.
+    /// Returns the bytes of padding per second that one replica of each partition writes, assuming
+    /// that every batch is its own commit group.
     fn padding_per_s(&self, cell: &Cell, rate_per_s: u64) -> u64 {
         let (layout, preparation) = self.storage_method(cell);
         let is_direct = cell.durability.is_direct() && cell.system != SystemKind::Kafka;
@@ -80,7 +88,8 @@ impl Workload {
         if layout == LogLayout::Journal || !(is_direct || preparation == Preparation::Recycle) {
             return 0;
         }
-        // A batch leaves when it has lingered or is full, and can take those of other partitions along.
+        // A batch is sent when it has lingered or is full, and may take the batches of all other
+        // partitions along.
         let record_bytes = cell.record_bytes + RECORD_OVERHEAD_BYTES as usize;
         let full = rate_per_s as f64 / (self.load.batch_bytes / record_bytes).max(1) as f64;
         let sends = 1.0 / self.load.linger.as_secs_f64() + full;
@@ -97,13 +106,14 @@ impl Workload {
         (storage.layout.under(cell.durability), storage.segment_preparation(cell.durability))
     }
 
-    /// Journals of all clusters of the run.
+    /// Returns the bytes that the journals of all the run's clusters take.
     pub(crate) fn planned_journal_bytes(&self) -> u64 {
         self.whole_run(|block| self.journal_bytes(block))
     }
 
-    /// The largest retention limit, in whole segments, with which all clusters of the run together
-    /// stay within `budget_bytes`; one segment if there is none.
+    /// Returns the largest retention limit, in bytes and a multiple of the segment size, with which
+    /// all clusters of the run together stay within `budget_bytes`. If none does, returns one
+    /// segment.
     pub(crate) fn retention_within(&self, budget_bytes: u64) -> u64 {
         let segment_bytes = self.cluster.segment_bytes;
         let mut trial = self.clone();
@@ -117,8 +127,9 @@ impl Workload {
         fitting.max(1) as u64 * segment_bytes
     }
 
-    /// Sets a retention limit for `budget_bytes` that keeps twice the backlog. Since every replica
-    /// holds a few segments, those of the default size are halved until `fits` accepts the plan.
+    /// Sets a retention limit that fits `budget_bytes`, but keeps at least twice the backlog. Every
+    /// replica holds a few segments beyond the limit, so segments of the default size are halved
+    /// until `fits` accepts the plan.
     pub(crate) fn fit_retention(&mut self, budget_bytes: u64, fits: impl Fn(&Workload) -> bool) {
         let partitions = self.matrix.partitions.iter().min().map_or(1, |count| u64::from(*count));
         let may_shrink = self.cluster.segment_bytes == Cluster::segment_bytes().default;
@@ -160,7 +171,7 @@ mod tests {
 
     use super::*;
 
-    /// Of a default cell.
+    /// The bytes that a default cell writes.
     const WRITTEN: u64 = 1_000 * (1_024 + 80) * 3 * 55 / 10;
     const ZERO_FILLED: u64 = 2 * (64 << 20) * 3;
 

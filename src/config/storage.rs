@@ -9,27 +9,29 @@ use crate::config::keys::units::Scalar;
 use crate::config::keys::values::Values;
 use crate::kafka::types::{DurabilityMode, Engine, GroupCommit, LogLayout, Preparation, WriteBack};
 
-/// Layout, segment preparation and journal of a broker.
+/// A broker's log layout, segment preparation and journal settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StorageConfig {
-    /// Where appends are made durable.
+    /// Whether appends are made durable in each partition's segments or in a journal.
     pub layout: LogLayout,
-    /// `None` for [`Preparation::default_for`] the durability mode.
+    /// How segment files are allocated; `None` uses [`Preparation::default_for`] the durability
+    /// mode.
     pub preparation: Option<Preparation>,
-    /// `None` keeps the journals in the data directory.
+    /// The directory for the journals; `None` keeps them in the data directory.
     pub journal_directory: Option<PathBuf>,
-    /// Size of each shard's journal.
+    /// The size of each shard's journal, in bytes.
     pub journal_bytes: u64,
     pub(crate) group_commit: GroupCommit,
     pub(crate) write_back: WriteBack,
-    /// `uring` or `epoll`, if the broker was given one of them. It is here because `BrokerConfig`
-    /// cannot gain a field; use that type's methods.
+    /// `uring` or `epoll`, if the configuration names one of them. The field is here because
+    /// `BrokerConfig` cannot gain one; use that type's methods.
     pub(crate) named_engine: Option<Engine>,
-    /// The number of brokers for which the logs that one of them leads are spread evenly over its
-    /// shards. It is not taken from the metadata, because an open log cannot change its shard.
+    /// The cluster size that the assignment of partitions to shards assumes, so that the logs that
+    /// one broker leads are spread evenly. It is not taken from the metadata, because an open log
+    /// cannot change its shard.
     pub(crate) stripe_brokers: usize,
-    /// `replica.fetch_depth`, which is here for the same reason as `named_engine`.
+    /// The setting `replica.fetch_depth`. The field is here because `BrokerConfig` cannot gain one.
     pub(crate) fetch_depth: usize,
 }
 
@@ -50,7 +52,7 @@ impl Default for StorageConfig {
 }
 
 impl StorageConfig {
-    /// Its keys in a broker's `[log]` table.
+    /// The keys of a broker's `[log]` table that this struct holds.
     pub(super) const KEYS: [&str; 7] = [
         "layout",
         "segment_preparation",
@@ -61,7 +63,8 @@ impl StorageConfig {
         "stripe_brokers",
     ];
 
-    /// What a workload sets. The journal directory is the parent of all brokers' directories.
+    /// Returns the settings that a workload's `cluster` implies. Its journal directory is the
+    /// parent of each broker's own.
     pub(crate) fn of(cluster: &Cluster, layout: LogLayout) -> StorageConfig {
         StorageConfig {
             layout,
@@ -92,7 +95,7 @@ impl StorageConfig {
         })
     }
 
-    /// Every key but the directory, as a file has it.
+    /// Returns every key except `journal_directory`, with its value as written in a file.
     pub(super) fn written(&self) -> Vec<(&'static str, Scalar)> {
         vec![
             ("layout", Cluster::log_layout().values.write(&self.layout)),
@@ -104,8 +107,8 @@ impl StorageConfig {
         ]
     }
 
-    /// How segments are prepared under `mode`. Behind a journal they always grow: no append waits
-    /// for them.
+    /// Returns how segments are prepared under `mode`. Behind a journal they always grow, because
+    /// no append waits for them.
     pub fn segment_preparation(&self, mode: DurabilityMode) -> Preparation {
         match self.layout.under(mode) {
             LogLayout::Journal => Preparation::Growing,

@@ -1,5 +1,5 @@
-//! Tables as typed, by the keys of [`crate::config::keys::table::Table`], and the reader of their
-//! values.
+//! Deserialises TOML tables into raw values by the keys of a [`crate::config::keys::table::Table`],
+//! and reads typed values from them.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,7 +15,7 @@ use crate::config::keys::table::{Key, Read, ReadLists, Table};
 use crate::config::keys::units::Scalar;
 use crate::config::keys::values::Values;
 
-/// Which keys a table may have. `a.b` is the key `b` of the table `a` in it.
+/// The keys that a table may have. `a.b` stands for the key `b` of its subtable `a`.
 pub(super) trait Known {
     fn keys() -> Vec<String>;
 }
@@ -26,13 +26,13 @@ impl<T: Table> Known for T {
     }
 }
 
-/// What was typed into a table, by key; `V` is a value with its place.
+/// The values that the user wrote in a table, by key. `V` is a value with its position in the file.
 pub(super) struct Raw<T, V = Spanned<Scalar>> {
     fields: BTreeMap<String, V>,
     known: PhantomData<T>,
 }
 
-/// A table whose keys list values.
+/// A raw table whose keys each hold a list of values.
 pub(super) type RawLists<T> = Raw<T, Spanned<Vec<Spanned<Scalar>>>>;
 
 impl<T, V> Default for Raw<T, V> {
@@ -42,19 +42,19 @@ impl<T, V> Default for Raw<T, V> {
 }
 
 impl<T: Known, V: Clone> Raw<T, V> {
-    /// What stands under `key`, which is one of the table's.
+    /// Returns the value written for `key`, which must be one of the table's keys.
     pub(super) fn get(&self, key: &str) -> Option<V> {
         debug_assert!(T::keys().iter().any(|known| known == key), "{key} is no key");
         self.fields.get(key).cloned()
     }
 
-    /// The table as if `key` had been left out.
+    /// Returns the table as if `key` had been left out.
     pub(super) fn without(mut self, key: &str) -> Raw<T, V> {
         self.fields.remove(key);
         self
     }
 
-    /// What stands in the table `prefix` of it, `a.` for the table `a`.
+    /// Returns the subtable whose keys begin with `prefix`, such as `a.` for the table `a`.
     pub(super) fn within<U>(&self, prefix: &str) -> Raw<U, V> {
         let inner = |(key, value): (&String, &V)| {
             key.strip_prefix(prefix).map(|key| (key.to_owned(), value.clone()))
@@ -71,7 +71,8 @@ impl<'de, T: Known, V: Deserialize<'de>> Deserialize<'de> for Raw<T, V> {
     }
 }
 
-/// One table, filled into `fields`: of `keys` those that begin with `prefix`.
+/// Deserialises one nesting level of a table into `fields`. It accepts those of `keys` that begin
+/// with `prefix`.
 struct Level<'a, V> {
     prefix: &'a str,
     keys: &'a [String],
@@ -110,15 +111,15 @@ impl<'de, V: Deserialize<'de>> Visitor<'de> for Level<'_, V> {
     }
 }
 
-/// What a key of the file is.
+/// The kind of entry that a name in the file refers to.
 enum Found {
-    /// By its path.
+    /// A value, with its full key.
     Value(String),
-    /// With the prefix of its keys.
+    /// A subtable, with the prefix of its keys.
     Table(String),
 }
 
-/// Finds a key of the file among those of a level.
+/// Looks up a name from the file among the keys of one nesting level.
 struct Name<'a> {
     prefix: &'a str,
     keys: &'a [String],
@@ -156,18 +157,19 @@ impl Visitor<'_> for Name<'_> {
     }
 }
 
-/// The reader of a table's keys.
+/// Reads the typed values of one table's keys.
 pub(super) struct Reader<'a, T> {
-    /// The file.
+    /// The file, for errors.
     pub(super) source: &'a Source<'a>,
-    /// Before a key in its path: `cluster.`.
+    /// The prefix of the table's keys in messages, such as `cluster.`.
     pub(super) prefix: &'a str,
-    /// What was typed.
+    /// The values that the user wrote.
     pub(super) raw: &'a Raw<T>,
 }
 
 impl<T: Known> Reader<'_, T> {
-    /// `own`, whose value is `shown`, is not what `other` of the same table makes it be.
+    /// Returns the error that the key `own`, whose value is `shown`, conflicts with the key `other`
+    /// of the same table.
     pub(super) fn clash(
         &self,
         own: &str,
@@ -181,10 +183,10 @@ impl<T: Known> Reader<'_, T> {
     }
 }
 
-/// Tables that share keys with a matrix.
+/// A table whose keys `[matrix]` may also list.
 pub(super) trait Elsewhere {
-    /// The value of a shared key, of which the matrix may not have a `list` as well; `None` if it is not
-    /// shared.
+    /// Returns this table's value for `name`, or `None` if it has no such key. It is an error if
+    /// the key is set here and the matrix has a `list` for it too.
     fn unless<V: Values>(
         &self,
         list: &List,
@@ -236,13 +238,14 @@ impl<T: Known> Read for Reader<'_, T> {
     }
 }
 
-/// The reader of a matrix: lists of values, or of a key that another table has too, one value there.
+/// Reads the lists of `[matrix]`. A key that it does not list takes its single value from the other
+/// table that has that key.
 pub(super) struct MatrixReader<'a, M, E> {
-    /// The file.
+    /// The file, for errors.
     pub(super) source: &'a Source<'a>,
-    /// What the matrix lists.
+    /// The lists that the user wrote in `[matrix]`.
     pub(super) lists: &'a RawLists<M>,
-    /// What stands elsewhere.
+    /// The readers of the tables that share keys with the matrix.
     pub(super) elsewhere: E,
 }
 
@@ -262,8 +265,8 @@ impl<M: Table, E: Elsewhere> ReadLists for MatrixReader<'_, M, E> {
     }
 }
 
-/// Keys and values as TOML, in the order given but for tables, which end a file: `a.b` is the key
-/// `b` of the table `a`.
+/// Keys and values that serialise as TOML in the given order, except that tables come last. `a.b`
+/// stands for the key `b` of the table `a`.
 pub(super) struct Lines(pub(super) Vec<(String, Scalar)>);
 
 impl Serialize for Lines {

@@ -4,44 +4,44 @@ use crate::kafka::types::cold::ColdSort;
 
 /// How a varied factor appears in a cell's name and in reports.
 pub struct Factor<F> {
-    /// The key it comes from.
+    /// The workload key that sets the factor.
     pub key: &'static str,
-    /// The position of its column.
+    /// The group of columns to which the factor's column belongs.
     pub level: Level,
     /// The column heading; `None` if the factor has no column or a dedicated one.
     pub heading: Option<&'static str>,
-    /// Its value in the column.
+    /// Formats the factor's value for its column.
     pub value: fn(&F) -> String,
-    /// How it appears in a cell's name.
+    /// How the factor appears in a cell's name.
     pub in_name: Said<F>,
-    /// How it appears in a sentence.
+    /// How the factor appears in a sentence.
     pub in_words: Said<F>,
 }
 
-/// The columns of a table from left to right.
+/// The groups of a result table's factor columns, from left to right.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
-    /// What blocks of cells differ in first.
+    /// The factors that distinguish blocks of cells first: system, engine, durability and preset.
     Block,
-    /// A rule of the topic's ISR.
+    /// The rules of the topic's ISR.
     Topic,
-    /// Another setting of the nodes.
+    /// The other settings of the nodes.
     Cluster,
-    /// The load, and what it is spread over.
+    /// The load, and the partitions and connections over which it is spread.
     Load,
-    /// The group that reads it.
+    /// The settings of the consumer group.
     Group,
 }
 
 /// How a factor is written in a name or a sentence.
 pub enum Said<F> {
-    /// It is omitted.
+    /// The factor is omitted.
     Never,
-    /// Only its value is written.
+    /// Only the factor's value is written.
     Plain,
-    /// As `name=value`.
+    /// The factor is written as `name=value`, with this name.
     Dotted(&'static str),
-    /// A function formats it.
+    /// This function formats the factor.
     Words(fn(&F) -> String),
 }
 
@@ -66,7 +66,7 @@ impl<F> Factor<F> {
     }
 }
 
-/// A factor that names and sentences have as `name=value`.
+/// Builds a factor that appears as `name=value` in both cell names and sentences.
 pub const fn setting<F>(
     key: &'static str,
     level: Level,

@@ -32,7 +32,7 @@ pub trait Kind {
     /// The factors, in the order in which they appear in a cell's name.
     const FACTORS: &'static [Factor<Self::Factors>];
 
-    /// The tables of a workload.
+    /// Returns the workload tables that this kind of experiment adds.
     fn tables() -> Vec<TableRows>;
 }
 
@@ -53,12 +53,12 @@ pub fn tables() -> Vec<TableRows> {
     tables
 }
 
-/// One table of a workload.
+/// The documentation of one table of a workload.
 pub struct TableRows {
-    /// Its name in a file.
+    /// The table's name in a file.
     pub name: &'static str,
     /// A description of the table.
     pub about: &'static str,
-    /// Its keys.
+    /// One row for each of the table's keys.
     pub rows: Vec<Row>,
 }

@@ -3,7 +3,7 @@
 use super::TableRows;
 use super::table::Row;
 
-/// `page` with the first table below the heading of each of `tables` regenerated.
+/// Returns `page` with the first Markdown table below the heading of each of `tables` regenerated.
 pub fn filled(page: &str, tables: &[TableRows]) -> String {
     let mut filled = String::new();
     let mut due: Option<&TableRows> = None;
@@ -25,7 +25,8 @@ pub fn filled(page: &str, tables: &[TableRows]) -> String {
     filled
 }
 
-/// Neighbouring keys of the matrix that vary the keys of one other table share a line.
+/// Formats `rows` as a Markdown table. Adjacent matrix keys that only vary keys of the same other
+/// table share a line.
 fn markdown(rows: &[Row]) -> String {
     let line = |rows: &[Row]| {
         let names = Vec::from_iter(rows.iter().map(|row| row.name)).join("`, `");
@@ -43,7 +44,8 @@ fn markdown(rows: &[Row]) -> String {
     [head.to_owned()].into_iter().chain(lines.map(line)).collect()
 }
 
-/// The table that describes the key of the same name, if `row` only refers to that.
+/// Returns the table whose key of the same name `row` varies, if its description only refers to
+/// that key.
 fn varied_table(row: &Row) -> Option<&'static str> {
     let key = row.meaning.trim().strip_prefix("Values of ")?.strip_suffix(" to compare.")?;
     key.strip_suffix(row.name)?.strip_suffix('.')

@@ -1,18 +1,19 @@
-//! Decides which parts of a user's file a message or a result may repeat.
+//! Decides which parts of a user's file may be shown in a message or stored in a result.
 //!
-//! A value is repeated only under a key that is known and no secret. A malformed line can put a secret
-//! into such a value or in the place of a key, so both must have the right shape too.
+//! A value is shown only if its key is known and is not a secret. A malformed line can put a secret
+//! into such a value or in the place of a key, so both must also have the expected shape.
 
 use std::sync::LazyLock;
 
 use regex_lite::{Captures, Regex};
 
-/// This stands for a value that is not repeated.
+/// The placeholder for a value that is not shown.
 pub(crate) const HIDDEN: &str = "(hidden)";
-/// This stands for text in the place of a key that is not repeated.
+/// The placeholder for text in the position of a key that is not shown.
 pub(crate) const NO_KEY: &str = "(other)";
 
-/// It matches a word that names a secret, the rest of its key, and the value up to the next comma.
+/// Matches a `key=value` pair whose key has a word that suggests a secret. The match runs from that
+/// word to the next comma.
 static SECRET_PAIR: LazyLock<Regex> = LazyLock::new(|| {
     let words = r"pass(word|wd|phrase)?|pwd|secret|token|credentials?|key|jaas\.config|user\.info";
     let pair = format!(r"(?i)(?<key>({words})(?<rest>(\.[\w-]+)*?)\s*=)(?<value>[^,]*)");
@@ -31,8 +32,8 @@ pub(crate) fn is_name(text: &str) -> bool {
     text.chars().all(|c| c.is_ascii_alphanumeric() || "._-[]%".contains(c))
 }
 
-/// Whether a line that consists of an unknown `key` and `rest` is surely a setting. A stray line of a
-/// secret has no separator, or only the padding of base64.
+/// Returns whether a line that consists of an unknown `key` followed by `rest` is certainly a
+/// setting. A stray line of a secret has no separator, or only base64's `=` padding.
 pub(crate) fn is_setting(key: &str, rest: &str) -> bool {
     let value = rest.trim().strip_prefix(['=', ':']).unwrap_or_default();
     is_name(key)
@@ -40,10 +41,12 @@ pub(crate) fn is_setting(key: &str, rest: &str) -> bool {
         && !value.trim_matches([' ', '"', '\'', ';', '\\']).is_empty()
 }
 
-/// Hides the secrets among `name=value` pairs that no table describes, going by their names.
+/// Hides the values of those `name=value` pairs whose names suggest a secret. This is for pairs
+/// that no key table describes.
 pub(crate) fn masked(pairs: &str) -> String {
     let mask = |pair: &Captures<'_>| {
-        // Such a key as `token.lifetime.ms` is only about a secret.
+        // A number or boolean under a key such as `token.lifetime.ms` concerns a secret but is
+        // none.
         let value = pair["value"].trim();
         let is_typed = value.parse::<f64>().is_ok() || value.parse::<bool>().is_ok();
         let is_about_secret = !pair["rest"].is_empty()

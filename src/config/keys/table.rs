@@ -13,20 +13,20 @@ pub struct Key<V: Values> {
     pub values: V,
 }
 
-/// A key.
+/// Creates a key with its `default` and its allowed `values`.
 pub const fn key<V: Values>(default: V::Value, values: V) -> Key<V> {
     Key { default, values }
 }
 
 /// A key's entry in the JSON schema and the reference.
 pub struct Row {
-    /// Its name.
+    /// The key's name.
     pub name: &'static str,
     /// The key's description, in plain text.
     pub meaning: &'static str,
-    /// JSON Schema, with the default and the meaning.
+    /// The key's JSON Schema, including its default and description.
     pub schema: Value,
-    /// The default, as the reference has it.
+    /// The default, formatted for the reference.
     pub default_shown: String,
     /// A description of the allowed values.
     pub allowed: String,
@@ -109,16 +109,16 @@ pub trait ReadLists {
 
 /// A struct whose fields are keys; the macro `keys` implements it.
 pub trait Table {
-    /// Its name in a file.
+    /// The table's name in a file.
     const NAME: &'static str;
-    /// Its keys, in order.
+    /// The table's keys, in order.
     const KEYS: &'static [&'static str];
 
     /// The table's keys, for the JSON schema and the reference.
     fn rows() -> Vec<Row>;
 }
 
-/// The name of a key: its field's, unless it says otherwise.
+/// Expands to the name of a key, which is that of its field unless a literal name follows.
 macro_rules! name_of {
     ($field:ident) => {
         stringify!($field)
@@ -129,9 +129,11 @@ macro_rules! name_of {
 }
 pub(crate) use name_of;
 
-/// Declares a struct whose fields are keys of a table, each with the function that gives its
-/// [`Key`]. A key's documentation is its description in the schema and in the reference. Fields
-/// `besides` are no keys.
+/// Declares a struct whose fields are the keys of a table, each with a function that returns its
+/// [`Key`].
+///
+/// A key's doc comment becomes its description in the schema and in the reference, so write it for
+/// users, as plain text. The fields under `besides` are not keys.
 macro_rules! keys {
     (
         $(#[$about:meta])*
@@ -161,7 +163,7 @@ macro_rules! keys {
                 }
             )*
 
-            /// Every key at its default. Fields that are not keys are empty.
+            /// Returns the table with every key at its default. Fields that are not keys are empty.
             pub fn plain() -> $Table {
                 $Table {
                     $( $field: $Table::$field().default, )*
@@ -185,7 +187,8 @@ macro_rules! keys {
                 })
             }
 
-            /// Sets the key `name` if it has its default and allows `written`. Returns whether it did.
+            /// Sets the key `name` to `written`, if it still has its default and allows that value.
+            /// Returns whether it did.
             #[allow(dead_code, reason = "only some tables have presets")]
             pub(crate) fn replace_default(
                 &mut self,
@@ -242,10 +245,10 @@ macro_rules! keys {
 }
 pub(crate) use keys;
 
-/// Values by key.
+/// A table's values by key, as stored in a result.
 pub type Described = std::collections::BTreeMap<String, Value>;
 
-/// A table's JSON Schema.
+/// Returns the JSON Schema of a table with `rows`.
 pub fn schema(rows: Vec<Row>) -> Value {
     let properties: Map<String, Value> =
         rows.into_iter().map(|row| (row.name.to_owned(), row.schema)).collect();

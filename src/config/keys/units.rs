@@ -1,24 +1,24 @@
-//! One written value → one meant value: durations, sizes, rates, counts, choices.
+//! Parses single configuration values: durations, sizes, rates, counts and choices.
 //!
-//! Ambiguous input is refused, never guessed (spec/measurement.md M9): `k M G` are powers of 1000,
-//! `Ki Mi Gi` powers of 1024, and a duration other than 0 carries its unit. Letter case, a space
-//! before the unit and decimal fractions are accepted. Errors are the part of a message after the
-//! value: what would have been allowed.
+//! Ambiguous input is rejected, never guessed (spec/measurement.md M9): `k M G` are powers of 1000,
+//! `Ki Mi Gi` are powers of 1024, and a duration other than 0 needs a unit. Any letter case, a
+//! space before the unit and decimal fractions are accepted. An error is the part of a message that
+//! follows the value, and says what is allowed.
 
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-/// A value as written in TOML, before it is known what it should be.
+/// A single value as written in TOML, before it is parsed as a key's type.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Scalar {
-    /// `3`
+    /// An integer, such as `3`.
     Integer(i64),
-    /// `3.0`, `nan`
+    /// A float, such as `3.0` or `nan`.
     Float(f64),
-    /// `true`
+    /// A boolean, such as `true`.
     Boolean(bool),
-    /// `"64KiB"`
+    /// A string, such as `"64KiB"`.
     Text(String),
 }
 
@@ -72,7 +72,7 @@ const SIZE_UNITS: [(&str, u64); 14] = [
 /// Other spellings of the engine `uring`.
 pub(crate) const URING_ALIASES: [&str; 3] = ["io_uring", "io-uring", "iouring"];
 
-/// What a rate may call its records, in the singular.
+/// The nouns that may follow the number in a rate, in the singular, as in `20k msg/s`.
 const RECORD_NOUNS: [&str; 5] = ["msg", "message", "rec", "record", "event"];
 
 const DURATION_ALLOWED: &str =
@@ -81,18 +81,21 @@ const SIZE_ALLOWED: &str = "must be a size such as 1024, \"1k\" (1000 bytes) or 
      units k M G, Ki Mi Gi, B optional";
 const RATE_ALLOWED: &str = "must be records per second such as \"500/s\" or \"2k/s\"";
 
-/// Largest share of the saturation a rate may be: beyond it a run only shows how a queue grows.
+/// The highest rate as a percentage of the saturation rate. Beyond it, a run would only show a
+/// queue growing.
 const SHARE_MAX_PERCENT: u64 = 200;
 
-/// Largest rate accepted, records per second: above it a schedule step is under a nanosecond.
+/// The highest rate accepted, in records per second. Above it, records would be scheduled less than
+/// a nanosecond apart.
 pub const RATE_MAX: u64 = 1_000_000_000;
 
-/// `"1m30s"` → 90 s. Units fall from left to right and occur once; zero is a duration.
+/// Parses a duration such as `"1m30s"`. Units must be in descending order and occur once each. Zero
+/// is allowed.
 pub fn duration(value: &Scalar) -> Result<Duration, String> {
     duration_from_str(&plain(value))
 }
 
-/// As [`duration`], from plain text (command-line flags).
+/// Parses a duration like [`duration`], from plain text such as a command-line flag.
 pub fn duration_from_str(text: &str) -> Result<Duration, String> {
     let refused = || DURATION_ALLOWED.to_owned();
     let mut rest = text.trim();
@@ -124,7 +127,7 @@ pub fn duration_from_str(text: &str) -> Result<Duration, String> {
     Ok(Duration::from_nanos(total_ns))
 }
 
-/// A duration above zero.
+/// Parses a duration that must be above zero.
 pub fn duration_above_zero(value: &Scalar) -> Result<Duration, String> {
     match duration(value)? {
         Duration::ZERO => Err("must be longer than 0".to_owned()),
@@ -132,8 +135,8 @@ pub fn duration_above_zero(value: &Scalar) -> Result<Duration, String> {
     }
 }
 
-/// `"64KiB"` or a plain number of bytes → bytes. Negative numbers and fractions of a byte are
-/// refused, and so are `K` and `KB`, which are in use for both 1000 and 1024.
+/// Parses a size such as `"64KiB"`, or a plain number, into bytes. Negative numbers and fractions
+/// of a byte are rejected. So are `K` and `KB`, which are in use for both 1000 and 1024.
 pub fn size(value: &Scalar) -> Result<u64, String> {
     let text = plain(value);
     let is_ambiguous = text.trim_end_matches(['B', 'b']).ends_with('K');
@@ -141,7 +144,7 @@ pub fn size(value: &Scalar) -> Result<u64, String> {
     bytes.ok_or_else(|| SIZE_ALLOWED.to_owned())
 }
 
-/// A size within `range` bytes.
+/// Returns a parser of sizes within `range`, in bytes.
 pub fn size_in(range: RangeInclusive<u64>) -> impl Fn(&Scalar) -> Result<u64, String> {
     move |value| {
         let bytes = size(value)?;
@@ -152,8 +155,9 @@ pub fn size_in(range: RangeInclusive<u64>) -> impl Fn(&Scalar) -> Result<u64, St
     }
 }
 
-/// `"2k/s"` or `2000` → 2000 records per second, 1 to [`RATE_MAX`]. Zero, negative numbers and NaN are
-/// refused: no rate means "unlimited" or "never" here (spec/measurement.md M4).
+/// Parses a rate such as `"2k/s"` or `2000` into records per second, from 1 to [`RATE_MAX`]. Zero,
+/// negative numbers and NaN are rejected, so that no value means "unlimited" or "never"
+/// (spec/measurement.md M4).
 pub fn rate(value: &Scalar) -> Result<u64, String> {
     let refused = || RATE_ALLOWED.to_owned();
     let text = plain(value).to_ascii_lowercase();
@@ -173,7 +177,8 @@ pub fn rate(value: &Scalar) -> Result<u64, String> {
     Err("must be 1/s to 1G/s; for as fast as possible use load.mode = \"max\"".to_owned())
 }
 
-/// `"50%"` → 50, 1 to 200; `None` if it is no share at all.
+/// Parses a percentage of the saturation rate, from `"1%"` to `"200%"`. Returns `None` if the value
+/// does not end in `%`.
 pub fn share(value: &Scalar) -> Option<Result<u32, String>> {
     let Scalar::Text(text) = value else { return None };
     let number = text.trim().strip_suffix('%')?.trim();
@@ -183,7 +188,7 @@ pub fn share(value: &Scalar) -> Option<Result<u32, String>> {
     Some(percent.and_then(|percent| u32::try_from(percent).ok()).ok_or(allowed))
 }
 
-/// An integer within `range`.
+/// Returns a parser of integers within `range`.
 pub fn count(range: RangeInclusive<u64>) -> impl Fn(&Scalar) -> Result<u64, String> {
     move |value| match value {
         Scalar::Integer(number) => u64::try_from(*number)
@@ -196,7 +201,7 @@ pub fn count(range: RangeInclusive<u64>) -> impl Fn(&Scalar) -> Result<u64, Stri
     }
 }
 
-/// A ratio from 0 to 1.
+/// Parses a ratio from 0 to 1, written as a number or a percentage.
 pub fn ratio(value: &Scalar) -> Result<f64, String> {
     let text = plain(value);
     let (number, whole) = text.strip_suffix('%').map_or((&*text, 1.0), |number| (number, 100.0));
@@ -204,13 +209,13 @@ pub fn ratio(value: &Scalar) -> Result<f64, String> {
     if (0.0..=1.0).contains(&number) { Ok(number) } else { Err("must be 0.0 to 1.0".to_owned()) }
 }
 
-/// `true` or `false`.
+/// Parses `true` or `false`.
 pub fn flag(value: &Scalar) -> Result<bool, String> {
     let flag = lookup(&[("true", true), ("false", false)], &plain(value));
     flag.ok_or_else(|| "must be true or false".to_owned())
 }
 
-/// Any text.
+/// Returns the text of a string, and rejects any other type of value.
 pub fn text(value: &Scalar) -> Result<String, String> {
     match value {
         Scalar::Text(text) => Ok(text.clone()),
@@ -220,7 +225,7 @@ pub fn text(value: &Scalar) -> Result<String, String> {
     }
 }
 
-/// One of the written values in `table`, in any letter case and with `_` for `-`. Numbers are
+/// Returns a parser of the names in `table`, in any letter case and with `_` for `-`. Numbers are
 /// compared by their decimal text.
 pub fn choice<T: Copy>(table: &[(&str, T)]) -> impl Fn(&Scalar) -> Result<T, String> {
     move |value| {
@@ -235,7 +240,7 @@ pub fn choice<T: Copy>(table: &[(&str, T)]) -> impl Fn(&Scalar) -> Result<T, Str
     }
 }
 
-/// A duration as [`duration`] reads it, in the largest units that lose nothing: `1m30s`, `500ms`.
+/// Formats a duration exactly, so that [`duration`] parses it back: `1m30s`, `500ms`.
 pub fn show_duration(duration: Duration) -> String {
     let mut rest = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
     if rest == 0 {
@@ -252,7 +257,8 @@ pub fn show_duration(duration: Duration) -> String {
     shown
 }
 
-/// A size as [`size`] reads it, in the largest binary unit that loses nothing: `64KiB`, `1000B`.
+/// Formats a size in the largest binary unit that divides it, so that [`size`] parses it back:
+/// `64KiB`, `1000B`.
 pub fn show_size(bytes: u64) -> String {
     let binary = [(1u64 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
     for (unit, name) in binary {
@@ -275,8 +281,8 @@ fn split_digits(text: &str) -> (&str, &str) {
     text.split_at(text.find(|c| !matches!(c, '0'..='9' | '.' | '_')).unwrap_or(text.len()))
 }
 
-/// A decimal number times `unit`, if that is exactly a whole number. `10.000` is refused: in many
-/// countries it means ten thousand.
+/// Returns the decimal `number` times `unit`, if that is exactly a whole number. `10.000` is
+/// rejected, because in many countries it means ten thousand.
 fn scaled(number: &str, unit: u64) -> Option<u64> {
     let number = number.replace('_', "");
     let (whole, fraction) = number.split_once('.').unwrap_or((&number, ""));

@@ -8,9 +8,9 @@ use serde_json::{Map, Value, json};
 
 use super::units::{self, Scalar};
 
-/// The values of a key.
+/// The set of values that a key allows, with their parser, format and documentation.
 pub trait Values {
-    /// A value as meant.
+    /// The type of a parsed value.
     type Value: Clone + PartialEq;
 
     /// Parses a configured value.
@@ -22,7 +22,7 @@ pub trait Values {
     /// Formats `value` for a file, so that it parses back unchanged.
     fn write(&self, value: &Self::Value) -> Scalar;
 
-    /// Its JSON Schema, without a default.
+    /// Returns the JSON Schema of the values, without a default.
     fn schema(&self) -> Value;
 
     /// Describes the allowed values for the reference.
@@ -55,7 +55,7 @@ fn narrowed<T: Whole>(number: u64) -> Result<T, String> {
 /// A whole number within a range.
 pub struct Count<T>(RangeInclusive<u64>, PhantomData<T>);
 
-/// A whole number within `range`.
+/// Allows whole numbers within `range`.
 pub const fn count<T>(range: RangeInclusive<u64>) -> Count<T> {
     Count(range, PhantomData)
 }
@@ -86,7 +86,7 @@ impl<T: Whole> Values for Count<T> {
 /// Bytes within a range: a plain number, or text with a unit.
 pub struct Bytes<T>(RangeInclusive<u64>, PhantomData<T>);
 
-/// Bytes within `range`.
+/// Allows sizes within `range`, in bytes.
 pub const fn bytes<T>(range: RangeInclusive<u64>) -> Bytes<T> {
     Bytes(range, PhantomData)
 }
@@ -129,17 +129,17 @@ pub struct Time {
     most: Option<Duration>,
 }
 
-/// Any duration.
+/// Allows any duration, including zero.
 pub const fn time() -> Time {
     Time { is_above_zero: false, most: None }
 }
 
-/// A duration above zero.
+/// Allows any duration above zero.
 pub const fn time_above_zero() -> Time {
     Time { is_above_zero: true, most: None }
 }
 
-/// A duration above zero, `most` at most.
+/// Allows durations above zero and up to `most`.
 pub const fn time_up_to(most: Duration) -> Time {
     Time { is_above_zero: true, most: Some(most) }
 }
@@ -168,7 +168,7 @@ impl Values for Time {
         let mut schema =
             json!({ "type": "string", "minLength": 2, "pattern": format!("^{units}$") });
         if self.is_above_zero {
-            // A digit that is not zero.
+            // Require a non-zero digit, so that the duration is above zero.
             schema["allOf"] = json!([{ "pattern": "[1-9]" }]);
         } else {
             // Zero needs no unit.
@@ -191,10 +191,10 @@ impl Values for Time {
     }
 }
 
-/// One of a table's values, by name.
+/// A choice among named values.
 pub struct Choice<T: 'static>(&'static [(&'static str, T)]);
 
-/// One of `table`'s values, by name.
+/// Allows the names in `table`, each of which stands for its value.
 pub const fn choice<T>(table: &'static [(&'static str, T)]) -> Choice<T> {
     Choice(table)
 }
@@ -304,7 +304,7 @@ impl Values for Ratio {
     }
 }
 
-/// `schema` with `entries` added to it.
+/// Returns `schema` with `entries` added to it.
 pub fn with<const N: usize>(mut schema: Value, entries: [(&str, Value); N]) -> Value {
     if let Value::Object(schema) = &mut schema {
         let entries = entries.map(|(name, value)| (name.to_owned(), value));

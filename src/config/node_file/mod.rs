@@ -1,5 +1,5 @@
-//! A node's own TOML file, both ways: read by `ackmark broker` and `ackmark controller`, written by
-//! the harness for its children.
+//! Reads and writes a node's TOML file. `ackmark broker` and `ackmark controller` read it, and the
+//! harness writes it for the nodes that it starts.
 //!
 //! `data_dir` is relative to the file's folder, so a folder whose name is not UTF-8 still works.
 
@@ -29,7 +29,8 @@ mod new_node;
 
 pub use self::new_node::NewNode;
 
-/// A broker's keys that are no settings with a default, before and behind those that are.
+/// The keys of a broker's file that are not in the key table of `BrokerConfig`. These are listed
+/// before the table's keys, and `BROKER_TAIL` after them.
 const BROKER_HEAD: [&str; 10] = [
     "node_id",
     "cluster_id",
@@ -49,7 +50,7 @@ const LOG_HEAD: [&str; 4] = ["durability", "flush_messages", "flush_interval", "
 const CONTROLLER_HEAD: [&str; 6] =
     ["node_id", "cluster_id", "listen", "data_dir", "voters", "metrics_listen"];
 
-/// A broker's file.
+/// The marker type for the keys of a broker's file.
 struct BrokerFile;
 
 impl Known for BrokerFile {
@@ -63,7 +64,7 @@ impl Known for BrokerFile {
     }
 }
 
-/// A broker's `[log]`.
+/// The marker type for the keys of a broker's `[log]` table.
 struct LogTable;
 
 impl Known for LogTable {
@@ -73,7 +74,7 @@ impl Known for LogTable {
     }
 }
 
-/// A broker's `[offsets_topic]`.
+/// The marker type for the keys of a broker's `[offsets_topic]` table.
 struct OffsetsTable;
 
 impl Known for OffsetsTable {
@@ -86,7 +87,7 @@ impl Known for OffsetsTable {
     }
 }
 
-/// A controller's file.
+/// The marker type for the keys of a controller's file.
 struct ControllerFile;
 
 impl Known for ControllerFile {
@@ -109,15 +110,16 @@ impl BrokerConfig {
     /// Reads a broker's file.
     ///
     /// # Errors
-    /// [`ConfigError`]: unreadable, not TOML, an unknown key, a value that is not allowed.
+    /// [`ConfigError`] if the file cannot be read, is not TOML, or has an unknown key or an invalid
+    /// value.
     pub fn from_file(file: &Path) -> Result<BrokerConfig, ConfigError> {
         BrokerConfig::from_text(file, &text_of(file)?)
     }
 
-    /// As [`BrokerConfig::from_file`] for text in memory.
+    /// Parses `text` as the contents of the broker's file `file`.
     ///
     /// # Errors
-    /// As [`BrokerConfig::from_file`], but for reading.
+    /// [`ConfigError`] if the text is not TOML, or has an unknown key or an invalid value.
     pub fn from_text(file: &Path, text: &str) -> Result<BrokerConfig, ConfigError> {
         let source = Source::new(file, text);
         let raw: Raw<BrokerFile> = source.raw()?;
@@ -189,11 +191,11 @@ impl BrokerConfig {
         Ok(config.on_engine(engine))
     }
 
-    /// The file that reads back as this configuration, with every value spelled out.
+    /// Returns the TOML text that reads back as this configuration, with every value written out.
     ///
     /// # Errors
-    /// [`ConfigError::Unwritable`] when the data directory's path is not UTF-8; give a relative
-    /// one.
+    /// [`ConfigError::Unwritable`] if the data directory's path is not UTF-8; use a relative path
+    /// instead.
     pub fn to_toml(&self) -> Result<String, ConfigError> {
         let mut file = File::default();
         file.add("node_id", Scalar::Integer(self.node_id.0.into()));
@@ -235,15 +237,16 @@ impl ControllerConfig {
     /// Reads a controller's file.
     ///
     /// # Errors
-    /// [`ConfigError`]: unreadable, not TOML, an unknown key, a value that is not allowed.
+    /// [`ConfigError`] if the file cannot be read, is not TOML, or has an unknown key or an invalid
+    /// value.
     pub fn from_file(file: &Path) -> Result<ControllerConfig, ConfigError> {
         ControllerConfig::from_text(file, &text_of(file)?)
     }
 
-    /// As [`ControllerConfig::from_file`] for text in memory.
+    /// Parses `text` as the contents of the controller's file `file`.
     ///
     /// # Errors
-    /// As [`ControllerConfig::from_file`], but for reading.
+    /// [`ConfigError`] if the text is not TOML, or has an unknown key or an invalid value.
     pub fn from_text(file: &Path, text: &str) -> Result<ControllerConfig, ConfigError> {
         let source = Source::new(file, text);
         let raw: Raw<ControllerFile> = source.raw()?;
@@ -263,11 +266,11 @@ impl ControllerConfig {
         })
     }
 
-    /// The file that reads back as this configuration, with every value spelled out.
+    /// Returns the TOML text that reads back as this configuration, with every value written out.
     ///
     /// # Errors
-    /// [`ConfigError::Unwritable`] when the data directory's path is not UTF-8; give a relative
-    /// one.
+    /// [`ConfigError::Unwritable`] if the data directory's path is not UTF-8; use a relative path
+    /// instead.
     pub fn to_toml(&self) -> Result<String, ConfigError> {
         let mut file = File::default();
         file.add("node_id", Scalar::Integer(self.node_id.0.into()));
@@ -282,7 +285,7 @@ impl ControllerConfig {
     }
 }
 
-/// Nothing where there are none.
+/// Formats `voters` as comma-separated `id@address` pairs, or returns `None` if there are none.
 fn voters_text(voters: &[(BrokerId, SocketAddr)]) -> Option<String> {
     let texts = voters.iter().map(|(id, address)| format!("{id}@{address}"));
     (!voters.is_empty()).then(|| joined(texts))
@@ -297,7 +300,7 @@ impl File {
         self.0.push((key.to_owned(), value));
     }
 
-    /// Nothing for what there is none of.
+    /// Adds `key` with `value` as text, unless the value is `None`.
     fn text(&mut self, key: &str, value: Option<impl Display>) {
         if let Some(value) = value {
             self.add(key, Scalar::Text(value.to_string()));
@@ -367,7 +370,7 @@ fn data_dir(
     Ok(file.parent().unwrap_or(Path::new("")).join(expand_home(written)))
 }
 
-/// Relative to the file's folder, as `data_dir` is.
+/// Reads an optional path, and resolves it against the folder of `file`.
 fn beside(
     source: &Source<'_>,
     file: &Path,
@@ -383,7 +386,7 @@ fn address(value: &Scalar) -> Result<SocketAddr, String> {
     units::text(value)?.parse().map_err(|_| problem.to_owned())
 }
 
-/// An address that others can be told to connect to.
+/// Parses an address that other nodes can connect to, which excludes wildcard addresses and port 0.
 fn reachable(value: &Scalar) -> Result<SocketAddr, String> {
     let address = address(value)?;
     if address.ip().is_unspecified() || address.port() == 0 {
@@ -394,7 +397,8 @@ fn reachable(value: &Scalar) -> Result<SocketAddr, String> {
     Ok(address)
 }
 
-/// An address to listen on that is told to clients too.
+/// Parses a listen address that is also advertised to clients, and so must not be a wildcard
+/// address.
 fn advertisable(value: &Scalar) -> Result<SocketAddr, String> {
     let address = address(value)?;
     if address.ip().is_unspecified() {
@@ -406,7 +410,7 @@ fn advertisable(value: &Scalar) -> Result<SocketAddr, String> {
     Ok(address)
 }
 
-/// One address or several with commas between.
+/// Parses one or more addresses, separated by commas.
 fn addresses(value: &Scalar) -> Result<Vec<SocketAddr>, String> {
     let problem =
         "must be addresses with commas between, such as \"127.0.0.1:9093,127.0.0.1:9094\"";
@@ -418,7 +422,8 @@ fn joined(items: impl Iterator<Item = impl Display>) -> String {
     items.map(|item| item.to_string()).collect::<Vec<_>>().join(",")
 }
 
-/// `id@address` with commas between, as Kafka has it: one or three of them, `own` among them.
+/// Returns a parser of comma-separated `id@address` pairs, as Kafka writes them. There must be one
+/// or three, including `own`.
 fn voters(own: BrokerId) -> impl Fn(&Scalar) -> Result<Vec<(BrokerId, SocketAddr)>, String> {
     let problem = "must be one or three voters, this node among them, such as \
                    \"100@127.0.0.1:9093,101@127.0.0.1:9094,102@127.0.0.1:9095\"";

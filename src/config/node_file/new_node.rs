@@ -1,4 +1,4 @@
-//! The file of a node that somebody will look after: as little as it must say.
+//! Writes the minimal configuration file for a new node that an operator will maintain.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -9,21 +9,21 @@ use crate::config::node::OffsetsTopicConfig;
 use crate::config::units::Scalar;
 use crate::kafka::types::{BrokerId, DurabilityMode};
 
-/// What the file of a new node must say; all else has a default.
+/// The settings that a new node's file must have. All others have defaults.
 #[derive(Clone, Copy, Debug)]
 pub struct NewNode<'a> {
-    /// `node.id`.
+    /// The node's id (`node.id`).
     pub node_id: BrokerId,
-    /// Shared by all nodes of the cluster.
+    /// The cluster id, which all nodes of the cluster share.
     pub cluster_id: &'a str,
-    /// Where to listen.
+    /// The address to listen on.
     pub listen: SocketAddr,
-    /// Relative to the file's folder.
+    /// The data directory, relative to the file's folder.
     pub data_dir: &'a Path,
 }
 
 impl NewNode<'_> {
-    /// A broker's file, in a cluster of so many.
+    /// Returns the text of a broker's file, for a cluster of `brokers` brokers.
     ///
     /// # Errors
     /// As [`BrokerConfig::to_toml`](crate::config::node::BrokerConfig::to_toml).
@@ -48,7 +48,7 @@ impl NewNode<'_> {
         file.toml()
     }
 
-    /// A controller's file; with no `voters` it is the only one.
+    /// Returns the text of a controller's file. Empty `voters` make it the only controller.
     ///
     /// # Errors
     /// As [`ControllerConfig::to_toml`](crate::config::node::ControllerConfig::to_toml).

@@ -1,4 +1,4 @@
-//! Files there and back, and what is said of bad ones.
+//! Tests that node files read back as they were written, and the errors for invalid ones.
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
-//! What was typed: TOML text with the place of every value, and errors that point at it.
+//! Parses TOML text with the position of every value, and builds errors that point at those
+//! positions.
 //!
-//! Serde fills raw structs of [`Field`]s and [`List`]s; nothing here knows which keys exist or what
-//! they mean.
+//! Serde fills raw structs of [`Field`]s and [`List`]s. The callers decide which keys exist and
+//! what they mean.
 
 mod shapes;
 
@@ -19,86 +20,86 @@ use super::units::Scalar;
 use super::{files, secrets};
 use crate::config::keys;
 
-/// An error does not repeat the values of these keys.
+/// The keys whose values may contain credentials, and are therefore hidden in errors.
 pub(super) const MAY_HOLD_LOGINS: [&str; 2] = ["buckets", "kafka_properties"];
 
-/// A key that may be left out.
+/// The value of an optional key, with its position in the file.
 pub(super) type Field = Option<Spanned<Scalar>>;
 
-/// A key that may be left out and holds several values.
+/// The values of an optional key that holds a list, with their positions in the file.
 pub(super) type List = Option<Spanned<Vec<Spanned<Scalar>>>>;
 
-/// Why a configuration file was refused. The text names the file, the place, the key, the value and
-/// what is allowed.
+/// The reason why a configuration file was rejected. The message names the file, the position, the
+/// key, the value and what is allowed.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// The file could not be read.
     #[error("cannot read {}", file.display())]
     Read {
-        /// The file.
+        /// The path of the file.
         file: PathBuf,
-        /// The system's reason.
+        /// The operating system's error.
         #[source]
         source: io::Error,
     },
     /// The text is not TOML, or a key does not exist.
     #[error("{file}:{line}:{column}: {problem}")]
     Text {
-        /// The file as it was named.
+        /// The file's path as the user gave it.
         file: String,
-        /// Line, from 1.
+        /// The line, counted from 1.
         line: usize,
-        /// Column in characters, from 1.
+        /// The column in characters, counted from 1.
         column: usize,
         /// What is wrong and what is allowed.
         problem: String,
     },
-    /// A value that was written is not allowed.
+    /// A key has a value that is not allowed.
     #[error("{file}:{line}:{column}: {key} = {value}: {problem}")]
     Value {
-        /// The file as it was named.
+        /// The file's path as the user gave it.
         file: String,
-        /// Line, from 1.
+        /// The line, counted from 1.
         line: usize,
-        /// Column in characters, from 1.
+        /// The column in characters, counted from 1.
         column: usize,
-        /// The key's path.
+        /// The key's full path, such as `cluster.brokers`.
         key: String,
         /// The value as written.
         value: String,
         /// What is allowed.
         problem: String,
     },
-    /// A value that was not written is needed.
+    /// A required key is missing.
     #[error("{file}:{line}:{column}: {key}: {problem}")]
     Absent {
-        /// The file as it was named.
+        /// The file's path as the user gave it.
         file: String,
-        /// Line, from 1, of the table that lacks it.
+        /// The line of the table that lacks the key, counted from 1.
         line: usize,
-        /// Column in characters, from 1, of that table's name.
+        /// The column of that table's name in characters, counted from 1.
         column: usize,
-        /// The key's path.
+        /// The key's full path, such as `fault.at`.
         key: String,
-        /// What is needed.
+        /// What is required.
         problem: String,
     },
     /// A configuration cannot be written as TOML.
     #[error("{key} = {value}: {problem}")]
     Unwritable {
-        /// The key's path.
+        /// The key's full path.
         key: String,
-        /// The value.
+        /// The value that cannot be written.
         value: String,
-        /// Why not.
+        /// The reason why it cannot be written.
         problem: String,
     },
 }
 
-/// The text of a configuration file.
+/// Reads the text of a configuration file.
 ///
 /// # Errors
-/// [`ConfigError`]: it cannot be read, or is not UTF-8.
+/// [`ConfigError`] if the file cannot be read, or is not UTF-8.
 pub(super) fn text_of(file: &Path) -> Result<String, ConfigError> {
     let bytes = files::read_text(file)
         .map_err(|source| ConfigError::Read { file: file.to_owned(), source })?;
@@ -111,7 +112,7 @@ pub(super) fn text_of(file: &Path) -> Result<String, ConfigError> {
     })
 }
 
-/// One file's text, for reading values and for pointing at them.
+/// One file's path and text, for parsing its values and for building errors that point at them.
 pub(super) struct Source<'a> {
     file: &'a Path,
     text: &'a str,
@@ -122,7 +123,8 @@ impl<'a> Source<'a> {
         Source { file, text }
     }
 
-    /// The raw struct; an unknown key or a table where a value belongs is refused here.
+    /// Deserialises the file into its raw struct. Unknown keys, and tables in the place of values,
+    /// are rejected here.
     pub(super) fn raw<T: DeserializeOwned>(&self) -> Result<T, ConfigError> {
         let mut document = DeTable::parse(self.text).map_err(|error| {
             self.odd_space_error(&error).unwrap_or_else(|| self.text_error(&error))
@@ -132,7 +134,7 @@ impl<'a> Source<'a> {
             .map_err(|error| self.text_error(&error))
     }
 
-    /// The meaning of `field`, or `default` if it was left out.
+    /// Parses `field` with `meaning`, or returns `default` if the key was left out.
     pub(super) fn or<T>(
         &self,
         key: &str,
@@ -146,7 +148,7 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// The meaning of a key that must be there.
+    /// Parses `field` with `meaning`. It is an error if the key was left out.
     pub(super) fn needed<T>(
         &self,
         key: &str,
@@ -157,7 +159,8 @@ impl<'a> Source<'a> {
         self.needed_in(start, key, field, meaning)
     }
 
-    /// As [`Source::needed`], of the table that begins at `start`: one of several of a name.
+    /// Parses a required key like [`Source::needed`], in one of several tables of the same name.
+    /// That table begins at byte `start`.
     pub(super) fn needed_in<T>(
         &self,
         start: usize,
@@ -171,7 +174,8 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// The meanings of a list's values, or `default`. An empty list and a repeated value are refused.
+    /// Parses each value of `list` with `meaning`, or returns `default` if the key was left out. An
+    /// empty list and a repeated value are errors.
     pub(super) fn list_or<T: PartialEq>(
         &self,
         key: &str,
@@ -195,7 +199,7 @@ impl<'a> Source<'a> {
         Ok(meanings)
     }
 
-    /// An error about the value of `key`, written at `span`.
+    /// Returns an error about the value of `key`, which is written at `span`.
     #[cold]
     #[inline(never)]
     pub(super) fn refused(
@@ -217,8 +221,8 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// As [`Source::refused`] for a value that clashes with that of the key `other`: points at
-    /// `field` if it was written, else says at `other` that `value` is the default.
+    /// Returns an error for a value of `key` that conflicts with `other_key`. It points at `field`
+    /// if that was written. Otherwise it points at `other`, and says that `value` is the default.
     pub(super) fn clash(
         &self,
         (key, field): (&str, &Field),
@@ -232,12 +236,12 @@ impl<'a> Source<'a> {
                 let problem = format!("{key}, by default {value}, {problem}");
                 self.refused(other_key, other.span(), other.get_ref(), problem)
             }
-            // Two defaults never clash.
+            // This does not happen, because no two defaults conflict.
             (None, None) => self.absent(key, format!("the default {value} {problem}")),
         }
     }
 
-    /// An error about a key that was left out of a table.
+    /// Returns an error about a key that was left out of a table.
     pub(super) fn absent(&self, key: &str, problem: impl Into<String>) -> ConfigError {
         self.absent_from(self.table_start(key), key, problem.into())
     }
@@ -248,8 +252,8 @@ impl<'a> Source<'a> {
         ConfigError::Absent { file, line, column, key, problem }
     }
 
-    /// Where the innermost written table on the path of `key` begins; the file's begin if there is
-    /// none.
+    /// Returns the byte position of the innermost table on the path of `key` that the file has, or
+    /// 0 if it has none.
     fn table_start(&self, key: &str) -> usize {
         let Ok(document) = DeTable::parse(self.text) else { return 0 };
         let (mut table, mut start) = (document.get_ref(), 0);
@@ -271,7 +275,8 @@ impl<'a> Source<'a> {
             .map_err(|problem| self.refused(key, value.span(), value.get_ref(), problem))
     }
 
-    /// Blames a syntax error on an odd space, if its line is valid without it.
+    /// Returns an error that blames an invisible or no-break space for a syntax error, if its line
+    /// is valid without that character.
     fn odd_space_error(&self, error: &toml::de::Error) -> Option<ConfigError> {
         let before = self.text.get(..error.span()?.start)?;
         let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
@@ -303,7 +308,7 @@ impl<'a> Source<'a> {
         ConfigError::Text { file: self.file.display().to_string(), line, column, problem }
     }
 
-    /// Line and column, both from 1, of a byte position.
+    /// Converts a byte position to a line and a column, both counted from 1.
     fn place(&self, position: usize) -> (usize, usize) {
         let before = self.text.get(..position).unwrap_or(self.text);
         let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
@@ -332,7 +337,7 @@ fn key_in(table: &DeTable<'_>, position: usize) -> Option<String> {
     None
 }
 
-/// What the workload key at `path` takes, as the end of a message.
+/// Describes the values that the workload key at `path` allows, as a suffix for a message.
 fn allowed_values(path: &str) -> Option<String> {
     let (table, key) = path.split_once('.')?;
     let tables = keys::tables();
@@ -348,7 +353,7 @@ fn allowed_values(path: &str) -> Option<String> {
     Some(hint.replace('`', ""))
 }
 
-/// The parser's sentence in a user's words.
+/// Rewords a message of serde or the TOML parser for users.
 fn for_people(message: &str) -> String {
     if let Some(rest) = message.strip_prefix("unknown field `") {
         let allowed = rest.split_once("expected").map_or("", |(_, names)| names);

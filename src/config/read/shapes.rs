@@ -5,9 +5,9 @@ use toml::de::{DeTable, DeValue};
 
 use crate::config::keys::hosts::Host;
 
-/// Arrays of tables; a single `[fault]` means `[[fault]]`.
+/// The names of arrays of tables. A single `[fault]` is read as `[[fault]]`.
 const REPEATED_TABLES: [&str; 3] = ["fault", "group_event", "host"];
-/// Keys that hold comma-separated text; a list of strings means the same.
+/// The keys that hold comma-separated text. A list of strings is read as such text.
 const COMMA_SEPARATED: [&str; 3] = ["zones", "controllers", "voters"];
 
 pub(super) fn normalise(table: &mut DeTable<'_>) {
@@ -34,7 +34,8 @@ pub(super) fn normalise(table: &mut DeTable<'_>) {
     }
 }
 
-/// `None` unless the host's `data` is a list of strings.
+/// Joins a host's list of `data` directories into one string. Returns `None` unless `data` is a
+/// list of strings.
 fn join_directories(host: &mut DeValue<'_>) -> Option<()> {
     let DeValue::Table(host) = host else { return None };
     let data = host.get_mut("data")?.get_mut();

@@ -1,4 +1,5 @@
-//! The properties of Kafka's brokers that a control follows, as nearly as ackmark's brokers can.
+//! Maps the properties of Kafka's brokers to the settings of the control run, which follows them as
+//! closely as ackmark's brokers can.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,8 @@ use crate::config::workload::Cluster;
 
 pub(crate) const PROPERTIES_KEY: &str = "kafka_properties";
 pub(crate) const SEGMENT_PROPERTY: &str = "log.segment.bytes";
-/// The properties that have a key in `[cluster]`, with that key and their unit.
+/// The broker properties that have an equivalent in `[cluster]`. Each row has the property, that
+/// key, and the property's unit.
 pub(crate) const SHARED: [(&str, &str, &str); 8] = [
     (SEGMENT_PROPERTY, "segment_bytes", "B"),
     ("message.max.bytes", "message_bytes_max", "B"),
@@ -21,12 +23,13 @@ pub(crate) const SHARED: [(&str, &str, &str); 8] = [
     ("broker.session.timeout.ms", "session_timeout", "ms"),
     ("broker.heartbeat.interval.ms", "heartbeat_interval", "ms"),
 ];
-/// No verdict lasts so long.
+/// One day in milliseconds, which caps the control's timeouts. No verdict runs that long.
 pub(crate) const DAY_MS: u64 = 86_400_000;
-/// A batch of one record is at most so much larger than its value.
+/// The most bytes by which a batch of one record is larger than its value.
 const BATCH_OVERHEAD_BYTES: u64 = 128;
 
-/// A log is synced at whichever of these comes first.
+/// The brokers' flush thresholds. A log is synced after `messages` records or `interval_ms`
+/// milliseconds, whichever comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Flushing {
     pub(crate) messages: Option<u64>,
@@ -38,8 +41,8 @@ pub(crate) fn property<'a>(list: &'a str, property: &str) -> Option<&'a str> {
     list.split(',').find_map(|pair| pair.strip_prefix(property)?.strip_prefix('='))
 }
 
-/// Brings a workload's `keys` within what ackmark's brokers take. Kafka gets each value that this
-/// changes as a property, which overrides the key.
+/// Clamps a workload's `keys` to the ranges that ackmark's brokers accept. Each original value that
+/// this changes is passed to Kafka as a property, which overrides the key there.
 pub(crate) fn fit_control(keys: &mut BTreeMap<&str, String>, record_bytes: u32) {
     let plain = Cluster::plain();
     for (property, key, unit) in SHARED {
@@ -68,7 +71,8 @@ pub(crate) fn fit_control(keys: &mut BTreeMap<&str, String>, record_bytes: u32) 
             continue;
         };
         keys.insert(key, format!("{}{unit}", wanted.min(most).max(least)));
-        // The session is the controller's setting, and would expire between the brokers' heartbeats.
+        // Do not pass the heartbeat interval on: the session timeout is the controller's setting,
+        // and would expire between such heartbeats.
         if key != "heartbeat_interval" {
             let list = keys.entry(PROPERTIES_KEY).or_default();
             *list = format!("{property}={wanted},{list}");

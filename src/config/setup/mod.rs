@@ -1,6 +1,7 @@
-//! A user's producers and brokers, as a verdict's flags and properties files describe them.
+//! Describes a user's producers and brokers, as given by a verdict's flags and properties files.
 //!
-//! It is part of the verdict's need. The workloads, the judge, the screen and the dry run derive from it.
+//! This setup is part of the need that a verdict checks. The workloads, the judge, the summary and
+//! the dry run derive from it.
 
 pub(crate) mod brokers;
 pub(crate) mod keys;
@@ -12,7 +13,8 @@ use serde::{Deserialize, Serialize};
 use self::brokers::Flushing;
 use self::producers::Producers;
 
-/// What is said of a `--producer-config` under [`Setup::uses_defaults`], after its name.
+/// The message that follows the name of a `--producer-config` file for which
+/// [`Setup::uses_defaults`] is true.
 pub(crate) const USES_DEFAULTS: &str = "sets nothing that a verdict applies, so the producers' defaults \
     are used wherever no flag or --command-config gives a value";
 
@@ -20,9 +22,9 @@ pub(crate) const USES_DEFAULTS: &str = "sets nothing that a verdict applies, so 
 #[serde(default)]
 pub(crate) struct Setup {
     pub(crate) producers: Producers,
-    /// Set if the brokers sync now and then, but not every record.
+    /// The brokers' flush thresholds, if they sync periodically but not after every record.
     pub(crate) flushing: Option<Flushing>,
-    /// The properties that would change the verdict, but could not be applied as they stand.
+    /// The properties that would change the verdict, but could not be applied as given.
     pub(crate) unapplied: Vec<String>,
     /// Whether `--producer-config` named a file without a key that a verdict applies, such as an empty one.
     #[serde(skip_serializing_if = "std::ops::Not::not")]

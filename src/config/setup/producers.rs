@@ -1,4 +1,4 @@
-//! The user's producers, and the defaults of their clients.
+//! Describes the user's producers, and has the defaults of their client libraries.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,27 +14,32 @@ pub(crate) const JAVA_LINGER: Duration = Duration::from_millis(5);
 pub(crate) const JAVA_BATCH_BYTES: u64 = 16 << 10;
 pub(crate) const JAVA_IN_FLIGHT: u32 = 5;
 
-/// The default of librdkafka's `batch.size` and `message.max.bytes`. Its linger is Java's.
+/// The default of librdkafka's `batch.size` and `message.max.bytes`, in bytes. Its default linger
+/// equals Java's.
 pub(crate) const LIBRDKAFKA_BATCH_BYTES: u64 = 1_000_000;
 /// With idempotence, librdkafka sends a partition's next batch only while fewer records than this are
 /// unanswered.
 pub(crate) const LIBRDKAFKA_UNANSWERED_MAX: u64 = 5;
-/// The largest window. It stands for librdkafka's default of a million.
+/// The most requests in flight per connection that ackmark supports. It stands in for librdkafka's
+/// default of a million.
 pub(crate) const IN_FLIGHT_MAX: u32 = 65_536;
-/// Threads that divide the partitions shrink their requests to bound a larger window's memory.
+/// The most requests in flight per connection for threads that divide the partitions among
+/// themselves. Above it, such threads would shrink their requests to bound their memory, so
+/// independent producers are used.
 const SHARED_IN_FLIGHT_MAX: u32 = 256;
-/// What a batch takes beside its records, and about what a record takes beside its value.
+/// The bytes that a batch takes besides its records. `FRAMING_BYTES` is roughly what a record takes
+/// besides its value.
 pub(crate) const BATCH_HEADER_BYTES: f64 = 61.0;
 pub(crate) const FRAMING_BYTES: f64 = 10.0;
 
-/// What the user left open is `None`.
+/// The settings of the user's producers. A setting that the user did not give is `None`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(crate) struct Producers {
     pub(crate) client: Client,
-    /// Whether a file described them.
+    /// Whether a configuration file described the producers.
     pub(crate) has_file: bool,
-    /// Whether that was a log, or a file of Spring Boot or Kafka Connect.
+    /// Whether that file was an application's log, or a Spring Boot or Kafka Connect file.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) are_of_application: bool,
     pub(crate) count: Option<u32>,
@@ -44,7 +49,7 @@ pub(crate) struct Producers {
     pub(crate) in_flight: Option<u32>,
     pub(crate) idempotent: Option<bool>,
     pub(crate) buffer_bytes: Option<u64>,
-    /// With 0, the kernel sizes it.
+    /// The size of each socket's send buffer, in bytes. With 0, the kernel chooses it.
     pub(crate) send_buffer_bytes: Option<u64>,
     pub(crate) request_bytes_max: Option<u64>,
     pub(crate) batch_records_max: Option<u64>,
@@ -52,7 +57,7 @@ pub(crate) struct Producers {
     pub(crate) never_retries: bool,
     pub(crate) compression: Codec,
     pub(crate) payload_file: Option<String>,
-    /// What identifies its records, and the size of those that differ.
+    /// A digest that identifies the sample records of `payload_file`.
     pub(crate) payload_digest: Option<String>,
     pub(crate) distinct_payload_bytes: Option<u64>,
     #[serde(skip)]
@@ -61,7 +66,8 @@ pub(crate) struct Producers {
 }
 
 impl Producers {
-    /// Their number if the user gave it, and not only that of the threads.
+    /// Returns the number of producers if the user gave it directly, and not only through the
+    /// number of threads.
     pub(crate) fn named_count(&self) -> Option<u32> {
         self.count.filter(|_| !self.is_one_per_thread)
     }
@@ -70,14 +76,15 @@ impl Producers {
         self.compression != Codec::None
     }
 
-    /// Whether a batch of `plain_bytes` before compression draws a sample twice so often that it compresses
-    /// better than real records would. At a tenth of the samples, one record in twenty is such a repeat.
+    /// Returns whether a batch of `plain_bytes` before compression repeats samples often enough to
+    /// compress better than real records would. At a tenth of the samples' size, one record in
+    /// twenty is a repeat.
     pub(crate) fn is_ratio_flattered(&self, plain_bytes: u64) -> bool {
         self.compresses()
             && self.distinct_payload_bytes.is_some_and(|bytes| bytes < 10 * plain_bytes)
     }
 
-    /// Whether they ask for something that only `load.producers` can do.
+    /// Returns whether these settings need independent producers (`load.producers`).
     pub(crate) fn are_independent(&self) -> bool {
         self.count.is_some()
             || self.compresses()

@@ -1,4 +1,4 @@
-//! Checks of a backlog against the rest of its workload.
+//! Checks a workload's backlog against its retention, rate and duration.
 
 use super::{Load, Workload};
 use crate::config::cells::Cell;

@@ -1,4 +1,4 @@
-//! Checks of the emulated distances against the zones, the matrix and the timeouts.
+//! Checks the emulated round trips against the zones, the matrix and the timeouts.
 
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ use crate::config::typed::Reader;
 use crate::config::units::show_duration;
 use crate::kafka::types::BrokerId;
 
-/// A leader's lease runs from sending one append, and must last until the response to the next.
+/// The fewest round trips between voters that an election timeout must cover. A quorum leader's
+/// lease runs from sending one append, and must last until the response to the next.
 const ROUND_TRIPS_PER_ELECTION_TIMEOUT: u32 = 3;
 
 impl Workload {
@@ -52,7 +53,7 @@ pub(super) fn check(
     Ok(())
 }
 
-/// Refuses timeouts with which the cluster could not start at the longest distance.
+/// Rejects timeouts with which the cluster could not start at the longest round trip.
 pub(super) fn check_timeouts(
     reader: &Reader<'_, Cluster>,
     workload: &Workload,

@@ -6,7 +6,7 @@ use crate::config::cells::Cell;
 use crate::kafka::types::{Engine, EngineKind};
 
 impl Workload {
-    /// The same cells on one engine: `--engine`.
+    /// Returns the workload with all cells on `engine`, for `--engine`.
     pub fn on_engine(mut self, engine: EngineKind) -> Workload {
         self.set_engines(&[Engine::of(engine, None)]);
         self

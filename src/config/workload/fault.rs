@@ -1,6 +1,6 @@
-//! Faults as a workload lists them: `[[fault]]` tables with a kind, a target and times.
+//! Parses and checks a workload's `[[fault]]` tables, each with a kind, a target and times.
 //!
-//! What one does and when is for `faults::plan` and the harness; here is what may be written.
+//! `faults::plan` and the harness decide what a fault does and when.
 
 use std::time::Duration;
 
@@ -14,70 +14,74 @@ use crate::config::units::{self, Scalar};
 use super::target::{Role, Target, link, role};
 use super::{Cluster, Load};
 
-/// Something that is to go wrong during each cell's measured part.
+/// A fault that is injected during each cell's measured period.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault {
-    /// What.
+    /// The kind of fault.
     pub kind: FaultKind,
-    /// To whom; a role is filled by whoever has it at the moment of injection.
+    /// The node or link that the fault hits. A role is resolved to whichever node has it at the
+    /// moment of injection.
     pub target: Target,
-    /// The first injection, after the measured part began; before its end.
+    /// The time of the first injection, counted from the start of the measured period.
     pub at: Duration,
-    /// From one injection to the next; `None` for a single one.
+    /// The interval between injections; `None` for a single one.
     pub every: Option<Duration>,
-    /// From an injection to its recovery, shorter than `every`; `None` for "until the load is over".
+    /// The time from an injection to its recovery, which is shorter than `every`. With `None`, the
+    /// fault lasts until the load ends.
     pub lasts: Option<Duration>,
 }
 
 /// What a fault does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultKind {
-    /// `kill`: SIGKILL; started again at the recovery. The page cache stays: no power loss.
+    /// `kill`: the node gets SIGKILL, and is restarted at the recovery. Its page cache survives, so
+    /// this is no power loss.
     Kill,
-    /// `pause`: SIGSTOP; SIGCONT at the recovery.
+    /// `pause`: the node gets SIGSTOP, and SIGCONT at the recovery.
     Pause,
-    /// `stop`: SIGTERM, so that a broker hands its leaderships over and marks its logs clean;
-    /// started again at the recovery.
+    /// `stop`: the node gets SIGTERM, and is restarted at the recovery. A broker hands its
+    /// leaderships over and closes its logs cleanly.
     Stop,
-    /// `page-cache-loss`: what the broker's kernel had not written is lost, as by a power cut that
-    /// spares the device's own cache; started again on what is left at the recovery.
+    /// `page-cache-loss`: the broker loses the data that its kernel had not written, as in a power
+    /// cut that spares the device's own cache. It is restarted on what is left at the recovery.
     PageCacheLoss,
-    /// `slow-sync`: every sync of the broker takes so much longer (`by`).
+    /// `slow-sync`: every sync of the broker is delayed by this duration (`by`).
     SlowSync(Duration),
-    /// `disk-full`: the broker's writes fail with ENOSPC; started again at the recovery.
+    /// `disk-full`: the broker's writes fail with ENOSPC. It is restarted at the recovery.
     DiskFull,
-    /// `write-error`: the broker's writes fail with EIO; started again at the recovery.
+    /// `write-error`: the broker's writes fail with EIO. It is restarted at the recovery.
     WriteError,
-    /// `sync-error`: the broker's syncs fail with EIO; started again at the recovery.
+    /// `sync-error`: the broker's syncs fail with EIO. It is restarted at the recovery.
     SyncError,
-    /// `bucket-down`: no broker reaches the bucket of the target's zone.
+    /// `bucket-down`: no broker can reach the bucket of the target's zone.
     BucketDown,
-    /// `bucket-slow`: every request to it takes so much longer (`by`).
+    /// `bucket-slow`: every request to the bucket of the target's zone is delayed by this duration
+    /// (`by`).
     BucketSlow(Duration),
-    /// `bucket-errors`: every other request to it fails.
+    /// `bucket-errors`: half of the requests to the bucket of the target's zone fail, at random.
     BucketErrors,
     /// `cut`: nothing passes over a network link.
     Cut,
-    /// `cut-heartbeats`: a broker's requests to a controller do not get there (registration,
-    /// heartbeats, and what else shares their connection); the metadata log still comes.
+    /// `cut-heartbeats`: a broker's registration, heartbeats and other requests on that connection
+    /// do not reach a controller. The broker still receives the metadata log.
     CutHeartbeats,
-    /// `delay`: everything passes over a network link so much later (`by`).
+    /// `delay`: everything on a network link is delayed by this duration (`by`).
     Delay(Duration),
-    /// `min-isr`: a node is asked to set the topic's `min.insync.replicas` to so many (`to`); at the
-    /// recovery to what it was.
+    /// `min-isr`: a node is asked to set the topic's `min.insync.replicas` to this value (`to`),
+    /// and to restore it at the recovery.
     MinIsr(u64),
     /// `elr-level`: a node is asked to set the cluster's `eligible.leader.replicas.version` to this
-    /// (`to`); at the recovery to what it was.
+    /// value (`to`), and to restore it at the recovery.
     ElrLevel(i16),
-    /// `replace-disk`: SIGKILL, once all replicas are in sync; started with an empty data directory
-    /// at the recovery.
+    /// `replace-disk`: the broker gets SIGKILL once all replicas are in sync, and is restarted with
+    /// an empty data directory at the recovery.
     ReplaceDisk,
-    /// `recreate-topic`: SIGKILL; a second topic, of which the broker holds a record, is deleted and
-    /// created again under its name. The broker is started again at the recovery.
+    /// `recreate-topic`: the broker gets SIGKILL, and a second topic of which it holds a record is
+    /// deleted and recreated under the same name. The broker is restarted at the recovery.
     RecreateTopic,
 }
 
-/// A kind as written, before its amount is known.
+/// The value of `fault.kind`, before its `by` or `to` is read.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Word {
     Kill,
@@ -122,7 +126,7 @@ pub(super) const WORDS: [(&str, Word); 18] = [
 ];
 
 impl FaultKind {
-    /// As written in a workload.
+    /// Returns the kind's name in a workload.
     pub fn name(self) -> &'static str {
         match self {
             FaultKind::Kill => "kill",
@@ -146,7 +150,7 @@ impl FaultKind {
         }
     }
 
-    /// `by`, where the kind has it.
+    /// Returns the delay (`by`), for the kinds that have one.
     pub fn by(self) -> Option<Duration> {
         match self {
             FaultKind::Delay(by) | FaultKind::SlowSync(by) | FaultKind::BucketSlow(by) => Some(by),
@@ -154,7 +158,7 @@ impl FaultKind {
         }
     }
 
-    /// The min ISR meanwhile, where it changes that.
+    /// Returns the min ISR that a `min-isr` fault sets.
     pub fn min_isr(self) -> Option<u64> {
         match self {
             FaultKind::MinIsr(to) => Some(to),
@@ -162,7 +166,7 @@ impl FaultKind {
         }
     }
 
-    /// The feature level meanwhile, where it changes that.
+    /// Returns the feature level that an `elr-level` fault sets.
     pub fn elr_level(self) -> Option<i16> {
         match self {
             FaultKind::ElrLevel(to) => Some(to),
@@ -170,7 +174,7 @@ impl FaultKind {
         }
     }
 
-    /// `to`, where the kind has it: those that change a setting.
+    /// Returns the new value (`to`), for the kinds that change a setting.
     pub fn to(self) -> Option<u64> {
         match self {
             FaultKind::MinIsr(to) => Some(to),
@@ -179,35 +183,36 @@ impl FaultKind {
         }
     }
 
-    /// Whether it changes a setting, which any broker may be asked to pass on.
+    /// Returns whether the fault changes a setting, through a request that any broker can forward.
     pub fn is_of_settings(self) -> bool {
         self.to().is_some()
     }
 
-    /// Whether it leaves the nodes it hits as they are.
+    /// Returns whether the fault leaves its target running and connected.
     pub fn is_harmless(self) -> bool {
         matches!(self, FaultKind::SlowSync(_)) || self.is_of_settings() || self.is_of_buckets()
     }
 }
 
 impl FaultKind {
-    /// Whether it is a network link's.
+    /// Returns whether the fault affects a network link.
     pub fn is_of_network(self) -> bool {
         matches!(self, FaultKind::Cut | FaultKind::CutHeartbeats | FaultKind::Delay(_))
     }
 
-    /// Whether it is a bucket's, and so needs an object store.
+    /// Returns whether the fault affects a bucket, and so needs an object store.
     pub fn is_of_buckets(self) -> bool {
         use FaultKind::{BucketDown, BucketErrors, BucketSlow};
         matches!(self, BucketDown | BucketSlow(_) | BucketErrors)
     }
 
-    /// Whether brokers are ordered to behave so.
+    /// Returns whether the fault is a disk or bucket fault, which the harness orders brokers to
+    /// emulate.
     pub fn is_ordered(self) -> bool {
         self.is_of_storage() || self.is_of_buckets()
     }
 
-    /// Whether it is a broker's disk's.
+    /// Returns whether the fault affects a broker's disk.
     pub fn is_of_storage(self) -> bool {
         matches!(
             self,
@@ -221,12 +226,12 @@ impl FaultKind {
 }
 
 impl Fault {
-    /// Whether it needs brokers on disks that can lose their page cache.
+    /// Returns whether the fault needs brokers on disks that can lose their page cache.
     pub fn is_page_cache_loss(&self) -> bool {
         self.kind == FaultKind::PageCacheLoss
     }
 
-    /// Whether it needs connections to run through the harness.
+    /// Returns whether the fault needs connections to be relayed through the harness.
     pub fn is_of_network(&self) -> bool {
         self.kind.is_of_network()
     }
@@ -248,7 +253,8 @@ pub(super) struct RawFault {
     to: Field,
 }
 
-/// `has_group`: whether anybody can be its coordinator; `has_store`: whether there are buckets.
+/// Parses and checks the `[[fault]]` tables. `has_group` says whether there is a group coordinator
+/// to target, and `has_store` whether there are buckets.
 pub(super) fn faults<'a>(
     source: &Source<'_>,
     raw: impl Iterator<Item = &'a Spanned<RawFault>>,

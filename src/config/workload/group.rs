@@ -1,5 +1,5 @@
-//! A consumer group as a workload has it: `[group]`, `[offsets_topic]`, `[[group_event]]`, and what
-//! `[[fault]]` says of members.
+//! Parses a workload's consumer group: `[group]`, `[offsets_topic]`, `[[group_event]]`, and the
+//! `[[fault]]` tables that target members.
 
 use std::time::Duration;
 
@@ -18,25 +18,25 @@ use crate::kafka::types::cold::ColdSort;
 use super::fault::RawFault;
 use super::{Cluster, Load};
 
-/// A group that reads what the load writes.
+/// A consumer group that reads the load's records, with the membership changes that it undergoes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct GroupExperiment {
-    /// As `[group]` has it.
+    /// The settings in `[group]`.
     pub group: Group,
-    /// What of it is varied.
+    /// The group's settings that the matrix varies.
     pub varied: Varied,
-    /// What befalls its members, in every cell.
+    /// The membership changes, which happen in every cell.
     pub events: Vec<GroupEvent>,
 }
 
 impl GroupExperiment {
-    /// Whether a cell's group has no rounds.
+    /// Returns whether any cell uses server-side assignment (KIP-848).
     pub fn reconciles(&self) -> bool {
         let mut groups = self.varied.groups(self.group).into_iter();
         groups.any(|group| group.policy == Policy::ServerReconcile)
     }
 
-    /// Names the policies that have no deferral, and so no initial delay.
+    /// Returns a note if `initial_delay` is set but has no effect under some of the policies.
     pub(super) fn initial_delay_note(&self) -> Option<String> {
         let deferring = [Policy::CoopDeferred, Policy::CoopIncremental, Policy::Connect];
         let used = Policy::ALL.iter().filter(|(_, policy)| self.varied.policy.contains(policy));
@@ -50,7 +50,7 @@ impl GroupExperiment {
         })
     }
 
-    /// When the last of its events is over; zero without any.
+    /// Returns the time at which the last membership change ends, or zero if there is none.
     pub fn events_end(&self) -> Duration {
         let most = self.varied.groups(self.group).iter().map(|one| one.members).max();
         let steps = crate::config::keys::rebalance::event::steps(&self.events, most.unwrap_or(0));
@@ -70,7 +70,7 @@ pub(super) struct RawGroupEvent {
     lasts: Field,
 }
 
-/// What was typed of a group.
+/// The group's tables as the user wrote them.
 pub(super) struct RawGroup<'a> {
     pub(super) group: &'a Raw<Group>,
     pub(super) lists: RawLists<Varied>,
@@ -78,7 +78,7 @@ pub(super) struct RawGroup<'a> {
     pub(super) faults: &'a [Spanned<RawFault>],
 }
 
-/// Whether a fault is for a member of the group: such a one is an event of the group.
+/// Returns whether `fault` targets a group member. Such a fault is treated as a group event.
 pub(super) fn is_of_members(fault: &RawFault) -> bool {
     let role = units::choice(&MemberRole::ALL);
     fault.target.as_ref().is_some_and(|target| role(target.get_ref()).is_ok())
@@ -119,7 +119,7 @@ pub(super) fn read(
     Ok(GroupExperiment { group, varied, events })
 }
 
-/// Where groups and offsets are in `cluster`.
+/// Reads `[offsets_topic]`, with the default and the limit of `min_isr` that `cluster` implies.
 pub(super) fn offsets_topic(
     source: &Source<'_>,
     raw: &Raw<OffsetsTopic>,
@@ -184,14 +184,16 @@ fn event_of(
     Ok(event)
 }
 
-/// What a fault can do to a member; a stopped one leaves in order.
+/// The fault kinds that can target a member, each with its group event. A stopped member leaves
+/// gracefully.
 const FAULTS: [(&str, GroupEventKind); 3] = [
     ("kill", GroupEventKind::Kill),
     ("pause", GroupEventKind::Pause),
     ("stop", GroupEventKind::Leave),
 ];
 
-/// A repeated fault hits one member after the other until the load is over.
+/// Converts a fault on a member into a group event. A repeated fault hits one member after the
+/// other until the load ends.
 fn fault_of(
     source: &Source<'_>,
     table: &Spanned<RawFault>,

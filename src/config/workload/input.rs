@@ -1,4 +1,5 @@
-//! A workload as the command line names it: a file or a shipped name, with overrides.
+//! Loads the workload that the command line names, which is a file or a built-in workload, and
+//! applies its `--set` overrides.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -28,7 +29,8 @@ pub(crate) struct Input {
 }
 
 impl Input {
-    /// A file takes precedence over a shipped workload of the same name.
+    /// Loads the workload `name`. A file takes precedence over a built-in workload of the same
+    /// name.
     pub(crate) fn open(name: &Path) -> Result<Input, InputError> {
         if let Some(foreign) = name.to_str().and_then(|name| name.strip_prefix(omb::PREFIX)) {
             let file = files::expand_home(foreign);
@@ -62,7 +64,8 @@ impl Input {
         })
     }
 
-    /// The workload with `overrides` applied in order, and TOML that means the same.
+    /// Parses the workload with `overrides` applied in order. Also returns the equivalent TOML
+    /// text.
     pub(crate) fn read(self, overrides: &[Override]) -> Result<(Workload, String), InputError> {
         let unchanged = Workload::from_text(&self.file, &self.text);
         let (mut workload, text) = match overrides {
@@ -73,8 +76,9 @@ impl Input {
         Ok((workload, text))
     }
 
-    /// The workload and then its earlier editions, each with `overrides`. An override of the rate
-    /// leaves only the first, because the rate tells their cells apart.
+    /// Returns the workload followed by its editions from earlier releases, each with `overrides`.
+    /// If those set the rate, only the current edition is returned, because the rate is what tells
+    /// the editions' cells apart.
     pub(crate) fn editions(self, overrides: &[Override]) -> Result<Vec<Workload>, InputError> {
         let mut editions = vec![self.clone().read(overrides)?.0];
         for mut keys in self.shipped.into_iter().flat_map(Shipped::earlier_editions) {
@@ -92,7 +96,8 @@ impl Input {
         Ok(editions)
     }
 
-    /// The file's `own_error` has a line and a column, so it is reported if it persists.
+    /// Parses the workload with `overrides`. If the file's `own_error` persists, that is returned,
+    /// because it has a line and a column.
     fn overridden(
         &self,
         overrides: &[Override],

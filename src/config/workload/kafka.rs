@@ -1,4 +1,5 @@
-//! Workloads that name Apache Kafka: their defaults, and what they may not ask for.
+//! Applies the defaults of workloads that run Apache Kafka, and rejects the settings that Kafka
+//! cannot follow.
 
 use std::time::Duration;
 
@@ -10,14 +11,15 @@ use crate::kafka::types::{DurabilityMode, SystemKind};
 
 use super::{Cluster, FaultKind, Load, PRESET, Workload};
 
-/// The default of `max.in.flight.requests.per.connection`.
+/// Kafka's default of `max.in.flight.requests.per.connection`.
 const IN_FLIGHT: usize = 5;
 const LEVEL_WINDOW: Duration = Duration::from_secs(5);
-/// Kafka gains nothing from more, and leaves the rest to the page cache.
+/// The largest default heap, in bytes. Kafka gains nothing from more, and leaves the remaining
+/// memory to the page cache.
 const HEAP_BYTES_MAX: u64 = 6 << 30;
 
-/// Gives the keys that a workload with Kafka leaves out the values of an ordinary Kafka deployment,
-/// and notes each. `is_set` takes `table.key`.
+/// If the workload runs Kafka, sets the keys that it leaves out to the values of an ordinary Kafka
+/// deployment, and adds a note for each. `is_set` takes a `table.key`.
 pub(super) fn apply_defaults(workload: &mut Workload, is_set: impl Fn(&str) -> bool) {
     if !workload.matrix.systems.contains(&SystemKind::Kafka) {
         return;
@@ -53,14 +55,16 @@ fn note(key: &str) -> String {
     format!("change of method with Kafka: {key} defaults to ")
 }
 
-/// The heaps take at most half the memory together. A power of two, so that similar hosts agree.
+/// Returns the default heap of each broker, in bytes. All heaps together take at most half the
+/// memory. The size is rounded down to a power of two, so that similar hosts get the same one.
 fn heap_bytes(memory_bytes: u64, brokers: usize) -> u64 {
     let share = (memory_bytes / 2 / brokers as u64).max(Cluster::kafka_heap_bytes().default);
     HEAP_BYTES_MAX.min(1 << share.ilog2())
 }
 
 impl Workload {
-    /// Without the default heap and warm-up, which are for JVMs that the run starts.
+    /// Returns the workload without the default heap and JVM warm-up, which apply only to brokers
+    /// that the run starts itself.
     pub(crate) fn for_running_cluster(mut self) -> Workload {
         let mut was_defaulted = |key| {
             let position = self.notes.iter().position(|it| it.starts_with(&note(key)));
@@ -76,14 +80,14 @@ impl Workload {
     }
 }
 
-/// Whether a key of the matrix means nothing to Kafka: its cells would differ in nothing but their
-/// names. The rules and settings that a matrix varies are this product's own.
+/// Returns whether `factor` is a setting that only ackmark's brokers have, so that Kafka's cells
+/// would differ only in their names.
 fn is_own(factor: &Factor<Factors>) -> bool {
     let is_setting = matches!(factor.level, Level::Topic | Level::Cluster);
     (is_setting && factor.key != "zone_rtt") || ["engine", PRESET].contains(&factor.key)
 }
 
-/// Why `workload` cannot run on Kafka's nodes, if it is to and cannot.
+/// Returns the reason why `workload` cannot run on Kafka, if it includes Kafka and cannot.
 pub(super) fn problem(workload: &Workload) -> Option<String> {
     let Workload { cluster, matrix, faults, .. } = workload;
     if !matrix.systems.contains(&SystemKind::Kafka) {

@@ -7,14 +7,15 @@ use saphyr_parser::{Event, Marker, Parser};
 use crate::config::units::show_duration;
 
 const CELLS_MAX: usize = 10_000;
-/// Cells times repeats.
+/// The most measurements in a run, which is its cells times its repeats.
 const MEASUREMENTS_MAX: usize = 100_000;
-/// Injections of one fault in one cell.
+/// The most injections of one fault in one cell.
 const REPETITIONS_MAX: u32 = 100_000;
 const YAML_DEPTH_MAX: usize = 8;
 const YAML_NODES_MAX: usize = 256;
 
-/// `lists` has each key of the matrix with its number of values.
+/// Checks the numbers of cells and measurements. `lists` has each key of the matrix with its number
+/// of values.
 pub(super) fn check_cells(lists: &[(String, usize)], repeats: usize) -> Result<(), String> {
     let cells = lists.iter().map(|(_, count)| (*count).max(1)).fold(1, usize::saturating_mul);
     if cells > CELLS_MAX {
@@ -39,8 +40,8 @@ pub(super) fn check_repetitions(every: Duration, during: Duration) -> Result<(),
     Err(format!("must be at least {shortest}: a fault repeats at most {REPETITIONS_MAX} times"))
 }
 
-/// The YAML loader recurses into collections and copies what an alias refers to. Syntax errors are
-/// left to it.
+/// Checks the depth and size of a YAML text before it is loaded, because the loader recurses into
+/// collections and copies what an alias refers to. Syntax errors are left to the loader.
 pub(crate) fn check_yaml(text: &str) -> Result<(), (Marker, String)> {
     let (mut depth, mut nodes) = (0, 0);
     let mut anchored_collections = Vec::new();

@@ -1,7 +1,8 @@
-//! A workload as meant: the cluster to start, the load to drive, the matrix of cells to measure.
+//! A validated workload: the cluster to start, the load to generate, and the matrix of cells to
+//! measure.
 //!
-//! Its tables are those of [`crate::config::keys::replication`]. Reading and checking is in `raw`,
-//! the same for editors in `schema`; what a workload runs, in which order, is in [`super::cells`].
+//! Its tables are those of [`crate::config::keys::replication`]. `raw` reads and checks a file,
+//! `schema` describes it for editors, and [`super::cells`] decides what runs in which order.
 
 mod backlog;
 mod distance;
@@ -51,28 +52,30 @@ use super::{ConfigError, defaults, files, read};
 /// One experiment.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Workload {
-    /// Names the result folder: letters, digits, `-`, `_` and `.`, not starting with `.`.
+    /// The name of the workload and its result folder. It has letters, digits, `-`, `_` and `.`,
+    /// and does not start with `.`.
     pub name: String,
     /// The cluster each cell runs on.
     pub cluster: Cluster,
-    /// How load is made.
+    /// The load that is put on the cluster.
     pub load: Load,
-    /// What is varied.
+    /// The settings that are varied between cells.
     pub matrix: Matrix,
-    /// What goes wrong meanwhile, in every cell.
+    /// The faults that are injected in every cell.
     pub faults: Vec<Fault>,
     /// The consumer group that reads the topic, in an experiment that has one.
     pub group: Option<GroupExperiment>,
-    /// What its file asks for and does not get: a reader of its results must know.
+    /// Notes on settings that the file asks for but that are not applied, which readers of the
+    /// results must know.
     pub notes: Vec<String>,
 }
 
 impl Workload {
-    /// Reads a workload file; `omb:FILE` is one of the OpenMessaging Benchmark.
+    /// Reads a workload file. `omb:FILE` reads a workload of the OpenMessaging Benchmark.
     ///
     /// # Errors
-    /// [`ConfigError`]: the file cannot be read, is not TOML, has an unknown key, or a value that is
-    /// not allowed by itself or beside the others.
+    /// [`ConfigError`] if the file cannot be read, is not TOML, has an unknown key, or has a value
+    /// that is invalid or conflicts with another.
     pub fn from_file(file: &Path) -> Result<Workload, ConfigError> {
         match file.to_str().and_then(|name| name.strip_prefix(omb::PREFIX)) {
             Some(foreign) => omb::from_file(&files::expand_home(foreign)),
@@ -80,19 +83,21 @@ impl Workload {
         }
     }
 
-    /// As [`Workload::from_file`] for text that is in memory; `file` only names it in errors.
+    /// Parses a workload from `text`. `file` only names it in errors.
     ///
     /// # Errors
-    /// As [`Workload::from_file`], but for reading.
+    /// [`ConfigError`] if the text is not TOML, has an unknown key, or has a value that is invalid
+    /// or conflicts with another.
     pub fn from_text(file: &Path, text: &str) -> Result<Workload, ConfigError> {
         raw::read(file, text)
     }
 
-    /// The same cells, about a second each, once: `--quick`. With a group as long as ever: its events
-    /// have their times. With faults, which do not shrink with
-    /// it, the cells last until each repeated one has come [`defaults::QUICK_FAULTS`] times; with a
-    /// single one as long as ever. Of the shares of a saturation four are left, half a second each,
-    /// since each mode is searched first.
+    /// Shortens the workload for `--quick`, to one repeat of about a second per cell.
+    ///
+    /// A workload with a consumer group or a single fault keeps its duration, because those events
+    /// have fixed times. With repeated faults, cells last until each has occurred
+    /// [`defaults::QUICK_FAULTS`] times. Of the rates given as percentages, four are kept at about
+    /// half a second each, since each mode's saturation rate must be searched for first.
     pub fn quick(mut self) -> Workload {
         let shares = self.matrix.pacings.iter().any(|one| matches!(one, Pacing::Share { .. }));
         let (warmup, duration) = match shares {
@@ -113,7 +118,7 @@ impl Workload {
         let lengths: Option<Vec<Duration>> = self.faults.iter().map(length).collect();
         let longest = match lengths {
             None => self.load.duration,
-            // Its events come once, at their times.
+            // Group events happen once, at fixed times.
             Some(_) if self.group.is_some() => self.load.duration,
             Some(lengths) => lengths.into_iter().max().unwrap_or(duration),
         };
@@ -125,20 +130,21 @@ impl Workload {
         self
     }
 
-    /// Whether cells differ in what `matrix.name` lists.
+    /// Returns whether the matrix lists more than one value for the key `name`.
     pub fn varies(&self, name: &str) -> bool {
         let of_group = self.group.as_ref().is_some_and(|group| group.varied.varies(name));
         of_group || self.matrix.varies(name) || (name == PRESET && self.cluster.presets().len() > 1)
     }
 
-    /// The same cells, slowed down on purpose: `--inject-slowdown`.
+    /// Returns the workload with each acknowledgement delayed by the fraction `share` of its
+    /// latency, for `--inject-slowdown`.
     pub fn slowed_down(mut self, share: f64) -> Workload {
         self.load.injected_slowdown = share;
         self
     }
 }
 
-/// Leaves `count` of the items, evenly spaced, the first and the last among them.
+/// Keeps `count` evenly spaced items, including the first and the last.
 fn thin<T: Copy>(items: &mut Vec<T>, count: usize) {
     let last = items.len().saturating_sub(1);
     if last >= count {

@@ -12,7 +12,7 @@ use crate::config::keys::table::Table as _;
 use crate::config::read::MAY_HOLD_LOGINS;
 use crate::config::secrets;
 
-/// Arrays of tables, whose entries are addressed by a number from 1.
+/// The arrays of tables, whose entries are addressed by a number counted from 1.
 const REPEATED: [&str; 2] = ["fault", "group_event"];
 
 /// One `KEY=VALUE`. An empty value removes the key.
@@ -41,7 +41,8 @@ impl fmt::Display for Override {
 }
 
 impl Override {
-    /// Unknown keys within a table and invalid values are left to the workload's reader.
+    /// Applies the override to `document`. Unknown keys within a table and invalid values are left
+    /// for the workload's reader to report.
     pub(super) fn apply(&self, document: &mut Table) -> Result<(), String> {
         let is_table = |name| keys::tables().iter().any(|table| table.name == name);
         let was_set = match Vec::from_iter(self.key.split('.'))[..] {
@@ -66,7 +67,8 @@ impl Override {
         Ok(())
     }
 
-    /// Returns whether the key was set before.
+    /// Sets `key` in `table`, or removes it if this override's value is empty. Returns whether the
+    /// key was set before.
     fn put(&self, table: &mut Table, key: &str, value: Value) -> bool {
         match self.value.is_empty() {
             true => table.remove(key).is_some(),
@@ -74,7 +76,8 @@ impl Override {
         }
     }
 
-    /// A setting that may stand in the matrix or in another table is replaced in both.
+    /// Sets `key` in the table `name`, and returns whether it was set before. A key that may be in
+    /// either the matrix or another table is first removed from both.
     fn put_in_table(&self, document: &mut Table, name: &str, key: &str) -> Result<bool, String> {
         let mut was_set = false;
         let sharing = tables_sharing(key);
@@ -91,7 +94,7 @@ impl Override {
     }
 }
 
-/// The tables in which `key` means the same as in the matrix.
+/// Returns the tables in which `key` means the same as in the matrix.
 fn tables_sharing(key: &str) -> &'static [&'static str] {
     if Matrix::KEYS.contains(&key) || key == PRESET {
         &["matrix", "cluster", "load"]
@@ -102,7 +105,8 @@ fn tables_sharing(key: &str) -> &'static [&'static str] {
     }
 }
 
-/// The table of a key given without one. Keys of the offsets topic and of events need theirs.
+/// Returns the table of a key that was given without one. Keys of the offsets topic, of faults and
+/// of group events always need their table.
 fn table_of(key: &str) -> Result<&'static str, String> {
     let mut tables = keys::tables();
     tables.retain(|table| table.rows.iter().any(|row| row.name == key));
@@ -134,17 +138,17 @@ fn numbered<'a>(
     index.and_then(|index| entries.get_mut(index)).and_then(Value::as_table_mut).ok_or(problem)
 }
 
-/// A TOML value, or else the text itself: a shell removes quotes.
+/// Parses `text` as a TOML value, or else takes it as a string, since a shell removes quotes.
 fn literal(text: &str) -> Value {
     let value = text.parse().ok().filter(|value: &Value| !value.is_datetime());
     value.unwrap_or_else(|| text.into())
 }
 
-/// A TOML value, or `a,b` with or without brackets.
+/// Parses `text` as a TOML value, or as a list `a,b` with or without brackets.
 fn list(text: &str) -> Value {
     let inner = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
     let items = Vec::from_iter(inner.split(','));
-    // `10,500/s` stays whole, so that it is refused as in a file and not run as two rates.
+    // Keep `10,500/s` whole, so that it is rejected as in a file and not run as two rates.
     let is_thousands = |pair: &[&str]| {
         pair[0].parse::<u16>().is_ok_and(|number| number > 0)
             && pair[1].find(|c: char| !c.is_ascii_digit()) == Some(3)

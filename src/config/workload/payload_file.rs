@@ -20,7 +20,7 @@ const CONTAINERS: [(&[u8], &str); 7] = [
     (b"\xfd7zXZ", "compressed with xz"),
     (b"BZh91AY", "compressed with bzip2"),
 ];
-/// The endings of compressed files that are not unpacked.
+/// The extensions of compressed files that are not unpacked.
 const PACKED: [&str; 6] = ["bz2", "lz4", "tgz", "xz", "zip", "zst"];
 const ALLOWED: &str = "must be lines of text or JSON documents, plain or in gzip, or a directory with a file for each record";
 
@@ -51,7 +51,7 @@ fn unpacked(mut file: File, limit: usize) -> io::Result<Vec<u8>> {
     }
 }
 
-/// Hidden files are left out.
+/// Reads one record from each file in `directory`, skipping hidden files.
 fn read_directory(directory: &Path) -> Result<Samples, String> {
     let mut entries: Vec<_> =
         fs::read_dir(directory).and_then(Iterator::collect).map_err(unreadable)?;
@@ -78,7 +78,8 @@ fn has_ending(path: &Path, endings: &[&str]) -> bool {
     path.extension().is_some_and(|own| endings.iter().any(|it| own.eq_ignore_ascii_case(it)))
 }
 
-/// Only its name tells a packed file from a record that its application has compressed.
+/// Reads the record in the file at `path`. It is unpacked only if its name says gzip, since an
+/// application's record may itself be compressed.
 fn read_record(path: &Path) -> Result<Vec<u8>, String> {
     if !path.is_file() {
         return Err("must be a file with one record".to_owned());
@@ -123,12 +124,13 @@ fn is_line_end(byte: &u8) -> bool {
     matches!(byte, b'\n' | b'\r')
 }
 
-/// Names a format in which a line feed does not end a record.
+/// Returns the name of the format of `text`, if it is one in which a line feed does not end a
+/// record.
 fn unreadable_kind(text: &[u8]) -> Option<&'static str> {
     if let Some((_, kind)) = CONTAINERS.iter().find(|(magic, _)| text.starts_with(magic)) {
         return Some(kind);
     }
-    // Text may part its fields by a control character or two, as FIX and Hive do.
+    // Text may separate its fields by one or two kinds of control character, as FIX and Hive do.
     let controls = (1..9).chain(14..27).filter(|control| text.contains(control)).count();
     if text.contains(&0) || controls > 3 || (controls > 0 && str::from_utf8(text).is_err()) {
         return Some("binary, or UTF-16 without a byte order mark");
@@ -141,14 +143,15 @@ fn unreadable_kind(text: &[u8]) -> Option<&'static str> {
     (text.starts_with(b"<") && text.split(is_line_end).any(is_nested)).then_some("indented XML")
 }
 
-/// The length of the JSON value at the start of `text`.
+/// Returns the length in bytes of the JSON value at the start of `text`.
 fn value_bytes(text: &[u8]) -> serde_json::Result<usize> {
     let mut values = serde_json::Deserializer::from_slice(text).into_iter::<IgnoredAny>();
     values.next().transpose()?;
     Ok(values.byte_offset())
 }
 
-/// Whether it is JSON whose lines are not its records.
+/// Returns whether `text` is JSON whose records must be found by parsing, and not by splitting
+/// lines.
 fn is_json(text: &[u8]) -> bool {
     let text = text.trim_ascii();
     let lines = || text.split(is_line_end).map(<[u8]>::trim_ascii);
@@ -172,13 +175,15 @@ fn is_json(text: &[u8]) -> bool {
     }
 }
 
-/// What follows the bracket, if `text` begins as an array of objects, strings or arrays.
+/// Returns the text after the opening bracket, if `text` begins as an array of objects, strings or
+/// arrays.
 fn items(text: &[u8]) -> Option<&[u8]> {
     text.strip_prefix(b"[")
         .filter(|inner| matches!(inner.trim_ascii().first(), Some(b'{' | b'"' | b'[')))
 }
 
-/// A file that is one array of objects or strings has them as its records.
+/// Splits `text` into its JSON documents. If it is a single array of objects, strings or arrays,
+/// its items are the documents.
 fn documents(text: &[u8], is_truncated: bool) -> Result<Vec<Vec<u8>>, String> {
     let mut rest = text.trim_ascii();
     rest = rest.strip_suffix(b",").unwrap_or(rest).trim_ascii();
@@ -206,7 +211,8 @@ fn documents(text: &[u8], is_truncated: bool) -> Result<Vec<Vec<u8>>, String> {
     Ok(all)
 }
 
-/// Serialisers send no indentation, and it would flatter compression.
+/// Removes the whitespace outside strings from a JSON document. Serialisers send no indentation,
+/// and it would overstate the compression ratio.
 fn compact(document: &[u8]) -> Vec<u8> {
     let mut is_in_string = false;
     let mut is_escaped = false;

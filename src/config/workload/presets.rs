@@ -1,12 +1,12 @@
-//! The presets of a workload. `Matrix` and `Cell` cannot gain a field, so the whole matrix is
-//! repeated for each preset, and a cell's index tells which one it has.
+//! Applies presets to a workload's cells. `Matrix` and `Cell` cannot gain a field, so the whole
+//! matrix is repeated for each preset, and a cell's index tells which preset it has.
 
 use super::{Cluster, Preset, Workload};
 use crate::config::cells::Cell;
 use crate::kafka::types::SystemKind;
 
 impl Workload {
-    /// Kafka's cells have none but the default.
+    /// Returns the preset of `cell`. Kafka's cells always have the default one.
     pub(crate) fn preset_of(&self, cell: &Cell) -> Preset {
         match self.cluster.presets() {
             _ if cell.system == SystemKind::Kafka => Preset::Default,
@@ -18,12 +18,12 @@ impl Workload {
         }
     }
 
-    /// `[cluster]` with the preset of `cell` applied.
+    /// Returns the `[cluster]` settings with the preset of `cell` applied.
     pub(crate) fn cluster_of(&self, cell: &Cell) -> Cluster {
         self.cluster.with_preset(self.preset_of(cell), cell.durability)
     }
 
-    /// `cells` once for each preset, with what it sets of the matrix's keys.
+    /// Returns `cells` once for each preset, with the matrix keys that the preset sets applied.
     pub(in crate::config) fn with_presets(&self, cells: Vec<Cell>) -> Vec<Cell> {
         if self.cluster.presets() == [Preset::Default] {
             return cells;

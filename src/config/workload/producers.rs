@@ -9,7 +9,8 @@ use crate::config::keys::replication::later_settings::LaterSettings;
 use crate::config::read::ConfigError;
 use crate::config::typed::Reader;
 
-/// Each producer has a queue for each partition, of some 300 bytes.
+/// The most queues over all producers. Each producer has one queue per partition, of about 300
+/// bytes.
 pub(crate) const QUEUES_MAX: u32 = 1_000_000;
 pub(crate) const CLIENT_ID_BYTES_MAX: usize = 255;
 
@@ -19,8 +20,8 @@ impl Workload {
     }
 }
 
-/// Reads a payload file, unless its samples are still in use: a survey parses many workloads that name
-/// it, and a pipe can be read only once.
+/// Reads a payload file, or returns its samples if they are still in memory. A survey parses many
+/// workloads that name the same file, and a pipe can be read only once.
 pub(crate) fn read_samples(path: &str) -> Result<Arc<Samples>, String> {
     static IN_USE: Mutex<BTreeMap<String, Weak<Samples>>> = Mutex::new(BTreeMap::new());
     let mut in_use = IN_USE.lock().unwrap_or_else(PoisonError::into_inner);
@@ -37,7 +38,7 @@ pub(super) fn add(
     workload: &mut Workload,
 ) -> Result<(), ConfigError> {
     let mut load = LaterLoad::read(reader)?;
-    // Only a key that the file sets is refused, so no default is shown.
+    // Only a key that the file sets can be rejected, so there is no default to show.
     let refused = |key, problem| reader.clash(key, String::new(), "producers", problem);
     if let Some((key, problem)) = problem(&load, workload) {
         return Err(refused(key, problem));

@@ -1,5 +1,5 @@
-//! A workload as typed, and the checks that give it its meaning: what a key means by itself is its
-//! table's, what keys must be to each other is here.
+//! Reads a workload's TOML into a `Workload`, and checks its keys against each other. Each key's
+//! own limits are in its key table.
 
 use std::path::Path;
 
@@ -52,7 +52,7 @@ struct RawWorkload {
     group_event: Vec<Spanned<RawGroupEvent>>,
 }
 
-/// The keys of `[cluster]`.
+/// The marker type for the keys of `[cluster]`.
 struct ClusterTable;
 
 impl Known for ClusterTable {
@@ -61,7 +61,7 @@ impl Known for ClusterTable {
     }
 }
 
-/// The keys of `[load]`.
+/// The marker type for the keys of `[load]`.
 struct LoadTable;
 
 impl Known for LoadTable {
@@ -70,7 +70,7 @@ impl Known for LoadTable {
     }
 }
 
-/// What a matrix may list: of the load's and of the group's.
+/// The marker type for the keys of `[matrix]`, including those of the consumer group.
 struct Varying;
 
 impl Known for Varying {
@@ -157,7 +157,7 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
     Ok(workload)
 }
 
-/// Says so if the workload sets a depth that no cell uses.
+/// Returns a note if the workload sets a `fetch_depth` that no cell uses.
 fn fetch_depth_note(workload: &Workload) -> Option<String> {
     let depth = workload.cluster.later_settings().fetch_depth;
     let is_unused = depth > 1
@@ -172,7 +172,7 @@ fn fetch_depth_note(workload: &Workload) -> Option<String> {
     })
 }
 
-/// Says so if the recovery strategy has no effect at some time of the run.
+/// Returns a note if the unclean recovery strategy has no effect during some part of the run.
 fn strategy_note(workload: &Workload) -> Option<String> {
     let ElectionConfig { elr_level, compat, unclean_recovery_manager } = workload.cluster.election;
     let levels = workload.faults.iter().filter_map(|fault| fault.kind.elr_level());
@@ -182,7 +182,8 @@ fn strategy_note(workload: &Workload) -> Option<String> {
     Some(format!("{warning} (it is {state} in this run)"))
 }
 
-/// The group, if there is one; without it nothing may be said of it.
+/// Reads the consumer group, if the workload has `[group]`. Without that table, any group key or
+/// event is an error.
 fn group(
     source: &Source<'_>,
     raw: &RawWorkload,
@@ -213,7 +214,7 @@ fn group(
     }
 }
 
-/// One route for all modes must be one that each of them allows.
+/// Checks that a fixed `commit_route` is allowed in every durability mode of the matrix.
 fn check_routes(
     source: &Source<'_>,
     raw: &Raw<ClusterTable>,
@@ -252,7 +253,8 @@ fn check_journal_directory(
     Err(source.refused("cluster.journal_directory", written.span(), written.get_ref(), problem))
 }
 
-/// What depends on hearing of other brokers' objects has none under `remote-wal`.
+/// Rejects republishing modes that need other brokers' announcements of their objects, which plain
+/// `remote-wal` does not make.
 fn check_republish(
     source: &Source<'_>,
     raw: &RawWorkload,
@@ -314,9 +316,11 @@ fn cluster(
     Ok(cluster)
 }
 
-/// With faults failures are expected, so what surely was not appended is sent again. What an idempotent
-/// producer gives up leaves a gap, behind which nothing is appended: it sends all again, and so do those that
-/// it is set against.
+/// Reads `[load]`, and chooses the default of `retry`.
+///
+/// With faults, failures are expected, so batches that were certainly not appended are retried. An
+/// idempotent producer that gave a batch up would leave a gap after which nothing is appended, so
+/// it retries every batch. So do the plain producers that a matrix compares it with.
 fn load(
     source: &Source<'_>,
     workload: &RawWorkload,
@@ -346,7 +350,7 @@ fn load(
         let problem = "must be \"until-acknowledged\" where producers are idempotent".to_owned();
         return Err(reader.clash("retry", shown, "idempotent", problem));
     }
-    // Logs may need longer to reach their retention limit than the run needs to measure them.
+    // With retention, a longer warm-up is allowed, because logs may need it to reach their limit.
     if load.warmup > load.duration && cluster.retention_bytes.is_none() {
         let [own, other] = [load.warmup, load.duration].map(units::show_duration);
         let problem = format!(
@@ -384,7 +388,8 @@ fn matrix(
             Reader { source, prefix: "load.", raw: &raw.load.within::<Load>("") },
         ),
     };
-    // Engines are read apart, since two of one kind would count as a value listed twice.
+    // Read the engines separately, since `uring` and `epoll` have the same kind and would count as
+    // a value listed twice.
     let engines = reader.several("engine", &key(Engine::Uring, choice(&Engine::ALL)))?;
     if raw.matrix.get("engine").is_some() || raw.cluster.get("engine").is_some() {
         cluster.set_engines(&engines);
@@ -415,8 +420,8 @@ fn matrix(
     Ok(matrix)
 }
 
-/// A record must fit into one batch: room for the batch header and the record's own framing is
-/// kept free.
+/// Checks that a record fits into one batch, leaving room for the batch header and the record's
+/// framing.
 fn record_size(
     source: &Source<'_>,
     raw: &RawWorkload,
@@ -436,7 +441,8 @@ fn record_size(
     })
 }
 
-/// The pacing of a loop that is not open; rates and arrivals have no effect then.
+/// Returns the pacing of a `closed` or `max` load, or `None` for an open loop. Setting a rate or an
+/// arrival process in those modes is an error.
 fn unpaced(
     source: &Source<'_>,
     raw: &RawWorkload,

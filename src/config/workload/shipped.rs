@@ -4,11 +4,12 @@ use std::path::Path;
 
 use super::overrides::Override;
 
-/// Name and file content, sorted by name.
+/// The name and the contents of each built-in workload, sorted by name.
 const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/workloads.rs"));
 
-/// A shipped workload's cells are a released interface, since baselines and histories hold them. Where
-/// releases disagree, these overrides give the earlier edition, which has a rate of its own.
+/// The overrides that turn a built-in workload into its edition from an earlier release. A built-in
+/// workload's cells are a released interface, since baselines and histories refer to them. Each
+/// edition has a different rate, which tells its cells apart.
 const EARLIER_EDITIONS: [(&str, &[(&str, &str)]); 1] = [(
     "ci-replication",
     &[
@@ -19,10 +20,10 @@ const EARLIER_EDITIONS: [(&str, &[(&str, &str)]); 1] = [(
     ],
 )];
 
-/// The name that stands for all shipped workloads whose names begin with it.
+/// The name that stands for all built-in workloads whose names begin with it.
 pub(crate) const EVENTS: &str = "isr-events";
 
-/// A workload that runs without a checkout.
+/// A built-in workload, which runs without a checkout of the source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Shipped {
     pub(crate) name: &'static str,
@@ -44,7 +45,7 @@ impl Shipped {
         (name == Path::new(EVENTS) && !name.is_file()).then(|| members.collect())
     }
 
-    /// By its full name, or without its folder if that is unambiguous.
+    /// Finds a workload by its full name, or by its name without the folder if that is unambiguous.
     pub(crate) fn find(name: &str) -> Option<Shipped> {
         Shipped::all().find(|one| one.name == name).or_else(|| {
             let mut found = Shipped::all().filter(|one| one.name.ends_with(&format!("/{name}")));
@@ -52,7 +53,7 @@ impl Shipped {
         })
     }
 
-    /// The workload whose file in a checkout has exactly this content.
+    /// Returns the built-in workload whose file in a checkout has exactly this `content`.
     pub(super) fn of_file(content: &str) -> Option<Shipped> {
         Shipped::find(FILES.iter().find(|(_, text)| *text == content)?.0)
     }
@@ -64,7 +65,7 @@ impl Shipped {
         own.map(move |(_, keys)| keys.iter().map(set).collect())
     }
 
-    /// The first sentence of the leading comment.
+    /// Returns the first sentence of the workload's leading comment.
     pub(crate) fn summary(self) -> String {
         let comment = self.text.lines().map_while(|line| line.strip_prefix('#'));
         let words = Vec::from_iter(comment.flat_map(str::split_whitespace));

@@ -1,4 +1,4 @@
-//! The meaning of `load.duration = "steady"`.
+//! Resolves and checks `load.duration = "steady"`.
 
 use std::time::Duration;
 
@@ -7,7 +7,8 @@ use crate::config::read::ConfigError;
 use crate::config::typed::Reader;
 use crate::config::units::show_duration;
 
-/// Replaces "steady" by its upper bound. Faults and groups are `timed` from a fixed start.
+/// Replaces "steady" by `duration_max`, and sets `until_steady`. It is an error if the workload is
+/// `timed`, which means that it has faults or a group, whose events need a fixed duration.
 pub(super) fn resolve(
     reader: &Reader<'_, Load>,
     load: &mut Load,

@@ -1,4 +1,4 @@
-//! What a fault hits: nodes by id or role, and links between them, as they are written.
+//! Parses the target of a fault: a node, by id or by role, or a network link between nodes.
 
 use crate::config::defaults;
 use crate::config::units::{self, Scalar};
@@ -6,7 +6,7 @@ use crate::kafka::types::BrokerId;
 
 use super::Cluster;
 
-/// What a fault hits.
+/// The node or link that a fault hits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
     /// A node.
@@ -15,21 +15,22 @@ pub enum Target {
     Link(Link),
 }
 
-/// `A -> B`, the bytes that A sends to B, or `A <-> B`, those of both.
+/// A network link. `A -> B` is the traffic from A to B, and `A <-> B` that in both directions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Link {
-    /// Who sends.
+    /// The sending node.
     pub from: Role,
-    /// Who receives; `None` is `all`: every other node and the clients.
+    /// The receiving node. `None` stands for `all`: every other node and the clients.
     pub to: Option<Role>,
     /// Whether the other direction is hit too.
     pub is_both: bool,
-    /// Whether the ends are swapped: `all -> A` reads as `A` and `None`, swapped.
+    /// Whether the ends are swapped. `all -> A` is stored as `from = A` and `to = None`, with this
+    /// set.
     pub is_reversed: bool,
 }
 
 impl Link {
-    /// From a broker, this way only.
+    /// Returns whether this is a one-way link from a broker to a controller.
     pub(super) fn leads_to_a_controller(self) -> bool {
         let is_one_way = !self.is_both && !self.is_reversed;
         is_one_way && !self.from.is_controller() && self.to.is_some_and(Role::is_controller)
@@ -52,22 +53,22 @@ impl std::fmt::Display for Target {
     }
 }
 
-/// A node, by id or by what it does when the fault comes.
+/// A node, identified by its id or by its role at the moment of the fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// `broker-N`.
+    /// `broker-N`: the broker with this id.
     Broker(BrokerId),
-    /// `leader`: of the topic's first partition.
+    /// `leader`: the leader of the topic's first partition.
     Leader,
     /// `follower`: a follower of the topic's first partition, picked by the load's seed.
     Follower,
-    /// `any-broker`: picked by the load's seed.
+    /// `any-broker`: a broker picked by the load's seed.
     AnyBroker,
-    /// `group-coordinator`: of the cell's consumer group.
+    /// `group-coordinator`: the coordinator of the cell's consumer group.
     GroupCoordinator,
-    /// `controller-N`.
+    /// `controller-N`: the controller with this id.
     Controller(BrokerId),
-    /// `active-controller`.
+    /// `active-controller`: the voter that is currently active.
     ActiveController,
     /// `standby-controller`: a voter that is not active, picked by the load's seed.
     StandbyController,
@@ -101,7 +102,7 @@ const NAMED_ROLES: [(&str, Role); 6] = [
     ("standby-controller", Role::StandbyController),
 ];
 
-/// The node that `name` means.
+/// Parses `name` as a node of `cluster`.
 pub(super) fn role(cluster: &Cluster, name: &str) -> Result<Role, String> {
     let name = name.trim().to_ascii_lowercase();
     let brokers = cluster.brokers;
@@ -122,7 +123,7 @@ pub(super) fn role(cluster: &Cluster, name: &str) -> Result<Role, String> {
     })
 }
 
-/// The link that `value` means.
+/// Parses `value` as a link between nodes of `cluster`.
 pub(super) fn link(cluster: &Cluster, value: &Scalar) -> Result<Link, String> {
     const FORM: &str = "must be a link such as \"follower <-> leader\", \"broker-2 -> \
                         active-controller\" or \"any-broker <-> all\"";

@@ -1,5 +1,6 @@
-//! A shard's storage without threads: the test completes writes and runs background jobs itself.
-//! Logs are called only when a broker would call them, so a lost wake-up shows as a stuck log.
+//! A test fixture: a shard's storage without threads, whose test completes writes and runs
+//! background jobs itself. Logs are called only when a broker would call them, so a lost wake-up
+//! shows as a stuck log.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -31,7 +32,8 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// Segments and journal so small that a few dozen batches roll and wrap.
+    /// Returns settings with segments and a journal so small that a few dozen batches roll and wrap
+    /// them.
     pub(super) fn small(mode: DurabilityMode, layout: LogLayout) -> Settings {
         let (segment_bytes, message_bytes_max) = (12 << 10, 8 << 10);
         Settings {
@@ -56,7 +58,7 @@ pub(super) struct Rig {
     pub(super) damages: Vec<String>,
     pub(super) disk: Disk,
     pub(super) replicas: Vec<Replica>,
-    /// Whether batches are appended as large ones that stay where they were received.
+    /// Whether batches are spliced, as large ones are, instead of copied.
     pub(super) splices: bool,
     opened: u64,
     scheduled: Receiver<Arc<dyn Job>>,
@@ -64,7 +66,7 @@ pub(super) struct Rig {
 }
 
 impl Rig {
-    /// Starts on what `root` holds, as the last of the shards.
+    /// Opens the storage in `root`, as the last of the shards.
     pub(super) fn start(root: &Path, settings: &Settings) -> Rig {
         Rig::with_pool(root, settings, 0)
     }
@@ -118,12 +120,13 @@ impl Rig {
         self.replicas[index] = self.open(index, topic);
     }
 
-    /// Appends a batch of two records; gives it as stored.
+    /// Appends a batch of two records to log `index`, and returns its bytes as stored.
     pub(super) fn append(&mut self, index: usize, epoch: LeaderEpoch, value: &[u8]) -> Vec<u8> {
         self.append_all(index, epoch, &[value]).remove(0)
     }
 
-    /// As [`Rig::append`] for each value. If the rig splices, several arrive as one run.
+    /// Appends one batch per value, like [`Rig::append`]. If the rig splices, several batches
+    /// arrive as one run.
     pub(super) fn append_all(
         &mut self,
         index: usize,
@@ -153,7 +156,8 @@ impl Rig {
         batches
     }
 
-    /// The end of a batch of events in which the logs `changed` were changed.
+    /// Starts writes and commits, as a shard does after a batch of events that changed the logs
+    /// `changed`.
     pub(super) fn turn(&mut self, changed: impl IntoIterator<Item = usize>) {
         self.try_turn(changed).unwrap();
     }
@@ -179,7 +183,8 @@ impl Rig {
         }
     }
 
-    /// Completes a pending write; gives the log that it changed.
+    /// Completes the pending write at index `at`, and returns the index of its log, if it is not
+    /// the journal's.
     pub(super) fn complete(&mut self, at: usize) -> Option<usize> {
         let (operation, result) = self.disk.complete(at);
         if ShardStorage::owns(operation) {
@@ -192,7 +197,7 @@ impl Rig {
         Some(index)
     }
 
-    /// Completes all writes, with the background threads standing still.
+    /// Completes all writes without running any background job.
     pub(super) fn complete_all(&mut self) {
         while !self.disk.pending.is_empty() {
             let changed = self.complete(0);
@@ -200,7 +205,7 @@ impl Rig {
         }
     }
 
-    /// Runs everything to its end, when all must be durable.
+    /// Runs all writes and background jobs to their end, and asserts that every append is durable.
     pub(super) fn settle(&mut self) {
         self.turn(None);
         self.complete_all();
@@ -222,7 +227,7 @@ impl Rig {
         self.storage.close(&mut self.disk).unwrap();
     }
 
-    /// All batches from the log start on.
+    /// Reads all batches of log `index`, from its start offset on.
     pub(super) fn read(&mut self, index: usize) -> Result<Vec<u8>, StorageError> {
         let log = &self.replicas[index].log;
         let (mut from, end, mut out) = (log.log_start_offset(), log.log_end_offset(), Vec::new());

@@ -1,4 +1,4 @@
-//! How far a log's appends may run ahead of its seals.
+//! Tests how far a log's appends may run ahead of its seals.
 
 use std::sync::Arc;
 
@@ -114,8 +114,9 @@ fn log_starts_that_come_faster_than_they_are_stored_do_not_queue_up() {
     });
 }
 
-/// Appends flat out, on a drive that needs `seal_ms(n)` for seal `n`. Returns how many milliseconds
-/// each append waited, after checking that the drive never ran out of work.
+/// Appends at maximum throughput, on a disk that needs `seal_ms(n)` milliseconds for seal `n`.
+/// Returns how many milliseconds each append waited, after checking that the disk never ran out of
+/// work.
 fn waits_behind_drive(rig: &mut Rig, seal_ms: impl Fn(u64) -> u64) -> Vec<u64> {
     rig.replicas[0].log.set_segment_bytes(32 << 10);
     let (mut waits, mut appended_ms, mut sealed_ms) = (Vec::new(), 0, 0);

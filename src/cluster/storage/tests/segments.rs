@@ -1,4 +1,4 @@
-//! Rolling, preparing ahead, sealing, and the clean shutdown.
+//! Tests rolling, preparing and sealing segments, and the clean shutdown.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -51,7 +51,7 @@ fn segments_are_rolled_by_size_and_named_by_their_base_offset() {
     }
 }
 
-/// Whoever has thousands of partitions has few that are written to.
+/// This matters because most partitions of a broker with thousands are never written to.
 #[test]
 fn an_empty_log_has_no_files_until_its_first_record() {
     let mut bench = Bench::new(inline(DurabilityMode::PageCache), 1).expect("any directory");
@@ -60,7 +60,7 @@ fn an_empty_log_has_no_files_until_its_first_record() {
     let closed = bench.log.close(&mut bench.disk).expect("nothing to close");
     assert_eq!((closed, is_there(&bench)), (Vec::new(), false));
     bench.reopen(inline(DurabilityMode::PageCache));
-    // As a follower whose leader's log begins later.
+    // Restart the log, as a follower does whose leader's log begins later.
     bench.log.restart(&mut bench.disk, Offset(7)).expect("restarted");
     assert_eq!((bench.log.log_start_offset(), bench.log.log_end_offset()), (Offset(7), Offset(7)));
     assert!(!is_there(&bench) && !bench.log.has_files());
@@ -151,7 +151,7 @@ fn a_rolled_segment_ends_with_its_last_batch() {
         fill(&mut bench, 3);
         wait_sealed(&bench);
         fill(&mut bench, 4);
-        // Closes before the last seal may have been made.
+        // Reopen, possibly before the last seal has run.
         bench.reopen(config(mode));
         let ends: Vec<u64> = bench.log.segments.list.iter().map(|one| one.end_position).collect();
         let lengths =
@@ -161,7 +161,7 @@ fn a_rolled_segment_ends_with_its_last_batch() {
             assert_eq!(length == *end, !is_direct, "{mode}: {length} bytes, batches to {end}");
         }
         bench.check_content();
-        // Back into a segment that was trimmed, and on.
+        // Truncate into a segment that was trimmed, and append again.
         let second = bench.log.segments.list[1].base_offset;
         let end = bench.log.truncate(&mut bench.disk, second.plus(1)).expect("cut");
         bench.cut_model(end);
@@ -205,7 +205,7 @@ fn after_a_clean_close_nothing_is_scanned() {
         bench.check_content();
         bench.append_some(3);
         bench.commit();
-        // The mark is gone: this time nobody closed the log.
+        // The clean shutdown marker is gone, because the log was not closed this time.
         let recovery = bench.reopen(config(mode));
         assert!(recovery.batches > 0, "{mode}");
         assert_eq!(recovery.truncated_bytes, 0);
@@ -222,7 +222,8 @@ fn a_roll_whose_name_was_lost_with_the_power_is_found_by_its_content() {
         bench.append_some(2);
         bench.commit();
         let paths = bench.segment_paths();
-        // The second of four, so that a named one follows it, and the last.
+        // Undo the renames of the second of four segments, so that a named one follows it, and of
+        // the last.
         for (number, path) in [&paths[1], &paths[3]].into_iter().enumerate() {
             let first_name = bench.directory.path().join(format!("next-1-{number}.prepared"));
             fs::rename(path, first_name).expect("renamed");
@@ -290,7 +291,7 @@ fn a_log_outlives_every_change_of_its_mode() {
 fn a_log_that_waits_for_its_disk_holds_no_other_from_being_closed() {
     let mut stuck = Bench::of(DurabilityMode::PageCache).expect("any directory");
     let directory = tempfile::tempdir().expect("any directory");
-    // Both on one disk, as the logs of a shard are.
+    // Both logs use one disk, as the logs of a shard do.
     let opened = PartitionLog::open(
         directory.path(),
         TOPIC,
@@ -299,7 +300,7 @@ fn a_log_that_waits_for_its_disk_holds_no_other_from_being_closed() {
         &mut stuck.disk,
     );
     let (mut free, _) = opened.expect("a new log");
-    // Opening it waits for the other end, and it cannot be synced.
+    // Block one log's close with a FIFO: opening it waits for a reader, and it cannot be synced.
     stuck.log.make_files().expect("made");
     let pipe = stuck.directory.path().join("leader-epoch-checkpoint.tmp");
     mknodat(CWD, &pipe, FileType::Fifo, Mode::RWXU, 0).expect("a pipe");
@@ -318,7 +319,7 @@ fn a_log_that_waits_for_its_disk_holds_no_other_from_being_closed() {
         assert!(other_end.join().expect("no panic"), "the free one was closed meanwhile");
         closed
     });
-    // Each is told what became of it.
+    // Each log gets its own result.
     let failed = closed[0].as_ref().expect_err("it was not stored").to_string();
     assert!(failed.contains("leader-epoch-checkpoint.tmp"), "{failed}");
     closed[1].as_ref().expect("closed");

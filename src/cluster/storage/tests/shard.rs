@@ -1,4 +1,4 @@
-//! What a shard's storage promises beside crash safety.
+//! Tests the guarantees of a shard's storage other than crash safety.
 
 use std::fs;
 
@@ -336,7 +336,7 @@ fn retention_of_the_direct_mode_does_not_flush_the_device_and_leaves_no_hole() {
     }
 }
 
-/// A later topic of the same name would take such records for its own.
+/// A later topic of the same name would mistake such records for its own.
 #[test]
 fn no_power_loss_leaves_records_without_their_topic_id() {
     let mode = DurabilityMode::PageCache;

@@ -1,4 +1,5 @@
-//! Large batches and long runs that stay in the memory that they were received into.
+//! Tests splicing, by which large batches and long runs stay in the memory that they were received
+//! into.
 
 use bytes::Bytes;
 
@@ -19,7 +20,8 @@ fn batch(value_bytes: usize) -> Vec<u8> {
     builder.finish().to_vec()
 }
 
-/// The records of a frame in the shard's memory, if that takes it.
+/// Receives `records` as a frame into the shard's pool, and returns them there. Returns `None` if
+/// the pool does not take the frame.
 fn receive(rig: &Rig, records: &[u8]) -> Option<Bytes> {
     let frame = [&[0; RECORDS_AT], records].concat();
     let mut buffer = rig.storage.frame_memory()(RECORDS_AT..frame.len(), frame.len())?;
@@ -40,8 +42,8 @@ fn append(rig: &mut Rig, records: &Bytes) -> Vec<Vec<u8>> {
     appended.collect()
 }
 
-/// Runs `test` on logs that end at offset 2. What it returns must follow there in memory, on disk
-/// and after a crash.
+/// Runs `test` on several kinds of log that end at offset 2. The batches that it returns must
+/// follow that offset in memory, on disk and after a crash.
 fn with_each_log(test: impl Fn(&mut Rig) -> Vec<Vec<u8>>) {
     for mode in [DurabilityMode::PageCache, DurabilityMode::Direct] {
         for preparation in [Preparation::Growing, Preparation::Recycle] {
@@ -62,7 +64,7 @@ fn with_each_log(test: impl Fn(&mut Rig) -> Vec<Vec<u8>>) {
     }
 }
 
-/// How many bytes of the log a fetch would send out of `records`.
+/// Returns how many bytes a fetch would send directly from the memory of `records`.
 fn shared_bytes(rig: &Rig, records: &Bytes) -> usize {
     let (log, mut pieces, mut whole) = (&rig.replicas[0].log, Vec::new(), Vec::new());
     log.read_as(Offset(2), log.log_end_offset(), usize::MAX, Runs::Split, &mut pieces).unwrap();
@@ -88,7 +90,7 @@ fn only_the_ends_of_received_batches_are_copied() {
     });
 }
 
-/// Batches as a leader would send them next.
+/// Returns `count` stamped batches that continue the log, as a leader would send them.
 fn fetched(rig: &Rig, value_bytes: usize, count: usize) -> Vec<Vec<u8>> {
     let stamped = |offset| {
         let mut batch = batch(value_bytes);

@@ -1,5 +1,5 @@
-//! Whoever reads a log's files without owning it sees what was appended, across segments and
-//! padding, up to the first bad bytes.
+//! Tests that `StoredBatches` reads what was appended, across segments and padding, up to the first
+//! invalid bytes.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::ErrorKind;
@@ -48,8 +48,8 @@ fn the_log_ends_at_the_first_bytes_that_are_not_its_next_batch() {
     assert_eq!(stored(&bench).len(), 2);
 }
 
-/// Segments at 0 and 30, each longer than a reader's buffer and not yet trimmed. Returns the first
-/// one's file and the end of its batches.
+/// Writes segments at offsets 0 and 30, each longer than a reader's buffer and not yet trimmed.
+/// Returns the first one's file and the end of its batches.
 fn two_segments(directory: &Path) -> (File, u64) {
     let batch = |offset: i64| {
         let mut builder = BatchBuilder::default();

@@ -1,5 +1,5 @@
-//! What the logs publish for the rule on hung disks: only waits that hold records back, and only
-//! completions that reach the device.
+//! Tests that logs report to the hung-disk check only the waits that hold records back, and only
+//! the completions that reach the device.
 
 use super::bench::directory;
 use super::rig::{Rig, Settings};

@@ -1,4 +1,4 @@
-//! Whole commit groups, buffered writes on a helper, and the choices of write-back.
+//! Tests whole commit groups, buffered writes on a helper thread, and the write-back settings.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -13,9 +13,9 @@ use crate::kafka::types::{
     WriteBack,
 };
 
-/// Two such values do not fit the smallest chunk.
+/// A record value of which two do not fit into the smallest chunk.
 const LARGE: &[u8] = &[7; 40 << 10];
-/// Two such values do not fit a small segment.
+/// A record value of which two do not fit into a small segment.
 const OVER_HALF: &[u8] = &[7; 7 << 10];
 
 fn one_log(mode: DurabilityMode) -> Settings {
@@ -29,7 +29,7 @@ fn after_power_loss<T>(image: &Image, inspect: impl FnOnce(&mut Rig) -> T) -> T 
     power::simulate(None, 0, || inspect(&mut Rig::start(root.path(), &settings)))
 }
 
-/// The first log's batches after a power loss.
+/// Recovers `image`, and returns the batches of its first log.
 fn recover(image: &Image) -> Vec<u8> {
     after_power_loss(image, |rig| rig.read(0).unwrap())
 }

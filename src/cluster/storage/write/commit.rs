@@ -1,59 +1,61 @@
-//! Commit groups: what is in flight, in order, and how far it is durable without a gap.
+//! Tracks a log's commit groups in flight, and derives its durable offset from their completions.
 //!
-//! Completions may come out of order; the durable offset moves over the contiguous prefix only.
+//! Completions may arrive out of order. The durable offset advances only over a contiguous prefix
+//! of completed groups.
 //!
 //! The kernel reports a write-back error to just one of the syncs that overlap on an open file,
-//! which may be that of a later group. So a buffered group also waits for the syncs that were in
-//! flight when its own completed. It waits for none that began later, so it cannot starve.
+//! which may be that of a later group. A buffered group therefore also waits for the syncs that
+//! were in flight when its own completed. It waits for none that began later, so it cannot starve.
 
 use std::collections::VecDeque;
 
 use crate::kafka::types::Offset;
 use crate::runtime::engine::OperationId;
 
-/// One group that was issued.
+/// A commit group that was issued and is not durable yet.
 #[derive(Debug)]
 struct Group {
-    /// Whose completion makes it done; `None` once it is done.
+    /// The operation whose completion the group waits for; `None` once it has completed.
     waits_for: Option<OperationId>,
     /// The latest operation that may have received this group's error.
     overlaps: Option<OperationId>,
-    /// Offset after its last batch.
+    /// The offset after the group's last batch.
     end_offset: Offset,
-    /// Bytes of its batches.
+    /// The bytes of the group's batches.
     payload_bytes: usize,
 }
 
-/// The groups from the first that is not done on.
+/// The issued commit groups that are not durable yet, oldest first.
 ///
-/// Invariants: end offsets do not fall from front to back; the front group is not done, unless it
-/// waits for an overlapping sync. Operation ids rise.
+/// Invariants: end offsets do not decrease from front to back; the front group has not completed,
+/// unless it waits for an overlapping sync; operation ids increase.
 #[derive(Debug, Default)]
 pub(in crate::cluster::storage) struct Commits {
     groups: VecDeque<Group>,
     in_flight: usize,
-    /// Whether operations are syncs of buffered writes.
+    /// Whether the operations are syncs of buffered writes, which may receive each other's
+    /// write-back errors.
     pub(in crate::cluster::storage) shares_errors: bool,
     /// The sync of `flush.ms` in flight, which belongs to no group.
     pub(in crate::cluster::storage) flush: Option<OperationId>,
 }
 
-/// What became durable.
+/// The progress in durability that a completion has brought.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::cluster::storage) struct Progress {
-    /// The new durable offset, if the prefix grew.
+    /// The new durable offset, if any group has become durable.
     pub(in crate::cluster::storage) durable_offset: Option<Offset>,
-    /// Bytes of batches that are durable now and were not before.
+    /// The bytes of the batches that have just become durable.
     pub(in crate::cluster::storage) payload_bytes: usize,
 }
 
 impl Commits {
-    /// Groups that wait for a completion.
+    /// Returns the number of groups that wait for a completion.
     pub(in crate::cluster::storage) fn in_flight(&self) -> usize {
         self.in_flight
     }
 
-    /// Where the last group ends, unless all are done.
+    /// Returns the end offset of the last group, or `None` if all are durable.
     pub(in crate::cluster::storage) fn end_offset(&self) -> Option<Offset> {
         self.groups.back().map(|group| group.end_offset)
     }
@@ -63,7 +65,8 @@ impl Commits {
         self.groups.iter().filter_map(|group| group.waits_for).chain(self.flush)
     }
 
-    /// Adds a group that is done when `waits_for` is, or at once.
+    /// Adds a group that completes with the operation `waits_for`, or at once if that is `None`.
+    /// Returns the resulting progress.
     pub(in crate::cluster::storage) fn push(
         &mut self,
         waits_for: Option<OperationId>,
@@ -78,7 +81,8 @@ impl Commits {
         self.advance()
     }
 
-    /// Marks `operation` done. `None` if it is not in flight.
+    /// Marks `operation` as completed, and returns the resulting progress. Returns `None` if it is
+    /// not in flight.
     pub(in crate::cluster::storage) fn complete(
         &mut self,
         operation: OperationId,
@@ -93,21 +97,22 @@ impl Commits {
         Some(self.advance())
     }
 
-    /// The log was cut: no group ends past `end_offset`.
+    /// Lowers the groups' end offsets to at most `end_offset`, after a truncation.
     pub(in crate::cluster::storage) fn clamp(&mut self, end_offset: Offset) {
         for group in &mut self.groups {
             group.end_offset = group.end_offset.min(end_offset);
         }
     }
 
-    /// The log starts anew at `offset`: what is in flight no longer moves anything.
+    /// Sets every group's end to `offset`, where the log has restarted, so that their completions
+    /// no longer advance the durable offset.
     pub(in crate::cluster::storage) fn restart(&mut self, offset: Offset) {
         for group in &mut self.groups {
             group.end_offset = offset;
         }
     }
 
-    /// Bytes of batches issued and not durable.
+    /// Returns the bytes of the batches that are issued but not durable.
     pub(in crate::cluster::storage) fn payload_bytes(&self) -> usize {
         self.groups.iter().map(|group| group.payload_bytes).sum()
     }

@@ -1,15 +1,15 @@
-//! What `page-cache-flush` has written and not synced.
+//! Tracks the records that a `page-cache-flush` log has written but not yet synced.
 
 use crate::kafka::types::{MonotonicTime, Offset};
 
-/// Progress of the syncs of `page-cache-flush`.
+/// The progress of a `page-cache-flush` log's syncs.
 #[derive(Debug)]
 pub(in crate::cluster::storage) struct Flushing {
-    /// Everything below was covered by a sync that was issued.
+    /// The offset below which all records are covered by an issued sync.
     pub(in crate::cluster::storage) sync_issued_offset: Offset,
-    /// Segment that the data since then is in.
+    /// The base offset of the segment that holds the unsynced records.
     pub(in crate::cluster::storage) segment: Offset,
-    /// When the oldest data since then was written.
+    /// The time at which the oldest unsynced record was written, if there is one.
     pub(in crate::cluster::storage) unsynced_since: Option<MonotonicTime>,
 }
 
@@ -18,7 +18,8 @@ impl Flushing {
         Flushing { sync_issued_offset: synced_offset, segment, unsynced_since: None }
     }
 
-    /// The log was cut or restarted: what is left is synced.
+    /// Resets the state after a truncation or restart, which leaves the log synced up to
+    /// `synced_offset`.
     pub(in crate::cluster::storage) fn cut(&mut self, segment: Offset, synced_offset: Offset) {
         self.sync_issued_offset = synced_offset;
         self.segment = segment;

@@ -1,14 +1,15 @@
-//! Commit groups out to the engine, completions back in.
+//! The write path of the segments layout: issues commit groups to the engine, and advances the
+//! durable offset as they complete.
 //!
-//! In the direct modes, bytes and sync are one operation on the configured route. So they are for
-//! `fsync` on a helper, which leaves the event loop free to serve fetches. Other buffered writes are
-//! by default an inline pwrite (an asynchronous one always costs a kernel worker, spec/io.md finding
-//! 3), and a sync follows by the configured route where the mode wants one.
-//! Whatever is appended while groups are in flight goes out as the next group.
+//! In the direct modes, the write and its sync are one operation on the configured commit route.
+//! The same holds for `fsync` on a helper thread, which leaves the event loop free to serve
+//! fetches. Other buffered writes are by default an inline pwrite, because an asynchronous one
+//! always costs a kernel worker (spec/io.md finding 3); a sync follows on the configured route if
+//! the mode needs one. Whatever is appended while groups are in flight goes out as the next group.
 //!
-//! A write ends with its chunk of the tail, and so does a [`GroupCommit::Bounded`] group. A
-//! [`GroupCommit::Whole`] group has a write for each chunk that waits. Direct writes then overlap,
-//! and those of `fsync` share the sync of the last.
+//! A write covers at most one chunk of the tail, and so does a [`GroupCommit::Bounded`] group. A
+//! [`GroupCommit::Whole`] group has one write for each waiting chunk. Its direct writes overlap,
+//! and its writes under `fsync` share the sync of the last.
 
 pub(super) mod commit;
 pub(super) mod flushing;
@@ -42,38 +43,39 @@ use super::segments::Segments;
 use super::{PartitionLog, StorageError};
 use crate::config::node::LogConfig;
 
-/// A buffered write that takes longer has been made to wait for writeback (spec/io.md section 4).
+/// The duration above which a buffered write counts as stalled by the kernel's write-back
+/// throttling (spec/io.md section 4).
 const WRITEBACK_STALL: Duration = Duration::from_millis(1);
 
-/// Writes of a [`GroupCommit::Whole`] group at most.
+/// The most writes in one [`GroupCommit::Whole`] group.
 const GROUP_WRITES_MAX: usize = 16;
 
-/// The recent end of a log in memory, and its way to the disk.
+/// A log's tail in memory, and the state of its writes to disk.
 #[derive(Debug)]
 pub(super) struct Writes {
     plan: Plan,
-    /// Commit groups in flight at most.
+    /// The most commit groups in flight (`commit_pipeline_depth`).
     pub(super) groups_max: usize,
     group_commit: GroupCommit,
     pub(super) tail: Tail,
     pub(super) commits: Commits,
     flushing: Flushing,
     throttle: Throttle,
-    /// The remaining writes are not throttled.
+    /// Whether the log is closing, so that its remaining writes are not throttled.
     pub(super) is_closing: bool,
     pub(super) durable_offset: Offset,
     undurable_bytes: usize,
-    /// Waits while records are not durable, whether for their own write or for a background task.
-    /// Under the journal layout it is the journal that waits.
+    /// Tells the hung-disk check that records are not durable yet, whether they wait for their own
+    /// write or for a background task. Under the journal layout the journal reports this instead.
     pub(super) waiter: Waiter,
-    /// But for what is said of segments.
+    /// The log's counters, except those about segments, which `Segments` keeps.
     pub(super) stats: LogStats,
-    /// Of a new log, until its first write.
+    /// The disk space promised to a new log, which is released at its first write.
     pub(super) promise: Option<Promise>,
 }
 
 impl Writes {
-    /// Of a log that ends at `end`, all of it durable.
+    /// Creates the write state of a log that is durable up to its end offset `end`.
     pub(super) fn new(
         plan: Plan,
         groups_max: usize,
@@ -134,7 +136,7 @@ impl Writes {
         self.plan.mode != DurabilityMode::PageCache
     }
 
-    /// Counts a group that goes to its segment.
+    /// Adds a commit group that is being written to its segment to the counters.
     pub(super) fn count(&mut self, group: &GroupBytes) {
         let payload_bytes = group.payload_bytes as u64;
         let padding_bytes = group.length as u64 - payload_bytes;
@@ -151,13 +153,14 @@ impl Writes {
         StorageCounters::global().add(Counter::Syncs, 1);
     }
 
-    /// The next append goes to `place`; what lies before is synced.
+    /// Empties the tail, so that the next append goes to `place`. Everything before it must be
+    /// synced.
     pub(super) fn begin_at(&mut self, place: LogPosition) {
         self.tail.reset(place);
         self.flushing.cut(place.segment, place.offset);
     }
 
-    /// Forgets the batches from `place` on.
+    /// Drops the batches from `place` on, for a truncation.
     pub(super) fn cut(&mut self, place: LogPosition, block_bytes: usize) {
         if place.offset < self.tail.start_offset() {
             let position = device::align_up(place.position, block_bytes);
@@ -171,7 +174,7 @@ impl Writes {
         self.flushing.cut(place.segment, self.durable_offset);
     }
 
-    /// Forgets everything; the log starts and ends at `at`.
+    /// Drops all batches, so that the log starts and ends at offset `at`.
     pub(super) fn restart(&mut self, at: Offset) {
         self.begin_at(LogPosition { segment: at, position: 0, offset: at });
         self.durable_offset = at;
@@ -179,7 +182,8 @@ impl Writes {
         self.undurable_bytes = self.commits.payload_bytes();
     }
 
-    /// Issues the commit groups that may be in flight now.
+    /// Issues waiting commit groups, as far as the pipeline depth, the throttle and the segment
+    /// files allow.
     fn issue_groups(
         &mut self,
         engine: &mut Engine<'_>,
@@ -214,7 +218,8 @@ impl Writes {
         Ok(())
     }
 
-    /// Keeps the throttle up to date in the modes whose writes do not wait for the drive.
+    /// Reports the progress of seals to the throttle, in the modes whose writes do not wait for the
+    /// disk.
     fn observe_seals(&mut self, io: &dyn Io, segments: &mut Segments) {
         let (mode, queued) = (self.plan.mode, segments.seals_queued);
         if (queued == 0 && self.throttle.is_idle())
@@ -265,7 +270,8 @@ impl Writes {
         Ok(())
     }
 
-    /// Buffered writes leave the event loop only for a helper, which keeps their order.
+    /// Returns whether writes take the commit route instead of an inline pwrite. Buffered writes do
+    /// so only on a helper thread, which keeps their order.
     fn writes_by_route(&self) -> bool {
         match self.plan.mode {
             DurabilityMode::PageCache | DurabilityMode::Fsync => self.plan.route == Route::Helper,
@@ -318,7 +324,8 @@ impl Writes {
         Ok(())
     }
 
-    /// Syncs what was written up to `end_offset` if the mode wants it now; gives what to wait for.
+    /// Syncs the writes up to `end_offset` if the mode requires that now. Returns the operation to
+    /// wait for, if any.
     fn sync_buffered(
         &mut self,
         engine: &mut Engine<'_>,
@@ -340,8 +347,8 @@ impl Writes {
         self.submit_sync(engine, segments, file)
     }
 
-    /// `page-cache-flush`: unsynced records of a segment that was rolled are synced before any of
-    /// the next counts, so that one sync always covers all that is unsynced.
+    /// Under `page-cache-flush`, syncs the unsynced records of the previous segment before a write
+    /// to `segment` counts. One sync then always covers all unsynced records.
     fn sync_left_segment(
         &mut self,
         engine: &mut Engine<'_>,
@@ -388,7 +395,7 @@ impl Writes {
         engine.submit(segments, write, Vec::new(), "sync the log")
     }
 
-    /// When the sync of `flush.ms` is due.
+    /// Returns the time at which the sync for `flush.ms` is due.
     fn deadline(&self) -> Option<MonotonicTime> {
         let flush = self.flush().filter(|flush| flush.interval < Duration::MAX)?;
         if self.commits.flush.is_some() {
@@ -435,13 +442,15 @@ impl Writes {
 }
 
 impl PartitionLog {
-    /// Issues what may be issued now; cheap when nothing waits. Call it after every batch of events
-    /// and once more after [`PartitionLog::written`]. Operation numbers are taken from
-    /// `next_operation`, which is raised.
+    /// Issues the writes of waiting appends, and returns the durable offset if it advanced, which
+    /// an inline write makes it do at once.
     ///
-    /// Gives the new durable offset if it moved: inline routes complete at once.
+    /// Call this after every batch of events, and again after [`PartitionLog::written`]; it is
+    /// cheap when nothing waits. Operation ids are taken from `next_operation`, which is
+    /// incremented.
     ///
-    /// Errors: any takes the log offline.
+    /// # Errors
+    /// Any error takes the log offline.
     pub fn start_writes(
         &mut self,
         io: &mut dyn Io,
@@ -462,9 +471,11 @@ impl PartitionLog {
         Ok(self.writes.moved_since(before))
     }
 
-    /// Takes the completion of an operation issued here. Gives the new durable offset if it moved.
+    /// Handles the completion of one of this log's operations. Returns the durable offset if it
+    /// advanced.
     ///
-    /// Errors: [`StorageError::UnknownOperation`]; any other takes the log offline.
+    /// # Errors
+    /// [`StorageError::UnknownOperation`]; any other error takes the log offline.
     pub fn written(
         &mut self,
         operation: OperationId,
@@ -492,15 +503,17 @@ impl PartitionLog {
         Ok(self.writes.moved_since(before))
     }
 
-    /// When [`PartitionLog::on_deadline`] is wanted.
+    /// Returns the time at which [`PartitionLog::on_deadline`] must be called, if any.
     pub fn deadline(&self) -> Option<MonotonicTime> {
         MonotonicTime::earliest([self.writes.deadline(), self.writes.throttle.resumes_at])
             .filter(|_| self.health.is_good())
     }
 
-    /// Starts the background sync of `flush.ms` if it is due, and ends a pause between writes.
+    /// Starts the background sync for `flush.ms` if it is due, and ends the throttle's pause if
+    /// that is over.
     ///
-    /// Errors: any takes the log offline.
+    /// # Errors
+    /// Any error takes the log offline.
     pub fn on_deadline(
         &mut self,
         io: &mut dyn Io,
@@ -525,8 +538,8 @@ impl PartitionLog {
         self.segments.send_seals(durable_offset);
     }
 
-    /// Switches between `page-cache` and `page-cache-flush`, for a topic's flush settings. Gives
-    /// `false`, and changes nothing, if the log or `config` is of another mode.
+    /// Switches between `page-cache` and `page-cache-flush`, for a topic's flush settings. Returns
+    /// `false`, and changes nothing, if the log or `config` has any other mode.
     pub(crate) fn set_buffered_mode(&mut self, config: &LogConfig) -> bool {
         let modes = [self.writes.plan.mode, config.durability];
         if modes.iter().any(|mode| mode.is_synced() || mode.is_direct()) {

@@ -1,4 +1,5 @@
-//! What each durability mode does for a commit group, and which routes make sense for it.
+//! Maps each durability mode and commit route to the I/O of a commit group, and validates a log's
+//! configuration.
 
 use crate::config::defaults;
 use crate::config::node::LogConfig;
@@ -7,25 +8,28 @@ use crate::runtime::engine::Route;
 
 use crate::cluster::storage::StorageError;
 
-/// Kafka's `segment.bytes` is a 32-bit number; positions in the index are too.
+/// The largest segment, in bytes. Kafka's `segment.bytes` is a 32-bit number, and so are the
+/// positions in the index.
 pub(in crate::cluster::storage) const SEGMENT_BYTES_MAX: u64 = i32::MAX as u64;
 
-/// Room for the largest batch must be left when a segment's size is rounded down to the block.
+/// The block size in bytes that validation assumes. A segment must still hold the largest batch
+/// after its size is rounded down to a block.
 const BLOCK_BYTES_ASSUMED: u64 = 4096;
 
 /// How commit groups are written and synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::cluster::storage) struct Plan {
     pub(crate) mode: DurabilityMode,
-    /// What a group that is to be synced needs.
+    /// The kind of sync for a group that is to be synced.
     pub(in crate::cluster::storage) sync: Sync,
-    /// Who makes the calls, other than inline buffered writes.
+    /// The route of the I/O calls, except for inline buffered writes.
     pub(in crate::cluster::storage) route: Route,
 }
 
 impl Plan {
-    /// Whether one sync can receive the write-back error of another. A direct write gets its own.
-    /// So does a group of `fsync` on a helper, which syncs it before it writes the next.
+    /// Returns whether one sync can receive the write-back error of another. A direct write always
+    /// gets its own error. So does an `fsync` group on a helper thread, which syncs it before
+    /// writing the next.
     pub(in crate::cluster::storage) fn shares_errors(&self) -> bool {
         let is_serial = self.mode == DurabilityMode::Fsync && self.route == Route::Helper;
         self.sync != Sync::None && !self.mode.is_direct() && !is_serial
@@ -58,14 +62,15 @@ fn route_of(route: CommitRoute) -> Route {
     }
 }
 
-/// The commit route of a mode for which none was chosen.
+/// Returns the default commit route of `mode`.
 pub fn default_route(mode: DurabilityMode) -> CommitRoute {
     defaults::commit_route(mode)
 }
 
-/// Checks that a log's configuration makes sense.
+/// Checks that a log's configuration is consistent.
 ///
-/// Errors: [`StorageError::Config`], one message that names the key, the value and what is allowed.
+/// # Errors
+/// [`StorageError::Config`], with a message that names the key, the value and what is allowed.
 pub fn validate(config: &LogConfig) -> Result<(), StorageError> {
     let problem =
         route_problem(config).or_else(|| flush_problem(config)).or_else(|| size_problem(config));

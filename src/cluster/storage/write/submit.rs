@@ -1,4 +1,5 @@
-//! Operations of a log, numbered, on their way to the event loop.
+//! Numbers a log's write operations and submits them to the event loop, applying any injected
+//! faults.
 
 use bytes::Bytes;
 
@@ -23,7 +24,7 @@ impl Engine<'_> {
         operation
     }
 
-    /// [`submit`] for a write to one of `segments`.
+    /// Calls [`submit`] for a write to one of `segments`, and describes a failure with `action`.
     pub(in crate::cluster::storage) fn submit(
         &mut self,
         segments: &Segments,
@@ -36,7 +37,8 @@ impl Engine<'_> {
     }
 }
 
-/// Gives the operation to wait for; `None` if it was done inline. `more` follows the write's data.
+/// Submits `write`, whose data is followed by `more`. Returns the operation to wait for, or `None`
+/// if it completed inline.
 pub(in crate::cluster::storage) fn submit(
     io: &mut dyn Io,
     faults: Option<&DiskFaults>,
@@ -55,7 +57,8 @@ pub(in crate::cluster::storage) fn submit(
         write.route = Route::Inline;
     }
     let Some(result) = io.submit_vectored(write, more) else { return Ok(Some(operation)) };
-    // On this route a slow device keeps the shard; on the others the shard holds the completion back.
+    // An injected delay blocks the shard on the inline route. On the other routes, the shard holds
+    // the completion back instead.
     if let Some(faults) = faults.filter(|_| result.is_ok() && !is_spared) {
         faults.block(is_synced);
     }

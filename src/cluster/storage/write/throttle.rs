@@ -1,31 +1,35 @@
-//! Slows the writes of a page-cache log that outruns its drive, so that it does not stop for a
+//! Slows the writes of a page-cache log that outruns its disk, so that it does not stall for a
 //! whole segment at the limit on queued seals.
 //!
-//! Near that limit a pause follows each write. The resulting rate is the drive's, judged by how
-//! long a seal takes, times a factor that falls with the headroom. The backlog settles where the
-//! factor is one. A seal that is overdue lowers the rate while it runs, so the headroom lasts.
+//! Near that limit a pause follows each write. The resulting write rate is the disk's rate,
+//! estimated from the duration of seals, times a factor that falls with the headroom. The backlog
+//! settles where the factor is one. A seal that is overdue lowers the rate while it runs, so that
+//! the headroom lasts.
 
 use std::time::Duration;
 
 use crate::kafka::types::MonotonicTime;
 
-/// The latest seal has one part in this many of the mean. Derived: a seal that takes five times
-/// the usual time then only halves the rate of the next segment.
+/// The weight of the latest seal in the moving average of seal durations is one over this. A seal
+/// that takes five times the usual time then only halves the rate of the next segment.
 const SEALS_AVERAGED: u32 = 4;
 
-/// Writes are slowed once less than this share of the headroom is left, so that a burst is not.
-/// Cited: Linux begins to throttle a writer halfway between its two limits on dirty pages.
+/// The fraction of the headroom below which writes are slowed, so that a short burst is not. Linux
+/// likewise begins to throttle a writer halfway between its two limits on dirty pages.
 const SLOWED_BELOW: f64 = 0.5;
-/// They stay slowed until this share is free again, and settle at half of it. Fitted to nine logs
-/// flat out on a virtual disk, whose worst acknowledgement was three times as long with 0.5. Rerun
-/// `scripts/bench_stream.py --only max --modes page-cache` after a change.
+/// The fraction of the headroom that must be free again before writes stop being slowed. The
+/// headroom settles at half of it.
+///
+/// The value was fitted to nine logs at maximum throughput on a virtual disk, whose slowest
+/// acknowledgement took three times as long with 0.5. Rerun `scripts/bench_stream.py --only max
+/// --modes page-cache` after a change.
 const RELEASED_AT: f64 = 0.9;
 
 /// How far a log is ahead of its seals.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::cluster::storage) struct Backlog {
     pub(in crate::cluster::storage) segment_bytes: u64,
-    /// Segments that may still be written before the log has to stop.
+    /// The number of segments that may still be written before the log has to stall.
     pub(in crate::cluster::storage) headroom: f64,
     /// The headroom just after a roll, when one seal is queued.
     pub(in crate::cluster::storage) headroom_max: f64,
@@ -33,9 +37,9 @@ pub(in crate::cluster::storage) struct Backlog {
 
 #[derive(Debug, Default)]
 pub(in crate::cluster::storage) struct Throttle {
-    /// Since when the oldest queued seal has been the oldest.
+    /// The time since which the oldest queued seal has been the oldest.
     sealing_since: Option<MonotonicTime>,
-    /// The number of seals that had finished by then.
+    /// The number of seals that had finished at the last observation.
     finished: u64,
     mean_seal: Option<Duration>,
     is_slowing: bool,
@@ -44,12 +48,13 @@ pub(in crate::cluster::storage) struct Throttle {
 }
 
 impl Throttle {
-    /// Whether it has seen no queued seal since the last one finished.
+    /// Returns whether the throttle has seen no queued seal since the last one finished.
     pub(in crate::cluster::storage) fn is_idle(&self) -> bool {
         self.sealing_since.is_none()
     }
 
-    /// Takes in the time and the numbers of seals. A finished seal ends the pause early.
+    /// Updates the throttle with the numbers of `queued` and `finished` seals at `now`. A newly
+    /// finished seal ends the pause early.
     pub(in crate::cluster::storage) fn observe(
         &mut self,
         now: MonotonicTime,
@@ -70,7 +75,7 @@ impl Throttle {
         }
     }
 
-    /// Starts the pause that a write of `bytes` has earned, if any.
+    /// Records a write of `bytes`, and starts the pause after it if the backlog requires one.
     pub(in crate::cluster::storage) fn wrote(
         &mut self,
         now: MonotonicTime,

@@ -13,9 +13,9 @@ pub struct GroupEvent {
     pub target: MemberRole,
     /// The number of affected members; unused for the rolling kinds.
     pub count: usize,
-    /// The start, from the beginning of the measured period.
+    /// The time of the change, counted from the beginning of the measured period.
     pub at: Duration,
-    /// The interval between members; zero affects all at once.
+    /// The interval between the changes of successive members; zero affects all at once.
     pub every: Duration,
     /// How long each member is away or paused; `None` means permanently.
     pub lasts: Option<Duration>,
@@ -38,8 +38,9 @@ pub enum GroupEventKind {
     Rolling,
     /// As `Rolling`, but members are killed, so each is removed by its session timeout.
     RollingKill,
-    /// As `Rolling`, in a group that starts eager: after the first such event members also offer
-    /// the policy's cooperative protocol, after the second only that (KIP-429).
+    /// As `Rolling`, in a group that starts with the eager protocol. After the first such event
+    /// members also offer the policy's cooperative protocol, and after the second only that
+    /// (KIP-429).
     Upgrade,
 }
 
@@ -56,17 +57,17 @@ impl GroupEventKind {
         ("upgrade", GroupEventKind::Upgrade),
     ];
 
-    /// As written in a workload.
+    /// Returns the kind's name in a workload.
     pub fn name(self) -> &'static str {
         GroupEventKind::ALL.iter().find(|(_, kind)| *kind == self).map_or("", |(name, _)| name)
     }
 
-    /// Whether it needs a duration.
+    /// Returns whether an event of this kind needs a duration (`for`).
     pub fn needs_an_end(self) -> bool {
         self.takes_all() || matches!(self, GroupEventKind::Pause | GroupEventKind::Bounce)
     }
 
-    /// Whether it affects every member.
+    /// Returns whether an event of this kind affects every member.
     pub fn takes_all(self) -> bool {
         matches!(
             self,
@@ -78,7 +79,7 @@ impl GroupEventKind {
 /// The member that an event affects, resolved when it fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberRole {
-    /// The newest that is not the group leader.
+    /// The newest member that is not the group leader.
     Member,
     /// The group leader.
     GroupLeader,
@@ -89,7 +90,7 @@ impl MemberRole {
     pub const ALL: [(&'static str, MemberRole); 2] =
         [("group-member", MemberRole::Member), ("group-leader", MemberRole::GroupLeader)];
 
-    /// As written in a workload.
+    /// Returns the role's name in a workload.
     pub fn name(self) -> &'static str {
         MemberRole::ALL.iter().find(|(_, role)| *role == self).map_or("", |(name, _)| name)
     }
@@ -100,15 +101,15 @@ impl MemberRole {
 pub struct Step {
     /// The time since the start of the measured period.
     pub at: Duration,
-    /// The index of its event.
+    /// The index of the step's event.
     pub event: usize,
-    /// Which of the event's members, from 0.
+    /// The index of the member among those that the event affects, from 0.
     pub member: usize,
     /// Whether the change starts or ends.
     pub act: Act,
 }
 
-/// A step's direction.
+/// Whether a step begins or ends a membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Act {
     /// The member joins, leaves or is paused.
@@ -117,7 +118,8 @@ pub enum Act {
     End,
 }
 
-/// All steps of `events` in order of time; `members` is how many a rolling one goes through.
+/// Returns all steps of `events` in order of time. `members` is the group size, which a rolling
+/// event goes through.
 pub fn steps(events: &[GroupEvent], members: usize) -> Vec<Step> {
     let mut steps = Vec::new();
     for (index, event) in events.iter().enumerate() {

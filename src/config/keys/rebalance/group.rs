@@ -6,7 +6,8 @@ use crate::config::keys::table::{key, keys};
 use crate::config::keys::values::{Flag, choice, count, time, time_above_zero};
 use crate::kafka::types::DurabilityMode;
 
-/// The durability modes that need no flush thresholds.
+/// The choices for the offsets topic's durability: `by-cell`, and the modes that need no flush
+/// thresholds.
 const OFFSETS_DURABILITIES: [(&str, Option<DurabilityMode>); 6] = [
     ("by-cell", None),
     ("page-cache", Some(DurabilityMode::PageCache)),
@@ -20,48 +21,58 @@ keys! {
     /// The consumer group of a cell.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct Group in "group" {
-        /// Initial number of members.
+        /// The number of members that the group starts with.
         members: usize = key(4, count(1..=1000));
-        /// Assignment policy and rebalance protocol.
+        /// The rebalance protocol and the policy by which partitions are assigned to members.
         policy: Policy = key(Policy::CoopImmediate, choice(&Policy::ALL));
-        /// session.timeout.ms; must exceed heartbeat_interval.
+        /// The time without a heartbeat after which a member is removed from the group
+        /// (session.timeout.ms). It must exceed heartbeat_interval.
         // Kafka's 45 s would make a killed member's cell a minute long.
         session_timeout: Duration = key(Duration::from_secs(1), time_above_zero());
-        /// heartbeat.interval.ms.
+        /// The interval between a member's heartbeats (heartbeat.interval.ms).
         heartbeat_interval: Duration = key(Duration::from_millis(100), time_above_zero());
         /// How long a rebalance waits for members to rejoin.
         rebalance_timeout: Duration = key(Duration::from_secs(5), time_above_zero());
-        /// auto.commit.interval.ms.
+        /// The interval at which members commit their offsets (auto.commit.interval.ms).
         commit_interval: Duration = key(Duration::from_secs(1), time_above_zero());
-        /// Heartbeat interval while a follow-up rebalance is expected; 0 uses heartbeat_interval.
+        /// The interval between heartbeats while a member expects a follow-up rebalance. With 0,
+        /// heartbeat_interval applies.
         followup_poll: Duration = key(Duration::from_millis(10), time());
-        /// How long a departed member's partitions stay unassigned.
+        /// How long a departed member's partitions stay unassigned in case it returns; only for
+        /// coop-deferred, coop-incremental and connect.
         max_delay: Duration = key(Duration::from_secs(3), time());
-        /// Whether a returning member gets its partitions at once or after max_delay.
+        /// Whether a member that returns within max_delay gets its partitions back at once, or when
+        /// the delay expires.
         return_mode: ReturnMode = key(ReturnMode::Immediate, choice(&ReturnMode::ALL));
-        /// Whether a new group leader restarts the delay for unowned partitions or assigns them.
+        /// What a new group leader does with unowned partitions whose remaining delay it does not
+        /// know: restart max_delay, or assign them at once.
         on_state_loss: OnStateLoss = key(OnStateLoss::RestartTimer, choice(&OnStateLoss::ALL));
-        /// Whether members report their remaining delay to a new group leader.
+        /// Whether members report the remainder of max_delay to a new group leader.
         delay_hint: bool = key(true, Flag);
-        /// How long a new group waits for more members; coop-deferred, coop-incremental and connect
-        /// only.
+        /// How long a new group waits for more members before its first assignment; only for
+        /// coop-deferred, coop-incremental and connect.
         initial_delay: Duration = key(Duration::ZERO, time());
-        /// Exponential back-off between consecutive revoking rebalances.
+        /// Whether the group backs off exponentially between consecutive rebalances that revoke
+        /// partitions.
         backoff: bool = key(false, Flag);
-        /// Partitions that coop-incremental moves per rebalance.
+        /// The most partitions that coop-incremental moves in one rebalance.
         max_moves: usize = key(1, count(1..=10_000));
-        /// Pause between coop-incremental's moves.
+        /// The pause between two rebalances in which coop-incremental moves partitions.
         move_interval: Duration = key(Duration::ZERO, time());
-        /// With lease, a member stops before the coordinator can reassign its partitions.
+        /// With lease, a member that loses contact stops processing before the coordinator can
+        /// reassign its partitions. With none, it continues until it gets an error, as Kafka's
+        /// consumer does.
         fencing: Fencing = key(Fencing::Lease, choice(&Fencing::ALL));
-        /// Processing time per record.
+        /// The time that a member takes to process each record.
         processing: Duration = key(Duration::ZERO, time());
-        /// Time to revoke a partition: light 2ms, heavy 2s, mixed every tenth heavy.
+        /// The time that a member takes to finish its work on a revoked partition: 2 ms with light,
+        /// and 2 s with heavy. With mixed, every tenth partition is heavy and the others are light.
         drain: Drain = key(Drain::None, choice(&Drain::ALL));
-        /// One coordinator connection instead of three, as in Kafka's consumer; heartbeats then
-        /// queue behind JoinGroup.
+        /// Whether a member uses one connection to the coordinator, as Kafka's consumer does,
+        /// instead of three. Heartbeats then queue behind JoinGroup.
         one_connection: bool = key(false, Flag);
-        /// Run members as tasks of one process, or as processes that can be signalled.
+        /// Whether members run as tasks of one process, or each as its own process that can be
+        /// signalled.
         host: MemberHost = key(MemberHost::Task, choice(&MemberHost::ALL));
     }
     besides {}
@@ -71,12 +82,13 @@ keys! {
     /// The internal topic of groups and offsets.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct OffsetsTopic in "offsets_topic" {
-        /// offsets.topic.num.partitions.
-        // Kafka's 50 would be 150 more logs for one group.
+        /// The number of partitions of the offsets topic (offsets.topic.num.partitions).
+        // Kafka's default of 50 would add 150 logs for a single group.
         partitions: usize = key(1, count(1..=1000));
-        /// Its min.insync.replicas; at most cluster.replication_factor. By default cluster.min_isr.
+        /// The offsets topic's min.insync.replicas; at most cluster.replication_factor. It defaults
+        /// to cluster.min_isr.
         min_isr: usize = key(2, count(1..=64));
-        /// Its durability mode; by-cell is that of the cell's own topic.
+        /// The offsets topic's durability mode. With by-cell, it is that of the cell's own topic.
         durability: Option<DurabilityMode> = key(None, choice(&OFFSETS_DURABILITIES));
     }
     besides {}
@@ -120,7 +132,7 @@ impl Policy {
     ];
 }
 
-/// `group.return_mode`.
+/// When a returning member gets its partitions back (`group.return_mode`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReturnMode {
     /// In the rebalance in which the member returns.
@@ -135,7 +147,8 @@ impl ReturnMode {
         [("immediate", ReturnMode::Immediate), ("at-expiry", ReturnMode::AtExpiry)];
 }
 
-/// `group.on_state_loss`.
+/// What a new group leader does with unowned partitions whose remaining delay it does not know
+/// (`group.on_state_loss`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnStateLoss {
     /// Restarts the delay.
@@ -150,7 +163,8 @@ impl OnStateLoss {
         [("restart-timer", OnStateLoss::RestartTimer), ("assign-now", OnStateLoss::AssignNow)];
 }
 
-/// `group.fencing`.
+/// How a member that has lost contact is kept from processing reassigned partitions
+/// (`group.fencing`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fencing {
     /// A member stops when its lease expires.
@@ -165,14 +179,14 @@ impl Fencing {
         [("lease", Fencing::Lease), ("none", Fencing::None)];
 }
 
-/// `group.drain`.
+/// The time that a member takes to give up a revoked partition (`group.drain`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Drain {
-    /// At once.
+    /// Revoking takes no time.
     None,
-    /// 2 ms.
+    /// Revoking takes 2 ms.
     Light,
-    /// 2 s.
+    /// Revoking takes 2 s.
     Heavy,
     /// Heavy for every tenth partition, light for the others.
     Mixed,
@@ -200,12 +214,12 @@ impl Drain {
     }
 }
 
-/// `group.host`.
+/// Where the group's members run (`group.host`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberHost {
-    /// In one process, on one thread.
+    /// All members run as tasks on one thread of one process.
     Task,
-    /// In a process each.
+    /// Each member runs in its own process.
     Process,
 }
 

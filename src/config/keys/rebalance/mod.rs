@@ -1,8 +1,8 @@
-//! What a rebalance costs: the load of [`replication`](super::replication), read by a consumer
-//! group whose members come and go.
+//! The rebalance experiment, which measures what rebalances cost a consumer group whose members
+//! come and go.
 //!
-//! A cell of this kind is a cell of that one with a group beside it: cluster, load, faults and what
-//! is said of the producer stay as they are.
+//! Its cells are those of [`replication`](super::replication) with a consumer group added. The
+//! cluster, the load, the faults and the producer's metrics stay as they are.
 
 pub mod event;
 pub mod group;
@@ -16,7 +16,7 @@ use super::{Kind, TableRows};
 use group::{Group, OffsetsTopic};
 use varied::Varied;
 
-/// This kind of experiment.
+/// The rebalance kind of experiment.
 pub struct Rebalance;
 
 impl Kind for Rebalance {

@@ -21,7 +21,8 @@ pub(crate) enum Offers {
 }
 
 impl Offers {
-    /// What a member offers that starts at `time` of the measured period; `None` is the warm-up.
+    /// Returns the protocols that a member offers if it starts at `time` of the measured period;
+    /// `None` stands for the warm-up.
     pub(crate) fn at(events: &[GroupEvent], time: Option<Duration>) -> Offers {
         match bounces(events).filter(|bounce| Some(bounce.at) <= time).count() {
             0 if bounces(events).next().is_some() => Offers::Eager,
@@ -48,7 +49,8 @@ fn bounces(events: &[GroupEvent]) -> impl Iterator<Item = &GroupEvent> {
     events.iter().filter(|event| event.kind == GroupEventKind::Upgrade)
 }
 
-/// Why `events[index]` cannot run, if it is an upgrade that cannot.
+/// Returns the reason why `events[index]` is an invalid upgrade, or `None` if it is valid or no
+/// upgrade.
 pub(crate) fn problem(
     events: &[GroupEvent],
     index: usize,
@@ -95,7 +97,7 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// Takes three seconds with two members.
+    /// Returns an upgrade bounce at second `at`, which takes three seconds with two members.
     fn bounce(at: u32) -> GroupEvent {
         GroupEvent {
             kind: GroupEventKind::Upgrade,

@@ -11,7 +11,7 @@ use crate::config::keys::values::Values as _;
 /// Declares the keys of the group that may be varied, in the order in which cells nest.
 macro_rules! varied {
     ($( $field:ident: $T:ty = $heading:literal $(said $said:ident)?; )*) => {
-        /// Values of each key; every list holds at least one and none twice.
+        /// The values of each varied group key. Every list holds at least one value and none twice.
         #[derive(Clone, Debug, PartialEq)]
         pub struct Varied {
             $(
@@ -29,7 +29,7 @@ macro_rules! varied {
                 Ok(Varied { $( $field: reader.several(stringify!($field), &Group::$field())?, )* })
             }
 
-            /// `group` with every combination of the values, the last key varying fastest.
+            /// Returns `group` with every combination of the values, the last key varying fastest.
             pub fn groups(&self, group: Group) -> Vec<Group> {
                 let mut groups = vec![group];
                 $(
@@ -41,7 +41,7 @@ macro_rules! varied {
                 groups
             }
 
-            /// Whether groups differ in `group.name`.
+            /// Returns whether the matrix lists more than one value for the group key `name`.
             pub fn varies(&self, name: &str) -> bool {
                 let counts = [$( (stringify!($field), self.$field.len()) ),*];
                 counts.iter().any(|&(key, count)| key == name && count > 1)
@@ -91,7 +91,7 @@ varied! {
     max_delay: Duration = "delay";
     drain: Drain = "drain";
     fencing: Fencing = "fencing";
-    // Its names need no word before them.
+    // Policy names are clear without a `policy=` before them.
     policy: Policy = "policy" said Plain;
 }
 

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::config::keys::units::Scalar;
 use crate::config::keys::values::Values;
 
-/// A multiple of the producers' rate; `None` for no limit.
+/// Parses `backlog_pace`: a multiple of the producers' rate, or `None` for no limit.
 pub(super) struct Pace;
 
 const UNPACED: &str = "unpaced";

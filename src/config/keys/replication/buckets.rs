@@ -1,4 +1,4 @@
-//! Where the object store of a cluster is.
+//! Parses `cluster.buckets`, the location of a cluster's object store.
 
 use serde_json::{Value, json};
 

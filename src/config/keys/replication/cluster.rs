@@ -1,5 +1,5 @@
-//! The `[cluster]` table. A key whose value nodes take over as it is lends its default and bounds
-//! to the node's key of the same name.
+//! The `[cluster]` table. Node files reuse the default and the bounds of each key that nodes take
+//! over unchanged.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -24,149 +24,173 @@ use crate::kafka::types::{
 };
 
 keys! {
-    /// The cluster each cell runs on; a fresh one for each engine, durability mode and
-    /// [`ClusterVariant`](super::matrix::ClusterVariant).
+    /// The cluster that each cell runs on. A fresh one is started for each engine, durability mode
+    /// and [`ClusterVariant`](super::matrix::ClusterVariant).
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Cluster in "cluster" {
-        /// Controller processes that replicate the metadata log.
-        // One has all of the controller path but the replication of its log, and leaves the CPUs to
-        // the brokers.
+        /// The number of controller processes, which replicate the metadata log.
+        // A single controller exercises the whole controller path except the replication of its
+        // log, and leaves the CPUs to the brokers.
         controllers: usize = key(1, Controllers);
-        /// Broker processes.
+        /// The number of broker processes.
         brokers: usize = key(3, count(1..=64));
-        /// Zones (broker.rack), assigned to brokers and controllers round-robin: "a,b,c" gives each
-        /// of three brokers its own. Results then report cross-zone traffic.
+        /// The zones (broker.rack), which are assigned to brokers and controllers round-robin:
+        /// "a,b,c" gives each of three brokers its own. Results then report cross-zone traffic.
         zones: Zones = key(Zones::NONE, ZoneNames);
-        /// Replicas of each partition; at most brokers.
+        /// The number of replicas of each partition; at most brokers.
         replication_factor: usize = key(3, count(1..=64));
-        /// min.insync.replicas; at most replication_factor.
-        // Kafka's own default is 1, its documentation's advice for RF 3 is 2.
+        /// The fewest in-sync replicas with which a partition accepts acks=all writes
+        /// (min.insync.replicas); at most replication_factor.
+        // Kafka's own default is 1, but its documentation advises 2 for three replicas.
         min_isr: usize = key(2, count(1..=64));
-        /// unclean.recovery.strategy. Proactive also sets unclean.leader.election.enable, the only
-        /// setting that applies below elr_level 2.
+        /// How a partition without an eligible leader recovers (unclean.recovery.strategy).
+        /// Proactive also sets unclean.leader.election.enable, which is the only setting that
+        /// applies if election.elr_level is below 2.
         unclean_recovery: UncleanRecovery =
             key(UncleanRecovery::Balanced, choice(&UncleanRecovery::ACCEPTED));
-        /// The brokers' event loop. If none is named and io_uring is denied, it is epoll.
+        /// The I/O engine of the brokers' event loops. If the key is not set and io_uring is
+        /// denied, epoll is used.
         engine: EngineKind = key(EngineKind::Uring, choice(&ENGINE_KINDS));
-        /// Event loops per broker.
-        // Several brokers share a host here, so one each.
+        /// The number of event loops per broker, each on its own thread.
+        // The default is one, because several brokers share a host.
         shards: usize = key(1, count(1..=defaults::SHARDS_MAX));
         /// Whether an idle event loop sleeps at once or first spins for up to 0.1 ms. Spinning
         /// needs spare CPUs.
         idle: Idle = key(Idle::Sleep, choice(&Idle::ALL));
         /// Whether broker threads are pinned to CPUs.
-        // With more parties than cores, pinning raises latency (spec/io.md section 3).
+        // Off by default, because pinning raises latency when threads outnumber cores (spec/io.md
+        // section 3).
         pin: bool = key(false, Flag);
-        /// Size of a log segment; at least message_bytes_max.
+        /// The size of a log segment (segment.bytes); at least message_bytes_max.
         // With Kafka's 1 GiB a short cell would never roll.
         segment_bytes: u64 = key(64 << 20, bytes(1 << 20..=1 << 30));
-        /// Recent batches kept in memory per partition.
-        // Seconds of a modest rate, bounded under overload.
+        /// The most memory that each partition uses for its recent batches. Older batches are read
+        /// from disk.
+        // This holds some seconds of a modest rate, and bounds the memory under overload.
         memory_bytes: usize = key(32 << 20, bytes(1 << 20..=1 << 36));
-        /// Recent batches kept in memory per shard, over all its partitions.
-        // A thousand would take 32 GiB otherwise.
+        /// The most memory that each shard uses for recent batches, over all its partitions.
+        // Without this limit, a thousand partitions could take 32 GiB.
         memory_bytes_max: usize = key(128 << 20, bytes(1 << 20..=1 << 36));
-        /// max.message.bytes: the largest record batch.
+        /// The size of the largest record batch that a broker accepts (max.message.bytes).
         message_bytes_max: usize = key(1_048_588, bytes(1 << 10..=64 << 20));
         /// A shard stops reading from producers while this many appended bytes are not yet durable.
         undurable_bytes_max: usize = key(64 << 20, bytes(1 << 20..=1 << 36));
-        /// How a commit group (appends that share a sync) is written and synced.
+        /// The kind of I/O with which a commit group (the appends that share a sync) is written and
+        /// synced. With by-mode, each durability mode uses its own default.
         commit_route: CommitRouteChoice =
             key(CommitRouteChoice::ByMode, choice(&COMMIT_ROUTES));
-        /// Commit groups in flight per partition.
-        // One, so that whatever arrives meanwhile is the next group.
+        /// The most commit groups that a partition has in flight at once.
+        // The default is one, so that all appends that arrive during a sync form the next group.
         commit_pipeline_depth: usize = key(1, count(1..=64));
-        /// replica.lag.time.max.ms.
+        /// How long a follower may lag before the leader removes it from the ISR
+        /// (replica.lag.time.max.ms).
         replica_lag_time_max: Duration = key(Duration::from_secs(30), time_above_zero());
-        /// replica.fetch.wait.max.ms.
+        /// How long a follower's fetch waits at the leader for new records
+        /// (replica.fetch.wait.max.ms).
         replica_fetch_wait_max: Duration = key(Duration::from_millis(500), time_above_zero());
-        /// replica.fetch.backoff.ms.
+        /// How long a follower waits before it retries a failed fetch (replica.fetch.backoff.ms).
         replica_fetch_backoff: Duration = key(Duration::from_secs(1), time_above_zero());
-        /// replica.fetch.max.bytes, per partition.
+        /// The most bytes that a follower fetches per partition and request
+        /// (replica.fetch.max.bytes).
         replica_fetch_bytes_max: usize = key(1 << 20, bytes(1 << 10..=1 << 30));
-        /// broker.heartbeat.interval.ms; shorter than session_timeout.
+        /// The interval between a broker's heartbeats to the controller
+        /// (broker.heartbeat.interval.ms); shorter than session_timeout.
         heartbeat_interval: Duration = key(Duration::from_secs(2), time_above_zero());
-        /// broker.session.timeout.ms.
+        /// The time without a heartbeat after which the controller fences a broker
+        /// (broker.session.timeout.ms).
         session_timeout: Duration = key(Duration::from_secs(9), time_above_zero());
-        /// controller.quorum.election.timeout.ms: how long a controller waits for a silent leader
-        /// before starting an election. Only with 3 controllers.
+        /// How long a controller waits for a silent quorum leader before it starts an election
+        /// (controller.quorum.election.timeout.ms). It applies only with 3 controllers.
         controller_election_timeout: Duration = key(Duration::from_secs(1), time_above_zero());
-        /// Maximum batching delay of metadata records.
-        // Not at all (Kafka waits 25 ms), so that the rest of an ISR change shows.
+        /// The longest time that the controller waits to batch metadata records before it appends
+        /// them.
+        // The default is zero (Kafka waits 25 ms), so that the other parts of an ISR change are
+        // visible.
         metadata_append_linger: Duration = key(Duration::ZERO, time());
         /// Whether a broker has at most one AlterPartition request in flight.
         alter_partition_single_flight: bool =
             key(AlterPartitionPolicy::default().single_flight, Flag);
-        /// Whether ISR changes of several partitions share an AlterPartition.
+        /// Whether the ISR changes of several partitions share one AlterPartition request.
         alter_partition_batched: bool = key(AlterPartitionPolicy::default().batched, Flag);
-        /// Delay added to each metadata commit; to compare several, use matrix.commit_delay.
+        /// A delay that is added to each commit of the metadata log. To compare several values, use
+        /// matrix.commit_delay.
         commit_delay: Duration = key(Duration::ZERO, time());
-        /// classic: a follower fetches again once the previous records are durable; pipelined:
-        /// immediately.
-        // As Kafka, which fetches again once the last answer is appended.
+        /// When a follower sends its next fetch: with classic, once the previous records are
+        /// durable; with pipelined, immediately.
+        // The default follows Kafka, which fetches again once the last response is appended.
         fetch_pipeline: FetchPipeline = key(FetchPipeline::Classic, choice(&FetchPipeline::ALL));
         /// Whether the leader serves an append to followers before or after its own sync.
-        // As Kafka, which never waits for a sync of its own.
+        // The default follows Kafka, whose leader never waits for its own sync.
         serve_followers: ServeFollowers =
             key(ServeFollowers::BeforeSync, choice(&ServeFollowers::ALL));
-        /// direct: followers fetch records from the leader. remote-wal: they read objects that the
-        /// leader uploads. remote-wal-topic: each object is also announced to all brokers first, so
-        /// that the next leader knows it.
+        /// How records reach followers. With direct, followers fetch them from the leader. With
+        /// remote-wal, followers read objects that the leader uploads to an object store. With
+        /// remote-wal-topic, each object is also announced to all brokers first, so that the next
+        /// leader knows of it.
         replication: Replication = key(Replication::Direct, choice(&Replication::ALL));
-        /// remote-wal: how long an object collects batches before it is uploaded.
+        /// Under the remote WAL, how long an object collects batches before it is uploaded.
         upload_interval: Duration = key(Duration::from_millis(20), time_above_zero());
-        /// remote-wal: maximum size of an object.
+        /// Under the remote WAL, the largest size of an object.
         upload_bytes_max: usize = key(4 << 20, bytes(1 << 10..=64 << 20));
-        /// remote-wal: whether an object is uploaded as soon as the broker is idle.
+        /// Under the remote WAL, whether an object is uploaded as soon as the broker is idle,
+        /// without waiting for upload_interval.
         upload_eager: bool = key(false, Flag);
-        /// remote-wal: emulated store latency. The median GET and PUT take 4 and 6 ms with express,
-        /// 30 and 70 ms with standard.
+        /// Under the remote WAL, the object store latency that is emulated. With express, the
+        /// median GET takes 4 ms and the median PUT 6 ms; with standard, they take 30 ms and 70 ms.
         store_profile: StoreProfile = key(StoreProfile::None, choice(&StoreProfile::ALL));
-        /// remote-wal: what a new leader uploads again. minimal: records in memory that followers
-        /// lack and no bucket has. none: nothing; followers fetch them. comprehensive: also the
-        /// whole log if a bucket is lost. optimized: the same, except closed segments already
-        /// copied to a slow tier. The last two need remote-wal-topic.
+        /// Under the remote WAL, what a new leader uploads again. With minimal, it uploads the
+        /// records in its memory that followers lack and no bucket has. With none, it uploads
+        /// nothing, and followers fetch those records. With comprehensive, it also uploads the
+        /// whole log if a bucket is lost. With optimized, it does the same but skips closed
+        /// segments that were copied to a slow tier. The last two need remote-wal-topic.
         republish: Republish = key(Republish::Minimal, choice(&Republish::ALL));
-        /// remote-wal: an S3-compatible store instead of folders beside the brokers' data. Credentials
-        /// come from the environment (AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY). {zone} in the URL is
-        /// the broker's zone; without it the zones are folders of one bucket.
+        /// Under the remote WAL, an S3-compatible store to use instead of folders beside the
+        /// brokers' data. Credentials come from the environment (AWS_ACCESS_KEY_ID,
+        /// AWS_SECRET_ACCESS_KEY). {zone} in the URL stands for the broker's zone; without it, the
+        /// zones are folders of one bucket.
         buckets: Option<BucketUrl> = key(None, BucketUrls);
-        /// Extra partitions that are created and replicated but never written to.
+        /// The number of extra partitions that are created and replicated but never written to.
         idle_partitions: u32 = key(0, count(0..=1_000_000));
         /// Where an append is made durable: in the partition's own segment, as in Kafka, or in one
         /// journal per shard, with one sync for all partitions. The page-cache modes use no journal.
         log_layout: LogLayout = key(LogLayout::Segments, choice(&LogLayout::ALL));
-        /// How a segment's space is allocated before appends reach it; zero-fill writes every byte
-        /// twice. Segments behind a journal always grow; recycle overwrites expired segments.
+        /// How a segment's disk space is allocated before appends reach it. With zero-fill, every
+        /// byte is written twice; with recycle, the files of expired segments are overwritten. With
+        /// by-mode, each durability mode uses its own default. Segments behind a journal always
+        /// grow.
         segment_preparation: Option<Preparation> = key(None, choice(&PREPARATIONS));
-        /// An existing directory, for example on another device, in which each broker gets a
-        /// directory for its journals until the run ends. Relative to the working directory.
+        /// An existing directory, for example on another disk, in which each broker gets a
+        /// directory for its journals until the run ends. A relative path starts at the working
+        /// directory.
         journal_directory: Option<PathBuf> = key(None, Directory);
-        /// Size of each shard's journal.
+        /// The size of each shard's journal.
         journal_bytes: u64 = key(256 << 20, bytes(4 << 20..=1 << 36));
-        /// retention.bytes of the cells' topics, per partition. With -1 nothing is deleted, unless
-        /// the run would not fit the disk: then it chooses a limit and reports it.
+        /// The size above which each partition of the cells' topics deletes old segments
+        /// (retention.bytes). With -1 nothing is deleted, unless the run would not fit on the disk;
+        /// ackmark then chooses a limit and reports it.
         retention_bytes: Option<u64> = key(None, SizeLimit);
-        /// Java heap of each Apache Kafka broker. With Kafka the default fits the host: up to 6GiB.
+        /// The Java heap size of each Apache Kafka broker. In a workload with Kafka, the default is
+        /// sized to the host's memory, up to 6GiB.
         // Small enough for several brokers on one host.
         kafka_heap_bytes: u64 = key(256 << 20, bytes(128 << 20..=1 << 40));
-        /// Further properties of Apache Kafka's brokers, such as "num.io.threads=4".
+        /// Additional properties for Apache Kafka's brokers, such as "num.io.threads=4".
         kafka_properties: Vec<(String, String)> = key(Vec::new(), Properties);
     }
     besides {
-        /// How leaders are elected and recovered; the `[election]` table.
+        /// The `[election]` table: the rules for electing leaders and for unclean recovery.
         election: ElectionConfig = ElectionConfig::plain();
-        /// Where consumer groups and their offsets are; the `[offsets_topic]` table.
+        /// The `[offsets_topic]` table: the settings of the topic that stores consumer groups and
+        /// their offsets.
         offsets_topic: OffsetsTopic = OffsetsTopic::plain();
-        /// The data directories after the first: a repeated `--data`.
+        /// The data directories after the first, from a repeated `--data`.
         more_data_dirs: Vec<PathBuf> = Vec::new();
-        /// The most ballast per file system, if the drives are preconditioned: `--precondition`.
+        /// The most bytes of ballast to write per file system, if `--precondition` is given.
         precondition_bytes: Option<u64> = None;
     }
 }
 
 impl Cluster {
-    /// How brokers send ISR proposals.
+    /// Returns how brokers batch and pipeline their AlterPartition requests.
     pub fn alter_partition(&self) -> AlterPartitionPolicy {
         AlterPartitionPolicy {
             single_flight: self.alter_partition_single_flight,
@@ -175,20 +199,20 @@ impl Cluster {
     }
 }
 
-/// Event loops by name.
+/// The engine kinds by their names in a workload.
 pub const ENGINES: [(&str, EngineKind); 2] =
     [("uring", EngineKind::Uring), ("glommio", EngineKind::Glommio)];
 
-/// The kind of every engine.
+/// Every engine name with its kind. `epoll` has the same kind as `uring`.
 const ENGINE_KINDS: [(&str, EngineKind); 3] =
     [ENGINES[0], ENGINES[1], ("epoll", EngineKind::Uring)];
 
-/// `commit.route` as chosen.
+/// The value of `cluster.commit_route`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommitRouteChoice {
     /// Each durability mode's own default ([`defaults::commit_route`]).
     ByMode,
-    /// The same for every mode.
+    /// The same route for every durability mode.
     Fixed(CommitRoute),
 }
 
@@ -202,7 +226,7 @@ const COMMIT_ROUTES: [(&str, CommitRouteChoice); 6] = [
 ];
 
 impl CommitRouteChoice {
-    /// The route under `durability`.
+    /// Returns the commit route that applies under `durability`.
     pub fn under(self, durability: DurabilityMode) -> CommitRoute {
         match self {
             CommitRouteChoice::ByMode => defaults::commit_route(durability),
@@ -211,7 +235,8 @@ impl CommitRouteChoice {
     }
 }
 
-/// A majority of two is both: a second voter would only add a way to stop.
+/// Parses the number of controllers, which is 1 or 3. Two would both be needed for a majority, so
+/// the second would only add a point of failure.
 struct Controllers;
 
 impl Values for Controllers {

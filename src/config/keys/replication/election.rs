@@ -1,28 +1,32 @@
-//! How leaders are elected and recovered: the same keys in a controller's file and in a workload.
+//! The keys of `[election]`, which are the same in a controller's file and in a workload.
 
 use crate::config::keys::table::{key, keys};
 use crate::config::keys::values::{Flag, choice, count};
 use crate::kafka::types::Compat;
 
-/// Level at which a new metadata log starts `eligible.leader.replicas.version`: 0 as before the
-/// KIP, 1 the ELR and the last leader (all that `kafka-4.2` has), 2 every last known ELR member and
-/// recovery from their logs. An existing log keeps its level.
+/// The default and highest `eligible.leader.replicas.version`, at which a new metadata log starts.
+/// An existing log keeps its level.
+///
+/// Level 0 is Kafka before KIP-966. Level 1 adds the ELR and the last known leader, and is all that
+/// `kafka-4.2` has. Level 2 remembers every last known ELR member, and recovers by comparing their
+/// logs.
 const ELR_LEVEL: i16 = 2;
 
 keys! {
-    /// Which rules of elections and recovery a controller follows. By default KIP-966 whole, which
-    /// is what this product measures: its text where Kafka 4.2 departs from it, its levels, and the
-    /// unclean recovery manager.
+    /// The rules by which a controller elects leaders and recovers partitions. The default is all
+    /// of KIP-966 as written, including its highest feature level and the unclean recovery manager.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct ElectionConfig in "election" {
         /// Whether to follow KIP-966 or Kafka 4.2 where they differ.
         compat: Compat = key(Compat::Kip, choice(&Compat::ALL));
-        /// eligible.leader.replicas.version; at most 1 under kafka-4.2.
+        /// The feature level of eligible leader replicas (eligible.leader.replicas.version). Level
+        /// 0 has no ELR, level 1 has it, and level 2 can also recover by comparing the replicas'
+        /// logs. It is at most 1 under kafka-4.2.
         elr_level: i16 = key(ELR_LEVEL, count(0..=ELR_LEVEL as u64));
         /// Whether the controller compares the replicas' logs to elect a leader when no eligible
         /// replica is left.
-        // Read at level 2 only. Off: an unclean election takes the first live replica without
-        // looking at its log.
+        // This applies only at level 2. If it is off, an unclean election takes the first live
+        // replica without looking at its log.
         unclean_recovery_manager: bool = key(true, Flag);
     }
     besides {}

@@ -11,81 +11,87 @@ use crate::config::keys::factor::{Factor, Level, Said, setting};
 use crate::config::keys::rebalance::varied;
 use crate::config::keys::units::{show_duration, show_size};
 
-/// The factors of a cell.
+/// The settings that identify a cell, whether or not the workload varies them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Factors {
-    /// `0`, `1` or `all`.
+    /// The producers' `acks`: `0`, `1` or `all`.
     pub acks: String,
-    /// Durability mode.
+    /// The durability mode, such as `page-cache` or `fsync`.
     pub durability: String,
-    /// `ackmark` or `kafka`.
+    /// The system under test: `ackmark` or `kafka`.
     #[serde(default = "unvaried::system")]
     pub system: String,
-    /// `uring`, `glommio` or `epoll`.
+    /// The brokers' I/O engine: `uring`, `glommio` or `epoll`.
     pub engine: String,
-    /// `open`, `closed` or `max`.
+    /// How the load is paced: `open`, `closed` or `max`.
     pub load_mode: String,
-    /// Records per second asked for; absent unless the loop is open.
+    /// The requested rate in records per second; absent unless the load is an open loop.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate_per_s: Option<u64>,
-    /// The share of the saturation that is, if it was asked for as one.
+    /// The rate as a percentage of the saturation rate, if it was requested that way.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate_percent: Option<u32>,
-    /// Value size of a record.
+    /// The size of a record's value, in bytes.
     pub record_bytes: usize,
-    /// Partitions of the topic.
+    /// The number of partitions of the topic.
     pub partitions: u32,
-    /// `kip966`, `legacy`, `maximal-isr` or `soft`.
+    /// The rule by which the high watermark waits for min ISR: `kip966`, `legacy`, `maximal-isr` or
+    /// `soft`.
     pub hwm_gate: String,
-    /// `controller` or `none`.
+    /// Whether a leader waits for the controller to commit an ISR change: `controller` or `none`.
     pub isr_wait: String,
-    /// `kafka` or `caught-up`; `unknown` in results written before it could be varied, where the
-    /// rule followed from the election rules of the release.
+    /// The rule by which followers rejoin the ISR: `kafka` or `caught-up`. It is `unknown` in
+    /// results of releases that could not vary it, where it followed from the election rules.
     #[serde(default = "unvaried::isr_expand")]
     pub isr_expand: String,
-    /// `classic` or `pipelined`.
+    /// When a follower sends its next fetch: `classic` (once the previous records are durable) or
+    /// `pipelined` (immediately).
     #[serde(default = "unvaried::fetch_pipeline")]
     pub fetch_pipeline: String,
-    /// `before` or `after` the leader's own sync.
+    /// Whether the leader serves followers `before` or `after` its own sync.
     #[serde(default = "unvaried::serve_followers")]
     pub serve_followers: String,
-    /// Commit groups in flight per partition.
+    /// The most commit groups in flight per partition.
     #[serde(default = "unvaried::commit_pipeline_depth")]
     pub commit_pipeline_depth: usize,
-    /// Injected before each commit of the controller, a duration.
+    /// The delay added to each commit of the metadata log, as a duration such as `5ms`.
     #[serde(default = "unvaried::commit_delay")]
     pub commit_delay: String,
-    /// `direct` or `remote-wal`.
+    /// How records reach followers: `direct`, `remote-wal` or `remote-wal-topic`.
     #[serde(default = "unvaried::replication")]
     pub replication: String,
-    /// How long an object was open, a duration; matters under `remote-wal`, as does the next.
+    /// How long a remote WAL object collected batches before its upload, as a duration such as
+    /// `20ms`.
     #[serde(default = "unvaried::upload_interval")]
     pub upload_interval: String,
-    /// Whose latency the store had.
+    /// The emulated latency of the remote WAL's object store: `none`, `express` or `standard`.
     #[serde(default = "unvaried::store_profile")]
     pub store_profile: String,
-    /// What a new leader stored again, likewise.
+    /// What a new leader uploaded again under the remote WAL: `minimal`, `none`, `comprehensive` or
+    /// `optimized`.
     #[serde(default = "unvaried::republish")]
     pub republish: String,
-    /// Event loops per broker; absent in results written before it could be varied.
+    /// The number of event loops per broker; absent in results of releases that could not vary it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shards: Option<usize>,
-    /// `sleep` or `spin`.
+    /// What an idle event loop does: `sleep` or `spin`.
     #[serde(default = "unvaried::idle")]
     pub idle: String,
-    /// Partitions beside the topic's, never written to.
+    /// The number of extra partitions that were replicated but never written to.
     #[serde(default)]
     pub idle_partitions: u32,
-    /// Producer connections per leader; absent likewise.
+    /// The number of producer connections per leader; absent in results of releases that could not
+    /// vary it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connections: Option<usize>,
-    /// Whether producers were idempotent; unset in results written before it could be varied.
+    /// Whether producers were idempotent. Results of releases that could not vary it lack the
+    /// field, which reads as false.
     #[serde(default)]
     pub idempotent: bool,
-    /// How a commit group reached the disk.
+    /// The kind of I/O with which commit groups were written and synced, such as `blocking-helper`.
     pub commit_route: String,
-    /// What the cell's consumer group was told of what can be varied, by the keys of `[group]`;
-    /// empty without one. It also holds [`Factors::preset`], if there is one.
+    /// The consumer group's values for those keys of `[group]` that a matrix can vary; empty
+    /// without a group. The map also holds [`Factors::preset`], if there is one.
     #[serde(flatten, with = "super::later_factors")]
     #[schemars(with = "super::later_factors::Stored")]
     pub group: BTreeMap<String, String>,
@@ -93,7 +99,7 @@ pub struct Factors {
     /// `storage` has the layout that was used.
     #[serde(default = "unvaried::log_layout", skip_serializing_if = "unvaried::is_log_layout")]
     pub log_layout: String,
-    /// The emulated round trip between zones, a duration; absent for `0s`.
+    /// The emulated round-trip time between zones, as a duration such as `2ms`; absent for `0s`.
     #[serde(default = "unvaried::zone_rtt", skip_serializing_if = "unvaried::is_zone_rtt")]
     pub zone_rtt: String,
 }
@@ -162,7 +168,7 @@ mod unvaried {
 }
 
 impl Factors {
-    /// The factors of `cell`, whose cluster commits by `route`.
+    /// Returns the factors of `cell`, whose cluster uses the commit route `route`.
     pub fn of(cell: &Cell, route: CommitRouteChoice) -> Factors {
         Factors {
             acks: cell.acks.to_string(),
@@ -313,7 +319,8 @@ pub const FACTORS: [Factor<Factors>; 26] = [
         in_name: Said::Words(|factors| show_size(factors.record_bytes as u64)),
         in_words: Said::Words(|factors| format!("{} B records", factors.record_bytes)),
     },
-    // The rate is no part of a name: cells that differ in it alone are one curve.
+    // The load's mode and rate are not part of a name, because cells that differ only in their rate
+    // form one curve.
     Factor {
         key: "mode",
         level: Level::Load,

@@ -6,7 +6,7 @@ use crate::config::keys::secrets;
 use crate::config::keys::units::{self, Scalar};
 use crate::config::keys::values::Values;
 
-/// Broker properties, sorted by name.
+/// Parses `kafka_properties` into `name=value` pairs, sorted by name.
 pub(super) struct Properties;
 
 impl Values for Properties {

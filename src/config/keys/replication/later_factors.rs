@@ -1,7 +1,8 @@
-//! The factors that came after the fields of [`Factors`] were released.
+//! The factors that were added after the fields of [`Factors`] were released.
 //!
-//! That struct cannot gain a field, so they are kept in its one open member, the map `group`. In a
-//! result they are fields like the others, and absent at their defaults, so that series continue.
+//! That struct cannot gain a field, so they are kept in its only extensible member, the map
+//! `group`. In a result they are fields like the others. They are absent at their defaults, so that
+//! a history's series continue.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +28,8 @@ impl Factors {
         self.group.get(PRESET).map(String::as_str)
     }
 
-    /// `overrides` are the keys of `preset` that the workload sets itself.
+    /// Records `preset` in the factors. `overrides` are those of its keys that the workload sets
+    /// itself.
     pub(crate) fn with_preset(mut self, preset: Preset, overrides: &[&str]) -> Factors {
         if preset != Preset::Default {
             self.group.insert(PRESET.to_owned(), preset.name().to_owned());
@@ -38,7 +40,8 @@ impl Factors {
         self
     }
 
-    /// With the defaults in place of what the preset chose, which depends on mode and system.
+    /// Returns the factors with defaults in place of the preset's choices, which depend on the
+    /// durability mode and the system.
     pub(crate) fn without_preset_choices(&self) -> Factors {
         let mut factors = self.clone();
         if self.preset().is_none() {
@@ -64,10 +67,12 @@ impl Factors {
 // The fields that `Factors::group` is stored as.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub(super) struct Stored {
-    /// The keys of `[group]` that a matrix can vary; absent without a consumer group.
+    /// The values of those keys of `[group]` that a matrix can vary; absent without a consumer
+    /// group.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     group: BTreeMap<String, String>,
-    /// `fast`; absent for `default`. The cell's `observed` lists what it set.
+    /// The cell's preset, which is `fast`, or absent for `default`. The cell's `observed` lists the
+    /// keys that the preset set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     preset: Option<String>,
     /// The preset's keys that the workload set itself, separated by commas.

@@ -22,31 +22,36 @@ keys! {
     /// The keys of `[load]` that are not fields of `Load`.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct LaterLoad in "load" {
-        /// Independent producers that each write to all partitions, and batch as `client`
-        /// does. They need a fixed rate and no faults. With 0, the threads divide the partitions.
+        /// The number of independent producers, each of which writes to all partitions and batches
+        /// as the library in client does. They need a fixed rate and no faults. With 0, the load
+        /// generator's threads divide the partitions among themselves instead.
         producers: u32 = key(0, count(0..=PRODUCERS_MAX.into()));
-        /// The library whose batching the producers follow. It sets no other key.
+        /// The client library whose batching the independent producers imitate. It does not change
+        /// the default of any other key.
         client: Client = key(Client::Java, choice(&Client::ALL));
-        /// send.buffer.bytes of the producers' sockets. With 0, the kernel sizes it.
+        /// The size of each producer socket's send buffer (send.buffer.bytes). With 0, the kernel
+        /// chooses it.
         send_buffer_bytes: u64 = key(JAVA_SEND_BUFFER_BYTES, bytes(0..=1 << 31));
-        /// max.request.size of Java's producers.
+        /// The size of the largest produce request (max.request.size); only for client = "java".
         request_bytes_max: u64 = key(1 << 20, bytes(1..=1 << 31));
-        /// batch.num.messages of librdkafka's producers.
+        /// The most records in one batch (batch.num.messages); only for client = "librdkafka".
         batch_records_max: u32 = key(10_000, count(1..=1_000_000));
-        /// sticky.partitioning.linger.ms of librdkafka's producers.
+        /// The milliseconds for which a producer sends to one partition before it picks another
+        /// (sticky.partitioning.linger.ms); only for client = "librdkafka".
         sticky_ms: u32 = key(10, count(0..=STICKY_MS_MAX));
-        /// buffer.memory of each of Java's producers.
+        /// The memory that each producer has for records that are not yet acknowledged
+        /// (buffer.memory); only for client = "java".
         buffer_bytes: u64 = key(32 << 20, bytes(1 << 10..=1 << 40));
-        /// compression.type of the producers.
+        /// The codec with which the producers compress their batches (compression.type).
         compression: Codec = key(Codec::None, choice(&Codec::ALL));
-        /// The producers draw their values from this file or directory. matrix.record_bytes must be
-        /// their mean length.
+        /// A file or directory of sample records from which the producers draw their values.
+        /// matrix.record_bytes must be the samples' mean length.
         payload_file: String = key(String::new(), words("a path"));
-        /// client.id of produce requests, if not ackmark-driver.
+        /// The client.id of produce requests. If it is empty, ackmark-driver is used.
         client_id: String = key(String::new(), words("up to 255 bytes"));
     }
     besides {
-        /// The content of `payload_file`.
+        /// The sample records read from `payload_file`.
         samples: Option<Arc<Samples>> = None;
     }
 }

@@ -1,9 +1,10 @@
-//! The keys of `[cluster]` that came after the fields of [`Cluster`] were released.
+//! The keys of `[cluster]` that were added after the fields of [`Cluster`] were released.
 //!
 //! Programs may build or destructure a `Cluster` in full, so it cannot gain a field, not even a
 //! private one. These keys are therefore stored in its one opaque member, [`Zones`], and read
 //! through [`Cluster::later_settings`]. A new key is one row below. The parser, the schema, the
-//! reference and results derive from it, and at its default it continues a history's series.
+//! reference and results derive from that row, and a key at its default does not start a new series
+//! in a history.
 
 #![allow(dead_code, reason = "`keys!` also declares what only node files need")]
 
@@ -27,40 +28,47 @@ keys! {
     /// The keys of `[cluster]` that are not fields of [`Cluster`].
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct LaterSettings in "cluster" {
-        /// default replicates as Kafka does, but groups commits and has smaller segments and no
-        /// metadata_append_linger. fast helps the synced modes most and keeps the guarantees of each
-        /// durability mode; keys that the workload sets override it.
+        /// A set of defaults for other keys. With default, brokers replicate as Kafka does, but
+        /// group their commits, use smaller segments and have no metadata_append_linger. With fast,
+        /// they use faster settings that keep each durability mode's guarantees and help the synced
+        /// modes most. Keys that the workload sets override the preset.
         preset: Preset = key(Preset::Default, choice(&Preset::ALL));
-        /// Round-trip time added between zones. Without zones, each broker is its own zone.
+        /// The round-trip time that is added to every connection between zones. Without zones, each
+        /// broker is its own zone.
         zone_rtt: Duration = key(Duration::ZERO, RoundTrip);
-        /// Each emulated round trip varies by up to this much, either way; at most zone_rtt.
+        /// The most by which each emulated round trip is randomly shorter or longer; at most
+        /// zone_rtt.
         zone_jitter: Duration = key(Duration::ZERO, RoundTrip);
-        /// The driver's zone under zone_rtt; own is one without brokers. By default the first of
-        /// zones, or own without them.
+        /// The zone of the load generator under zone_rtt; own means a zone without brokers. It
+        /// defaults to the first of zones, or to own if there are none.
         driver_zone: String = key(String::new(), words("one of zones (without them `broker-1`, …), or `own`"));
-        /// Round-trip time between brokers and controllers; with 0, zone_rtt applies.
+        /// The round-trip time that is added between brokers and controllers. With 0, zone_rtt
+        /// applies.
         controller_rtt: Duration = key(Duration::ZERO, RoundTrip);
-        /// remote-wal: local.retention.ms of the cells' topics. Comprehensive republishing into
-        /// another zone's bucket skips older segments; nothing is deleted.
+        /// Under the remote WAL, the local.retention.ms of the cells' topics. Comprehensive
+        /// republishing into another zone's bucket skips segments older than this. No segment is
+        /// deleted.
         local_retention: Option<Duration> = key(None, super::storage::TimeLimit);
         /// Above 1, a leader streams records to a pipelined follower without waiting for its next
-        /// fetch, with up to this many times replica_fetch_bytes_max in flight. Not for remote-wal.
+        /// fetch. The bytes in flight are then limited to this number times
+        /// replica_fetch_bytes_max. It does not apply to the remote WAL.
         fetch_depth: usize = key(1, count(1..=1_024));
-        /// A bounded commit group is one write of about 1 MiB at most. A whole one takes a
-        /// partition's backlog.
+        /// How much a commit group may hold. With bounded, it is one write of at most about 1 MiB.
+        /// With whole, it takes all of a partition's waiting appends.
         group_commit: GroupCommit = key(GroupCommit::Bounded, choice(&GroupCommit::ALL));
-        /// When page-cache segments go to the device: with a sync at their roll, as in Kafka, or
-        /// paced behind the appends before that sync.
+        /// When the segments of the page-cache mode are written to the disk. With at-roll, they are
+        /// synced when they roll, as in Kafka. With paced, write-back also follows the appends
+        /// closely, so that this sync has little left to do.
         write_back: WriteBack = key(WriteBack::AtRoll, choice(&WriteBack::ALL));
     }
     besides {
         /// The engines that `cluster.engine` or `matrix.engine` names; empty if neither is set.
         engines: Vec<Engine> = Vec::new();
-        /// What `matrix.preset` lists, if that is more than one.
+        /// The presets that `matrix.preset` lists, if there is more than one.
         presets: Vec<Preset> = Vec::new();
         /// The presets' keys that the workload sets itself.
         preset_overrides: Vec<&'static str> = Vec::new();
-        /// The later keys of `[load]`.
+        /// The keys of `[load]` that are not fields of `Load`.
         load: LaterLoad = LaterLoad::plain();
     }
 }
@@ -79,7 +87,8 @@ impl Table for LaterMatrix {
 
 static DEFAULTS: LazyLock<LaterSettings> = LazyLock::new(LaterSettings::plain);
 
-/// Holds nothing while every key has its default, so that a constant need not repeat the rows.
+/// Stores the later settings. It is empty while every key has its default, so that a constant can
+/// be built without repeating the defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Holder(Option<Box<LaterSettings>>);
 
@@ -92,7 +101,7 @@ impl Holder {
 }
 
 impl Cluster {
-    /// As `[cluster]` has them; a cell has its own `zone_rtt`.
+    /// Returns the later settings as `[cluster]` has them. A cell's own `zone_rtt` may differ.
     pub(crate) fn later_settings(&self) -> &LaterSettings {
         self.zones.later.get()
     }
@@ -106,7 +115,7 @@ impl Cluster {
         self.set_later_settings(LaterSettings { engines, ..self.later_settings().clone() });
     }
 
-    /// The engine for which `Matrix::engines` has `kind` at `position`.
+    /// Returns the engine at index `position` of `Matrix::engines`, where the matrix has `kind`.
     pub(crate) fn engine_at(&self, position: usize, kind: EngineKind) -> Engine {
         Engine::of(kind, self.later_settings().engines.get(position).copied())
     }

@@ -1,4 +1,4 @@
-//! The `[load]` and `[flush]` tables, and when records are sent.
+//! The `[load]` and `[flush]` tables, and the types that say when records are sent.
 
 use std::time::Duration;
 
@@ -12,98 +12,119 @@ use crate::config::keys::values::{
 };
 use crate::kafka::types::Flush;
 
-/// Longest measured time: a day, so that sums of times stay far from overflow.
+/// The longest measured time. It is one day, so that sums of times stay far from overflow.
 const DURATION_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// The upper bound of an otherwise unbounded count: TOML's largest integer.
 const UNBOUNDED: u64 = i64::MAX as u64;
 
 keys! {
-    /// How load is made.
+    /// The load that the load generator puts on the cluster.
     #[derive(Clone, Debug, PartialEq)]
     pub struct Load in "load" {
-        /// Load before measuring starts; at most duration, except with retention_bytes.
+        /// How long the load runs before measuring starts. It must not exceed duration, unless
+        /// cluster.retention_bytes is set.
         warmup: Duration = key(Duration::from_millis(500), time());
-        /// Warm-up of Apache Kafka's JVMs: load in windows of this length until the p50 of three in
-        /// a row agrees within 10 % and the JIT compilers are idle. Defaults to 5s with Kafka.
+        /// The window length for warming up Apache Kafka's JVMs. The load runs in such windows
+        /// until the p50 latency of three in a row agrees within 10 % and the JIT compilers are
+        /// idle. It defaults to 5s with Kafka.
         level_window: Duration = key(Duration::ZERO, time());
-        /// Measured time per cell and repeat; steady: until five rounds are steady.
+        /// The measured time of each cell in each repeat. With steady, a cell runs until five
+        /// consecutive rounds of steady_round show a steady state.
         duration: Duration = key(Duration::from_secs(5), Length);
-        /// Duration of each probe in the search for the highest sustained rate.
-        // An overload of 3 % leaves the cluster 60 ms behind, which is told from a slow sync.
+        /// The duration of each trial load in the search for the highest sustained rate.
+        // In 2 s, an overload of 3 % leaves the cluster 60 ms behind, which can be told from a slow
+        // sync.
         saturation_probe: Duration = key(Duration::from_secs(2), time_above_zero());
-        /// Times the matrix is run, interleaved.
+        /// The number of times that the matrix is run. Repeats are interleaved: every cell runs
+        /// once before any runs again.
         repeats: usize = key(2, count(1..=1000));
-        /// Seed of payloads and arrivals.
+        /// The seed of the random payloads and arrival times.
         seed: u64 = key(1, count(0..=UNBOUNDED));
-        /// Producer connections per leader and driver thread.
+        /// The number of producer connections from each load generator thread to each leader.
         connections: usize = key(1, count(1..=1024));
-        /// Produce requests in flight per connection. Defaults to 5 if `matrix.system` has `kafka`.
-        // Kafka's 5 would turn an open loop into a closed one.
+        /// The most unanswered produce requests per connection
+        /// (max.in.flight.requests.per.connection). It defaults to 5 if matrix.system includes
+        /// kafka.
+        // Kafka's default of 5 would turn an open loop into a closed one.
         in_flight_max: usize = key(256, count(1..=65_536));
-        /// Largest record batch; at most cluster.message_bytes_max.
+        /// The size of the largest record batch that a producer builds (batch.size); at most
+        /// cluster.message_bytes_max.
         batch_bytes: usize = key(16_384, bytes(128..=64 << 20));
-        /// Maximum batching delay (linger.ms).
-        // Not at all, to keep the client's own wait out of the latency.
+        /// The longest time that a batch waits for more records before it is sent (linger.ms).
+        // The default is zero, to keep the client's own wait out of the latency.
         linger: Duration = key(Duration::ZERO, time());
-        /// broker: as in Kafka's producer, one ready batch takes the others for its broker along;
-        /// partition: each batch waits for its own linger.
+        /// With broker, a batch that is ready takes the other partitions' batches for the same
+        /// broker along, as in Kafka's producer. With partition, each batch waits for its own
+        /// linger.
         linger_scope: LingerScope = key(LingerScope::Broker, choice(&LingerScope::ALL));
-        /// Share of each payload that compresses away.
-        // None, so that no layer can shrink the writes (M35).
+        /// The fraction of each payload that compression can remove.
+        // The default is zero, so that no layer can shrink the writes (spec/measurement.md M35).
         compressibility: f64 = key(0.0, Ratio);
-        /// Which failed batches are retried. Defaults to if-refused with faults, and to
-        /// until-acknowledged with idempotence.
+        /// Which failed batches are sent again: none, only those known not to be appended
+        /// (if-refused), or all. It defaults to if-refused with faults, and to until-acknowledged
+        /// with idempotence.
         retry: Retry = key(Retry::Never, choice(&Retry::ALL));
-        /// enable.idempotence: a retried batch is appended once.
+        /// Whether producers are idempotent, so that a retried batch is appended only once
+        /// (enable.idempotence).
         idempotent: bool = key(false, Flag);
-        /// request.timeout.ms.
+        /// How long a producer waits for the response to a request (request.timeout.ms).
         request_timeout: Duration = key(Duration::from_secs(30), time_above_zero());
-        /// open: on a fixed schedule; closed: one record per response; max: every window kept full.
+        /// When records are sent. With open, they follow a fixed schedule. With closed, a
+        /// connection sends one record after each response. With max, every connection keeps
+        /// in_flight_max requests in flight.
         mode: Mode = key(Mode::Open, choice(&Mode::ALL));
-        /// Distribution of the intervals between records in an open loop.
+        /// The distribution of the intervals between records in an open loop.
         arrival: Arrival = key(Arrival::Uniform, choice(&Arrival::ALL));
-        /// Producer threads of the driver; a cell uses at most one per partition.
+        /// The number of the load generator's producer threads. A cell uses at most one per
+        /// partition.
         threads: usize = key(1, count(1..=256));
-        /// Whether each producer thread has a separate consumer thread; auto: if there are CPUs for
-        /// both.
+        /// Whether each producer thread has a separate consumer thread, or runs the consumer
+        /// itself. With auto, it is separate if there are CPUs for both.
         consumer_thread: ConsumerThread = key(ConsumerThread::Auto, choice(&ConsumerThread::ALL));
         /// How records are assigned to partitions.
         partitioner: Partitioner = key(Partitioner::RoundRobin, choice(&Partitioner::ALL));
-        /// Distinct keys under key-round-robin and key-random.
+        /// The number of distinct record keys under the partitioners key-round-robin and
+        /// key-random.
         key_count: usize = key(10_000, count(1..=1_000_000));
-        /// Upper bound of duration = "steady".
+        /// The longest measured time of a cell with duration = "steady".
         duration_max: Duration = key(Duration::from_secs(25 * 60), time_up_to(DURATION_MAX));
-        /// Length of a round of the steady-state test; at least 1s.
+        /// The length of each round of the steady-state test under duration = "steady"; at least
+        /// 1s.
         steady_round: Duration = key(Duration::from_secs(60), time_up_to(DURATION_MAX));
-        /// Bytes that must be written to each device before a cell counts as steady; capped at a
-        /// third of its capacity.
-        // Above the SLC caches of common drives.
+        /// The bytes that must be written to each disk before a cell can count as steady, so that
+        /// the disk's write cache is exhausted. It is capped at a third of the disk's capacity.
+        // The default is above the SLC caches of common SSDs.
         device_cache_bytes: u64 = key(320 << 30, bytes(0..=1 << 50));
-        /// Independent consumers of every record; faults need and get at least one.
+        /// The number of independent consumers, each of which reads every record. A workload with
+        /// faults always gets at least one.
         subscriptions: usize = key(1, count(0..=1024));
-        /// Backlog that builds up and is then drained from cold disk; 0 for none.
+        /// The size of a backlog that builds up and is then read from disk with a cold page cache;
+        /// 0 for none.
         backlog_bytes: u64 = key(0, bytes(0..=1 << 50));
-        /// Further subscriptions that drain the backlog.
+        /// The number of additional consumers that read the backlog.
         backlog_subscriptions: usize = key(1, count(1..=1024));
-        /// Rate of the drain as a multiple of the producers' rate.
+        /// The rate at which the backlog is read, as a multiple of the producers' rate.
         backlog_pace: Option<f64> = key(None, Pace);
     }
     besides {
-        /// Delay of each acknowledgement, as a share of its latency: to show that a gate notices.
-        /// Never from a file; 0 but for `--inject-slowdown`, and said loudly in the result.
+        /// A deliberate delay of each acknowledgement, as a fraction of its latency, to show that
+        /// the regression gate notices it. Only `--inject-slowdown` sets it, and the result then
+        /// carries a warning.
         injected_slowdown: f64 = 0.0;
-        /// Set by `duration = "steady"`; `duration` is then the upper bound.
+        /// Whether the workload has `duration = "steady"`, in which case `duration` holds the upper
+        /// bound.
         until_steady: bool = false;
     }
 }
 
 impl Load {
-    /// Rounds in the window of the steady-state test.
+    /// The number of rounds in the window of the steady-state test.
     pub(crate) const STEADY_ROUNDS: u32 = 5;
 }
 
-/// A time, or "steady", which reads as zero until the workload's reader replaces it.
+/// Parses `load.duration`: a duration, or "steady", which reads as zero until the workload's reader
+/// replaces it.
 struct Length;
 
 impl Values for Length {
@@ -132,13 +153,14 @@ impl Values for Length {
 }
 
 keys! {
-    /// The thresholds of `page-cache-flush`.
+    /// The sync thresholds of the durability mode `page-cache-flush`.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct FlushTable in "flush" {
-        /// Sync after this many messages.
-        // At 2000 records/s a sync each 50 ms, so that p50 shows the page cache and p99 the sync.
+        /// The number of unsynced records at which a partition is synced (flush.messages).
+        // At 2000 records/s this is a sync every 50 ms, so that p50 shows the page cache and p99
+        // the sync.
         messages: u64 = key(100, count(1..=UNBOUNDED));
-        /// Sync after this interval.
+        /// The longest time that a record stays unsynced before a sync starts (flush.ms).
         interval: Duration = key(Duration::from_secs(1), time_above_zero());
     }
     besides {}
@@ -150,7 +172,7 @@ impl FlushTable {
         Flush { messages: self.messages, interval: self.interval }
     }
 
-    /// The table that means `flush`.
+    /// Returns the table with the thresholds of `flush`.
     pub fn of(flush: Flush) -> FlushTable {
         FlushTable { messages: flush.messages, interval: flush.interval }
     }
@@ -161,7 +183,7 @@ impl FlushTable {
 pub enum Mode {
     /// Open loop: a record waits only for its scheduled time.
     Open,
-    /// The answer to the one before.
+    /// Closed loop: a record waits for the response to the previous one.
     Closed,
     /// A record waits only for a free slot in the request window.
     Max,
@@ -177,10 +199,10 @@ impl Mode {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum LingerScope {
-    /// With the oldest batch of every partition on its connection, ready or not, as in Kafka's
-    /// producer.
+    /// A ready batch is sent with the oldest batch of every partition on its connection, ready or
+    /// not, as in Kafka's producer.
     Broker,
-    /// Only with other ready batches.
+    /// A ready batch is sent only with other ready batches.
     Partition,
 }
 
@@ -193,11 +215,11 @@ impl LingerScope {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ConsumerThread {
-    /// `Separate` if the driver has two CPUs per producer thread, else `Shared`.
+    /// `Separate` if the load generator has two CPUs per producer thread, and otherwise `Shared`.
     Auto,
-    /// On the producer threads.
+    /// The consumer runs on the producer threads.
     Shared,
-    /// On one further thread per producer thread.
+    /// The consumer runs on one extra thread per producer thread.
     Separate,
 }
 
@@ -217,9 +239,9 @@ pub enum Partitioner {
     RoundRobin,
     /// No keys; a random partition gets at least a batch's worth of bytes at a time (KIP-794).
     Sticky,
-    /// Keys in turn, hashed with murmur2.
+    /// Keys are used round-robin, and hashed with murmur2.
     KeyRoundRobin,
-    /// Keys in random order, hashed with murmur2.
+    /// Keys are used in random order, and hashed with murmur2.
     KeyRandom,
 }
 
@@ -235,13 +257,13 @@ impl Partitioner {
 /// `load.retry`: what becomes of a batch whose produce request failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Retry {
-    /// It has failed.
+    /// The batch is not retried, and counts as failed.
     Never,
-    /// Sent again if the answer says that nothing was appended; else it has failed, and whether it
-    /// is in the log is unknown. Makes no duplicates.
+    /// The batch is retried if the response says that nothing was appended, which creates no
+    /// duplicates. Otherwise it counts as failed, and may or may not be in the log.
     IfRefused,
-    /// Sent again until it is acknowledged: a lost answer may make a duplicate, unless the producer
-    /// is idempotent.
+    /// The batch is retried until it is acknowledged. A lost response may create a duplicate,
+    /// unless the producer is idempotent.
     UntilAcknowledged,
 }
 
@@ -254,34 +276,35 @@ impl Retry {
     ];
 }
 
-/// When records are sent.
+/// The rule that says when a cell's records are sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pacing {
     /// Open loop: sends on schedule, regardless of responses. Latency starts at the scheduled time.
     Open {
-        /// Records per second over all partitions.
+        /// The rate in records per second, over all partitions.
         rate_per_s: u64,
-        /// Gaps between records.
+        /// The distribution of the intervals between records.
         arrival: Arrival,
     },
-    /// As `Open`, at a share of the highest rate the cell's mode sustains, which the run finds
-    /// first.
+    /// An open loop at a percentage of the saturation rate: the highest that the cell sustains,
+    /// which the run finds first.
     Share {
-        /// Percent of the saturation.
+        /// The percentage of the saturation rate.
         percent: u32,
-        /// The saturation, records per second; `None` in a workload, set once it is found.
+        /// The saturation rate in records per second; `None` until the run has found it.
         saturation_per_s: Option<u64>,
-        /// Gaps between records.
+        /// The distribution of the intervals between records.
         arrival: Arrival,
     },
-    /// The next record of a connection leaves when the one before was answered.
+    /// Closed loop: a connection sends its next record when the previous one was answered.
     Closed,
-    /// Every connection's window is kept full.
+    /// Maximum throughput: every connection keeps its window of requests full.
     Max,
 }
 
 impl Pacing {
-    /// Records per second asked for; `None` unless the loop is open and the rate is known.
+    /// Returns the requested rate in records per second, or `None` unless the loop is open and the
+    /// rate is known.
     pub fn rate_per_s(&self) -> Option<u64> {
         match *self {
             Pacing::Open { rate_per_s, .. } => Some(rate_per_s),
@@ -293,7 +316,7 @@ impl Pacing {
         }
     }
 
-    /// The share of the saturation asked for, if it was one.
+    /// Returns the requested percentage of the saturation rate, if the rate was given that way.
     pub fn percent(&self) -> Option<u32> {
         match self {
             Pacing::Share { percent, .. } => Some(*percent),
@@ -301,7 +324,7 @@ impl Pacing {
         }
     }
 
-    /// How gaps are chosen, if the loop is open.
+    /// Returns the distribution of the intervals between records, if the loop is open.
     pub fn arrival(&self) -> Option<Arrival> {
         match *self {
             Pacing::Open { arrival, .. } | Pacing::Share { arrival, .. } => Some(arrival),
@@ -309,7 +332,7 @@ impl Pacing {
         }
     }
 
-    /// `open`, `closed` or `max`.
+    /// Returns the name of the load mode: `open`, `closed` or `max`.
     pub fn mode_name(self) -> &'static str {
         match self {
             Pacing::Open { .. } | Pacing::Share { .. } => "open",
@@ -319,12 +342,12 @@ impl Pacing {
     }
 }
 
-/// Gaps between scheduled records.
+/// The distribution of the intervals between scheduled records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Arrival {
-    /// Equal gaps.
+    /// All intervals are equal.
     Uniform,
-    /// Exponential gaps, seeded.
+    /// Intervals are exponentially distributed, and drawn from the workload's seed.
     Poisson,
 }
 

@@ -16,12 +16,13 @@ use crate::kafka::types::{
     LogLayout, Replication, Republish, ServeFollowers, StoreProfile, SystemKind,
 };
 
-/// A value begins with 32 bytes by which a reader can tell that it is whole and where it belongs.
+/// The smallest record value, in bytes. Each value begins with 32 bytes by which a consumer can
+/// check its integrity and its place in the sequence.
 pub const RECORD_BYTES_MIN: u64 = 32;
 
-/// Declares the keys of the matrix in the order in which cells nest, the last varying fastest: what
-/// a block of cells agrees in, what else its cluster is started with, and what may differ on one
-/// cluster.
+/// Declares the keys of the matrix in the order in which cells nest, the last varying fastest.
+/// `block` has the keys that define a block of cells, `cluster` the other settings that its cluster
+/// is started with, and `cell` those that may differ on one cluster.
 macro_rules! matrix {
     (
         block { $($block:tt)* }
@@ -49,13 +50,13 @@ macro_rules! matrix {
             $( $(#[doc = $cd])+ pub $cluster: $C, )*
         }
 
-        /// One point of the matrix.
+        /// One combination of the matrix's values, which is measured as a unit.
         #[derive(Clone, Copy, Debug, PartialEq)]
         pub struct Cell {
-            /// Position in the matrix, from 0; names the cell in results.
+            /// The cell's position in the matrix, from 0, which identifies it in results.
             pub index: usize,
             $( $(#[doc = $bd])+ pub $block: $B, )*
-            /// The other settings of its cluster.
+            /// The other settings of the cell's cluster.
             pub cluster: ClusterVariant,
             $( $(#[doc = $doc])+ pub $cell: $T, )*
             /// The consumer group that reads the topic, in an experiment that has one.
@@ -110,7 +111,7 @@ macro_rules! matrix {
                 1 $( * self.$list.len() )*
             }
 
-            /// Whether cells differ in what the key `name` lists.
+            /// Returns whether the matrix lists more than one value for the key `name`.
             pub fn varies(&self, name: &str) -> bool {
                 let counts = [$( (name_of!($field $($name)?), self.$list.len()) ),*];
                 counts.iter().any(|&(key, count)| key == name && count > 1)
@@ -159,8 +160,8 @@ macro_rules! matrix {
         )*
     ) => {
         impl Matrix {
-            /// How many values each key has that a cluster is started with: more than one needs
-            /// several clusters.
+            /// Returns each key that a cluster is started with, and its number of values. More than
+            /// one value needs several clusters.
             pub fn started_with(&self) -> Vec<(&'static str, usize)> {
                 vec![$( (stringify!($field), self.$list.len()) ),*]
             }
@@ -172,7 +173,7 @@ matrix! {
     block {
         /// The system under test: ackmark, or Apache Kafka, which `ackmark fetch-kafka` downloads.
         system in systems: SystemKind = key(SystemKind::Ackmark, choice(&SystemKind::ALL));
-        /// The brokers' event loops.
+        /// The I/O engines of the brokers' event loops.
         engine in engines: EngineKind = Cluster::engine();
         /// How a replica stores a record before acknowledging it.
         durability in durabilities: DurabilityMode = key(DurabilityMode::PageCache, Modes);
@@ -204,27 +205,29 @@ matrix! {
         zone_rtt in zone_rtts: Duration = LaterSettings::zone_rtt();
     }
     cell {
-        /// Whether the high watermark waits for min ISR as KIP-966 asks, and for which ISR.
+        /// The min-ISR gate: whether the high watermark advances only while the ISR has min ISR
+        /// members, as KIP-966 requires, and which ISR is counted.
         hwm_gate in hwm_gates: HwmGate = key(HwmGate::Kip966, choice(&HwmGate::ALL));
         /// Whether a leader waits for the controller to commit an ISR change.
         isr_wait in isr_waits: IsrWait = key(IsrWait::Controller, choice(&IsrWait::ALL));
-        /// Which followers may rejoin the ISR. The default depends on election.compat and
-        /// election.elr_level.
+        /// The rule by which a follower may rejoin the ISR. The default depends on election.compat
+        /// and election.elr_level.
         isr_expand in isr_expands: IsrExpand = key(IsrExpand::CaughtUp, choice(&IsrExpand::ALL));
         /// Values of cluster.republish to compare.
         republish in republishes: Republish = Cluster::republish();
-        /// Partitions of the cell's topic.
+        /// The number of partitions of the cell's topic.
         partitions in partitions: u32 = key(1, count(1..=10_000));
         /// Values of load.connections to compare.
         connections in connections: usize = Load::connections();
         /// Values of load.idempotent to compare.
         idempotent in idempotents: bool = Load::idempotent();
-        /// Value size of a record; must fit into cluster.message_bytes_max.
+        /// The size of each record's value. A record must fit into cluster.message_bytes_max.
         record_bytes in record_bytes: usize = key(1_024, bytes(RECORD_BYTES_MIN..=64 << 20));
-        /// Records per second over all partitions, such as "500/s" or "2k/s", or a share of
-        /// the highest rate that is sustained, such as "80%"; open loop only.
+        /// The records per second over all partitions, such as "500/s" or "2k/s", or a percentage
+        /// of the highest sustained rate, such as "80%". It applies only with load.mode = "open".
         pacing as "rate" in pacings: Pacing = key(RATE, Rates);
-        /// What the producer waits for.
+        /// The acknowledgement that the producer waits for (acks): none, the leader's, or that of
+        /// all in-sync replicas.
         acks in acks: Acks = key(Acks::All, AcksChoice);
     }
 }
@@ -267,7 +270,7 @@ impl Values for Rates {
     }
 }
 
-/// `acks` as Kafka writes it: in quotes or as a number.
+/// Parses `acks` as Kafka accepts it: in quotes or as a number, with -1 for `all`.
 struct AcksChoice;
 
 impl Values for AcksChoice {

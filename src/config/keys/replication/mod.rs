@@ -1,5 +1,5 @@
-//! What durability costs a replicated record: a cluster, a load, and a matrix of acks, durability
-//! and the ways to replicate.
+//! The replication experiment, which measures what durability costs a replicated record. Its keys
+//! describe a cluster, a load, and a matrix of acks, durability modes and replication settings.
 
 mod backlog;
 pub mod buckets;
@@ -28,7 +28,7 @@ use later_settings::{LaterMatrix, LaterSettings};
 use load::{FlushTable, Load};
 use matrix::Matrix;
 
-/// This kind of experiment.
+/// The replication kind of experiment.
 pub struct Replication;
 
 impl Kind for Replication {

@@ -1,11 +1,12 @@
-//! `cluster.preset`: other defaults for some keys of `[cluster]`.
+//! Applies `cluster.preset`, which changes the defaults of some keys of `[cluster]`.
 
 use super::cluster::Cluster;
 use super::later_settings::LaterSettings;
 use crate::config::keys::units::Scalar;
 use crate::kafka::types::DurabilityMode;
 
-/// What `fast` sets: a key, its value, and the durability modes in which it does.
+/// The settings of the preset `fast`. Each row has a key, its value, and the durability modes in
+/// which it is set.
 ///
 /// Nothing here may weaken a guarantee. A run plans its space and its topics before any preset
 /// applies, so `segment_bytes`, `retention_bytes` and `shards` do not belong here.
@@ -47,7 +48,7 @@ impl Preset {
         }
     }
 
-    /// The keys that it sets in any durability mode, sorted.
+    /// Returns the keys that the preset sets in any durability mode, sorted.
     pub(crate) fn keys(self) -> Vec<&'static str> {
         let mut keys = Vec::from_iter(self.rows().iter().map(|(key, ..)| *key));
         keys.sort_unstable();
@@ -57,13 +58,14 @@ impl Preset {
 }
 
 impl Cluster {
-    /// What `matrix.preset` lists, or else `cluster.preset`.
+    /// Returns the presets that `matrix.preset` lists, or else that of `cluster.preset`.
     pub(crate) fn presets(&self) -> &[Preset] {
         let LaterSettings { preset, presets, .. } = self.later_settings();
         if presets.is_empty() { std::slice::from_ref(preset) } else { presets }
     }
 
-    /// `presets` is not empty. `is_set` tells whether the workload gives a key a value itself.
+    /// Sets the workload's `presets`, which must not be empty. `is_set` tells whether the workload
+    /// sets a key itself.
     pub(crate) fn set_presets(&mut self, presets: &[Preset], is_set: impl Fn(&str) -> bool) {
         let keys = presets.iter().flat_map(|preset| preset.keys());
         self.set_later_settings(LaterSettings {
@@ -81,8 +83,8 @@ impl Cluster {
         cluster
     }
 
-    /// Returns the keys that it changed, with their values. It leaves those that the file sets, and
-    /// those that a program has changed since.
+    /// Applies `preset` for `mode`, and returns the keys that it changed, with their values. Keys
+    /// that the file sets, or that a program has changed since, are left alone.
     pub(crate) fn apply_preset(
         &mut self,
         preset: Preset,
@@ -130,7 +132,7 @@ mod tests {
             assert!(defaults::commit_routes(mode).contains(&cluster.commit_route.under(mode)));
             assert_eq!(Cluster::plain().with_preset(Preset::Default, mode), Cluster::plain());
         }
-        // Of the matrix's keys, a cell takes only these from its preset.
+        // A cell can take only these matrix keys from its preset.
         let of_cells = ["fetch_pipeline", "commit_pipeline_depth", "idle", "log_layout"];
         for key in Preset::Fast.keys() {
             assert!(!Matrix::KEYS.contains(&key) || of_cells.contains(&key), "{key}");

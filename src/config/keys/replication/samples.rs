@@ -1,4 +1,4 @@
-//! A user's sample records.
+//! Holds the sample records that a user supplies as payloads.
 
 use std::fmt;
 
@@ -6,36 +6,38 @@ use ring::digest::{SHA256, digest};
 
 use super::matrix::RECORD_BYTES_MIN;
 
-/// At least one value.
+/// A non-empty set of sample record values.
 #[derive(PartialEq, Eq)]
 pub struct Samples {
     joined: Vec<u8>,
-    /// Where each value begins, and where the last one ends.
+    /// The position in `joined` at which each value begins, followed by the end of the last.
     bounds: Vec<usize>,
     unit: &'static str,
     digest: u64,
-    /// It counts equal values once.
+    /// The total bytes of the values, counting equal values once.
     pub(crate) distinct_bytes: usize,
-    /// So many values are files with the name of an archive that were not unpacked.
+    /// The number of values that are files named like an archive, and were not unpacked.
     pub(crate) packed_count: usize,
 }
 
 impl Samples {
-    /// The largest value that a verdict sends.
+    /// The largest sample value, in bytes.
     pub(crate) const VALUE_BYTES_MAX: usize = 1 << 20;
-    /// Only so much of a file is used.
+    /// The most bytes of a payload file that are used.
     pub(crate) const BYTES_MAX: usize = 64 << 20;
-    /// So many values within that size are too short on average, so no further ones need memory.
+    /// The most values that are read. With this many within `BYTES_MAX`, the mean length is
+    /// certainly too short, so further values need no memory.
     pub(crate) const COUNT_MAX: usize = 2 * Samples::BYTES_MAX / RECORD_BYTES_MIN as usize;
 
-    /// One value on each line, as `kafka-producer-perf-test` reads them.
+    /// Parses `text` with one value per line, as `kafka-producer-perf-test` does.
     pub(crate) fn of_lines(text: &[u8]) -> Result<Samples, String> {
         let lines =
             text.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line));
         Samples::of("line", &mut lines.flat_map(|line| line.split(|byte| *byte == b'\r')))
     }
 
-    /// Each of `values` was one `unit` of the file. Empty ones are skipped, and an error says what is allowed.
+    /// Collects `values`, skipping empty ones. `unit` names what each was in the file, such as a
+    /// line. An error says what is allowed.
     pub(crate) fn of(
         unit: &'static str,
         values: &mut dyn Iterator<Item = &[u8]>,
@@ -77,12 +79,13 @@ impl Samples {
         self
     }
 
-    /// It is the same for the same values, in whatever order and format.
+    /// Returns a label with a digest of the values, which does not depend on their order or on the
+    /// file's format.
     pub(crate) fn digest(&self) -> String {
         format!("samples {:016x}", self.digest)
     }
 
-    /// `200 of 4100 B on average, one for each line`
+    /// Describes the samples, as in `200 of 4100 B on average, one for each line`.
     pub(crate) fn describe(&self) -> String {
         format!(
             "{} of {} B on average, one for each {}",

@@ -9,7 +9,7 @@ use crate::config::keys::units::{self, Scalar};
 use crate::config::keys::values::{Bytes, Values, bytes, time};
 use crate::kafka::types::Preparation;
 
-/// `None` is the default of each durability mode.
+/// The choices for `segment_preparation`. `None` stands for each durability mode's own default.
 pub(super) const PREPARATIONS: [(&str, Option<Preparation>); 5] = [
     ("by-mode", None),
     ("zero-fill", Some(Preparation::ZeroFill)),
@@ -18,7 +18,7 @@ pub(super) const PREPARATIONS: [(&str, Option<Preparation>); 5] = [
     ("recycle", Some(Preparation::Recycle)),
 ];
 
-/// A directory; empty text for none.
+/// Parses a directory, or empty text for none.
 pub(super) struct Directory;
 
 impl Values for Directory {
@@ -41,7 +41,7 @@ impl Values for Directory {
     }
 }
 
-/// A size, or -1 for no limit, as in Kafka.
+/// Parses a size, or -1 for no limit, as in Kafka.
 pub(super) struct SizeLimit;
 
 const SIZES: Bytes<u64> = bytes(1 << 20..=1 << 50);
@@ -73,7 +73,7 @@ impl Values for SizeLimit {
     }
 }
 
-/// Whole milliseconds, or -1 for no limit, as in Kafka.
+/// Parses a duration in whole milliseconds, or -1 for no limit, as in Kafka.
 pub(super) struct TimeLimit;
 
 impl Values for TimeLimit {

@@ -1,4 +1,5 @@
-//! Which zone each broker, controller and the driver is in, and how far apart they are.
+//! Assigns brokers, controllers and the load generator to zones, and gives the emulated round trips
+//! between them.
 
 use std::time::Duration;
 
@@ -9,12 +10,12 @@ use crate::config::keys::units::{self, Scalar};
 use crate::config::keys::values::Values;
 use crate::kafka::types::BrokerId;
 
-/// The `driver_zone` without brokers.
+/// The value of `driver_zone` that puts the load generator into a zone without brokers.
 pub(crate) const OWN_ZONE: &str = "own";
 const ALLOWED: &str = "must be names of zones with commas between them, such as \"a,b,c\"; letters, \
                        digits, . _ and - make a name";
 
-/// A process of a run.
+/// A process of a run, which is in some zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Site {
     Driver,
@@ -23,37 +24,40 @@ pub(crate) enum Site {
     Controller(usize),
 }
 
-/// The brokers' zones, in turn; empty if they have none.
+/// The zones of a cluster, which are assigned to brokers round-robin. There may be none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Zones {
     names: Vec<String>,
-    /// The driver's zone, if it is not the first.
+    /// The load generator's zone in a multi-host run.
     load: Option<String>,
-    /// Stored here for the cluster, which cannot gain a field: see [`super::later_settings`].
+    /// The cluster's later settings, which are stored here because `Cluster` cannot gain a field:
+    /// see [`super::later_settings`].
     pub(super) later: Holder,
 }
 
 impl Zones {
-    /// No zones.
+    /// The value for a cluster without zones.
     pub const NONE: Zones = Zones { names: Vec::new(), load: None, later: Holder::EMPTY };
 
-    /// The zones of a multi-host run. Brokers and controllers are assigned to `names` round-robin,
-    /// and the driver is in `load`.
+    /// Returns the zones of a multi-host run. Brokers and controllers are assigned to `names`
+    /// round-robin, and the load generator is in `load`.
     pub fn of_hosts(names: Vec<String>, load: String) -> Zones {
         Zones { names, load: Some(load), later: Holder::EMPTY }
     }
 
-    /// The round trip that is added between brokers and controllers, if not that of their zones.
+    /// Returns the round-trip time that is added between brokers and controllers, or zero if that
+    /// of their zones applies.
     pub(crate) fn controller_rtt(&self) -> Duration {
         self.later.get().controller_rtt
     }
 
-    /// How much each emulated round trip varies.
+    /// Returns the most by which each emulated round trip varies.
     pub(crate) fn jitter(&self) -> Duration {
         self.later.get().zone_jitter
     }
 
-    /// The zone of `site`. Without names, each broker is a zone and so is the driver.
+    /// Returns the zone of `site`. Without named zones, each broker is its own zone, and so is the
+    /// load generator.
     pub(crate) fn name(&self, site: Site) -> String {
         let (name, number) = match site {
             Site::Driver => {
@@ -99,7 +103,7 @@ impl Zones {
         self.names.get(index).map(String::as_str)
     }
 
-    /// The driver's zone.
+    /// Returns the load generator's zone, or `None` without zones.
     pub fn home(&self) -> Option<&str> {
         let chosen = Some(self.later.get().driver_zone.as_str()).filter(|it| !it.is_empty());
         self.load.as_deref().or(self.first().map(|first| chosen.unwrap_or(first)))

@@ -1,6 +1,6 @@
-//! Every producer key of each client, and what a verdict does with it.
+//! Lists every producer key of each client library, and what a verdict does with it.
 //!
-//! `scripts/check_producer_keys.py` holds the two tables against the clients' own listings.
+//! `scripts/check_producer_keys.py` checks the two tables against the clients' own listings.
 
 use std::sync::LazyLock;
 
@@ -9,20 +9,20 @@ use crate::config::workload::Client;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
     Applied,
-    /// Any value but the default can change the verdict.
+    /// The key is not modelled, and any value but the default can change the verdict.
     Unmodelled,
-    /// It is not modelled either, but only a short one fails records.
+    /// The key is a timeout that is not modelled. Only a short one makes records fail.
     Timeout,
-    /// It has no effect on the load.
+    /// The key has no effect on the load.
     Harmless,
-    /// It is about the brokers' addresses, encryption or the login.
+    /// The key concerns the brokers' addresses, encryption or authentication.
     Connection,
 }
 
 #[derive(Debug)]
 pub(crate) struct Key {
     pub(crate) role: Role,
-    /// The first stands for the others.
+    /// The key's names. The first is the canonical one, and the others are aliases.
     pub(crate) names: Vec<&'static str>,
     pub(crate) default: &'static str,
 }
@@ -44,7 +44,7 @@ fn parse(table: &'static str) -> Vec<Key> {
     table.lines().filter_map(key).collect()
 }
 
-/// The key of this name in either client.
+/// Returns the key called `name` in either client library.
 pub(crate) fn find(name: &str) -> Option<&'static Key> {
     Client::ALL.into_iter().find_map(|(_, client)| client.key(name))
 }
@@ -64,7 +64,8 @@ impl Client {
         self.keys().iter().find(|key| key.names.contains(&name))
     }
 
-    /// The client that knows more of these keys than the other does.
+    /// Returns the client library that knows more of the keys `names` than the other does, or
+    /// `None` for a tie.
     pub(crate) fn of_keys(names: &[String]) -> Option<Client> {
         let known = |client: Client| names.iter().filter(|name| client.key(name).is_some()).count();
         match known(Client::Java).cmp(&known(Client::Librdkafka)) {

@@ -1,14 +1,16 @@
-//! Driver files for Kafka: replication, and the producers' and the topic's properties.
+//! Reads OMB's driver files for Kafka, which hold the replication factor and the producers' and the
+//! topic's properties.
 
 use super::yaml::Yaml;
 use crate::config::read::ConfigError;
 use crate::config::units::{self, Scalar};
 
-/// Blocks of Java properties; a later one overrides an earlier one.
+/// The keys that hold blocks of Java properties. A later block overrides an earlier one.
 const BLOCKS: [&str; 4] = ["consumerConfig", "commonConfig", "producerConfig", "topicConfig"];
 const OTHER_KEYS: [&str; 3] = ["name", "driverClass", "replicationFactor"];
 const ACKS: [(&str, &str); 4] = [("0", "0"), ("1", "1"), ("all", "all"), ("-1", "all")];
-/// Kafka's default, and the most that its idempotent producer allows.
+/// Kafka's default of `max.in.flight.requests.per.connection`, which is also the most that its
+/// idempotent producer allows.
 const IN_FLIGHT: u64 = 5;
 const BROKERS_MAX: u64 = 64;
 const BATCH_BYTES_MIN: u64 = 128;
@@ -22,12 +24,14 @@ pub(super) struct Driver {
     pub(super) batch_bytes: u64,
     pub(super) in_flight: u64,
     pub(super) idempotent: bool,
-    /// Names of what has no effect. Values are left out: they may be passwords.
+    /// The names of the keys that have no effect. Their values are left out, because they may be
+    /// passwords.
     pub(super) ignored: Vec<String>,
 }
 
 impl Driver {
-    /// Without a file: the default cluster, and the batching of Kafka's producer.
+    /// The settings without a driver file: ackmark's default cluster, and the batching of Kafka's
+    /// producer.
     pub(super) const DEFAULT: Driver = Driver {
         replication_factor: 3,
         min_isr: 2,
@@ -40,7 +44,7 @@ impl Driver {
         ignored: Vec::new(),
     };
 
-    /// What the file leaves out has Kafka's default.
+    /// Reads a driver file. Settings that it leaves out get Kafka's defaults.
     pub(super) fn read(file: &Yaml<'_>) -> Result<Driver, ConfigError> {
         file.value("driverClass", None, |class| {
             let class = class.to_string().to_lowercase();

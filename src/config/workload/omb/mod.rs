@@ -1,5 +1,5 @@
 //! Translates a workload of the OpenMessaging Benchmark (OMB), and optionally its driver file for
-//! Kafka, into a workload of this program. Every difference in the load is named in a note.
+//! Kafka, into an ackmark workload. Every difference in the load is reported in a note.
 
 mod driver;
 mod yaml;
@@ -14,7 +14,7 @@ use crate::config::keys::replication::matrix::RECORD_BYTES_MIN;
 use crate::config::read::{ConfigError, text_of};
 use crate::config::units::{self, Scalar};
 
-/// What stands before the name of such a file.
+/// The prefix that marks a workload argument as an OMB file.
 pub(super) const PREFIX: &str = "omb:";
 
 /// Every key that OMB knows.
@@ -41,33 +41,36 @@ const KEYS: [&str; 17] = [
 const PARTITIONERS: [(&str, &str); 3] =
     [("NO_KEY", "sticky"), ("KEY_ROUND_ROBIN", "key-round-robin"), ("RANDOM_NANO", "key-random")];
 
-/// OMB's numbers are Java's `int`.
+/// The largest number in an OMB file, which uses Java's `int`.
 const INT_MAX: u64 = i32::MAX as u64;
-/// Of one topic, as in Kafka.
+/// The most partitions that carry load. Any further ones become idle partitions.
 const PARTITIONS_MAX: u64 = 10_000;
 const IDLE_PARTITIONS_MAX: u64 = 1_000_000;
 const CONNECTIONS_MAX: u64 = 1_024;
 const SUBSCRIPTIONS_MAX: u64 = 1_024;
-/// Of a record or a batch.
+/// The largest record or batch, in bytes.
 const BYTES_MAX: u64 = 32 << 20;
-/// A batch's header and a record's key and framing.
+/// The bytes allowed for a batch's header and a record's key and framing.
 const BATCH_OVERHEAD_BYTES: u64 = 256;
 const MINUTES_MAX: u64 = 24 * 60;
-/// OMB's files write this rate for "as fast as possible".
+/// The `producerRate` from which a load runs at maximum throughput. OMB's files write this rate for
+/// "as fast as possible".
 const FLAT_OUT: u64 = 10_000_000;
-/// The time for a backlog is planned as if unpaced producers sent this much.
+/// The rate in bytes per second that is assumed for unpaced producers when the time for a backlog
+/// is planned.
 const FLAT_OUT_BYTES_PER_S: u64 = 100_000_000;
 
 /// Reads `WORKLOAD` or `WORKLOAD,DRIVER`.
 ///
 /// # Errors
-/// [`ConfigError`]: a file cannot be read, is no YAML mapping, or has a value that is not allowed.
+/// [`ConfigError`] if a file cannot be read, is not a YAML mapping, or has a value that is not
+/// allowed.
 pub(super) fn from_file(file: &Path) -> Result<Workload, ConfigError> {
     let (workload, notes) = as_toml(file)?;
     Ok(Workload { notes, ..Workload::from_text(file, &workload)? })
 }
 
-/// The text that [`from_file`] parses, and the notes.
+/// Returns the TOML text that [`from_file`] parses, and the notes on differences.
 pub(super) fn as_toml(file: &Path) -> Result<(String, Vec<String>), ConfigError> {
     let pair = file.to_str().and_then(|both| both.rsplit_once(',')).filter(|_| !file.exists());
     let (file, driver) = match pair {
@@ -80,7 +83,8 @@ pub(super) fn as_toml(file: &Path) -> Result<(String, Vec<String>), ConfigError>
     translated(file, &text_of(file)?, &driver)
 }
 
-/// The text of the equivalent workload file, and the notes.
+/// Translates the OMB workload `text`. Returns the TOML text of the equivalent workload, and the
+/// notes on differences.
 fn translated(
     file: &Path,
     text: &str,
@@ -106,7 +110,7 @@ fn translated(
     Ok((text, out.notes))
 }
 
-/// The lines of each table so far.
+/// The TOML lines of each table, and the notes, that have been translated so far.
 struct Translation<'a> {
     yaml: &'a Yaml<'a>,
     cluster: Vec<String>,
@@ -146,7 +150,7 @@ impl Translation<'_> {
         Ok(())
     }
 
-    /// Returns the size of a value.
+    /// Translates the keys for records, and returns the size of a value in bytes.
     fn records(&mut self) -> Result<u64, ConfigError> {
         let yaml = self.yaml;
         let asked = yaml.whole("messageSize", None, 0..=BYTES_MAX)?;
@@ -170,7 +174,7 @@ impl Translation<'_> {
         Ok(record_bytes)
     }
 
-    /// Returns the bytes per second to plan with.
+    /// Translates the producers' rate, and returns the bytes per second to plan with.
     fn rate(&mut self, record_bytes: u64, driver: &Driver) -> Result<u64, ConfigError> {
         match self.yaml.whole("producerRate", Some(0), 0..=INT_MAX)? {
             rate @ 1..FLAT_OUT => {
@@ -187,7 +191,8 @@ impl Translation<'_> {
         Ok(FLAT_OUT_BYTES_PER_S)
     }
 
-    /// Returns the minutes allowed for building and draining a backlog.
+    /// Translates the keys for consumers, and returns the minutes allowed for building and draining
+    /// a backlog.
     fn consumers(&mut self, bytes_per_s: u64) -> Result<u64, ConfigError> {
         const BACKLOG: &str = "consumerBacklogSizeGB";
         let yaml = self.yaml;
@@ -260,7 +265,8 @@ impl Translation<'_> {
     }
 }
 
-/// OMB's names are sentences, those of result folders are not.
+/// Returns a workload name that is valid as a folder name, made from OMB's free-text `name` or else
+/// from the file's.
 fn name(yaml: &Yaml<'_>, file: &Path) -> String {
     let text = match yaml.get("name") {
         Some(Scalar::Text(name)) => name.clone(),
@@ -278,7 +284,8 @@ mod tests {
 
     use super::*;
 
-    /// Each `.yaml` beside its meaning or the reason why it has none; `UPDATE_EXPECT=1` rewrites them.
+    /// Compares the translation of each `.yaml` file, or its error, with the golden file beside it.
+    /// `UPDATE_EXPECT=1` rewrites those.
     #[test]
     fn workloads_mean_what_is_recorded() {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/workloads/omb");

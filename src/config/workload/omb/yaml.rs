@@ -1,4 +1,4 @@
-//! A flat YAML mapping whose values know their place in the file.
+//! Reads a flat YAML mapping, keeping each key's position in the file for errors.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -13,12 +13,12 @@ use crate::config::setup::keys;
 use crate::config::units::{self, Scalar};
 use crate::config::workload::limits::check_yaml;
 
-/// The properties of a driver file that are read beside the producers'.
+/// The topic properties of a driver file that are read in addition to the producers'.
 const TOPIC_KEYS: [&str; 3] = ["min.insync.replicas", "flush.messages", "flush.ms"];
 
 pub(super) struct Yaml<'a> {
     file: &'a Path,
-    /// `None` stands for a list or a mapping.
+    /// Each key's value and position. The value is `None` for a list or a mapping.
     values: BTreeMap<String, (Option<Scalar>, Marker)>,
 }
 
@@ -31,7 +31,8 @@ impl<'a> Yaml<'a> {
             problem,
         };
         for (index, line) in text.lines().enumerate() {
-            // In a key or right after its colon, an odd space silently changes the structure.
+            // An invisible or no-break space in a key, or just after its colon, would silently
+            // change the structure.
             let code = line.split('#').next().unwrap_or_default();
             if let Some((offset, problem)) = files::odd_space(code)
                 && !line.starts_with(' ')
@@ -68,7 +69,8 @@ impl<'a> Yaml<'a> {
         Ok(Yaml { file, values })
     }
 
-    /// The `key=value` lines in the texts of `blocks`, each at the place of its block.
+    /// Parses the `key=value` lines in the texts of `blocks`. Each property gets the position of
+    /// its block.
     pub(super) fn properties(&self, blocks: &[&str]) -> Result<Yaml<'a>, ConfigError> {
         let mut values = BTreeMap::new();
         for block in blocks {
@@ -90,7 +92,8 @@ impl<'a> Yaml<'a> {
         self.values.get(key)?.0.as_ref()
     }
 
-    /// A key that is no name may be a malformed line with a secret, and is not repeated.
+    /// Returns the keys that are not in `known`. A key that does not look like a name is replaced
+    /// by a placeholder, since it may be a malformed line with a secret.
     pub(super) fn keys_except(&self, known: &[&str]) -> Vec<String> {
         let others = self.values.keys().filter(|key| !known.contains(&key.as_str()));
         others
@@ -98,7 +101,7 @@ impl<'a> Yaml<'a> {
             .collect()
     }
 
-    /// The key is needed if it has no default.
+    /// Parses the value of `key` with `read`. The key is required if `default` is `None`.
     pub(super) fn value<T>(
         &self,
         key: &str,
@@ -139,7 +142,8 @@ impl<'a> Yaml<'a> {
     }
 }
 
-/// The value of a known key for a message. A wrong indentation joins the next line to it.
+/// Formats the value of a known key for a message. Text that is not a single word is hidden,
+/// because wrong indentation can join the next line, perhaps with a secret, to it.
 pub(super) fn shown(value: &Scalar) -> String {
     match value {
         Scalar::Text(text) if !secrets::is_word(text) => secrets::HIDDEN.to_owned(),

@@ -1,8 +1,8 @@
-//! The JSON Schema of a workload file, so that editors complete and check it while it is written.
+//! Generates the JSON Schema of a workload file, so that editors can complete and check it.
 //!
-//! Holds no rule of its own: it is the tables that the reader reads by, and the tests below hold
-//! its keys and bounds to what [`super::raw`] accepts. What two keys must be to each other is
-//! beyond a schema; the reader says that.
+//! The schema derives from the same key tables as the reader, and tests check its keys and bounds
+//! against what [`super::raw`] accepts. Constraints between keys are beyond a schema, so only the
+//! reader checks them.
 
 use serde_json::{Map, Value, json};
 
@@ -12,7 +12,7 @@ use crate::config::keys::{self, table};
 use super::fault::WORDS;
 use super::{GroupEventKind, MemberRole};
 
-/// The schema, as draft 7: the latest that all TOML editors know.
+/// Returns the schema in draft 7, the latest that all TOML editors support.
 pub fn json_schema() -> Value {
     let described = |schema: Value, about: &str| with(schema, [("description", about.into())]);
     let name = json!({
@@ -40,7 +40,7 @@ pub fn json_schema() -> Value {
     })
 }
 
-/// None of a fault's keys has a default.
+/// Returns the schema of `[[fault]]`, none of whose keys has a default.
 fn faults() -> Value {
     let kinds = WORDS.map(|(name, _)| name);
     let target = "A node: broker-1, leader, follower, any-broker, controller-100, \
@@ -81,7 +81,7 @@ fn group_events() -> Value {
     several(keys.into(), &["kind", "at"])
 }
 
-/// The schema of tables of which there may be several.
+/// Returns the schema of an array of tables with `keys`.
 fn several(keys: Vec<(&str, &str, Value)>, required: &[&str]) -> Value {
     let describe = |(key, meaning, schema): (&str, &str, Value)| {
         (key.to_owned(), with(schema, [("description", meaning.into())]))

@@ -5,7 +5,7 @@ use crate::config::keys::rebalance::varied::Varied;
 use crate::config::keys::table::Table;
 use crate::config::workload::Workload;
 
-/// As much of one as there must be for its keys in a matrix.
+/// The smallest `[group]` table, which a matrix needs before it may list group keys.
 const A_GROUP: &str = "group.members = 4\n";
 
 const TABLES: [&str; 7] =
@@ -101,7 +101,8 @@ fn default_of(table: &str, key: &str) -> String {
     json_schema()["properties"][table]["properties"][key]["default"].to_string()
 }
 
-/// The reader's judgement of one value, others left out but for those it would clash with.
+/// Reads a workload that sets `table.key` to `value`. Other keys are set only where their defaults
+/// would conflict.
 fn verdict(table: &str, key: &str, value: &str) -> Result<Workload, String> {
     let (beside, before) = match (table, key) {
         ("cluster", "brokers") => ("replication_factor = 1\nmin_isr = 1\n", ""),
