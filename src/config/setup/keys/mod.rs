@@ -82,19 +82,20 @@ mod tests {
 
     #[test]
     fn the_reference_lists_every_key() {
-        let mut page = "# Producer keys\n\nGenerated from `src/config/setup/keys`. It lists what a verdict does with each key \
-            of [a producer's file](producers.md), with the client's default in brackets.\n".to_owned();
+        let mut page = "# Producer keys\n\nThis page lists what a verdict does with each key of \
+            [a producer's configuration](producers.md). The client's default follows each key in \
+            parentheses. The page is generated from `src/config/setup/keys`.\n".to_owned();
         for (_, client) in Client::ALL {
             page += &format!("\n## {}\n", client.label());
             for (role, lead) in [
-                (Role::Applied, "Applied"),
-                (Role::Unmodelled, "Not modelled, and named on the screen unless at the default"),
-                (Role::Timeout, "Not modelled, and named if under 30 s"),
-                (Role::Harmless, "No effect on the load"),
+                (Role::Applied, "Applied to the load"),
+                (Role::Unmodelled, "Not applied; the summary lists any that differ from the default"),
+                (Role::Timeout, "Not applied; the summary lists any that are set below 30 s"),
+                (Role::Harmless, "Ignored, because they do not affect the load"),
                 (
                     Role::Connection,
-                    "Connection and login, without effect on the load. `--command-config` reads \
-                     [some of them](running-clusters.md#tls-and-sasl), and none of Kerberos, which is not supported",
+                    "Connection and login settings, which do not affect the load. `--command-config` reads \
+                     [some of them](running-clusters.md#tls-and-sasl), but Kerberos is not supported",
                 ),
             ] {
                 let keys = client.keys().iter().filter(|key| key.role == role).map(|key| {
