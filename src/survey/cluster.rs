@@ -120,11 +120,11 @@ impl Cluster {
 
     pub(super) fn unreached_in_words(&self) -> Option<String> {
         let names = broker_names(&self.unreached);
-        (!self.unreached.is_empty()).then(|| format!("{names}, which the topic does not reach"))
+        (!self.unreached.is_empty()).then(|| format!("{names}, where the topic has no replica"))
     }
 
     pub(super) fn blindness(&self) -> Option<String> {
-        blind::in_words(&self.blind_spots).map(|words| format!("the guards could not see {words}"))
+        blind::in_words(&self.blind_spots).map(|words| format!("the safety checks could not see {words}"))
     }
 
     /// Describes what was wrong with the cluster before the load. Returns `None` if it was healthy.
@@ -145,7 +145,7 @@ impl Cluster {
 /// of consumers other than one.
 pub(super) fn tested(survey: &Survey) -> Vec<String> {
     let cluster = survey.record.cluster.as_ref();
-    let given = cluster.and_then(|it| it.given_topic.as_ref()).map(|name| format!("topic {name}"));
+    let given = cluster.and_then(|cluster| cluster.given_topic.as_ref()).map(|name| format!("topic {name}"));
     let subscriptions = survey.record.settings.get("subscriptions").filter(|count| *count != "1");
     let consumers = match cluster {
         Some(cluster) if cluster.lacks_read => Some("no consumer (no Read permission)".to_owned()),

@@ -22,9 +22,9 @@ use crate::harness::machine::scratch;
 
 const UNEQUAL_LOADS: &str = "unequal loads";
 const ONE_SYNC: &str = "one sync";
-const LEGEND: &str = "A change is marked if each figure lies outside the other's range. \
-    ~: decided by few stalls; ?: very noisy; +: or more; *: ran otherwise than planned, as a \
-    warning below says; n/a: not measured in that survey; -: no value or no ratio.";
+const LEGEND: &str = "A change is marked if each value lies outside the other's range. ~: decided by few stalls; \
+     ?: very noisy; +: or more; *: did not run as planned (see the warnings below); n/a: not \
+     measured in that survey; -: no value or no ratio.";
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Comparison {
@@ -128,15 +128,15 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
         Some(Need { system: System::Ackmark, bytes_per_s, ..need })
     };
     if load(base) != load(new) {
-        cautions.push("the surveys were given different needs".to_owned());
+        cautions.push("the surveys were asked to judge different loads or latency limits".to_owned());
     } else if tables
         .iter()
         .flat_map(|table| &table.figures)
         .any(|pair| pair.unlike == Some(UNEQUAL_LOADS))
     {
         cautions.push(
-            "each survey chose its own loads and sizes, so some figures are of unequal loads; \
-             for equal ones, run the second with --rates-from"
+            "each survey chose its own loads and sizes, so some values were measured at unequal \
+             loads; for equal ones, run the second with --rates-from"
                 .to_owned(),
         );
     }
@@ -164,14 +164,17 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
     {
         let [base, new] = [base, new].map(show_size);
         cautions
-            .push(format!("the tails are of other segment sizes: base has {base}; new has {new}"));
+            .push(format!("tail latency was measured with different segment sizes: base has {base}; new \
+                 has {new}"));
     }
     if base.record.method != new.record.method {
         cautions.push(
-            "change of method: only one survey has unbroken runs and standing topics".to_owned(),
+            "change of method: only one survey measured with long unbroken runs and reused its \
+             topics between slices".to_owned(),
         );
     } else if base.record.bare.is_empty() != new.record.bare.is_empty() {
-        cautions.push("only one survey has a bare writer: their methods may differ".to_owned());
+        cautions.push("only one survey also measured the disk without brokers (the bare writer), so their \
+             methods may differ".to_owned());
     }
     let difference_count = cautions.len();
     for (side, own, theirs) in [("base", &one, &other), ("new", &other, &one)] {
@@ -220,7 +223,7 @@ fn engines(survey: &Survey) -> Option<String> {
     }
     let result = survey.results.first()?;
     let driver = if result.has_epoll_driver() { "epoll" } else { "uring" };
-    Some(format!("brokers on {} and the driver on {driver}", result.cells.first()?.factors.engine))
+    Some(format!("brokers on {} and the load generator on {driver}", result.cells.first()?.factors.engine))
 }
 
 fn conditions(sides: [(&Survey, &Summary); 2]) -> Vec<Condition> {
@@ -396,16 +399,17 @@ fn conclusion(tables: &[Figures], summaries: [&Summary; 2]) -> String {
         .count();
     let all = pairs().count();
     if sentences.is_empty() && open < all {
-        sentences.push("Neither survey is faster beyond the ranges of its figures.".to_owned());
+        sentences.push("Neither survey is faster by more than the uncertainty of its values.".to_owned());
     }
     if all == 0 {
-        sentences.push("The surveys have no figure in common.".to_owned());
+        sentences.push("The surveys have no metric in common.".to_owned());
     } else if open > 0 {
-        sentences.push(format!("{open} of {all} figures cannot be judged: they lack a range, or differ in load, method or system."));
+        sentences.push(format!("{open} of {all} values cannot be compared: they lack a range, or differ in load, \
+             method or system."));
     }
     let has = |metric| pairs().any(|pair| pair.column.basis.is_some_and(|(own, _)| own == metric));
     if has(Metric::P50) && !has(Metric::P90) && !has(Metric::P99) {
-        sentences.push("No tail was compared, so stalls do not show; raise --budget.".to_owned());
+        sentences.push("No tail latency was compared, so stalls do not show; raise --budget.".to_owned());
     }
     if let [Some(base), Some(new)] =
         summaries.map(|summary| Some(summary.verdict.as_ref()?.outcome.name()))

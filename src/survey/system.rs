@@ -57,14 +57,14 @@ const KAFKA: Profile = Profile {
     has_own_brokers: false,
     shows_machine: true,
     has_control: true,
-    page_title: "Does Apache Kafka carry this load on this machine?",
+    page_title: "Does Apache Kafka sustain this load on this machine?",
     for_late_driver: "`ackmark drive` from an idle machine",
 };
 const EXISTING: Profile = Profile {
     workload_name: "survey-cluster",
     shows_machine: false,
     has_control: false,
-    page_title: "Does this cluster carry the load?",
+    page_title: "Does this cluster sustain the load?",
     ..KAFKA
 };
 

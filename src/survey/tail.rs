@@ -68,10 +68,10 @@ impl<'a> Tail<'a> {
             let seconds = self
                 .seconds
                 .iter()
-                .filter(|it| (3.0 * it.second as f64 / self.length_s) as u32 == third);
-            let records: u64 = seconds.clone().map(|it| it.records).sum();
+                .filter(|interval| (3.0 * interval.second as f64 / self.length_s) as u32 == third);
+            let records: u64 = seconds.clone().map(|interval| interval.records).sum();
             let late: f64 =
-                seconds.map(|it| it.records as f64 * late_share(it, limit_ms * 1e6)).sum();
+                seconds.map(|interval| interval.records as f64 * late_share(interval, limit_ms * 1e6)).sum();
             late > share * records as f64
         })
     }

@@ -273,7 +273,7 @@ fn a_survey_of_release_ce0d03a_is_reported_and_compared() {
         String::from_utf8_lossy(&report.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
     for phrase in [
         "At half load, acks=all's p50 is",
-        "The brokers carry: page cache",
+        "The brokers sustain: page cache",
         "fsync, no gate",
         "200 of every 500 ms",
     ] {

@@ -97,7 +97,7 @@ impl Search<'_> {
         let is_lightest = |trial: &Trial| trial.bytes_per_s <= self.at(0.0).bytes_per_s;
         if bracket
             .upper
-            .is_some_and(|it| is_lightest(it) && (it.is_whole || it.outcome == Outcome::Fails))
+            .is_some_and(|trial| is_lightest(trial) && (trial.is_whole || trial.outcome == Outcome::Fails))
         {
             return Err(End::Lightest);
         }
@@ -120,7 +120,7 @@ impl Search<'_> {
                     return self
                         .whole_run(trials, closer, left)
                         .ok()
-                        .filter(|it| it.is_whole)
+                        .filter(|attempt| attempt.is_whole)
                         .ok_or(end);
                 }
                 need => need?,
@@ -238,7 +238,7 @@ impl Search<'_> {
             // lower the load in proportion.
             Some(share) if upper.is_whole => {
                 let alike =
-                    trials.iter().filter(|it| it.is_whole && it.outcome == upper.outcome).count();
+                    trials.iter().filter(|trial| trial.is_whole && trial.outcome == upper.outcome).count();
                 let step = if upper.outcome == Outcome::Fails { 2.0 } else { UNDECIDED_DESCENT };
                 (share / LATE_SHARE_MAX).clamp(STRIDE, step.powi(alike as i32))
             }
@@ -261,7 +261,7 @@ impl Search<'_> {
         if failed <= SETTLED * held {
             return Err(End::Settled);
         }
-        if bracket.upper.is_some_and(|it| it.is_driver_bound && it.bytes_per_s <= SETTLED * held) {
+        if bracket.upper.is_some_and(|trial| trial.is_driver_bound && trial.bytes_per_s <= SETTLED * held) {
             return Err(End::Driver);
         }
         let (lowest, highest) = undecided(trials, held, failed);

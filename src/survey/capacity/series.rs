@@ -165,7 +165,8 @@ impl Series<'_> {
     ) -> Option<Looser> {
         let p99_ms = Some(plateau.looser_limit_ms()).filter(|ms| *ms <= LIMIT_MS_MAX)?;
         (self.say)(&format!(
-            "a lighter load hardly lowers the p99, so the rest of the search allows {p99_ms} ms"
+            "a lighter load hardly lowers the p99, so the search continues with a p99 limit of \
+             {p99_ms} ms"
         ));
         let series = Series {
             first: Need {
@@ -315,7 +316,7 @@ impl Series<'_> {
             Some(_) => {}
             None if trial.needs_repeat && !has_ended_early && !was_stopped_twice => {
                 (self.say)(
-                    "            fell short; repeating it to rule out a passing disturbance",
+                    "            did not pass; repeating it to rule out a temporary disturbance",
                 );
                 tried.suspect = Some((attempt.clone(), trial, measured));
                 return Ok(());

@@ -93,11 +93,11 @@ impl Trial {
         let is_throttled =
             run.client_view.as_ref().is_some_and(|view| view.throttled_responses > 0);
         let is_in_time =
-            lateness.is_none_or(|it| it.late.share_without_largest() <= LATE_SHARE_MAX);
+            lateness.is_none_or(|lateness| lateness.late.share_without_largest() <= LATE_SHARE_MAX);
         let decision = &run.decision;
         let would_recur = decision.would_recur(evidence, is_whole);
         let is_clean = is_level && is_in_time && !is_throttled && decision.excuse.is_none();
-        let unseen_share = lateness.map_or(0.0, |it| it.unseen_share);
+        let unseen_share = lateness.map_or(0.0, |lateness| lateness.unseen_share);
         let has_stalls = evidence.shares.main_cause().is_some() || unseen_share > LATE_SHARE_MAX;
         // A throttled client gets less than its quota until it has made up for its burst, so its
         // throughput does not show the limit.

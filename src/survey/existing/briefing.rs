@@ -61,7 +61,7 @@ pub(crate) fn warnings(target: &Target<'_>, prefix: &str) -> Vec<String> {
 /// serve several brokers at one address.
 fn shared_address(found: &Inspection) -> Option<String> {
     let endpoints = || found.brokers.iter().map(|broker| &broker.endpoint);
-    endpoints().filter(|it| found.unconfirmed.contains(&it.id)).find_map(|broker| {
+    endpoints().filter(|broker| found.unconfirmed.contains(&broker.id)).find_map(|broker| {
         let sharing = endpoints().filter(|other| other.address == broker.address);
         let ids = Vec::from_iter(sharing.map(|other| other.id));
         (ids.len() > 1).then(|| {
@@ -212,7 +212,7 @@ pub(super) fn cost(
     given: Option<&TopicFacts>,
 ) -> String {
     let written = load.bytes_per_s * load.seconds;
-    let topic = given.map_or("one new topic".to_owned(), |it| format!("the topic {}", it.name));
+    let topic = given.map_or("one new topic".to_owned(), |topic| format!("the topic {}", topic.name));
     let reads = match readers {
         0 => "does not read it back".to_owned(),
         1 => "reads it back once".to_owned(),

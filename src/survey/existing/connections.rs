@@ -199,7 +199,7 @@ fn confirmed_limit(
     remote: &dyn Remote,
 ) -> Result<Option<ConnectionLimit>, ClientError> {
     let mut limits: Vec<ConnectionLimit> = Vec::new();
-    while limits.len() < COUNTS_MAX && limits.iter().filter(|it| it.answered > 0).count() < 2 {
+    while limits.len() < COUNTS_MAX && limits.iter().filter(|limit| limit.answered > 0).count() < 2 {
         let Some(limit) = remote.count_connections(wanted)? else { return Ok(None) };
         limits.push(limit);
         remote.sleep(RECOUNT_PAUSE);

@@ -298,7 +298,7 @@ fn check_search(
 /// Returns the replication factor, taken as the fewest replicas of any partition, because a
 /// partition has more while it is being reassigned.
 pub(super) fn replicas(topic: &TopicFacts) -> u32 {
-    topic.partitions.iter().map(|it| it.replicas.len() as u32).min().unwrap_or(0).max(1)
+    topic.partitions.iter().map(|partition| partition.replicas.len() as u32).min().unwrap_or(0).max(1)
 }
 
 pub(super) fn min_isr(topic: &TopicFacts) -> Option<u32> {
@@ -308,7 +308,7 @@ pub(super) fn min_isr(topic: &TopicFacts) -> Option<u32> {
 /// Returns [`Sign::OutOfSync`] if any partition lacks a leader or a full ISR.
 pub(super) fn out_of_sync(topic: &TopicFacts) -> Option<Sign> {
     let short =
-        topic.partitions.iter().filter(|it| it.leader < 0 || it.in_sync < it.replicas.len());
+        topic.partitions.iter().filter(|partition| partition.leader < 0 || partition.in_sync < partition.replicas.len());
     let partitions = short.count();
     (partitions > 0).then_some(Sign::OutOfSync { partitions })
 }
@@ -339,7 +339,7 @@ pub(super) fn compaction_shown_by(error: &ClientError) -> Option<String> {
 pub(super) fn remains(topic: &TopicFacts, bytes: f64) -> String {
     let time = match topic.number("retention.ms") {
         None => "for a time that is unknown, since its retention is hidden".to_owned(),
-        Some(..0 | i64::MAX) => "with no limit in time".to_owned(),
+        Some(..0 | i64::MAX) => "with no time limit".to_owned(),
         Some(ms) => {
             format!("for {} (retention.ms)", show_duration(Duration::from_millis(ms as u64)))
         }
@@ -363,8 +363,8 @@ pub(super) fn notes(topic: &TopicFacts, terms: Terms) -> Vec<String> {
              evict its other records. Its consumers will get generated records."
         }
         Terms::Mixed if retention_bytes(topic).is_some() => {
-            "The topic's consumers will get generated records. Beside other records, the load stops \
-             before it takes a partition beyond nine tenths of retention.bytes."
+            "The topic's consumers will get generated records. If the topic has other records, \
+             the load stops before any partition exceeds 90 % of retention.bytes."
         }
         Terms::Mixed => "The topic's consumers will get generated records.",
     };

@@ -87,7 +87,7 @@ impl fmt::Display for Sign {
             Sign::FollowersBehind { broker, seconds } => {
                 write!(f, "the followers of broker {broker} fell {seconds:.1} s behind")
             }
-            Sign::Throttled => f.write_str("a quota throttled it, which other clients may share"),
+            Sign::Throttled => f.write_str("a quota throttled the load, and other clients may share that quota"),
             Sign::ForeignRecord { partition } => {
                 write!(f, "a record that is not ackmark's arrived in partition {partition}")
             }

@@ -24,7 +24,7 @@ pub(super) fn of_start(share: Share) -> Option<Obstacle> {
 }
 
 pub(super) fn not_ready(share: Share) -> Obstacle {
-    let reason = format!("it was not ready by {}, and sent nothing", share.start_in_words());
+    let reason = format!("this process was not ready by {}, and sent nothing", share.start_in_words());
     let advice = "repeat all shares with a later --start-at, and check the machines' clocks";
     (Outcome::Inconclusive, reason, advice.to_owned())
 }
@@ -75,7 +75,7 @@ pub(super) fn of_new_topic(cluster: &Cluster, replicas: u32, min_isr: u32) -> Op
     // the load.
     let outcome = if live < min_isr { Outcome::Fails } else { Outcome::Inconclusive };
     let names = broker_names(&cluster.fenced);
-    Some((outcome, reason, format!("start {names}, or judge the rest with {weaker}")))
+    Some((outcome, reason, format!("start {names}, or judge the live brokers with {weaker}")))
 }
 
 #[cfg(test)]

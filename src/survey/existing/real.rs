@@ -303,8 +303,8 @@ impl Remote for RealCluster<'_> {
     fn trouble(&self) -> Option<Sign> {
         let access = &self.access;
         let endpoints = Vec::from_iter(self.found.brokers.iter().map(|broker| &broker.endpoint));
-        let silent = in_parallel(endpoints.clone(), |it| {
-            knock(it, access, TIMEOUT).is_err().then_some(it.id)
+        let silent = in_parallel(endpoints.clone(), |broker| {
+            knock(broker, access, TIMEOUT).is_err().then_some(broker.id)
         });
         if let Some(broker) = silent.ok()?.into_iter().flatten().next() {
             return Some(Sign::Silent { broker });
@@ -314,7 +314,7 @@ impl Remote for RealCluster<'_> {
         let timeout = self.others.as_ref().map_or(TIMEOUT, |others| others.timeout);
         let mut client = Client::bootstrap(access, &self.servers(), timeout).ok()?;
         let listed = client.endpoints().ok()?;
-        if let Some(fenced) = endpoints.iter().find(|it| listed.iter().all(|live| live.id != it.id))
+        if let Some(fenced) = endpoints.iter().find(|broker| listed.iter().all(|live| live.id != broker.id))
         {
             return Some(Sign::Silent { broker: fenced.id });
         }

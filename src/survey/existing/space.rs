@@ -62,7 +62,7 @@ impl Retention {
     pub(super) fn of(settings: &BTreeMap<String, String>, defaults: &Defaults) -> Retention {
         let number = |key: &str| settings.get(key)?.trim().parse::<u64>().ok();
         let deletes = settings.get(CLEANUP_KEY).is_none_or(|policy| policy.contains("delete"));
-        let limit = |key| number(key).filter(|_| deletes).map_or(f64::INFINITY, |it| it as f64);
+        let limit = |key| number(key).filter(|_| deletes).map_or(f64::INFINITY, |limit| limit as f64);
         let check_ms = defaults.retention_check_ms.unwrap_or(KAFKA_RETENTION_CHECK_MS);
         let delete_ms = number("file.delete.delay.ms").or(defaults.delete_delay_ms);
         let segment_bytes = number(SEGMENT_KEY).or(defaults.segment_bytes);

@@ -344,7 +344,7 @@ impl<'a> Target<'a> {
                 self.remote.write_keyless(&topic.name, partition..partition + 1, is_among_others);
             written.map_err(|error| {
                 given::compaction_shown_by(&error)
-                    .map_or(error.into(), |it| refusal(&topic.name, it))
+                    .map_or(error.into(), |problem| refusal(&topic.name, problem))
             })?;
             self.has_taken_keyless_record.set(true);
         }
@@ -385,9 +385,9 @@ impl<'a> Target<'a> {
         let per_address = self.room.borrow().limit().filter(|limit| limit.is_per_address);
         announcement.extend(per_address.filter(|_| cluster.share_count() > 1).map(|limit| {
             format!(
-                "Warning: {limit}, and closed further ones at once. That is taken for a limit on each \
-                 address. If the shares have one address, or the limit is on all clients, they may \
-                 exceed it together."
+                "Warning: {limit}, and closed further ones at once. ackmark takes that for a \
+                 limit per client address. If the shares run from one address, or the limit is \
+                 on all clients, they may exceed it together."
             )
         }));
         Plan {

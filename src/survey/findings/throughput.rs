@@ -104,7 +104,7 @@ impl Peak {
     pub(in crate::survey) fn tally(&self) -> Vec<(&'static str, usize)> {
         let labels = || self.rounds.iter().map(|(_, decision)| decision.label);
         let mut counts =
-            Vec::from_iter(labels().map(|it| (it, labels().filter(|other| *other == it).count())));
+            Vec::from_iter(labels().map(|label| (label, labels().filter(|other| *other == label).count())));
         counts.cold_sort_by_key(|(label, count)| {
             (std::cmp::Reverse(*count), !label.starts_with("disk"), *label)
         });

@@ -401,7 +401,7 @@ fn described(run: Run<'_>, tail: &Tail<'_>, evidence: Evidence, decision: Decisi
     // count by the achieved rate.
     let records =
         (repeat.counts.acknowledged_records as f64).max(repeat.achieved_per_s * repeat.measured_s);
-    let late = lateness.map(|it| &it.late).map(|late| Estimate {
+    let late = lateness.map(|lateness| &lateness.late).map(|late| Estimate {
         value: late.share(),
         range: Some((late.at_least(1.0), late.at_most(1.0))),
         rounds: 1,
@@ -428,7 +428,7 @@ fn described(run: Run<'_>, tail: &Tail<'_>, evidence: Evidence, decision: Decisi
         late_brokers: cell.client_view().and_then(|view| LateBrokers::of(&view.leaders)),
         client_view: cell.client_view().cloned(),
         unanswered_percent: 100.0 * tail.records.missing_share(),
-        unseen_late_percent: rolls.and(lateness).map(|it| 100.0 * it.unseen_share),
+        unseen_late_percent: rolls.and(lateness).map(|lateness| 100.0 * lateness.unseen_share),
         has_few_stalls: tail.is_decided_by_few_stalls(0.99),
         end_to_end_p99_ms: repeat.consumed.percentiles_ns.get("p99").map(|ns| *ns as f64 / 1e6),
         account: evidence.account.clone(),

@@ -19,18 +19,19 @@ const METHOD: [&str; 4] = [
     "Each value is the difference between KIP-966 and the same cluster without that one rule. The \
      variants are topics with the same replicas and the same leader, and they are interleaved. \
      \"No gate\" is Kafka before 3.7. \"No wait\" can lose data, and serves only as a control.",
-    "With all replicas in sync, the p50 is the median difference between slices of the same round. \
-     For an outage, the value is the difference between the median times for which a client was \
-     held up. The leader takes a random time to detect a lagging follower, so both sides are timed \
-     from its proposal, or from the follower's return if the client waits for that even without the \
-     rule. Refused writes are timed until the leader would accept them. acks=1 writes are \
-     rarely late, so their value is the latency of the first write after the ISR shrinks.",
+    "With all replicas in sync, the p50 is the median difference between short runs (slices) of \
+     the same round. For an outage, the value is the difference between the median times for \
+     which a client was blocked. The leader takes a random time to detect a lagging follower, so \
+     both variants are timed from the leader's proposal to shrink the ISR. If the client waits \
+     for the follower's return even without the rule, they are timed from that return. Refused \
+     writes are timed until the leader would accept them. acks=1 writes are rarely late, so \
+     their value is the latency of the first write after the ISR shrinks.",
     "A value is a cost if its interval excludes zero and it exceeds 0.05 ms with all replicas in \
      sync, or 0.5 ms for an outage. Otherwise it is \"none\" if its interval lies within ±0.1 ms or \
      ±2 ms, and undecided if not.",
-    "Events and slices during which the machine or the load generator did not run for 10 ms or more \
-     are left out. So is an event that went off plan, in which the ISR did not change as planned or had not \
-     recovered before the next one.",
+    "Events (outages) and slices are left out if the machine or the load generator paused for 10 \
+     ms or more during them. An event is also left out if the ISR changed unexpectedly, or had \
+     not recovered before the next event.",
 ];
 
 pub(crate) fn render(answer: &IsrCost) -> String {
@@ -45,7 +46,7 @@ pub(crate) fn render(answer: &IsrCost) -> String {
     method.extend(METHOD.map(Block::note));
     let paused_slices = record.findings.left_out.paused_slices;
     method.push(Block::note(format!(
-        "Pauses of the machine touched {} with all replicas in sync.",
+        "Of the measurements with all replicas in sync, {} coincided with pauses of the machine.",
         counted(paused_slices, "slice")
     )));
     let mut warnings: Vec<String> =
@@ -116,9 +117,9 @@ fn picture(answer: &IsrCost) -> Option<Block> {
         _ => "One follower is paused",
     };
     let note = format!(
-        "{effect}. A line rises while a client is held up, and drops when it resumes. The marks are \
-         those of the outage under KIP-966; the other lines are outages that were detected at about \
-         the same time."
+        "{effect}. A line rises while a client is blocked, and drops when it resumes. The \
+         vertical marks belong to the outage under KIP-966; the other lines show outages that \
+         were detected at about the same time."
     );
     let panels = Block::Gallery(panels.into_iter().flatten().collect());
     Some(Block::section(PICTURE_TITLE, vec![panels, Block::note(note)]))

@@ -166,7 +166,7 @@ fn table(record: &Record, cut: Cut) -> Table {
         [_, mode] if mode.len() <= 11 => format!("With {}", mode_label(mode)),
         _ => "Other modes".to_owned(),
     };
-    push(&others, "largest value", &|cost| !is_first(cost) && cost.statistic != Statistic::P99);
+    push(&others, "worst of all cases", &|cost| !is_first(cost) && cost.statistic != Statistic::P99);
     table
 }
 
@@ -214,7 +214,7 @@ fn scaling(record: &Record) -> Option<String> {
     );
     Some(match situation {
         Situation::BelowMinIsr => format!(
-            "{detection} The gate adds your outage ({} ms here) less that time.",
+            "{detection} The gate adds the outage ({} ms here) minus that time.",
             plan.outage_ms
         ),
         _ => format!("{detection} A longer outage adds nothing to that."),
@@ -260,10 +260,10 @@ fn tested(record: &Record) -> String {
         (paused_events > 0)
             .then(|| format!("{} hit by machine pauses", counted(paused_events, "event"))),
         (irregular_events > 0)
-            .then(|| format!("{} that went off plan", counted(irregular_events, "event"))),
+            .then(|| format!("{} with unexpected ISR changes", counted(irregular_events, "event"))),
     ];
     match left_out.into_iter().flatten().reduce(|first, second| format!("{first}, {second}")) {
-        Some(counts) => format!("{text}. The run left out {counts}."),
+        Some(counts) => format!("{text}. Left out: {counts}."),
         None => format!("{text}."),
     }
 }

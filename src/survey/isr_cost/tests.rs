@@ -169,7 +169,7 @@ fn the_summary_fits_whatever_was_measured() {
     let all_modes = ALL_MODES.map(|mode| mode.name());
     let slow = [("commit_delay", "25ms"), ("metadata_append_linger", "25ms"), ("controllers", "3")];
     for (choices, modes, events, phrase) in [
-        (choices(3, 2, &slow), &all_modes[..], 10, "Other modes largest value"),
+        (choices(3, 2, &slow), &all_modes[..], 10, "Other modes worst of all cases"),
         (choices(3, 2, &[]), &all_modes[3..], 7, "A finding needs 10 events"),
         (choices(3, 2, &[]), &all_modes[..1], 0, "not measured"),
         (choices(3, 1, &[]), &all_modes[..2], 10, "With min ISR 1, the leader alone"),

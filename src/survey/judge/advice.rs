@@ -182,7 +182,7 @@ pub(in crate::survey) fn to_hold(
         && keeps_up
         && !advice.iter().any(|(_, effect)| effect.is_enough())
     {
-        let is_end_to_end = evidence.lateness.as_ref().is_some_and(|it| it.is_end_to_end);
+        let is_end_to_end = evidence.lateness.as_ref().is_some_and(|lateness| lateness.is_end_to_end);
         let limit = if is_end_to_end { Change::EndToEndLimit } else { Change::Limit };
         advice.push((limit(MARGIN * p99_ms), Effect::Untested));
     }
@@ -195,7 +195,7 @@ pub(in crate::survey) fn lower_need(record: &Record, bytes_per_s: f64) -> Change
     let record_bytes = f64::from(record.record_bytes());
     if bytes_per_s < RECORDS_PER_S_MIN * record_bytes {
         Change::Remedy(
-            "take a look at the brokers' logs, since almost nothing got through in the end"
+            "read the brokers' logs, since almost nothing got through by the end of the run"
                 .to_owned(),
         )
     } else {

@@ -335,8 +335,8 @@ impl Evidence {
     /// its bandwidth.
     pub(in crate::survey) fn has_drive_hung(&self) -> bool {
         self.write_back_pause_s >= HANG_S
-            || self.standstill.is_some_and(|it| {
-                it.is_the_drives && (it.seconds as f64 >= HANG_S || !self.fills_drive)
+            || self.standstill.is_some_and(|standstill| {
+                standstill.is_the_drives && (standstill.seconds as f64 >= HANG_S || !self.fills_drive)
             })
     }
 

@@ -67,9 +67,9 @@ impl Lateness {
             let read_wait = is_afterwards.then(|| read_wait(need, cell));
             Some(Lateness { is_end_to_end: true, read_wait, ..reads })
         });
-        let rank = |it: &Lateness| match it.late.at_least(1.0) > LATE_SHARE_MAX {
+        let rank = |lateness: &Lateness| match lateness.late.at_least(1.0) > LATE_SHARE_MAX {
             true => f64::INFINITY,
-            false => it.late.at_most(1.0) + it.unseen_share,
+            false => lateness.late.at_most(1.0) + lateness.unseen_share,
         };
         let of_acknowledgements = need.p99_ms.map(|limit_ms| Lateness::of(limit_ms, tail, rolls));
         of_reads.into_iter().chain(of_acknowledgements).max_by(|a, b| rank(a).total_cmp(&rank(b)))
@@ -79,7 +79,7 @@ impl Lateness {
 fn read_wait(need: &Need, cell: &Cell) -> ReadWait {
     let is_commit_late = cell.repeats.iter().any(|repeat| {
         let [committed, consumed] = [&repeat.committed, &repeat.consumed]
-            .map(|it| it.percentiles_ns.get("p99").copied().or(it.max_ns));
+            .map(|latency| latency.percentiles_ns.get("p99").copied().or(latency.max_ns));
         committed.map(|ns| 2 * ns) >= consumed
     });
     if need.acks != "1" {

@@ -85,8 +85,8 @@ fn had_failed(evidence: &Evidence, reason: &Reason, sign: &Sign) -> bool {
         _ if *sign == Sign::TopicDeleted => false,
         Reason::Lag(Lag::LeftIsr) => true,
         Reason::Lag(_) => !evidence.is_only_disturbed,
-        _ => evidence.lateness.as_ref().is_some_and(|it| {
-            it.late.at_least(1.0) * evidence.measured_s > LATE_SHARE_MAX * evidence.planned_s
+        _ => evidence.lateness.as_ref().is_some_and(|lateness| {
+            lateness.late.at_least(1.0) * evidence.measured_s > LATE_SHARE_MAX * evidence.planned_s
         }),
     }
 }

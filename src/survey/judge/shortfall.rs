@@ -73,7 +73,7 @@ impl Shortfall<'_> {
     /// Returns whether a wait of `ms` makes up at least half of the p99.
     pub(super) fn is_mostly(&self, ms: f64) -> bool {
         let lateness = self.seen.lateness.as_ref();
-        lateness.is_some_and(|it| 2.0 * ms >= it.p99_ms.unwrap_or(it.worst_ms))
+        lateness.is_some_and(|lateness| 2.0 * ms >= lateness.p99_ms.unwrap_or(lateness.worst_ms))
     }
 
     pub(super) fn shows_machine(&self) -> bool {
@@ -121,7 +121,7 @@ impl Shortfall<'_> {
         match self.reason {
             Reason::Lag(_) if seen.has_drive_hung() => Some(Cause::Device),
             Reason::Lag(Lag::LeftIsr) if seen.long_stalls.is_some() => seen.long_stalls,
-            Reason::Lag(_) => seen.standstill.filter(|it| it.is_the_drives).map(|_| Cause::Device),
+            Reason::Lag(_) => seen.standstill.filter(|standstill| standstill.is_the_drives).map(|_| Cause::Device),
             _ if self.is_of_reads() => None,
             _ => seen.shares.main_cause(),
         }
@@ -131,7 +131,7 @@ impl Shortfall<'_> {
     /// records exceeded the limit, the system is slow and does not merely pause.
     pub(super) fn pause(&self) -> Option<Cause> {
         let seen = self.seen;
-        let is_usual = seen.lateness.as_ref().is_some_and(|it| it.p50_ms > Some(it.limit_ms));
+        let is_usual = seen.lateness.as_ref().is_some_and(|lateness| lateness.p50_ms > Some(lateness.limit_ms));
         let lacks_cpus = seen.usage.are_cpus_saturated() || seen.usage.is_quota_spent();
         let is_telling = |cause: &Cause| match cause {
             Cause::Unknown | Cause::Driver => false,

@@ -13,7 +13,7 @@ use crate::survey::summary::number;
 use crate::survey::workloads::{ALL_MODES, MODES};
 
 const TITLE: &str = "Latency against throughput";
-const NOISY_POINTS: &str = "A value whose range is wider than 3x is too noisy to be drawn.";
+const NOISY_POINTS: &str = "Values whose range spans more than a factor of 3 are too noisy, and are not drawn.";
 
 /// The load axis is logarithmic if a maximum exceeds the highest measured load by this factor. On a
 /// linear axis, all points would then be crowded at its left end.
@@ -111,7 +111,7 @@ fn of_modes(sides: &[Side<'_>]) -> Option<(String, Vec<Picture>)> {
             false => "The p99 is not measured at every load.",
         }),
         (p50s.omits_points || p99s.omits_points).then_some(NOISY_POINTS),
-        Some("Thin bars are ranges."),
+        Some("Thin bars show each value's uncertainty."),
     ];
     Some((sentences.into_iter().flatten().collect::<Vec<_>>().join(" "), pictures))
 }
@@ -134,7 +134,7 @@ fn of_verdicts(sides: &[Side<'_>]) -> Option<(String, Vec<Picture>)> {
     let title = format!("p50 of acks={}", need.acks);
     let picture = picture(title, &x, Axis::latency(&curves)?, &curves, vec![mark]);
     let note = "The times include the producers' linger, as in the verdict. Loads other than the \
-                needed one ran only briefly. Thin bars are ranges.";
+         required one ran only briefly. Thin bars show each value's uncertainty.";
     let note = if omits_points { format!("{note} {NOISY_POINTS}") } else { note.to_owned() };
     Some((note, vec![picture]))
 }

@@ -12,20 +12,21 @@ use crate::analysis::report::document::{self, Block};
 use crate::analysis::report::html::{self, Source};
 
 const METHOD: [&str; 2] = [
-    "The survey goes round its measurements, so each median samples its whole length. Medians \
-     come from short slices that alternate between the modes on standing, warm topics; tails, \
-     throughputs and verdicts come from unbroken runs, of which nothing is set aside. A \
-     slice is set aside if the host was disturbed meanwhile, whatever its latency; at least a \
-     third of the slices, the calmest, always count.",
-    "A range is a 95 % prediction interval for another survey's figure. A figure from n slices \
-     is Tukey's biweight mean of their logarithms; with their spread s, its range is ± t(97.5 \
-     %, n − 1) · s · √(2 / n), and wider where neighbouring slices resemble each other. Below \
-     eight slices it includes them all. For a tail it treats the stalls of the run as Poisson \
-     events; it cannot allow for a longer stall than that run met. The \
+    "The survey repeats its measurements in rounds, so each median is sampled over the whole \
+     survey. Medians come from slices, which are short runs that alternate between the \
+     durability modes on warm, reused topics. Tail latencies, throughputs and verdicts come from \
+     long unbroken runs, from which nothing is excluded. A slice is excluded if the host was \
+     disturbed during it, whatever its latency; the least disturbed third of the slices always \
+     counts.",
+    "A range is a 95 % prediction interval for the same value in another survey. A value from n \
+     slices is Tukey's biweight mean of their logarithms; with their spread s, its range is ± \
+     t(97.5 %, n − 1) · s · √(2 / n), and wider if consecutive slices are correlated. With fewer \
+     than eight slices, the range includes them all. For tail latency, the range treats the \
+     run's stalls as Poisson events; it cannot allow for a longer stall than the run had. The \
      ranges of latencies and throughputs also include the host's drift: twice the standard \
-     deviation of a steady cell's p50 between the fifths of the survey. Larger changes between \
-     surveys are not covered. Where two ranges overlap widely, the difference may be noise. \
-     All bars of a table have one scale, and the thin line is the range.",
+     deviation of a steady workload's p50 between the fifths of the survey. Larger changes \
+     between surveys are not covered. Where two ranges overlap widely, the difference may be \
+     noise. All bars of a table have one scale, and the thin line is the range.",
 ];
 
 pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
@@ -65,7 +66,7 @@ pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
     trust.push(Block::Warnings([&summary.cautions[..], &summary.warnings].concat()));
     blocks.extend([Block::section("How far to trust this", trust), full_reports(survey)]);
     document::page(
-        if is_search { "How much load is carried?" } else { profile.page_title },
+        if is_search { "How much load is sustained?" } else { profile.page_title },
         &blocks,
     )
 }

@@ -48,7 +48,7 @@ pub(super) fn of(survey: &Survey, findings: &Findings) -> Vec<Gallery> {
     let mut galleries = vec![
         Gallery {
             title: "Latency by percentile",
-            note: "A line ends where fewer than ten batches lie beyond it.",
+            note: "Each line ends at the highest percentile that has at least ten batches beyond it.",
             pictures: Load::MAIN
                 .into_iter()
                 .filter_map(|load| by_percentile(findings, load))
@@ -256,6 +256,6 @@ fn outage(timeline: &Timeline) -> Vec<Picture> {
         draw("ISR size", Axis::linear("replicas", [f64::from(REPLICAS)].into_iter()), &sizes),
         draw("High watermark", records, &offsets),
     ];
-    pictures.extend(Axis::latency(&waits).map(|y| draw("Latency, by the time due", y, &waits)));
+    pictures.extend(Axis::latency(&waits).map(|y| draw("Latency, by scheduled send time", y, &waits)));
     pictures
 }

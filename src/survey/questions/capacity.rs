@@ -9,12 +9,12 @@ use crate::survey::existing::harm::Sign;
 use crate::survey::need::{Need, Outcome};
 use crate::survey::summary::number;
 
-pub(super) const METHOD: &str = "Short steps find the region of the highest load, and only a whole \
-    run can hold. Each load gets a new topic, and ends early once it has fallen behind or been late \
-    for five seconds in a row. A failure that no limit explains counts only if it repeats. \
-    A load above a limit that another run met is put down to burst credit, \
-    unless the runs since then carried more than that limit allows. The figures here are those of the \
-    load that held or, if none did, of the lightest.";
+pub(super) const METHOD: &str = "Short runs find the approximate capacity, and only a full-length run can hold. Each load \
+     gets a new topic, and ends early once it has fallen behind or been late for five seconds in \
+     a row. A failure without an identified limit counts only if it repeats. If a load passes \
+     above the throughput limit that another run hit, that is attributed to burst credit, unless \
+     the runs since then have sustained more than that limit on average. The values here are \
+     those of the load that held or, if none did, of the lightest.";
 
 /// Formats a rate in MB/s with three significant digits, because neighbouring loads may agree in
 /// the first two.
@@ -61,7 +61,7 @@ pub(in crate::survey) fn ending(capacity: &Capacity) -> Option<&'static str> {
     Some(match capacity.ended_by {
         End::Settled | End::Lightest | End::Trickle => return None,
         End::Undecided => "with the loads in between undecided",
-        End::Driver => "by the load generator or its network, which could not offer more",
+        End::Driver => "by the load generator or its network, which could not send more",
         End::UpTo => "by --up-to",
         End::Budget => "by --budget",
         End::MaxWrite => "by --max-write",

@@ -117,7 +117,8 @@ fn raised(survey: &Survey) -> Vec<Warning> {
     let mut warnings: Vec<Warning> = of_runs.into_iter().chain(record.warnings()).collect();
     warnings.extend(super::system::other_mode(survey));
     if record.method == Method::Slices {
-        let text = "measured in short slices by an earlier release: its tails miss most stalls";
+        let text = "an earlier release measured this in short slices, so its tail latencies miss most \
+             stalls";
         warnings.push(Warning::new(Severity::Distortion, text));
     }
     let mut cells = survey.results.iter().flat_map(|result| &result.cells);
@@ -158,7 +159,7 @@ pub(super) fn of(survey: &Survey, sections: &[Section]) -> (Vec<String>, Vec<Str
     cautions.extend(of_cpu_time(survey).map(|(loads, words)| format!("at {loads} load, {words}")));
     cautions.extend(of_cells(survey));
     if main_figures(sections).any(|figure| figure.marked) {
-        cautions.push("*: that cell has one of the warnings above".to_owned());
+        cautions.push("*: that value's run has one of the warnings above".to_owned());
     }
     cautions.extend(texts(Severity::SlowCpus..=Severity::Caveat));
     (cautions, texts(Severity::Background..=Severity::Background).collect())
@@ -232,12 +233,12 @@ fn disturbances(survey: &Survey) -> Option<String> {
     let causes = Vec::from_iter(CAUSES.iter().filter_map(|cause| describe(cause, &all)));
     let still = match disturbed - set_aside {
         0 => String::new(),
-        count => format!("; {count} more are disturbed but count, for lack of calm ones"),
+        count => format!("; {count} more were disturbed but count, since too few were undisturbed"),
     };
     let slices = counted(all.len(), "slice");
     let lead = match (set_aside, disturbed) {
         (0, 0) => format!("all {slices} count, although"),
-        _ => format!("{set_aside} of {slices} were set aside{still}:"),
+        _ => format!("{set_aside} of {slices} were excluded{still}:"),
     };
     (!causes.is_empty()).then(|| format!("{lead} {}", causes.join("; ")))
 }

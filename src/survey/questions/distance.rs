@@ -10,8 +10,8 @@ use crate::survey::findings::latency::Load;
 use crate::survey::summary::{Column, Row, Table};
 use crate::survey::workloads::ZONE_RTT_MS;
 
-pub(super) const METHOD: &str = "Distance is emulated with zone_rtt: the driver, each broker and \
-    the controller are in zones of their own.";
+pub(super) const METHOD: &str = "Distance is emulated with zone_rtt: the load generator, each broker and the controller are \
+     in zones of their own.";
 
 /// Returns one sentence and a table of its values, or `None` if nothing was measured.
 pub(super) fn answer(findings: &Findings) -> Option<(String, Table)> {

@@ -69,7 +69,7 @@ pub(in crate::survey) fn speeds(record: &Record) -> Option<String> {
     }
     let unsynced = megabytes(record, record.disk_speed()?);
     let synced =
-        synced_speed(record).map(|speed| format!(", {} with fsync", megabytes(record, speed)));
+        synced_speed(record).map(|speed| format!(", {} MB/s with fsync", megabytes(record, speed)));
     let sync = record.drive.sync_ms().map(|ms| format!("; one sync takes {} ms", number(ms)));
     let verb = if record.devices > 1 { "writes at worst" } else { "writes" };
     Some(format!(

@@ -20,18 +20,20 @@ const BY_ACKS: [(&str, Load, Acks); 4] = [
     ("half, acks=all", Load::Half, Acks::All),
 ];
 
-const METHOD: &str = "Latency runs from the time a record was due to its acknowledgement. acks=1 \
-    waits for the leader, acks=all for every in-sync replica. The page cache does not survive a \
-    power loss; fsync and O_DIRECT (mode direct-dsync) wait for the device. Light load runs on one \
-    shard, a request for each record, at a rate at which requests do not queue for a CPU. Half and heavy load are a half and three quarters of what the \
-    slowest mode carried when the rates were chosen; their batches linger for 1 ms, or up to 10 \
-    on few CPUs, which is part of every latency. The bare writer is a thread for each replica and shard that appends and syncs \
-    whatever is due, at the same pace and linger, with no broker or network; a record counts once \
-    all three replicas have it. Its threads all sync at the same instant, and write to new files in \
-    each slice, so fsync can cost it more than it costs the brokers. A p50 is a robust mean of the slices' medians. The higher percentiles come from one \
-    unbroken run of each cell, with retention and segments of full size. \
-    Light load gets such runs from --budget 10m on, or without \
-    half load; the bare writer gets none.";
+const METHOD: &str = "Latency runs from a record's scheduled send time to its acknowledgement. acks=1 waits for \
+     the leader, acks=all for every in-sync replica. The page cache does not survive a power \
+     loss; fsync and O_DIRECT (mode direct-dsync) wait for the device. Light load runs on one \
+     shard with one request per record, at a rate at which requests do not queue for a CPU. Half \
+     and heavy load are a half and three quarters of the slowest mode's maximum throughput when \
+     the rates were chosen; their batches linger for 1 ms, or up to 10 ms on few CPUs, which is \
+     part of every latency. The bare writer measures the disk without brokers or network: one \
+     thread for each replica and shard appends and syncs at the same rate and linger, and a \
+     record counts once all three replicas have it. Its threads all sync at the same instant, \
+     and write to new files in each slice (short run), so fsync can cost it more than it costs \
+     the brokers. A p50 is a robust mean of the slices' medians. The higher percentiles come \
+     from one long unbroken run for each mode and acks setting, with retention and segments of \
+     full size. Light load gets such runs only with a --budget of 10m or more, or without half \
+     load; the bare writer gets none.";
 
 pub(super) fn section(survey: &Survey, findings: &Findings) -> Section {
     let answer = |load: Load| {
@@ -105,8 +107,8 @@ pub(super) fn ratios(findings: &Findings, load: Load) -> Option<String> {
 fn share(findings: &Findings) -> Option<String> {
     let brokers = findings.latency(Load::Light, Fsync, Acks::All)?;
     Some(format!(
-        "fsync at light load takes a bare writer {} ms and the brokers {} ms. They wait for the \
-         followers' syncs for {:.0} % of that.",
+        "At light load with fsync, a write takes {} ms without brokers (the bare writer) and {} \
+         ms with them. The brokers spend {:.0} % of their time waiting for the followers' syncs.",
         findings.latency(Load::Light, Fsync, Writer::Bare)?.p50?.text(),
         brokers.p50?.text(),
         100.0 * brokers.sync_share?,
@@ -120,14 +122,15 @@ fn tails(findings: &Findings) -> Option<String> {
     let Some(seconds) = rows().filter_map(|row| row.tail.run_s).reduce(f64::min) else {
         let are_missing =
             rows().any(|row| row.p50.is_some()) && rows().all(|row| row.tail.p90.is_none());
-        return are_missing.then(|| "The tails need a larger --budget or --max-write.".to_owned());
+        return are_missing.then(|| "Measuring tail latency needs a larger --budget or --max-write.".to_owned());
     };
     let deletions = match rows().any(|row| row.tail.misses_deletions) {
         true => " Not every run lasted until retention deleted a segment.",
         false => "",
     };
     Some(format!(
-        "The tails come from unbroken runs of at least {seconds:.0} s, which had {} in all.{deletions}",
+        "The tail latencies come from unbroken runs of at least {seconds:.0} s, which had {} in \
+         all.{deletions}",
         counted(findings.stall_count as usize, "stall")
     ))
 }

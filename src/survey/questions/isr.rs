@@ -75,9 +75,9 @@ fn answers(outages: &Outages, Outage { lag_ms, away_ms, .. }: Outage) -> Vec<Str
     let sentence = |event: String, held: Held| {
         let share = held
             .controller
-            .map(|time| format!("; the controller's share is {}", time.quantity(" ms")));
+            .map(|time| format!("; the controller accounts for {}", time.quantity(" ms")));
         Some(format!(
-            "If {event}, acks=all is held {}{}.",
+            "If {event}, acks=all writes are blocked for {}{}.",
             held.writes?.quantity(" ms"),
             share.unwrap_or_default()
         ))
@@ -113,8 +113,8 @@ fn events(outages: &Outages, Outage { lag_ms, away_ms, .. }: Outage) -> Table {
         outages.both.iter().map(|outage| row("both", outage.mode, outage.variant, outage.held)),
     );
     let title = format!(
-        "How long clients are held up when one follower or both stop for {away_ms} ms, under a lag \
-         limit of {lag_ms} ms, in ms"
+        "How long clients are blocked when one follower or both stop for {away_ms} ms, under a \
+         lag limit of {lag_ms} ms, in ms"
     );
     let columns = Column::plain(&["acks=1 reads", "acks=all writes", "of that, controller"]);
     Table { id: EVENTS, title, columns, rows, is_main: false }

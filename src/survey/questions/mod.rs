@@ -110,7 +110,7 @@ fn setup(survey: &Survey) -> String {
         if plan.pin { " (pinned)" } else { "" },
         distance(survey).unwrap_or_default(),
         counted(record.partitions() as usize, "partition"),
-        counted(plan.driver_threads.into(), "driver thread"),
+        counted(plan.driver_threads.into(), "load generator thread"),
         show_size(record.record_bytes().into()),
         settings.collect::<String>(),
         system::producers(survey).map(|words| format!("; {words}")).unwrap_or_default(),
@@ -122,7 +122,7 @@ fn uncertainty(sections: &[Section]) -> String {
     let has =
         |is_ranged: bool| figures.iter().any(|figure| figure.estimate.range.is_some() == is_ranged);
     let ranges = [
-        has(true).then_some("In brackets: the range in which to expect another survey's figure"),
+        has(true).then_some("In brackets: the range in which to expect the same value in another survey"),
         has(false).then_some("(?): the budget was too small to tell the uncertainty"),
     ];
     let sentences = ranges.into_iter().flatten().chain(Figure::legend(&figures));

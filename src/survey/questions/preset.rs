@@ -6,16 +6,16 @@ use crate::survey::stored::{Record, Survey};
 use crate::survey::summary::{Column, Row, Table};
 use crate::survey::workloads::Part;
 
-pub(super) const METHOD: &str = "The presets take turns at half load with acks=all, on two \
-    clusters with equal retention and segments, which are small enough to expire. \
-    The first half of their slices only fills the logs, \
-    so that the others delete or recycle segments unless the load is too low for that.";
+pub(super) const METHOD: &str = "The two presets run interleaved at half load with acks=all, on two clusters with the same \
+     retention and with segments that are small enough to expire. The first half of their slices \
+     only fills the logs, so that the measured slices include the deletion or recycling of \
+     segments, unless the load is too low for that.";
 pub(super) const FLAG: &str = "--set preset=fast";
 
 pub(super) fn table(survey: &Survey, presets: &Presets) -> Table {
     let recycled = presets
         .overwritten_percent
-        .map(|percent| format!("; {percent} % of all fast's writes went over written blocks"))
+        .map(|percent| format!("; {percent} % of the writes under fast overwrote existing blocks"))
         .unwrap_or_default();
     Table {
         id: "preset",

@@ -81,7 +81,8 @@ fn result(evidence: &Evidence, decision: &Decision) -> String {
             let [most, needed] =
                 [sustained.own_bytes_per_s(), *needed].map(|rate| number(rate / 1e6));
             format!(
-                "the page cache took {needed} MB/s for all copies, and the drive sustained {most}"
+                "the replicas wrote {needed} MB/s to the page cache; the drive sustained \
+                 {most} MB/s"
             )
         }
         Reason::Flaw(Flaw::Brief(run_s)) => format!("a run of {run_s} s is too short to tell"),
@@ -106,10 +107,10 @@ pub(in crate::survey) fn reason(evidence: &Evidence, decision: &Decision) -> Str
 fn late(evidence: &Evidence) -> String {
     let lateness = evidence.lateness.as_ref();
     let until =
-        if lateness.is_some_and(|it| it.is_end_to_end) { " to reach a consumer" } else { "" };
-    lateness.map_or(String::new(), |it| match it.late.share() {
-        0.0 => format!("no record took over {} ms{until}", it.limit_ms),
-        share => format!("{} of the records took over {} ms{until}", percent(share), it.limit_ms),
+        if lateness.is_some_and(|lateness| lateness.is_end_to_end) { " to reach a consumer" } else { "" };
+    lateness.map_or(String::new(), |lateness| match lateness.late.share() {
+        0.0 => format!("no record took over {} ms{until}", lateness.limit_ms),
+        share => format!("{} of the records took over {} ms{until}", percent(share), lateness.limit_ms),
     })
 }
 
@@ -125,7 +126,7 @@ fn seen(evidence: &Evidence, decision: &Decision) -> String {
         }
         Reason::KeptUp => "it keeps up".to_owned(),
         Reason::Flaw(Flaw::EndedEarly(why)) => format!("its run ended early ({why})"),
-        Reason::Flaw(Flaw::Brief(run_s)) => format!("it had only a brief look of {run_s} s"),
+        Reason::Flaw(Flaw::Brief(run_s)) => format!("it ran for only {run_s} s"),
         Reason::Flaw(Flaw::NotInMode(mode)) => format!("its topic did not run with {mode}"),
         Reason::Lag(Lag::Acknowledged(share)) if decision.is_limited_by_producers() => {
             format!("they sent {} of the load", percent(*share))
@@ -136,8 +137,8 @@ fn seen(evidence: &Evidence, decision: &Decision) -> String {
         Reason::FewStalls => format!("{late}, in too few stalls to be sure"),
         Reason::SmallSegments => format!("{late}, perhaps only with small segments"),
         Reason::UnmetRolls => {
-            let more = percent(evidence.lateness.as_ref().map_or(0.0, |it| it.unseen_share));
-            format!("{late}, but segment rolls may make {more} more late")
+            let more = percent(evidence.lateness.as_ref().map_or(0.0, |lateness| lateness.unseen_share));
+            format!("{late}, but segment rolls may make another {more} late")
         }
     }
 }
@@ -154,7 +155,7 @@ fn lag(evidence: &Evidence, lag: Lag, is_lasting: bool) -> String {
         Lag::Drive(sustained, needed) => {
             let [most, needed] =
                 [sustained.own_bytes_per_s(), needed].map(|rate| number(rate / 1e6));
-            format!("it writes {needed} MB/s to a drive that sustained {most}")
+            format!("it writes {needed} MB/s to a drive that sustained {most} MB/s")
         }
         Lag::WriteBack(took_s) => {
             format!("its write-back ended {} s after the load", number(took_s))
@@ -162,7 +163,8 @@ fn lag(evidence: &Evidence, lag: Lag, is_lasting: bool) -> String {
         Lag::SharedDrive(sustained, others) => {
             let [most, others] = [sustained.bytes_per_s, others].map(|rate| number(rate / 1e6));
             format!(
-                "others wrote {others} MB/s to a drive that sustained {most}, which leaves too little for this load"
+                "other processes wrote {others} MB/s to a drive that sustained {most} MB/s, \
+                 which leaves too little for this load"
             )
         }
         Lag::Interrupted => {
@@ -170,7 +172,7 @@ fn lag(evidence: &Evidence, lag: Lag, is_lasting: bool) -> String {
         }
         Lag::Remainder(found) => remainder(&evidence.account, found),
         Lag::Unwritten => "retention deleted records before the drive had them".to_owned(),
-        Lag::Slowdown => "the drive slowed down, perhaps too much for it".to_owned(),
+        Lag::Slowdown => "the drive slowed down, perhaps too much for this load".to_owned(),
     }
 }
 
@@ -217,7 +219,7 @@ pub(in crate::survey) fn change(record: &Record, need: &Need, change: &Change) -
 
 pub(in crate::survey) fn effect(effect: Effect) -> String {
     match effect {
-        Effect::Enough => "enough, by this run's figures".to_owned(),
+        Effect::Enough => "enough, by this run's measurements".to_owned(),
         Effect::Tried(Outcome::Holds, run_s) => format!("enough; it held for {run_s:.0} s"),
         Effect::Tried(Outcome::Fails, _) => "not enough; it failed too".to_owned(),
         Effect::Tried(_, run_s) => format!("may not be enough; undecided after {run_s:.0} s"),

@@ -12,11 +12,11 @@ use crate::survey::summary::number;
 pub(in crate::survey) fn unmeasured(rolls: &Rolls) -> Option<String> {
     let why = match rolls.is_shrunken() {
         true => format!("segments scaled down to {}", show_size(rolls.segment_bytes)),
-        false if rolls.has_begun() => "partly met".to_owned(),
-        false => "not met".to_owned(),
+        false if rolls.has_begun() => "only partly measured".to_owned(),
+        false => "none occurred in the run".to_owned(),
     };
     let [hold_ms, period_s] = [1e3 * rolls.unmeasured_hold_s()?, rolls.period_s].map(number);
-    Some(format!("{why}; may hold writes up to {hold_ms} ms every {period_s} s"))
+    Some(format!("{why}; may block writes for up to {hold_ms} ms every {period_s} s"))
 }
 
 /// Describes the most costly rolls among those that ran with smaller segments, or that were not

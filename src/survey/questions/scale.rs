@@ -10,10 +10,10 @@ use crate::survey::summary::{Column, Metric, Row, Section, Table, number};
 use crate::survey::workloads::Part;
 
 const QUESTION: &str = "What changes with distance, with many partitions, and in steady state?";
-const METHOD: &str = "With segments, each partition syncs its own file, as in Kafka. With a \
-    journal, one sync covers all partitions of a shard. The long run goes flat out, with retention, \
-    until throughput is steady by SNIA's criterion or its share of the budget is spent. It runs \
-    once: its range comes from the last five tenths of that run.";
+const METHOD: &str = "With segments, each partition syncs its own file, as in Kafka. With a journal, one sync \
+     covers all partitions of a shard. The long run writes at maximum throughput, with \
+     retention, until throughput is steady by SNIA's criterion or its part of the budget is \
+     spent. It runs once, and its range comes from the five tenths that make up its second half.";
 
 pub(super) fn section(survey: &Survey, findings: &Findings) -> Section {
     let mut section = long_runs(survey, findings);
@@ -66,9 +66,9 @@ fn sentences(Steady { seconds, gigabytes, megabytes_per_s, doubt }: &Steady) -> 
     let gigabytes = number(*gigabytes);
     let rate = megabytes_per_s.quantity(" MB/s");
     vec![
-        format!("After {seconds} s flat out and {gigabytes} GB, fsync carries {rate}."),
+        format!("After {seconds} s at maximum throughput and {gigabytes} GB, fsync sustains {rate}."),
         doubt.as_ref().map_or("That is a steady state.".to_owned(), |why| {
-            format!("That is still a burst: {why}.")
+            format!("That is not yet a steady state: {why}.")
         }),
     ]
 }

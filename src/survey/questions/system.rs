@@ -58,7 +58,7 @@ pub(super) fn other_mode(survey: &Survey) -> Option<Warning> {
     let cell =
         survey.cells(Part::Need).iter().find(|cell| !is_asked && cell.differs_in("durability"))?;
     let text = if record.profile().has_control {
-        "Kafka's properties made it flush otherwise than the control".to_owned()
+        "Kafka's properties made it flush differently from the control run".to_owned()
     } else if record.cluster.is_some() && cell.factors.durability == PageCache.name() {
         "the topic's flush.messages or flush.ms makes the brokers sync it".to_owned()
     } else {

@@ -20,19 +20,19 @@ const INTAKE_NOTED: f64 = 1.2;
 
 const BURST: &str = "Runs of this length cannot rule out a drive's write cache, or a cloud volume's burst \
     credits, which can last over 30 minutes.";
-const METHOD: &str = "MB/s counts each record's value once; the disks write it three times. The \
-    disk's own figure is from six sequential O_DIRECT writers of 1 MiB blocks, flush included, in \
-    the same round; where the file system has no O_DIRECT, they sync every block instead. \
-    A synced mode's share is of writers that sync every block as that mode does, \
-    one for each log. Where the disk's speed varies, a mode can exceed 100 %. Each mode runs without \
-    a break, with retention. The page cache is written back all along, and its time includes the \
-    write-back that is left at the end; the disk is its limit if that is a quarter of the time. A \
-    thread is busy while it runs or waits for a CPU. The limit is named by the same rules \
-    as in a verdict, and the driver is the load generator. A follower fetches 1 MiB of a partition \
-    and syncs it before it fetches again.";
+const METHOD: &str = "MB/s counts each record's value once; the disks write it three times. The disk's own speed \
+     is that of six sequential O_DIRECT writers of 1 MiB blocks, flush included, in the same \
+     round; where the file system has no O_DIRECT, they sync every block instead. A synced \
+     mode's percentage is relative to one writer per log that syncs every block as that mode \
+     does. Where the disk's speed varies, a mode can exceed 100 %. Each mode runs without a \
+     break, with retention. The page cache is written back throughout, and its time includes the \
+     write-back that is left at the end; the disk is its limit if that takes a quarter of the \
+     time. A thread is busy while it runs or waits for a CPU. The limit is named by the same \
+     rules as in a verdict. In the tables, \"driver\" is the load generator. A follower fetches \
+     1 MiB of a partition and syncs it before it fetches again.";
 
 pub(super) fn section(record: &Record, findings: &Findings) -> Section {
-    let question = "How many MB/s does each mode carry, and what limits it?";
+    let question = "How many MB/s does each mode sustain, and what limits it?";
     let mut answers = Vec::from_iter(disk_speed(record, findings.drift));
     answers.extend(drive::speeds(record).map(|speeds| format!("The disk alone {speeds}.")));
     // A verdict's summary already shows the slowdown, together with what the disk's counters
@@ -44,7 +44,7 @@ pub(super) fn section(record: &Record, findings: &Findings) -> Section {
         Some(format!("{} {} MB/s", mode_label(peak.mode.name()), peak.megabytes_per_s?.text()))
     }));
     answers.extend(
-        (!carried.is_empty()).then(|| format!("The brokers carry: {}.", carried.join(", "))),
+        (!carried.is_empty()).then(|| format!("The brokers sustain: {}.", carried.join(", "))),
     );
     answers.extend(findings.peak(DurabilityMode::PageCache).and_then(|peak| intake(record, peak)));
     answers.extend(findings.peaks.first().map(|_| burst(record)));
@@ -76,7 +76,7 @@ pub(super) fn section(record: &Record, findings: &Findings) -> Section {
     let tables = vec![
         Table {
             id: "throughput",
-            title: title(&findings.peaks).unwrap_or_else(|| "Flat out: not measured".to_owned()),
+            title: title(&findings.peaks).unwrap_or_else(|| "Maximum throughput: not measured".to_owned()),
             columns: columns
                 .map(|(heading, metric)| Column::of(heading, metric, Part::PeakSynced))
                 .into(),
@@ -135,11 +135,12 @@ fn title(peaks: &[Peak]) -> Option<String> {
     let least = |of: fn(&Peak) -> f64| peaks.iter().map(of).reduce(f64::min).map(number);
     let segment_bytes = peaks.iter().filter_map(|peak| peak.segment_bytes).min();
     Some(format!(
-        "Flat out with acks=all for {} s, which wrote at least {} GB and rolled each log {} times{}",
+        "Maximum throughput with acks=all for {} s, which wrote at least {} GB and rolled each \
+         log {} times{}",
         least(|peak| peak.run_s)?,
         least(|peak| peak.written_bytes / 1e9)?,
         least(|peak| peak.rolls)?,
-        segment_bytes.map(|bytes| format!(", at {}", show_size(bytes))).unwrap_or_default(),
+        segment_bytes.map(|bytes| format!(", with segments of {}", show_size(bytes))).unwrap_or_default(),
     ))
 }
 
@@ -147,7 +148,7 @@ fn title(peaks: &[Peak]) -> Option<String> {
 /// throughput.
 fn intake(record: &Record, peak: &Peak) -> Option<String> {
     if record.write_back_s.is_empty() {
-        return Some("The page cache's figure does not include its write-back.".to_owned());
+        return Some("The page cache's throughput does not include its write-back.".to_owned());
     }
     let intake = peak.intake_megabytes_per_s?;
     let offered = record.plan.page_cache_per_s.map(|rate| f64::from(rate) * RECORD_BYTES / 1e6);

@@ -9,28 +9,29 @@ use crate::survey::summary::{Column, Entry, Metric, Row, Section, Table, number}
 use crate::survey::system::System;
 use crate::survey::workloads::Part;
 
-const METHOD: &str = "Each mode named by --durability runs the load once, without a break, with \
-    retention and segments of full size. Its p99 is within the limit if at most 1 % of the records \
-    exceed it; one that is never acknowledged counts as late. That share has 95 % bounds in which \
-    stalls, not records, are the independent events. A mode holds if the upper bound is within 1 %, \
-    fails if the lower bound is above it, and is inconclusive otherwise. It also fails if producers, \
-    followers or consumers fall behind for good, if the drive stores the logs more slowly than the \
-    page cache was given them, or if a record is refused, unanswered or lost.";
-const ROLLS: &str = "Rolls that the run did not meet are added to the upper bound at their true \
-    frequency, as if appends waited until the drive had written what a roll flushes.";
-const JAVA_PRODUCERS: &str = "Producers batch, linger, retry and stick to a partition as Kafka's \
-    Java producer does, and steer keyless records from slow brokers. Latency runs from the time at \
-    which a record was due, so it includes the linger and any wait behind a full window.";
-const KAFKA: &str = "Kafka is warmed up first, and its rolls are inferred from the bytes written. \
-    The control has the same producers and segments.";
+const METHOD: &str = "Each mode named by --durability runs the load once, without a break, with retention and \
+     segments of full size. Its p99 is within the limit if at most 1 % of the records exceed it; \
+     a record that is never acknowledged counts as late. The percentage of late records has 95 % \
+     confidence bounds, for which stalls, not records, are the independent events. A mode holds \
+     if the upper bound is at most 1 %, fails if the lower bound is above 1 %, and is \
+     inconclusive otherwise. It also fails if producers, followers or consumers fall behind for \
+     good, if the drive stores the logs more slowly than they are written to the page cache, or \
+     if a record is refused, unanswered or lost.";
+const ROLLS: &str = "Segment rolls that did not occur during the run are added to the upper bound at their true \
+     frequency, as if appends waited until the drive had written what a roll flushes.";
+const JAVA_PRODUCERS: &str = "Producers batch, linger, retry and stick to a partition as Kafka's Java producer does, and \
+     steer keyless records away from slow brokers. Latency runs from a record's scheduled send \
+     time, so it includes the linger and any wait for a free in-flight slot.";
+const KAFKA: &str = "Kafka is warmed up first, and its segment rolls are inferred from the bytes written. The \
+     control run on ackmark's brokers has the same producers and segments.";
 const EXISTING: &str = "The cluster's drives, rolls and write-back cannot be seen. Its leaders \
     and ISRs are read twice a second.";
-const EXTRAS: &str = "After a failure, shorter runs under the same rules try the advice. The other \
-    modes run too briefly to hold. The highest rate comes from steps of 3 s, which miss \
-    rare stalls: confirm it with --need max. For \
-    the rebuild, one broker is killed and restarted on an empty disk after a few seconds of load; \
-    its p99 is that of the records due while that broker copies its replicas. Records that meet the \
-    outage before it are left out. A longer log takes longer to copy.";
+const EXTRAS: &str = "After a failure, shorter runs under the same rules test the advice. The other modes run too \
+     briefly to hold. The highest rate comes from runs of 3 s, which miss rare stalls: confirm \
+     it with --need max. For the rebuild, one broker is killed and restarted on an empty disk \
+     after a few seconds of load; its p99 is that of the records scheduled while that broker \
+     copies its replicas. Records from the outage before the copy are left out. A longer log \
+     takes longer to copy.";
 const METHOD_OF_SLICES: &str = "An earlier release judged each mode by the p99 of short slices, \
     each on a new topic. They saw no roll, write-back or retention, so run the survey again before \
     you rely on this verdict.";
@@ -91,7 +92,7 @@ pub(super) fn section(survey: &Survey, verdict: &Verdict) -> Section {
         }
     };
     Section {
-        question: "Does each mode carry the load?",
+        question: "Does each mode sustain the load?",
         answers: runs
             .clone()
             .chain([("fast", Part::Fast, &verdict.fast)])

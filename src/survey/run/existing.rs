@@ -229,7 +229,7 @@ impl PlannedVerdict {
         if let Some(result) = &mut result {
             let repeats = result.cells.iter().flat_map(|cell| &cell.repeats);
             let load_s: f64 =
-                repeats.map(|it| self.workload.load.warmup.as_secs_f64() + it.measured_s).sum();
+                repeats.map(|repeat| self.workload.load.warmup.as_secs_f64() + repeat.measured_s).sum();
             let planned_bytes = f64::from(self.record.replicas()) * self.copy_bytes_per_s * load_s;
             self.record.written_bytes = self.overload.map(|_| planned_bytes as u64);
             match self.threads_by_cores {

@@ -269,7 +269,7 @@ fn plan<'a>(
         let speeds = record.drive.bytes_per_s().zip(earlier.drive.bytes_per_s());
         record.plan = record.plan.with_loads_of(loads, speeds.map(|(own, other)| own / other));
     }
-    if let Some(earlier) = earlier.filter(|it| it.need.is_none() && options.need.is_none())
+    if let Some(earlier) = earlier.filter(|record| record.need.is_none() && options.need.is_none())
         && let Some(linger) = earlier.settings.get("linger")
     {
         record.settings.entry("linger".to_owned()).or_insert_with(|| linger.clone());
@@ -559,7 +559,7 @@ impl Runner<'_> {
                 let expected = self.expected_bytes(&schedule);
                 if (expected / announced).max(announced / expected) > CORRECTED_FROM {
                     let expected = number(expected / 1e9);
-                    (self.say)(&format!("At the measured rates it writes about {expected} GB."));
+                    (self.say)(&format!("At the measured rates, the survey writes about {expected} GB."));
                 }
                 continue;
             }
@@ -620,7 +620,7 @@ impl Runner<'_> {
             self.steps
                 .planner
                 .record
-                .note(Warning::new(Severity::Caveat, "--max-write left some figures fewer rounds"));
+                .note(Warning::new(Severity::Caveat, "--max-write allowed fewer rounds for some measurements"));
         }
         self.steps.calibrate();
         let needed = self.reserved(&Step::LAST).bytes + self.steps.planner.probe_cost().bytes;

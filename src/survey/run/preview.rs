@@ -64,7 +64,7 @@ pub(in crate::survey) fn preview_on(
         ("usable cores", format!("{} ({} CPUs)", host.cores, host.cpus)),
         ("drives", format!("{devices} ({} GB free)", number(host.free_bytes as f64 / 1e9))),
         ("shards per broker", plan.shards.to_string()),
-        ("driver threads", plan.driver_threads.to_string()),
+        ("load generator threads", plan.driver_threads.to_string()),
         ("partitions", steps.planner.record.partitions().to_string()),
         (
             "segments",
@@ -100,10 +100,10 @@ pub(in crate::survey) fn preview_on(
     let mut warnings: Vec<String> = of_machine.map(|warning| warning.text).collect();
     warnings.extend(all.iter().filter_map(|step| {
         let shortage = steps.planner.shortage(*step)?;
-        Some(format!("at that speed there is no room for {}: it {shortage}", step.label()))
+        Some(format!("at the assumed disk speed there is no room for {}: it {shortage}", step.label()))
     }));
     if options.need.is_none() && schedule.missing_bytes() > 0.0 {
-        warnings.push("at that speed --max-write is too little".to_owned());
+        warnings.push("at the assumed disk speed, --max-write is too little".to_owned());
     }
     let cost = |step: &Step| {
         if options.goal.is_some() {
@@ -191,7 +191,7 @@ fn assumed_drive(request: &Request, devices: usize) -> (Drive, String) {
 
 fn roles(plan: &Plan, is_pinned: bool, cores: &[Core]) -> Block {
     if !is_pinned {
-        return Block::paragraph("Not pinned: brokers, controller and driver share all CPUs.");
+        return Block::paragraph("Not pinned: brokers, controller and load generator share all CPUs.");
     }
     let shards = plan.shards.into();
     let placement = Placement::plan(cores, REPLICAS as usize, shards, plan.driver_threads.into());

@@ -41,8 +41,8 @@ impl Steps<'_> {
         let planner = &self.planner;
         let next = Step::LAST.iter().position(|last| *last == step).map_or(0, |index| index + 1);
         let later = Step::LAST[next..].iter().copied();
-        let later = later.filter(|it| planner.budget.has(*it) && planner.run_s(*it).is_some());
-        let needed_s: f64 = later.chain([step]).map(|it| planner.guess(it).seconds).sum();
+        let later = later.filter(|other| planner.budget.has(*other) && planner.run_s(*other).is_some());
+        let needed_s: f64 = later.chain([step]).map(|other| planner.guess(other).seconds).sum();
         let spare_s = (self.time_left().as_secs_f64() - needed_s).max(0.0);
         let (runs, _) = planner.size(step);
         Duration::from_secs_f64((spare_s / runs.max(1) as f64).min(RUN_SHARE * run_s))

@@ -12,7 +12,7 @@ const DRIVE_SHARE_SHOWN: f64 = 0.15;
 
 pub(super) fn lines(survey: &Survey, usage: &Usage) -> Vec<Line> {
     let record = &survey.record;
-    let subject = if record.shares().is_empty() { "load generator" } else { "busiest share" };
+    let subject = if record.shares().is_empty() { "load generator" } else { "busiest load generator" };
     let generator = usage
         .load_generator
         .map(|share| format!("the {subject} used {} of one CPU", percent(share * usage.cpus)));
@@ -30,7 +30,7 @@ pub(super) fn lines(survey: &Survey, usage: &Usage) -> Vec<Line> {
     }
     let brokers = usage
         .brokers
-        .map(|share| format!("the busiest broker used {} of its host's", percent(share)));
+        .map(|share| format!("the busiest broker used {} of its host's CPUs", percent(share)));
     let network = format!(
         "{} MB/s to the leaders, and twice that to their followers; round trips of up to {} ms",
         number(usage.sent_bytes_per_s / 1e6),
@@ -62,7 +62,7 @@ fn cpus(usage: &Usage) -> Option<String> {
             percent(usage.waiting?)
         )),
         _ if usage.is_idle_time_taken() => {
-            Some("the brokers seldom had to wait for the others".to_owned())
+            Some("the brokers seldom had to wait for the other processes".to_owned())
         }
         _ => None,
     };
@@ -86,7 +86,7 @@ fn drive(record: &Record, usage: &Usage) -> Option<String> {
     };
     let others = usage.other_write_bytes_per_s + usage.other_read_bytes_per_s;
     let is_shared = others > DRIVE_SHARE_SHOWN * speed;
-    let share = match record.drive.limiting().and_then(|it| it.write_limits.bytes_per_s) {
+    let share = match record.drive.limiting().and_then(|device| device.write_limits.bytes_per_s) {
         Some(limit) if record.drive.is_throttled() && !usage.has_exceeded_write_limit() => {
             format!("of the {} MB/s allowed", megabytes(limit))
         }
@@ -95,25 +95,25 @@ fn drive(record: &Record, usage: &Usage) -> Option<String> {
         _ if is_shared => "MB/s".to_owned(),
         // Burst credit or a deep queue can make the load faster than the probes.
         _ if logs > speed && megabytes(logs) != most => {
-            format!("MB/s, where plain writes get {most}")
+            format!("MB/s (probes reached {most} MB/s)")
         }
         _ => format!("of its {most} MB/s"),
     };
     let mut parts = vec![format!("{subject} {} {share}", megabytes(logs))];
     if logs < sent / 2.0 {
-        parts.push("the rest is still in the page cache".to_owned());
+        parts.push("the remainder is still in the page cache".to_owned());
     } else if ours - logs > DRIVE_SHARE_SHOWN * ours {
         let rest = megabytes(ours - logs);
         parts.push(match ours - logs <= usage.overhead_max() {
-            true => format!("padding and metadata took {rest}, and shrink under load"),
-            false => format!("other writes took {rest}"),
+            true => format!("padding and metadata took {rest} MB/s (less under more load)"),
+            false => format!("other writes took {rest} MB/s"),
         });
     }
     for (verb, bytes) in
         [("wrote", usage.other_write_bytes_per_s), ("read", usage.other_read_bytes_per_s)]
     {
         if bytes > DRIVE_SHARE_SHOWN * written.max(1e6) {
-            parts.push(format!("others {verb} {}", megabytes(bytes)));
+            parts.push(format!("others {verb} {} MB/s", megabytes(bytes)));
         }
     }
     let utilisation =

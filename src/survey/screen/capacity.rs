@@ -29,11 +29,11 @@ pub(super) fn answer(
         vec![Block::Headline(format!("CAPACITY: {}{}.", loads(capacity), lines::p99_limit(need)))];
     top.extend(held.map(|trial| holding(need, trial)).map(Block::Paragraph));
     top.extend(short.map(|trial| {
-        let result = explanation.map_or(&trial.reason, |it| &it.result);
+        let result = explanation.map_or(&trial.reason, |explanation| &explanation.result);
         Block::Paragraph(format!("At {} MB/s, {result}.", megabytes(trial.bytes_per_s)))
     }));
 
-    top.extend(capacity.plateau.iter().map(|it| Block::Paragraph(plateau(it, held.is_some()))));
+    top.extend(capacity.plateau.iter().map(|found| Block::Paragraph(plateau(found, held.is_some()))));
     let tested = lines::tested(survey, need, need.durability.first().map_or("", String::as_str));
     let mut lines = vec![(
         "Tested",
@@ -48,10 +48,10 @@ pub(super) fn answer(
         lines.push((
             "Limit",
             Some(limit.map_or(format!("none found at {load} MB/s"), |words| {
-                format!("at {load} MB/s, {words}")
+                lines::limit_at(&words, &format!("{load} MB/s"))
             })),
         ));
-        lines.extend(trial.explanation.iter().flat_map(|it| busy::lines(survey, &it.usage)));
+        lines.extend(trial.explanation.iter().flat_map(|explanation| busy::lines(survey, &explanation.usage)));
     }
     let view = short.and_then(|trial| trial.client_view.as_ref());
     lines.extend(lines::amiss(survey, need, run, view, explanation));
@@ -71,9 +71,9 @@ pub(super) fn answer(
         ("Ended", ending(capacity).map(str::to_owned)),
         ("Untested", held.and(run).map(|run| lines::untested(survey, run))),
     ]);
-    let remedy = explanation.and_then(|it| it.remedy.as_deref()).map(lines::step);
-    let looser = capacity.plateau.as_ref().map(|it| {
-        format!("if you can accept more latency, repeat with --p99\u{a0}{}ms", it.looser_limit_ms())
+    let remedy = explanation.and_then(|explanation| explanation.remedy.as_deref()).map(lines::step);
+    let looser = capacity.plateau.as_ref().map(|plateau| {
+        format!("if you can accept more latency, repeat with --p99\u{a0}{}ms", plateau.looser_limit_ms())
     });
     let mut steps = Vec::from_iter(
         [to_go_on(capacity), remedy, looser, lines::for_kafka(survey, need)].into_iter().flatten(),
@@ -108,12 +108,12 @@ fn holding(need: &Need, trial: &Trial) -> String {
 fn plateau(plateau: &Plateau, has_held: bool) -> String {
     let Plateau { bytes_per_s: (lightest, heaviest), p99_ms: (low, high), looser } = plateau;
     let lead =
-        if has_held { "Only a trickle meets this limit" } else { "A lighter load hardly helps" };
-    let allowed = looser.as_ref().and_then(|it| {
+        if has_held { "Only a very light load meets this limit" } else { "A lighter load hardly helps" };
+    let allowed = looser.as_ref().and_then(|looser| {
         Some(format!(
             " With a limit of {} ms, {} MB/s held.",
-            it.p99_ms,
-            megabytes(it.holds_bytes_per_s?)
+            looser.p99_ms,
+            megabytes(looser.holds_bytes_per_s?)
         ))
     });
     format!(
@@ -133,7 +133,7 @@ fn once(capacity: &Capacity) -> Option<String> {
         capacity.unconfirmed.iter().map(|trial| (trial, "The search ended before a second run"));
     let (trial, sequel) =
         passing.chain(open).min_by(|a, b| a.0.bytes_per_s.total_cmp(&b.0.bytes_per_s))?;
-    let result = trial.explanation.as_ref().map_or(&trial.reason, |it| &it.result);
+    let result = trial.explanation.as_ref().map_or(&trial.reason, |explanation| &explanation.result);
     Some(format!("at {} MB/s, {result}. {sequel}", megabytes(trial.bytes_per_s)))
 }
 

@@ -41,6 +41,13 @@ pub(super) fn step(advice: &str) -> String {
     if advice.starts_with("--") { format!("repeat with {advice}") } else { advice.to_owned() }
 }
 
+/// Inserts `load` in brackets after the name with which the sentence on a `limit` begins, as in
+/// `drive bandwidth (at 80 MB/s). 3 copies of the load need 243 MB/s`.
+pub(super) fn limit_at(limit: &str, load: &str) -> String {
+    let (name, evidence) = limit.split_at(limit.find(". ").unwrap_or(limit.len()));
+    format!("{name} (at {load}){evidence}")
+}
+
 pub(super) fn p99_limit(need: &Need) -> String {
     need.limits_in_words("p99 limit")
 }
@@ -95,7 +102,7 @@ pub(super) fn tested(survey: &Survey, need: &Need, durability: &str) -> String {
     parts.push(counted(record.loaded_partitions() as usize, "partition"));
     parts.push(counted(record.replicas() as usize, "replica"));
     let result = survey.result(Part::Need);
-    let producers = result.and_then(|it| it.workload.load.get("producers")?.as_u64());
+    let producers = result.and_then(|result| result.workload.load.get("producers")?.as_u64());
     parts.extend(producers.filter(|count| *count > 0).map(|count| {
         format!("{} ({})", counted(count as usize, "producer"), need.setup.producers.client.label())
     }));
@@ -107,7 +114,7 @@ pub(super) fn tested(survey: &Survey, need: &Need, durability: &str) -> String {
         let source = match setup.payload_file {
             None => " on generated records",
             Some(_) if setup.is_ratio_flattered(batch_bytes) => {
-                ", flattered because the few sample records repeat"
+                ", inflated because the few sample records repeat"
             }
             Some(_) => "",
         };
@@ -134,22 +141,22 @@ pub(super) fn amiss(
     let record = &survey.record;
     let found = record.cluster.as_ref();
     let view = failing.or(run.and_then(|run| run.client_view.as_ref()));
-    let is_named = |row: Limit| limit.is_some_and(|it| it.limit.as_deref() == Some(row.name));
+    let is_named = |row: Limit| limit.is_some_and(|explanation| explanation.limit.as_deref() == Some(row.name));
     let broker = if is_named(BROKER) { None } else { found.and(view).and_then(culprit) };
     let quota = if is_named(FETCH_QUOTA) { None } else { view.and_then(cluster::quota) };
     let fewer = found
-        .and_then(|it| it.connection_limit)
+        .and_then(|cluster| cluster.connection_limit)
         .map(|limit| format!("fewer than planned, since {limit}"));
     let unapplied = &need.setup.unapplied;
     let sustained = run.and_then(|run| run.drive_sustained?.bandwidth());
     vec![
-        ("Health", found.and_then(|it| it.health())),
+        ("Health", found.and_then(|cluster| cluster.health())),
         ("Broker", broker.map(|broker| broker.words())),
         ("Refused", view.and_then(cluster::refusal)),
         ("Quota", quota),
         ("Clients", run.and(fewer)),
         ("Unloaded", found.and(view).and_then(cluster::unloaded)),
-        ("Blind", found.and_then(|it| it.blindness())),
+        ("Unchecked", found.and_then(|cluster| cluster.blindness())),
         ("Slow", drive::slow_drives(record)),
         burst(survey, sustained),
         unusual(survey),
@@ -218,10 +225,10 @@ pub(super) fn untested(survey: &Survey, run: &UnbrokenRun) -> String {
         ));
     }
     parts.extend(untested_flushes(survey));
-    parts.extend(record.cluster.as_ref().and_then(|it| it.unreached_in_words()));
+    parts.extend(record.cluster.as_ref().and_then(|cluster| cluster.unreached_in_words()));
     if record.shares().len() > 1 && record.shares().iter().any(|share| !share.is_clock_known) {
         parts.push(
-            "whether the shares' clocks agreed, since the controller's was hidden".to_owned(),
+            "whether the shares' clocks agreed, since the controller's clock could not be read".to_owned(),
         );
     }
     if run.evidence.followers == Queue::Unseen && record.replicas() > 1 {

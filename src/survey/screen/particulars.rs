@@ -214,5 +214,5 @@ fn written(run: &UnbrokenRun) -> String {
     events.extend(
         run.deletions_per_log.map(|all| format!(" and {}", counted(all as usize, "deletion"))),
     );
-    format!("{gigabytes} GB in segments of {}; {events} a log", show_size(segment_bytes))
+    format!("{gigabytes} GB in segments of {}; {events} per log", show_size(segment_bytes))
 }

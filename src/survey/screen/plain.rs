@@ -26,7 +26,7 @@ pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<L
     let table = modes::table(survey, findings);
     let mut tested = vec![lines::brokers(survey)];
     if survey.record.modes.iter().any(|mode| mode == DirectDsync.name()) {
-        tested.push("O_DIRECT is with O_DSYNC, which syncs each write".to_owned());
+        tested.push("O_DIRECT is used with O_DSYNC, which syncs each write".to_owned());
     }
     let mut lines = vec![("Tested", stacked(tested)), ("Limit", limit(findings))];
     match findings.peak(Fsync).and_then(|peak| peak.typical()) {
@@ -102,7 +102,8 @@ fn next_steps(survey: &Survey, findings: &Findings) -> Option<String> {
 fn limit(findings: &Findings) -> Option<String> {
     let peak = findings.peak(Fsync)?;
     let words = peak.typical()?.1.sentence.as_ref()?;
-    Some(format!("at fsync's maximum of {} MB/s, {words}", peak.megabytes_per_s?.in_words()))
+    let load = format!("fsync's maximum, {} MB/s", peak.megabytes_per_s?.in_words());
+    Some(lines::limit_at(words, &load))
 }
 
 fn outage(survey: &Survey, findings: &Findings) -> Option<String> {
@@ -114,7 +115,7 @@ fn long_run(findings: &Findings) -> Option<String> {
         let state = if steady.doubt.is_some() { "not yet steady" } else { "steady" };
         let rate = steady.megabytes_per_s.in_words();
         format!(
-            "fsync carries {rate} MB/s after {} s and {} GB: {state}",
+            "fsync sustains {rate} MB/s after {} s and {} GB: {state}",
             steady.seconds,
             number(steady.gigabytes)
         )

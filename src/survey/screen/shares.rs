@@ -27,7 +27,8 @@ pub(super) fn line(record: &Record) -> Line {
     let words = record.cluster.as_ref().and_then(|cluster| {
         let share = cluster.share?;
         Some(format!(
-            "one of {} that were to offer {} MB/s together from {}. This is no verdict on the whole",
+            "one of {} that were to send {} MB/s together from {}. This is no verdict on the \
+             whole load",
             share.count,
             number(cluster.whole_need.as_ref()?.bytes_per_s / 1e6),
             share.start_in_words(),
@@ -55,7 +56,7 @@ pub(super) fn untested(record: &Record, run: &UnbrokenRun) -> String {
 /// measurements would not fit the flags, which describe the whole load.
 pub(super) fn next_step(share: Share) -> String {
     format!(
-        "judge the whole with ackmark report on the folders of all shares: OUT/survey/{}*",
+        "judge the whole load with ackmark report on the folders of all shares: OUT/survey/{}*",
         share.folder_prefix()
     )
 }

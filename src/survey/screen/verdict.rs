@@ -54,7 +54,7 @@ pub(super) fn answer(survey: &Survey, verdict: &Verdict) -> (Vec<Block>, Vec<Lin
     });
     lines.push((
         "Also",
-        stacked(others.chain(comparison(verdict, mode)).chain(tried_in_vain(mode))),
+        stacked(others.chain(comparison(survey, verdict, mode)).chain(tried_in_vain(mode))),
     ));
     if mode.outcome == Outcome::Holds {
         let untested = |run| lines::untested(survey, run) + &shares::untested(&survey.record, run);
@@ -82,7 +82,7 @@ fn latency(need: &Need, mode: &ModeVerdict) -> Option<String> {
         Reason::Lag(_) | Reason::Flaw(_) => return None,
         _ => {}
     }
-    let Some(p99) = mode.p99().map(|it| it.marked_if(false).in_words()) else {
+    let Some(p99) = mode.p99().map(|figure| figure.marked_if(false).in_words()) else {
         return Some(format!(
             "; p50 {} ms, worst {} ms",
             number(run.p50_ms?),
@@ -103,7 +103,7 @@ fn latency(need: &Need, mode: &ModeVerdict) -> Option<String> {
 ///
 /// Their default settings have stalls of their own, so only a failure under the preset `fast`
 /// counts against the machine.
-fn comparison(verdict: &Verdict, mode: &ModeVerdict) -> Option<String> {
+fn comparison(survey: &Survey, verdict: &Verdict, mode: &ModeVerdict) -> Option<String> {
     if mode.outcome != Outcome::Fails
         || mode.is_limited_by_producers()
         || verdict.control.is_empty()
@@ -115,12 +115,16 @@ fn comparison(verdict: &Verdict, mode: &ModeVerdict) -> Option<String> {
         .iter()
         .chain(&verdict.control)
         .find(|own| own.durability == mode.durability)?;
-    let lead = "in a second run, ackmark's lighter brokers";
-    match own.outcome {
-        Outcome::Holds => Some(format!("{lead} passed the same test on this machine")),
-        Outcome::Fails => Some(format!("{lead} failed here too: {}", result(own))),
-        Outcome::Inconclusive => None,
-    }
+    let lead = "in a control run, ackmark's own brokers";
+    let open = "whether the machine is to blame is open";
+    let was_fast = survey.record.is_fast()
+        || verdict.fast.iter().any(|fast| fast.durability == mode.durability);
+    Some(match own.outcome {
+        Outcome::Holds => format!("{lead} passed the same test on this machine"),
+        Outcome::Fails if was_fast => format!("{lead} failed here too: {}", result(own)),
+        Outcome::Fails => format!("{lead} failed here too, but preset=fast was not tried: {open}"),
+        Outcome::Inconclusive => format!("{open} (the control run was undecided)"),
+    })
 }
 
 fn tried_in_vain(mode: &ModeVerdict) -> Option<String> {

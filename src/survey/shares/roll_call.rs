@@ -29,8 +29,8 @@ pub(super) fn objection(shares: &[StoredShare]) -> Option<Finding> {
 }
 
 fn other_start(shares: &[StoredShare]) -> Option<Finding> {
-    let first = shares.iter().map(|it| it.share).min_by_key(|share| share.start_at_ms)?;
-    let last = shares.iter().map(|it| it.share).max_by_key(|share| share.start_at_ms)?;
+    let first = shares.iter().map(|stored| stored.share).min_by_key(|share| share.start_at_ms)?;
+    let last = shares.iter().map(|stored| stored.share).max_by_key(|share| share.start_at_ms)?;
     let apart_ms = last.start_at_ms - first.start_at_ms;
     let reason = format!(
         "the shares are out of step: the --start-at of share {} is {} s after that of share {}",
@@ -64,8 +64,8 @@ fn asked(stored: &StoredShare) -> Value {
 fn measured(stored: &StoredShare) -> Value {
     let result = stored.survey.results.first();
     json!({
-        "the cluster's id": result.map(|it| &it.environment["cluster"]["id"]),
-        "their length": result.map(|it| it.workload.load.get("duration")),
+        "the cluster's id": result.map(|result| &result.environment["cluster"]["id"]),
+        "their length": result.map(|result| result.workload.load.get("duration")),
         "--replication-factor": stored.cluster.replication_factor,
         "--min-isr": stored.cluster.min_isr,
         "topic_settings": stored.cluster.topic_settings,
@@ -97,7 +97,7 @@ fn first_difference(path: &str, one: &Value, other: &Value) -> Option<String> {
 fn attendance(shares: &[StoredShare]) -> Option<Finding> {
     let count = shares.first()?.share.count;
     let with = |is_wrong: fn(usize) -> bool, state: &str| {
-        let copies = |index: u32| shares.iter().filter(|it| it.share.index == index).count();
+        let copies = |index: u32| shares.iter().filter(|stored| stored.share.index == index).count();
         let wrong = (0..count).filter(|index| is_wrong(copies(*index)));
         match &Vec::from_iter(wrong.map(|index| index.to_string()))[..] {
             [] => None,
@@ -137,7 +137,7 @@ fn unfinished(stored: &StoredShare) -> Option<Finding> {
 /// difference that the readings prove counts.
 fn skew(shares: &[StoredShare]) -> Option<Finding> {
     let offsets =
-        || shares.iter().filter_map(|it| Some((it.cluster.start_offset_ms?, it.share.index)));
+        || shares.iter().filter_map(|stored| Some((stored.cluster.start_offset_ms?, stored.share.index)));
     let (early_ms, early) = offsets().map(|([_, most], index)| (most, index)).min()?;
     let (late_ms, late) = offsets().map(|([least, _], index)| (least, index)).max()?;
     let skew_ms = late_ms.saturating_sub(early_ms);

@@ -75,10 +75,10 @@ impl StoredShare {
         ShareFigures {
             index: self.share.index,
             outcome: self.verdict.outcome,
-            acknowledged: self.repeat().map(|it| (it.achieved_per_s, it.acknowledged.clone())),
+            acknowledged: self.repeat().map(|repeat| (repeat.achieved_per_s, repeat.acknowledged.clone())),
             is_clock_known: self.cluster.start_offset_ms.is_some(),
             queues: evidence
-                .map(|it| [it.producers, it.followers, it.consumers])
+                .map(|seen| [seen.producers, seen.followers, seen.consumers])
                 .unwrap_or_default(),
         }
     }
@@ -90,7 +90,7 @@ pub(crate) fn join(shares: &[StoredShare]) -> Result<Survey, HistogramError> {
     let has_one_topic = first.cluster.given_topic.is_some();
     let topics = if has_one_topic { 1 } else { first.share.count };
     let partitions = first.survey.record.partitions().saturating_mul(topics);
-    let notes = BTreeSet::from_iter(shares.iter().flat_map(|it| &it.survey.record.notes));
+    let notes = BTreeSet::from_iter(shares.iter().flat_map(|share| &share.survey.record.notes));
     let record = Record {
         started_at: first.share.start_in_words(),
         need: Some(Need { partitions: Some(partitions), ..first.whole_need.clone() }),
@@ -107,7 +107,7 @@ pub(crate) fn join(shares: &[StoredShare]) -> Result<Survey, HistogramError> {
     if record.foregone.is_some() {
         return Ok(Survey { record, results: Vec::new() });
     }
-    let runs = Vec::from_iter(shares.iter().filter_map(|it| it.survey.result(Part::Need)));
+    let runs = Vec::from_iter(shares.iter().filter_map(|share| share.survey.result(Part::Need)));
     let mut result = concurrent::merge(&runs, has_one_topic)?;
     result.cells[0].factors.partitions = partitions;
     result.cells[0].repeats[0].contamination = worst_contamination(shares);
@@ -116,11 +116,11 @@ pub(crate) fn join(shares: &[StoredShare]) -> Result<Survey, HistogramError> {
 
 /// Returns the description of the cluster, with every problem that any share found.
 fn cluster(shares: &[StoredShare]) -> Cluster {
-    let all = || shares.iter().map(|it| &it.cluster);
+    let all = || shares.iter().map(|share| &share.cluster);
     let measured_s = |share: &StoredShare| share.repeat().map_or(0.0, |repeat| repeat.measured_s);
-    let stopped = shares.iter().filter(|it| it.cluster.stop.is_some());
+    let stopped = shares.iter().filter(|share| share.cluster.stop.is_some());
     let first_stopped = stopped.min_by(|a, b| measured_s(a).total_cmp(&measured_s(b)));
-    let with_few_consumers = all().find(|it| it.fetch_connections < it.fetch_connections_wanted);
+    let with_few_consumers = all().find(|cluster| cluster.fetch_connections < cluster.fetch_connections_wanted);
     let mut figures = Vec::from_iter(shares.iter().map(StoredShare::figures));
     figures.cold_sort_by_key(|share| share.index);
     if roll_call::began_together(shares) {
@@ -133,19 +133,19 @@ fn cluster(shares: &[StoredShare]) -> Cluster {
         end_readings: Vec::new(),
         balance: ledger::balance(&ledgers),
         shares: figures,
-        stop: first_stopped.and_then(|it| it.cluster.stop.clone()),
-        round_trip_ms: all().filter_map(|it| it.round_trip_ms).reduce(f64::max),
-        connection_limit: all().filter_map(|it| it.connection_limit).min_by_key(|it| it.answered),
+        stop: first_stopped.and_then(|share| share.cluster.stop.clone()),
+        round_trip_ms: all().filter_map(|cluster| cluster.round_trip_ms).reduce(f64::max),
+        connection_limit: all().filter_map(|cluster| cluster.connection_limit).min_by_key(|limit| limit.answered),
         producers_max: all()
-            .filter_map(|it| Some(it.producers_max?.saturating_mul(it.share_count())))
+            .filter_map(|cluster| Some(cluster.producers_max?.saturating_mul(cluster.share_count())))
             .min(),
-        lacks_read: all().any(|it| it.lacks_read),
+        lacks_read: all().any(|cluster| cluster.lacks_read),
         under_replicated_partitions: all()
-            .map(|it| it.under_replicated_partitions)
+            .map(|cluster| cluster.under_replicated_partitions)
             .fold(0, usize::max),
-        fenced: union(all().map(|it| &it.fenced)),
-        unreachable: union(all().map(|it| &it.unreachable)),
-        blind_spots: union(all().map(|it| &it.blind_spots)),
+        fenced: union(all().map(|cluster| &cluster.fenced)),
+        unreachable: union(all().map(|cluster| &cluster.unreachable)),
+        blind_spots: union(all().map(|cluster| &cluster.blind_spots)),
         ..with_few_consumers.unwrap_or(&shares[0].cluster).clone()
     }
 }
@@ -155,7 +155,7 @@ fn union<'a, T: Copy + Ord + 'a>(lists: impl Iterator<Item = &'a Vec<T>>) -> Vec
 }
 
 fn worst_contamination(shares: &[StoredShare]) -> Value {
-    let all = shares.iter().filter_map(|it| Some(&it.repeat()?.contamination));
+    let all = shares.iter().filter_map(|share| Some(&share.repeat()?.contamination));
     all.max_by(|a, b| disturbance(a, true).total_cmp(&disturbance(b, true)))
         .cloned()
         .unwrap_or_default()

@@ -273,7 +273,7 @@ fn throughput_is_measured_first_unless_the_rates_are_known() {
 #[test]
 fn disturbed_slices_are_set_aside_unless_too_few_would_be_left() {
     let keep = |stolen: &[f64], is_flat_out| {
-        let seen = Vec::from_iter(stolen.iter().map(|it| json!({"steal_percent": it})));
+        let seen = Vec::from_iter(stolen.iter().map(|percent| json!({"steal_percent": percent})));
         Vec::from_iter(kept(seen.iter(), is_flat_out).into_iter().map(u8::from))
     };
     assert_eq!(keep(&[0.0, 40.0, 9.0, 2.0, 11.0], false), [1, 0, 1, 1, 0]);
@@ -311,7 +311,7 @@ fn few_rounds_give_no_range_and_more_narrow_it() {
     let span = |values: &[f64], rounds| {
         let rounds = Vec::from_iter(values.iter().copied().map(Some).cycle().take(rounds));
         Estimate::of(&rounds)
-            .and_then(|it| it.range)
+            .and_then(|estimate| estimate.range)
             .map(|(low, high)| high / low)
             .expect("a range")
     };
@@ -509,7 +509,7 @@ fn the_screen_names_what_disturbed_and_leaves_those_slices_out() {
     survey.results[0].cells[1].devices.push(hot);
     assert_says(
         &survey,
-        &["28 of 48 slices were set aside", "in 28 (mostly `make`)", "overheated"],
+        &["28 of 48 slices were excluded", "in 28 (mostly `make`)", "overheated"],
     );
     let figures = |screen: &str| screen.split("\nWarning").next().map(str::to_owned);
     let screen = screen_of(&survey);
@@ -670,8 +670,8 @@ fn figures_across_zones_are_labelled_as_emulated() {
 fn the_gates_headline_does_not_depend_on_the_outage() {
     for stall_ms in [210, 420] {
         let survey = survey(Part::Gate, |cells| {
-            let both = |it: Cell| {
-                [with_outages(it.clone(), "kip966", stall_ms), with_outages(it, "legacy", 90)]
+            let both = |cell: Cell| {
+                [with_outages(cell.clone(), "kip966", stall_ms), with_outages(cell, "legacy", 90)]
             };
             *cells = cells.drain(..).flat_map(both).collect();
         });
@@ -712,8 +712,8 @@ fn the_screen_gives_the_whole_outage_of_one_follower() {
     assert_says(
         &survey,
         &[
-            "under a lag limit of 80 ms, acks=all is held 115 ms",
-            "the controller's share is 1.3 ms",
+            "under a lag limit of 80 ms, acks=all writes are blocked for 115 ms",
+            "the controller accounts for 1.3 ms",
         ],
     );
     assert!(!screen::details(&survey, &summary).contains("From the fetch with which"));

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::{details_of, screen_of, unwrapped};
 use crate::analysis::report::document;
 use crate::survey::judge::limits::in_words;
+use crate::survey::questions::capacity::megabytes;
 use crate::survey::questions::{answer, mode_label};
 use crate::survey::stored::Survey;
 use crate::survey::summary::Summary;
@@ -70,7 +71,12 @@ fn check(survey: &Survey, summary: &Summary, html: impl FnOnce() -> String) -> O
         assert!(summary.conclusion.ends_with(&format!(": {label}.")), "{}", summary.conclusion);
     }
 
-    let sentence = without_quotes(explanation.limit_words.as_ref().unwrap());
+    let mut sentence = without_quotes(explanation.limit_words.as_ref().unwrap());
+    // A search gives the load after the limit's name.
+    if let Some(trial) = survey.record.capacity.as_ref().and_then(|found| found.limiting_trial()) {
+        let name_end = sentence.find(". ").unwrap_or(sentence.len());
+        sentence.insert_str(name_end, &format!(" (at {} MB/s)", megabytes(trial.bytes_per_s)));
+    }
     let (details, html) = (screen::details(survey, summary), html());
     assert_eq!(limited_by_in_html(&html, &mode.durability), label, "{text}");
     // A terminal may wrap this entry of the verdict's table.
@@ -134,6 +140,8 @@ fn a_round_at_maximum_throughput_has_the_limit_of_the_summary() {
         repeat.nodes = serde_json::from_value(nodes.clone()).unwrap();
         repeat.contamination = serde_json::json!({"other_cpu_percent": 60});
     }
-    assert!(unwrapped(&screen_of(&survey)).contains("MB/s, other processes, behind which"));
+    let text = unwrapped(&screen_of(&survey));
+    assert!(text.contains("Limit other processes (at fsync's maximum, "), "{text}");
+    assert!(text.contains("MB/s). They used 60 % of the CPUs, and the brokers had to"), "{text}");
     assert!(details_of(&survey).contains("other processes in 2 of 2 rounds"));
 }

@@ -126,7 +126,7 @@ fn assert_same_outcomes(then: &Value, now: &Value) {
     assert_fields_kept(&then["need"], &now["need"], "need");
     assert_eq!(now["outcome"].as_str().unwrap(), then["outcome"]);
     for mode in list(&then["modes"]) {
-        let same = list(&now["modes"]).iter().find(|it| it["durability"] == mode["durability"]);
+        let same = list(&now["modes"]).iter().find(|other| other["durability"] == mode["durability"]);
         assert_eq!(same.unwrap()["outcome"], mode["outcome"], "{}", mode["durability"]);
     }
 }

@@ -70,8 +70,8 @@ fn behind(view: ClientView) -> Survey {
 fn kafka_decides_and_the_control_says_whether_the_machine_could() {
     for (kafka_ms, control_ms, outcome, words) in [
         (0, 300, Outcome::Holds, "control fails: "),
-        (300, 0, Outcome::Fails, "lighter brokers passed the same test"),
-        (300, 300, Outcome::Fails, "lighter brokers failed here too"),
+        (300, 0, Outcome::Fails, "own brokers passed the same test"),
+        (300, 300, Outcome::Fails, "failed here too, but preset=fast was not tried: whether the"),
     ] {
         let mut survey = on(System::Kafka, "fsync", kafka_ms, ClientView::default());
         let mut control = verdict("fsync", control_ms, 1).results.remove(0);
@@ -87,9 +87,9 @@ fn kafkas_rolls_are_bounded_until_its_logs_have_filled_a_segment() {
         (
             3,
             Outcome::Inconclusive,
-            "; 0 rolls a log. Rolls not met; may hold writes up to 7168 ms every 315 s",
+            "; 0 rolls per log. Rolls none occurred in the run; may block writes for up to 7168 ms every 315 s",
         ),
-        (1, Outcome::Holds, "1 roll a log"),
+        (1, Outcome::Holds, "1 roll per log"),
     ] {
         let mut survey = on(System::Kafka, "page-cache", 0, ClientView::default());
         survey.results[0].cells[0].factors.partitions = partitions;
@@ -278,11 +278,11 @@ fn full_windows_are_the_producers_limit_if_the_load_did_not_slow_the_brokers() {
             Outcome::Fails,
             ["The producers are the limit: they sent 50 %", "--producers 8,"],
         ),
-        (None, 7.0, Outcome::Inconclusive, ["too few were chosen", "--producers 8,"]),
+        (None, 7.0, Outcome::Inconclusive, ["ackmark chose too few", "--producers 8,"]),
         (Some(2), 1.0, Outcome::Fails, ["The cluster fails", "slow responses"]),
         (None, 1.0, Outcome::Fails, ["The cluster fails", "slow responses"]),
         // 80 producers would not fill their in-flight windows unless the brokers had slowed down.
-        (Some(80), 7.0, Outcome::Fails, ["The cluster fails", "40 ms on average, and 7.0 at best"]),
+        (Some(80), 7.0, Outcome::Fails, ["The cluster fails", "40 ms on average, and 7.0 ms at best"]),
         // Even one request alone is over the limit.
         (None, 35.0, Outcome::Fails, ["The cluster fails", "slow responses"]),
     ] {
@@ -302,7 +302,7 @@ fn full_windows_are_the_producers_limit_if_the_load_did_not_slow_the_brokers() {
 fn chosen_producers_do_not_excuse_brokers_whose_single_requests_miss_the_limit() {
     // Five requests queue on a connection, and the limit is 30 ms.
     for (p99_ms, outcome, words) in [
-        (140, Outcome::Inconclusive, "too few were chosen"),
+        (140, Outcome::Inconclusive, "ackmark chose too few"),
         (160, Outcome::Fails, "slow responses"),
     ] {
         let mut survey =

@@ -62,7 +62,7 @@ fn a_tail_is_that_of_all_records_not_the_median_of_the_slices() {
     let pool = Pool::of(&slices);
     assert_eq!(pool.quantile_ms(0.99).map(f64::round), Some(100.0));
     assert_eq!(pool.quantile_ms(0.98).map(f64::round), Some(1.0));
-    assert!(pool.estimate(0.99).is_some_and(|it| it.is_too_noisy()));
+    assert!(pool.estimate(0.99).is_some_and(|estimate| estimate.is_too_noisy()));
     assert_eq!(pool.estimate(0.9999), None);
 }
 
@@ -207,7 +207,7 @@ fn the_range_of_a_p90_is_narrow_and_holds_the_next_runs() {
     let cell = &mut survey.results[0].cells[0];
     let runs = Vec::from_iter((0..101).map(|_| {
         fill(cell, &[(); 9].map(|()| random.random_range(180..=260)));
-        let p90 = Tail::of(cell).and_then(|it| it.predicted(0.9)).expect("a p90");
+        let p90 = Tail::of(cell).and_then(|tail| tail.predicted(0.9)).expect("a p90");
         (p90.value, p90.range.expect("a range"))
     }));
     let pairs = runs.iter().zip(&runs[1..]);
@@ -282,7 +282,7 @@ fn the_named_modes_decide_and_a_brief_look_never_holds() {
     survey.record.need = Some(need(30.0));
     survey.record.modes.push("fsync".to_owned());
     let phrases =
-        ["fsync is inconclusive: it was not run", "page cache is inconclusive: it had only"];
+        ["fsync is inconclusive: it was not run", "page cache is inconclusive: it ran for only"];
     assert_is(&survey, Outcome::Inconclusive, &phrases);
 }
 
@@ -458,7 +458,7 @@ fn a_full_drive_is_named_with_the_sum_of_its_copies() {
     survey.record.drive = probed(&[8.0, 8.0]);
     survey.record.command = vec!["ackmark".to_owned()];
     let phrases = [
-        "the drive's bandwidth",
+        "Limit drive bandwidth.",
         "3 copies of the load need 31 MB/s",
         "a drive for each broker: may not be enough. --need 4.0MB/s: may not be enough.",
     ];

@@ -35,21 +35,22 @@ pub(super) const ROWS: &[Limit] = &[
 /// The value is a convention.
 const BUSY_GENERATOR_CPUS: f64 = 0.3;
 
-const BEYOND_REACH: Fact = fact("the round trips to the cluster alone miss the limit", |run| {
+const BEYOND_REACH: Fact = fact("the round trips to the cluster alone exceed the latency limit", |run| {
     !run.shows_machine() && run.seen.wait == Some(Wait::Distance)
 });
 const ALWAYS_LATE: Fact =
-    fact("even the fastest record was late", |run| run.seen.outside.is_always_late);
+    fact("even the fastest record exceeded the latency limit", |run| run.seen.outside.is_always_late);
 const LOSS: Fact = fact("records were refused or lost", |run| run.loss().is_some());
 const SLOW_GENERATOR: Fact =
-    fact("the load generator was saturated or late", |run| run.seen.outside.is_driver_the_limit);
+    fact("the load generator was saturated or behind schedule", |run| run.seen.outside.is_driver_the_limit);
 const CUT: Fact =
-    fact("a connection limit left too few clients", |run| connection_limit(run).is_some());
-const SMALL_BUFFERS: Fact = fact("the send buffers cannot hold a round trip of the load", |run| {
+    fact("a broker's connection limit left ackmark too few clients", |run| connection_limit(run).is_some());
+const SMALL_BUFFERS: Fact = fact("the producers' socket send buffers cannot hold one round trip's worth of the load", |run| {
     run.is_of_producers() && run.seen.full_send_buffer_bytes.is_some()
 });
 const FULL_WINDOWS: Fact =
-    fact("windows were full although the brokers hardly slowed down", |run| {
+    fact("the producers were at their maximum of requests in flight, although the brokers hardly \
+         slowed down", |run| {
         run.seen.few_producers.is_some()
     });
 
@@ -59,28 +60,28 @@ const CONNECTIONS: Limit = Limit {
     name: "connections",
     shown_by: CUT,
     ruled_out_by: &[BEYOND_REACH],
-    sentence: |_| "a broker's connection limit, which left ackmark too few clients".into(),
+    sentence: |_| "connections. A broker's connection limit left ackmark too few clients".into(),
     remedy: |run| connection_limit(run).map(ConnectionLimit::advice).unwrap_or_default(),
     excuse: |run| {
         Some(format!(
-            "it fell short with fewer clients than planned, as {}",
+            "the load failed with fewer clients than planned, as {}",
             connection_limit(run)?
         ))
     },
     #[cfg(test)]
-    example: || on_cluster(|it| it.outside.producers_cut_by = Some(FEW_CONNECTIONS)),
+    example: || on_cluster(|seen| seen.outside.producers_cut_by = Some(FEW_CONNECTIONS)),
     ..CLIENT
 };
 
 const FEW_CONSUMERS: Limit = Limit {
     name: "consumers",
     place: Place::Consumers,
-    shown_by: fact("the topic has too few partitions for this distance", |run| {
+    shown_by: fact("the topic has too few partitions to be read this fast over this round-trip time", |run| {
         partitions_wanted(run) > 0
     }),
     ruled_out_by: &[BEYOND_REACH],
     sentence: |_| {
-        "ackmark's consumers, which need more partitions to read this fast from this distance"
+        "consumers. ackmark's consumers need more partitions to read this fast from this distance"
             .into()
     },
     remedy: |run| {
@@ -88,7 +89,7 @@ const FEW_CONSUMERS: Limit = Limit {
     },
     excuse: |_| Some("ackmark's consumers had too few connections for this distance".into()),
     #[cfg(test)]
-    example: || read_slowly(|it| it.outside.few_consumers = Some(FewConsumers::Partitions(12))),
+    example: || read_slowly(|seen| seen.outside.few_consumers = Some(FewConsumers::Partitions(12))),
     ..CLIENT
 };
 
@@ -99,7 +100,8 @@ const SEND_BUFFER: Limit = Limit {
     ruled_out_by: &[BEYOND_REACH, cluster::CULPRIT, cluster::FAILOVER, cluster::REFUSED],
     sentence: |run| {
         format!(
-            "the producers' send buffer of {} B, which is too small for a round trip of {} ms",
+            "send buffer. The producers' send buffer of {} B is too small for a round trip of {} \
+             ms",
             run.seen.full_send_buffer_bytes.unwrap_or(0),
             number(run.seen.round_trip_ms)
         )
@@ -114,7 +116,7 @@ const SEND_BUFFER: Limit = Limit {
     },
     excuse: |run| is_one_per_thread(run).then(|| ONE_PER_THREAD.into()),
     #[cfg(test)]
-    example: || on_cluster(|it| it.full_send_buffer_bytes = Some(131_072)),
+    example: || on_cluster(|seen| seen.full_send_buffer_bytes = Some(131_072)),
     ..CLIENT
 };
 
@@ -132,8 +134,8 @@ pub(super) const PRODUCERS: Limit = Limit {
         cpus::SPENT_QUOTA,
     ],
     sentence: |_| {
-        "too few producers. Each was at its limit of requests in flight, while the brokers \
-         responded about as fast as when idle"
+        "producers. There were too few: each was at its limit of requests in flight, while the \
+         brokers responded about as fast as when idle"
             .into()
     },
     remedy: |run| {
@@ -154,18 +156,18 @@ pub(super) const PRODUCERS: Limit = Limit {
         let why = if is_one_per_thread(run) {
             ONE_PER_THREAD
         } else {
-            "too few were chosen for these brokers"
+            "ackmark chose too few producers for these brokers"
         };
         (!few.are_the_users).then(|| why.into())
     },
     #[cfg(test)]
-    example: || on_cluster(|it| it.few_producers = Some(FEW_PRODUCERS)),
+    example: || on_cluster(|seen| seen.few_producers = Some(FEW_PRODUCERS)),
     ..CLIENT
 };
 
 const UPLINK: Limit = Limit {
     name: "network",
-    shown_by: fact("a backlog grew while the requests were mostly on their way", |run| {
+    shown_by: fact("a backlog grew while the requests spent most of their time in transit to the brokers", |run| {
         run.is_behind() && run.seen.outside.is_in_transit
     }),
     ruled_out_by: &[BEYOND_REACH, LOSS, CUT, SMALL_BUFFERS, FULL_WINDOWS, cluster::FAILOVER],
@@ -174,28 +176,29 @@ const UPLINK: Limit = Limit {
     symptom: |_| "the network between this machine and the brokers".into(),
     excuse: |_| Some("the network did not deliver the load to the brokers".into()),
     #[cfg(test)]
-    example: || on_cluster(|it| it.outside.is_in_transit = true),
+    example: || on_cluster(|seen| seen.outside.is_in_transit = true),
     ..CLIENT
 };
 
 pub(super) const GENERATOR: Limit = Limit {
     name: "load_generator",
     label: |_| "driver",
-    shown_by: fact("the load generator was saturated, or late with a free window", |run| {
+    shown_by: fact("the load generator was saturated, or sent late although it could have had more requests \
+         in flight", |run| {
         let has_stalled = run.seen.shares.main_cause() == Some(Cause::Driver);
         SLOW_GENERATOR.holds(run) || (has_stalled && was_free(run))
     }),
     ruled_out_by: &[BEYOND_REACH, ALWAYS_LATE, LOSS, SMALL_BUFFERS, drive::BYTES_FULL],
     sentence: |_| {
-        "ackmark's load generator (its producers and consumers). It could not keep up, so the \
-         brokers may carry more"
+        "load generator. ackmark's own producers and consumers could not keep up, so the brokers \
+         may sustain more"
             .into()
     },
     remedy: |run| {
         let usage = &run.seen.usage;
         if usage.are_cpus_saturated() {
             "give the load generator more CPUs, or a machine of its own".into()
-        } else if usage.load_generator.is_some_and(|it| it * usage.cpus < BUSY_GENERATOR_CPUS) {
+        } else if usage.load_generator.is_some_and(|fraction| fraction * usage.cpus < BUSY_GENERATOR_CPUS) {
             FOR_MACHINE.into()
         } else {
             format!(
@@ -207,7 +210,7 @@ pub(super) const GENERATOR: Limit = Limit {
     },
     excuse: |_| Some("the load generator itself was late".into()),
     #[cfg(test)]
-    example: || behind(|it| it.outside.is_driver_the_limit = true),
+    example: || behind(|seen| seen.outside.is_driver_the_limit = true),
     ..CLIENT
 };
 
@@ -224,7 +227,8 @@ const GENERATORS_MACHINE: Limit = Limit {
     sentence: |run| {
         let cause = run.stalls().unwrap_or(Cause::Unknown).label();
         format!(
-            "the load generator's own machine ({cause}), so this says nothing about the brokers"
+            "load generator. Its own machine stalled ({cause}), so this says nothing about the \
+             brokers"
         )
     },
     remedy: |_| FOR_MACHINE.into(),
@@ -247,42 +251,43 @@ const TOO_FAR: Limit = Limit {
             ""
         };
         let ms = number(run.seen.round_trip_ms);
-        format!("the distance: a round trip to the brokers takes {ms} ms{reads}")
+        format!("distance. A round trip to the brokers takes {ms} ms{reads}")
     },
     remedy: |_| "use a client closer to the brokers".into(),
     recurs: Recurs::If(ALWAYS_LATE.test),
     ignores_load: |_| true,
     #[cfg(test)]
-    example: || on_cluster(|it| it.wait = Some(Wait::Distance)),
+    example: || on_cluster(|seen| seen.wait = Some(Wait::Distance)),
     ..MEASURED
 };
 
 const FAR: Limit = Limit {
     grade: Grade::Inherent,
-    shown_by: fact("the round trips to the cluster are half of the p99", |run| {
+    shown_by: fact("the round trips to the cluster make up at least half of the p99", |run| {
         let trips = if is_end_to_end(run) { ROUND_TRIPS_PER_READ } else { 1.0 };
         !run.shows_machine() && !run.is_behind() && run.is_mostly(trips * run.seen.round_trip_ms)
     }),
     ignores_load: |_| false,
     #[cfg(test)]
-    example: || late(|it| it.round_trip_ms = 25.0).of_cluster(),
+    example: || late(|seen| seen.round_trip_ms = 25.0).of_cluster(),
     ..TOO_FAR
 };
 
 pub(super) const LINGER: Limit = Limit {
     name: "linger",
     place: Place::Producers,
-    shown_by: fact("the late records mostly lingered", |run| {
+    shown_by: fact("the late records spent most of their time in the producer's linger", |run| {
         !run.is_behind() && run.seen.wait == Some(Wait::Linger)
     }),
     sentence: |_| {
-        "the producers' linger.ms: records spend most of the allowed time waiting for their batch"
+        "linger. Records spend most of the allowed time waiting for their batch (the producers' \
+         linger.ms)"
             .into()
     },
     remedy: |_| "use a shorter linger: --linger".into(),
     ignores_load: |_| true,
     #[cfg(test)]
-    example: || late(|it| it.wait = Some(Wait::Linger)),
+    example: || late(|seen| seen.wait = Some(Wait::Linger)),
     ..FAR
 };
 
@@ -292,7 +297,7 @@ const CONSUMERS: Limit = Limit {
     place: Place::Consumers,
     shown_by: fact("the consumers fell behind", |run| run.is_behind()),
     ruled_out_by: &[super::replication::UNSEEN_FOLLOWERS],
-    sentence: |_| "the consumers' fetches, which deliver less than the producers write".into(),
+    sentence: |_| "consumers. Their fetches deliver less than the producers write".into(),
     remedy: |run| format!("use more --partitions and {}", threads_flag(run)),
     recurs: super::replication::IF_LAG_ROSE,
     #[cfg(test)]
@@ -302,12 +307,12 @@ const CONSUMERS: Limit = Limit {
 
 const FETCHES: Limit = Limit {
     name: "fetches",
-    shown_by: fact("records were committed in time and read late", |run| {
+    shown_by: fact("records were committed in time but consumed late", |run| {
         !run.is_behind() && run.seen.read_wait() == Some(ReadWait::Fetches)
     }),
     ruled_out_by: &[FAR.shown_by],
     sentence: |_| {
-        "the consumers' fetches: the records were committed in time, and read late".into()
+        "fetches. The records were committed in time, but the consumers fetched them late".into()
     },
     remedy: |run| match run.seen.is_distant() {
         true => super::replication::FOR_DISTANCE.into(),
@@ -353,7 +358,7 @@ fn was_free(run: &Shortfall<'_>) -> bool {
 }
 
 fn is_end_to_end(run: &Shortfall<'_>) -> bool {
-    run.seen.lateness.as_ref().is_some_and(|it| it.is_end_to_end)
+    run.seen.lateness.as_ref().is_some_and(|lateness| lateness.is_end_to_end)
 }
 
 /// Returns the connection limit, if it reduced the kind of client that then fell behind.

@@ -13,7 +13,7 @@ use crate::survey::judge::shortfall::{Place, Shortfall};
 pub(super) const ROWS: &[Limit] =
     &[PRODUCE_QUOTA, FETCH_QUOTA, BROKER, ELECTIONS, REFUSAL, RETRIES, LOST_RECORDS];
 
-pub(super) const CULPRIT: Fact = fact("one broker of a running cluster stood out", |run| {
+pub(super) const CULPRIT: Fact = fact("one broker of a running cluster was down, paused or clearly slower than the others", |run| {
     !run.shows_machine() && culprit(&run.seen.view).is_some()
 });
 pub(super) const FAILOVER: Fact = fact("partitions lost their leader", |run| {
@@ -24,34 +24,34 @@ pub(super) const REFUSED: Fact = fact("brokers refused batches", |run| {
     run.loss() == Some(Remainder::Refused) || has_retried
 });
 const LATE_READS: Fact =
-    fact("only the reads were late", |run| run.is_of_reads() && !run.is_behind());
+    fact("records were acknowledged in time and only consumed late", |run| run.is_of_reads() && !run.is_behind());
 
 pub(in crate::survey) const FETCH_QUOTA: Limit = Limit {
     name: "quota",
     grade: Grade::Reported,
     place: Place::Consumers,
-    shown_by: fact("the consumers were throttled", |run| {
+    shown_by: fact("the brokers throttled the consumers", |run| {
         run.is_of_reads() && run.seen.view.throttled_fetches > 0
     }),
     sentence: |run| {
-        format!("a fetch quota{}. The brokers throttled the consumers", quota(run, FETCH_BYTES))
+        format!("quota. The brokers throttled the consumers under a fetch quota{}", quota(run, FETCH_BYTES))
     },
     remedy: |_| format!("{FOR_QUOTA}: {FETCH_BYTES}"),
     symptom: |_| "a fetch quota".into(),
     recurs: Recurs::Always,
     #[cfg(test)]
-    example: || read_slowly(|it| it.view.throttled_fetches = 1),
+    example: || read_slowly(|seen| seen.view.throttled_fetches = 1),
     ..MEASURED
 };
 
 const PRODUCE_QUOTA: Limit = Limit {
     place: Place::Anywhere,
-    shown_by: fact("the producers were throttled", |run| run.seen.view.throttled_responses > 0),
+    shown_by: fact("the brokers throttled the producers", |run| run.seen.view.throttled_responses > 0),
     ruled_out_by: &[LATE_READS, FETCH_QUOTA.shown_by],
     sentence: |run| {
         let (kind, key) = produce_quota(run);
         format!(
-            "{kind}{}. After a first burst, the brokers throttled the producers by up to {} ms",
+            "quota. After a first burst, {kind}{} throttled the producers by up to {} ms",
             key.map(|key| quota(run, key)).unwrap_or_default(),
             run.seen.view.longest_throttle_ms
         )
@@ -61,7 +61,7 @@ const PRODUCE_QUOTA: Limit = Limit {
     },
     symptom: |run| produce_quota(run).0.into(),
     #[cfg(test)]
-    example: || behind(|it| it.view.throttled_responses = 1),
+    example: || behind(|seen| seen.view.throttled_responses = 1),
     ..FETCH_QUOTA
 };
 
@@ -78,10 +78,10 @@ pub(in crate::survey) const BROKER: Limit = Limit {
     remedy: |run| culprit(&run.seen.view).map(|broker| broker.advice()).unwrap_or_default(),
     recurs: Recurs::Perhaps,
     ignores_load: |run| {
-        (MEASURED.ignores_load)(run) || culprit(&run.seen.view).is_some_and(|it| it.was_absent())
+        (MEASURED.ignores_load)(run) || culprit(&run.seen.view).is_some_and(|broker| broker.was_absent())
     },
     #[cfg(test)]
-    example: || on_cluster(|it| it.view.isr_shrinks = event()),
+    example: || on_cluster(|seen| seen.view.isr_shrinks = event()),
     ..MEASURED
 };
 
@@ -89,11 +89,11 @@ const ELECTIONS: Limit = Limit {
     name: "elections",
     shown_by: FAILOVER,
     ruled_out_by: &[CULPRIT],
-    sentence: |_| "leader elections during the run".into(),
+    sentence: |_| "elections. Partitions changed their leader during the run".into(),
     remedy: |_| "read the former leader's log, and repeat once the cluster is stable".into(),
     recurs: Recurs::Perhaps,
     #[cfg(test)]
-    example: || on_cluster(|it| it.view.leader_changes = event()),
+    example: || on_cluster(|seen| seen.view.leader_changes = event()),
     ..MEASURED
 };
 
@@ -102,11 +102,11 @@ const REFUSAL: Limit = Limit {
     shown_by: REFUSED,
     ruled_out_by: &[CULPRIT, FAILOVER, LATE_READS],
     sentence: |run| match run.seen.view.main_refusal() {
-        Some(_) => "the brokers refused batches with the error below".into(),
-        None => "requests that failed and were not retried".into(),
+        Some(_) => "refusal. The brokers refused batches with the error below".into(),
+        None => "refusal. Requests failed and were not retried".into(),
     },
     remedy: |run| {
-        let known = run.seen.view.main_refusal().and_then(|it| advice_by_name(&it.error));
+        let known = run.seen.view.main_refusal().and_then(|refusal| advice_by_name(&refusal.error));
         known
             .unwrap_or("look the errors up in `ackmark report --details` and the brokers' logs")
             .into()
@@ -123,17 +123,17 @@ const RETRIES: Limit = Limit {
     }),
     ruled_out_by: &[cpus::CROWDED_CPUS, drive::CONGESTED, replication::SLOW_FETCHES],
     #[cfg(test)]
-    example: || behind(|it| it.view.refusals = refusals()),
+    example: || behind(|seen| seen.view.refusals = refusals()),
     ..REFUSAL
 };
 
 const LOST_RECORDS: Limit = Limit {
     name: "lost_records",
-    shown_by: fact("acknowledged records were not there to be read", |run| {
+    shown_by: fact("acknowledged records never reached the consumers", |run| {
         run.loss() == Some(Remainder::Unread)
     }),
     ruled_out_by: &[CULPRIT, FAILOVER],
-    sentence: |_| "the brokers: the consumers kept up, but were never given these records".into(),
+    sentence: |_| "lost records. The consumers kept up, but the brokers never delivered these records".into(),
     remedy: |_| "look in the brokers' logs for truncations and stuck followers".into(),
     #[cfg(test)]
     example: || lost(Remainder::Unread),

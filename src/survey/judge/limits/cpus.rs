@@ -17,21 +17,21 @@ pub(super) const ROWS: &[Limit] =
 /// only if they were even busier. The value is a convention.
 const UNSEEN_DRIVE_SHARE: f64 = 0.97;
 
-pub(super) const SPENT_QUOTA: Fact = fact("the CPU quota was used up", |run| {
+pub(super) const SPENT_QUOTA: Fact = fact("the cgroup's CPU quota was used up", |run| {
     run.seen.usage.is_quota_spent() || run.stalls() == Some(Cause::CpuQuota)
 });
 pub(super) const SATURATED_CPUS: Fact =
-    fact("the CPUs were 80 % taken, or caused the stalls", |run| {
+    fact("the CPUs were at least 80 % busy, or waits for a CPU caused the stalls", |run| {
         let is_saturated = run.shows_machine() && run.seen.usage.are_cpus_saturated();
         is_saturated || run.pause() == Some(Cause::CpuContention)
     });
 pub(super) const CROWDED_CPUS: Fact =
-    fact("the CPUs were half taken, and threads queued for them", |run| {
+    fact("the CPUs were at least 50 % busy, and threads queued for them", |run| {
         run.waited_at(Place::Cpus) && run.seen.usage.are_cpus_crowded()
     });
 /// The CPUs were a tighter limit than the disk. This rules out the disk's limits, because a lack of
 /// CPU time also flattens a disk's counters and slows its probes.
-pub(super) const FULLER: Fact = fact("CPU time was scarcer", |run| {
+pub(super) const FULLER: Fact = fact("the CPUs were closer to their limit than the drive", |run| {
     let seen = run.seen;
     let drive_share = seen.drive_share.unwrap_or(UNSEEN_DRIVE_SHARE);
     let are_cpus_fuller = seen.usage.busy_alone() > Some(drive_share.max(SATURATED));
@@ -64,7 +64,7 @@ const CPUS: Limit = Limit {
     }),
     is_eased_by_fast: true,
     #[cfg(test)]
-    example: || behind(|it| it.usage.busy = Some(0.95)),
+    example: || behind(|seen| seen.usage.busy = Some(0.95)),
     ..MEASURED
 };
 
@@ -74,18 +74,18 @@ const QUOTA: Limit = Limit {
     ruled_out_by: &[drive::FULLER],
     sentence: |run| {
         let size = run.seen.usage.cpu_quota.map(|cpus| format!(" of {} CPUs", number(cpus)));
-        format!("the cgroup's CPU quota{}{}", size.unwrap_or_default(), sharers(run))
+        format!("CPU quota. The cgroup's quota{} was used up{}", size.unwrap_or_default(), sharers(run))
     },
     remedy: |_| Cause::CpuQuota.advice().into(),
     #[cfg(test)]
-    example: || behind(|it| it.usage.throttled = 0.5),
+    example: || behind(|seen| seen.usage.throttled = 0.5),
     ..CPUS
 };
 
 const GENERATORS_QUOTA: Limit = Limit {
     grade: Grade::Client,
     place: Place::Anywhere,
-    shown_by: fact("the CPU quota held the load generator up", SPENT_QUOTA.test),
+    shown_by: fact("the cgroup's CPU quota throttled the load generator", SPENT_QUOTA.test),
     ruled_out_by: &[],
     explains: Some(|run, row| {
         row.name == clients::GENERATOR.name || (row.name == UNKNOWN.name && !run.shows_machine())
@@ -96,27 +96,27 @@ const GENERATORS_QUOTA: Limit = Limit {
         (clients::GENERATOR.excuse)(run).filter(|_| !run.seen.usage.is_beside_load_generator)
     },
     #[cfg(test)]
-    example: || on_cluster(|it| it.usage.throttled = 0.5),
+    example: || on_cluster(|seen| seen.usage.throttled = 0.5),
     ..QUOTA
 };
 
 const THREAD: Limit = Limit {
     name: "broker_thread",
-    shown_by: fact("a broker's thread was 80 % busy, or caused the stalls", |run| {
+    shown_by: fact("one broker thread was at least 80 % busy, or caused the stalls", |run| {
         run.seen.usage.broker_thread >= Some(SATURATED) || run.pause() == Some(Cause::BrokerBusy)
     }),
     ruled_out_by: &[SPENT_QUOTA, SATURATED_CPUS, drive::FULLER],
     sentence: |run| {
         let share = run.seen.usage.broker_thread.map(percent);
-        let busy = share.map(|it| format!(", which ran or queued for a CPU {it} of the time"));
-        format!("a single thread of a broker{}{}", busy.unwrap_or_default(), drive::alone(run))
+        let busy = share.map(|fraction| format!(": it ran or queued for a CPU {fraction} of the time"));
+        format!("broker thread. One thread was too busy{}{}", busy.unwrap_or_default(), drive::alone(run))
     },
     remedy: |run| match run.seen.system.profile().has_own_brokers {
         true => "use more --shards (threads per broker) and --partitions".into(),
         false => "use more --partitions, num.network.threads and num.replica.fetchers".into(),
     },
     #[cfg(test)]
-    example: || behind(|it| it.usage.broker_thread = Some(0.9)),
+    example: || behind(|seen| seen.usage.broker_thread = Some(0.9)),
     ..CPUS
 };
 
@@ -124,12 +124,12 @@ const CROWDED: Limit = Limit {
     grade: Grade::Likely,
     shown_by: CROWDED_CPUS,
     ruled_out_by: &[drive::OWN_SYNCS],
-    sentence: |run| cpus(run, ": threads had to queue for one, despite some idle time"),
+    sentence: |run| cpus(run, ", despite some idle time"),
     #[cfg(test)]
     example: || {
-        late(|it| {
-            it.usage.busy = Some(0.6);
-            it.usage.waiting = Some(0.5);
+        late(|seen| {
+            seen.usage.busy = Some(0.6);
+            seen.usage.waiting = Some(0.5);
         })
     },
     ..CPUS
@@ -139,7 +139,7 @@ const OWN_BROKERS: Limit = Limit {
     name: "own_brokers",
     shown_by: drive::CLEARED,
     ruled_out_by: &[CROWDED_CPUS],
-    sentence: |run| format!("ackmark's own brokers{}", drive::alone(run)),
+    sentence: |run| format!("own brokers. The delay is in ackmark's own brokers{}", drive::alone(run)),
     remedy: |_| "--system kafka --durability fsync, to see how Kafka does on this drive".into(),
     symptom: UNKNOWN.symptom,
     #[cfg(test)]
@@ -149,15 +149,15 @@ const OWN_BROKERS: Limit = Limit {
 
 const NEIGHBOURS: Limit = Limit {
     place: Place::Cpus,
-    shown_by: fact("the brokers queued for CPUs of which others took a tenth", |run| {
+    shown_by: fact("the brokers queued for the CPUs while other processes used over 10 % of them", |run| {
         let usage = &run.seen.usage;
         let has_queued = usage.have_brokers_queued() || run.pause() == Some(Cause::CpuContention);
         usage.have_others_used_cpus() && has_queued
     }),
     ruled_out_by: &[
         SPENT_QUOTA,
-        fact("a timer kept its time while the load stood still", |run| {
-            run.is_behind() && run.seen.standstill.is_some_and(|it| it.had_cpus)
+        fact("a timer kept firing on time while nothing was acknowledged", |run| {
+            run.is_behind() && run.seen.standstill.is_some_and(|standstill| standstill.had_cpus)
         }),
     ],
     explains: Some(|run, row| match row.place {
@@ -171,31 +171,42 @@ const NEIGHBOURS: Limit = Limit {
                 || (row.name == clients::GENERATOR.name && CROWDED_CPUS.holds(run))
         }
     }),
-    sentence: |_| "other processes, behind which the brokers queued for a CPU".into(),
+    sentence: |run| {
+        let used = percent(run.seen.usage.other_processes);
+        format!("other processes. They used {used} of the CPUs, and the brokers had to queue")
+    },
     remedy: |_| "stop the other processes on these CPUs, and repeat".into(),
     #[cfg(test)]
     example: || {
-        behind(|it| {
-            it.usage.busy = Some(1.0);
-            it.usage.other_processes = 0.6;
+        behind(|seen| {
+            seen.usage.busy = Some(1.0);
+            seen.usage.other_processes = 0.6;
         })
     },
     ..NEIGHBOUR
 };
 
+/// Returns a clause on who shares the CPUs or their quota.
 fn sharers(run: &Shortfall<'_>) -> &'static str {
     if run.seen.usage.is_beside_load_generator {
-        ", which three brokers and the load generator share"
+        "; the brokers share CPU time with the load generator"
     } else if run.shows_machine() {
         ""
     } else {
-        ", which holds the load generator back"
+        ", which held the load generator back"
     }
 }
 
+/// Names the CPUs as the limit, with the evidence. `remark` qualifies the waits for unsaturated
+/// CPUs.
 fn cpus(run: &Shortfall<'_>, remark: &str) -> String {
+    let usage = &run.seen.usage;
+    let evidence = match usage.busy {
+        Some(busy) if usage.are_cpus_saturated() => format!("They were {} busy", percent(busy)),
+        _ => format!("Threads queued for them{remark}"),
+    };
     let is_untested = run.seen.lateness.is_some() && run.seen.control.is_none();
     let drive =
         if is_untested { ". The drive alone was not tested".into() } else { drive::alone(run) };
-    format!("the CPUs{}{remark}{drive}", sharers(run))
+    format!("CPUs. {evidence}{}{drive}", sharers(run))
 }

@@ -39,7 +39,7 @@ const READ_SHARE: f64 = 0.5;
 /// value is a convention.
 const QUEUED_FACTOR: f64 = 10.0;
 
-pub(super) const BYTES_FULL: Fact = fact("the load needs 90 % of the drive's speed", |run| {
+pub(super) const BYTES_FULL: Fact = fact("the load needs at least 90 % of the drive's bandwidth", |run| {
     let seen = run.seen;
     let needed = run.record.copies() as f64 * seen.stored_bytes_per_s * seen.usage.writes_per_byte;
     let would_fit = seen.usage.drive_bytes_per_s_max > Some(needed) && !seen.drive.has_grown();
@@ -55,7 +55,7 @@ pub(super) const BYTES_FULL: Fact = fact("the load needs 90 % of the drive's spe
     };
     seen.fills_drive || has_queued
 });
-const OUT_OF_REQUESTS: Fact = fact("small writes queued in the drive at a flat rate", |run| {
+const OUT_OF_REQUESTS: Fact = fact("small writes queued in the drive while its IOPS stayed flat", |run| {
     let is_capped = run.seen.is_at_request_cap && run.seen.sync_ms > 0.0;
     (is_capped || run.seen.sustained.is_some_and(|limit| limit.is_of_requests()))
         && !is_held_in_fetches(run)
@@ -64,37 +64,37 @@ const OUT_OF_REQUESTS: Fact = fact("small writes queued in the drive at a flat r
         && !run.seen.waits_for_fetches
 });
 const AT_IO_LIMIT: Fact =
-    fact("the cgroup's I/O limit was 90 % used, or caused the stalls", |run| {
+    fact("at least 90 % of the cgroup's I/O limit was used, or that limit caused the stalls", |run| {
         let has_caused_stalls =
             run.pause() == Some(Cause::DiskLimit) && !BEYOND_IO_LIMIT.holds(run);
         run.seen.usage.write_limit_share() >= Some(DRIVE_FULL) || has_caused_stalls
     });
 /// The control group's limit did not apply to the load. In cgroup v1, write-back escapes the limit,
 /// but the flush at a segment roll can still stall on it.
-const BEYOND_IO_LIMIT: Fact = fact("the load wrote twice what that limit allows", |run| {
+const BEYOND_IO_LIMIT: Fact = fact("the load wrote over twice what the cgroup's I/O limit allows", |run| {
     let may_stall_on_it = run.seen.sync_ms == 0.0 && run.pause() == Some(Cause::DiskLimit);
     run.seen.usage.has_exceeded_write_limit() && !may_stall_on_it
 });
-pub(super) const FULLER: Fact = fact("the drive was full", |run| {
+pub(super) const FULLER: Fact = fact("the drive was at its limit of bandwidth or IOPS", |run| {
     let is_full = [BYTES_FULL, OUT_OF_REQUESTS, AT_IO_LIMIT].iter().any(|fact| fact.holds(run));
     is_full && run.waited_at(Place::Drive) && !cpus::FULLER.holds(run)
 });
 pub(super) const CONGESTED: Fact =
-    fact("the drive wrote 65 % of its speed, or large writes queued", |run| {
+    fact("the load used at least 65 % of the drive's bandwidth, or large writes queued", |run| {
         let is_near_speed = run.seen.drive_share >= Some(DRIVE_CONGESTED)
             && (run.is_behind() || run.seen.sync_ms > 0.0);
         is_near_speed || have_writes_queued(run)
     });
 pub(super) const CLEARED: Fact =
-    fact("plain writes were fast enough", |run| run.seen.is_drive_cleared());
+    fact("the same writes and syncs without brokers were fast enough", |run| run.seen.is_drive_cleared());
 /// Sync times include run-queue waits. On busy CPUs, blame the disk only if the control run is slow
 /// too.
-const LATE_WAKE_UPS: Fact = fact("late records also queued for a CPU", |run| {
+const LATE_WAKE_UPS: Fact = fact("threads also queued for the CPUs, which makes syncs look slow", |run| {
     !run.is_behind() && cpus::CROWDED_CPUS.holds(run)
 });
 
 pub(super) const OWN_SYNCS: Fact =
-    fact("a backlog waited for syncs that the drive explains", |run| {
+    fact("the followers fell behind in syncs that the drive's own speed explains", |run| {
         let is_as_probed = slowdown(run).is_some_and(|factor| factor <= MARGIN);
         run.is_behind()
             && replication::waits_for_syncs(run)
@@ -104,8 +104,8 @@ pub(super) const OWN_SYNCS: Fact =
 const ERRORS: Limit = Limit {
     name: "drive_errors",
     grade: Grade::Reported,
-    shown_by: fact("a write-back failed", |run| run.loss() == Some(Remainder::WriteError)),
-    sentence: |_| "the drive, which reported write errors".into(),
+    shown_by: fact("writing the page cache back to the drive failed", |run| run.loss() == Some(Remainder::WriteError)),
+    sentence: |_| "drive errors. The drive reported write errors".into(),
     remedy: |_| "read the kernel's log (dmesg), and check or replace the drive".into(),
     recurs: Recurs::Always,
     #[cfg(test)]
@@ -116,7 +116,7 @@ const ERRORS: Limit = Limit {
 const IGNORED_SYNCS: Limit = Limit {
     name: "ignored_syncs",
     shown_by: fact("syncs did not reach the drive", |run| run.loss() == Some(Remainder::Unsynced)),
-    sentence: |_| "the file system, which ignores fsync (as a `volatile` overlay does)".into(),
+    sentence: |_| "ignored syncs. The file system ignores fsync, as a `volatile` overlay does".into(),
     remedy: |_| FOR_IGNORED_SYNCS.into(),
     #[cfg(test)]
     example: || lost(Remainder::Unsynced),
@@ -145,7 +145,7 @@ const CONGESTION: Limit = Limit {
     symptom: UNKNOWN.symptom,
     is_eased_by_fast: true,
     #[cfg(test)]
-    example: || behind(|it| it.drive_share = Some(0.7)),
+    example: || behind(|seen| seen.drive_share = Some(0.7)),
     ..BANDWIDTH
 };
 
@@ -157,7 +157,7 @@ const IOPS: Limit = Limit {
         let plateau = run.seen.sustained.map(|limit| limit.writes_per_s);
         let writes = number(plateau.or(run.seen.usage.drive_writes_per_s).unwrap_or(0.0));
         format!(
-            "{}: it levelled off at {writes} writes a second{}",
+            "{}. The drive levelled off at {writes} writes a second{}",
             its(run, "IOPS"),
             late_alone(run)
         )
@@ -165,20 +165,20 @@ const IOPS: Limit = Limit {
     remedy: |_| "get more IOPS, or use fewer --partitions: each has its own syncs".into(),
     symptom: |_| "the drive's limit on requests a second (IOPS)".into(),
     #[cfg(test)]
-    example: || late(|it| it.sustained = Some(SMALL_WRITES)),
+    example: || late(|seen| seen.sustained = Some(SMALL_WRITES)),
     ..BANDWIDTH
 };
 
 const IOPS_AS_BANDWIDTH: Limit = Limit {
-    shown_by: fact("the bandwidth was short, and halves with the size of the writes", |run| {
+    shown_by: fact("the drive's bandwidth was used up, and halves when the writes are half as large", |run| {
         run.seen.is_capped_by_requests || run.seen.is_at_request_cap
     }),
     ruled_out_by: &[IO_LIMIT_AS_DRIVE.shown_by],
     explains: Some(|_, row| row.name == BANDWIDTH.name),
-    sentence: |run| its(run, "IOPS") + ": with writes of 128 KiB it reaches only half its MB/s",
+    sentence: |run| its(run, "IOPS") + ". With writes of 128 KiB, the drive reaches only half its MB/s",
     remedy: |_| "get more IOPS, or a drive for each broker".into(),
     #[cfg(test)]
-    example: || full(|it| it.is_capped_by_requests = true),
+    example: || full(|seen| seen.is_capped_by_requests = true),
     ..IOPS
 };
 
@@ -191,9 +191,9 @@ const IO_LIMIT: Limit = Limit {
         let bytes = limits.bytes_per_s.map(|most| format!("{} MB/s", number(most / 1e6)));
         let writes = limits.writes_per_s.map(|most| format!("{most} IOPS"));
         match bytes.into_iter().chain(writes).reduce(|first, second| first + " and " + &second) {
-            Some(amount) => format!("the cgroup's I/O limit of {amount}, and not the drive"),
+            Some(amount) => format!("cgroup I/O limit. The cgroup allows {amount}; the drive is not the cause"),
             None => {
-                "a cgroup's I/O limit, or something else that holds writes back above the drive"
+                "cgroup I/O limit, probably. Something above the drive holds the writes back"
                     .into()
             }
         }
@@ -206,14 +206,14 @@ const IO_LIMIT: Limit = Limit {
 };
 
 const IO_LIMIT_AS_DRIVE: Limit = Limit {
-    shown_by: fact("the drive seemed slow, but was near the cgroup's limit or idle", is_held_back),
+    shown_by: fact("the drive seemed slow, but was idle or the writes were near the cgroup's I/O limit", is_held_back),
     explains: Some(|run, row| {
         let is_of_syncs =
             row.name == IDLE_SYNCS.name && (row.grade == Grade::Likely || is_idle(run));
         row.name == BANDWIDTH.name || is_of_syncs
     }),
     #[cfg(test)]
-    example: || full(|it| it.is_drive_throttled = true),
+    example: || full(|seen| seen.is_drive_throttled = true),
     ..IO_LIMIT
 };
 
@@ -221,7 +221,8 @@ const IDLE_SYNCS: Limit = Limit {
     name: "drive_syncs",
     label: |_| "disk syncs",
     grade: Grade::Inherent,
-    shown_by: fact("the idle drive's syncs miss the limit, or fill the fetch cycle", |run| {
+    shown_by: fact("even on the idle drive, syncs exceed the latency limit or keep the followers from \
+         fetching fast enough", |run| {
         replication::is_idle_wait_too_long(run, run.seen.sync_ms)
     }),
     ruled_out_by: &[],
@@ -235,19 +236,21 @@ const IDLE_SYNCS: Limit = Limit {
             (run.seen.cycle.sync_ms, "under load"),
         ];
         let times =
-            times.into_iter().filter_map(|(ms, when)| Some(format!(", {} ms {when}", number(ms?))));
-        its(run, "sync latency") + &String::from_iter(times) + &control
+            times.into_iter().filter_map(|(ms, when)| Some(format!("{} ms {when}", number(ms?))));
+        let times = times.reduce(|first, second| format!("{first} and {second}"));
+        let evidence = times.map(|times| format!(". Each took {times}")).unwrap_or_default();
+        its(run, "syncs") + &evidence + &control
     },
     remedy: |_| "use a drive with faster syncs, such as NVMe with power-loss protection".into(),
     recurs: Recurs::If(|run| run.seen.outside.is_always_late),
     #[cfg(test)]
-    example: || late(|it| it.sync_ms = 10.0),
+    example: || late(|seen| seen.sync_ms = 10.0),
     ..CONGESTION
 };
 
 const LOADED_SYNCS: Limit = Limit {
     grade: Grade::Likely,
-    shown_by: fact("records or followers mostly waited for syncs", |run| match run.is_behind() {
+    shown_by: fact("the records or the followers spent most of their time waiting for syncs", |run| match run.is_behind() {
         true => replication::waits_for_syncs(run),
         false => run.seen.wait == Some(Wait::Disk) || run.seen.is_drive_at_fault(),
     }),
@@ -255,23 +258,23 @@ const LOADED_SYNCS: Limit = Limit {
         CONGESTED,
         CLEARED,
         LATE_WAKE_UPS,
-        fact("the load stood still", |run| run.seen.standstill.is_some()),
+        fact("nothing was acknowledged for seconds", |run| run.seen.standstill.is_some()),
     ],
     remedy: |run| match run.is_behind() {
         true => "use more --partitions, or a faster drive".into(),
         false => more_bandwidth_for(run).into(),
     },
     #[cfg(test)]
-    example: || late(|it| it.wait = Some(Wait::Disk)),
+    example: || late(|seen| seen.wait = Some(Wait::Disk)),
     ..IDLE_SYNCS
 };
 
 const OTHER_WRITER: Limit = Limit {
     place: Place::Drive,
-    shown_by: fact("another writer caused the stalls", |run| {
+    shown_by: fact("another process's writes caused the stalls", |run| {
         run.pause() == Some(Cause::OtherWriter)
     }),
-    sentence: |_| "other processes, which used the drive while the records waited for it".into(),
+    sentence: |_| "other processes. They used the drive while the records waited for it".into(),
     remedy: |_| "stop the other processes on this drive, or give the brokers their own".into(),
     #[cfg(test)]
     example: || stalled(Cause::OtherWriter),
@@ -279,7 +282,7 @@ const OTHER_WRITER: Limit = Limit {
 };
 
 const NEIGHBOURS: Limit = Limit {
-    shown_by: fact("the drive seemed slow while others wrote or read much of it", |run| {
+    shown_by: fact("the drive seemed slow while other processes wrote or read heavily", |run| {
         has_writer(run) || has_reader(run)
     }),
     ruled_out_by: &[AT_IO_LIMIT],
@@ -296,7 +299,7 @@ const NEIGHBOURS: Limit = Limit {
         _ => row.name == UNKNOWN.name,
     }),
     #[cfg(test)]
-    example: || full(|it| it.usage.other_read_bytes_per_s = 60e6),
+    example: || full(|seen| seen.usage.other_read_bytes_per_s = 60e6),
     ..OTHER_WRITER
 };
 
@@ -310,7 +313,7 @@ fn is_idle(run: &Shortfall<'_>) -> bool {
 fn is_held_back(run: &Shortfall<'_>) -> bool {
     let seen = run.seen;
     let allowed = seen.usage.write_limits.bytes_per_s.unwrap_or(0.0);
-    let is_drive_slower = seen.sustained.is_some_and(|it| it.bytes_per_s < SATURATED * allowed);
+    let is_drive_slower = seen.sustained.is_some_and(|sustained| sustained.bytes_per_s < SATURATED * allowed);
     if is_drive_slower && seen.sync_ms > 0.0 {
         return false;
     }
@@ -387,30 +390,33 @@ fn faster_drive(record: &Record) -> &'static str {
 /// slower than the others.
 fn its(run: &Shortfall<'_>, property: &str) -> String {
     match Vec::from_iter(run.record.drive.slow_devices())[..] {
-        [(slow, _)] => format!("the {property} of {}", slow.label()),
-        _ => format!("the drive's {property}"),
+        [(slow, _)] => format!("drive {property} on {}", slow.label()),
+        _ => format!("drive {property}"),
     }
 }
 
 fn bandwidth(run: &Shortfall<'_>) -> String {
     let Shortfall { record, seen, .. } = run;
-    let own_share = seen.sustained.map_or(1.0, |it| it.own_bytes_per_s() / it.bytes_per_s);
+    let own_share = seen.sustained.map_or(1.0, |sustained| sustained.own_bytes_per_s() / sustained.bytes_per_s);
     let copies = record.copies();
     let needed = copies as f64 * seen.stored_bytes_per_s;
     let needs_most =
-        seen.usage.drive_bytes_per_s_max.is_some_and(|it| needed > DRIVE_CONGESTED * it);
+        seen.usage.drive_bytes_per_s_max.is_some_and(|speed| needed > DRIVE_CONGESTED * speed);
     let remark = match record.drive.amplification() {
-        written @ 2.0.. => format!("; it wrote {written} bytes for each byte of a file"),
+        written @ 2.0.. => format!(". The drive wrote {written} bytes for each byte of a file"),
         _ if own_share < DRIVE_CONGESTED => {
-            format!(", of which the logs got only {}", percent(own_share))
+            format!(". The logs got only {} of it", percent(own_share))
         }
         _ if copies > 1 && needs_most => {
-            format!("; {copies} copies of the load need {} MB/s", number(needed / 1e6))
+            format!(". {copies} copies of the load need {} MB/s", number(needed / 1e6))
         }
         _ if seen.drive_share < Some(DRIVE_CONGESTED) && have_writes_queued(run) => {
-            ", which is lower for these synced writes than in its probes".to_owned()
+            ". It is lower for these synced writes than in the probes".to_owned()
         }
-        _ => String::new(),
+        _ => match seen.drive_share.filter(|used| *used >= DRIVE_CONGESTED) {
+            Some(used) => format!(". {} of it was used", percent(used.min(1.0))),
+            None => ". It was used up".to_owned(),
+        },
     };
     its(run, "bandwidth") + &remark
 }
@@ -424,7 +430,7 @@ pub(super) fn alone(run: &Shortfall<'_>) -> String {
 }
 
 fn fast_alone(run: &Shortfall<'_>) -> Option<String> {
-    let control = run.seen.control.filter(|it| it.late_share <= LATE_SHARE_MAX)?;
+    let control = run.seen.control.filter(|control| control.late_share <= LATE_SHARE_MAX)?;
     Some(format!(
         "without brokers, the same writes and syncs (for {} s) had a p99 of {} ms",
         control.seconds,
@@ -435,7 +441,7 @@ fn fast_alone(run: &Shortfall<'_>) -> Option<String> {
 /// Returns a sentence on the control run only if it missed the limit. A control that met the limit
 /// may merely have missed rare stalls.
 pub(super) fn late_alone(run: &Shortfall<'_>) -> String {
-    let control = run.seen.control.filter(|it| it.late_share > LATE_SHARE_MAX);
+    let control = run.seen.control.filter(|control| control.late_share > LATE_SHARE_MAX);
     let Some((control, lateness)) = control.zip(run.seen.lateness.as_ref()) else {
         return String::new();
     };

@@ -87,6 +87,7 @@ pub(in crate::survey) struct Limit {
     /// For a row that gives the underlying cause of another row, the test of whether it explains
     /// that row. Such a row is named only in place of the other.
     explains: Option<fn(&Shortfall<'_>, &Limit) -> bool>,
+    /// Words the summary's *Limit* line: the name from `in_words`, a full stop, and the evidence.
     pub(super) sentence: Words,
     /// Words the advice. The text is empty if nothing is known to help.
     pub(super) remedy: Words,
@@ -117,7 +118,7 @@ const UNKNOWN: Limit = Limit {
     sentence: ruled_out,
     remedy: |run| match run.seen.wait {
         Some(Wait::Window) => {
-            "save the brokers requests with a larger --batch-size and --linger".into()
+            "send fewer requests, with a larger --batch-size and --linger".into()
         }
         _ if run.shows_machine() => String::new(),
         _ => "repeat while you watch the brokers' CPUs, disks and network".into(),
@@ -142,7 +143,7 @@ const MEASURED: Limit = Limit {
 const NEIGHBOUR: Limit = Limit {
     name: "other_processes",
     label: |_| "other processes",
-    excuse: |_| Some("it fell short while other processes used the machine".into()),
+    excuse: |_| Some("the load failed while other processes used the machine".into()),
     ..MEASURED
 };
 
@@ -212,13 +213,14 @@ fn ruled_out(run: &Shortfall<'_>) -> String {
     if !run.shows_machine() {
         let times = seen.response_ms.zip(seen.view.fastest_response_ms).map(|(mean, least)| {
             format!(
-                ". Responses took {} ms on average, and {} at best",
+                ". Responses took {} ms on average, and {} ms at best",
                 number(mean),
                 number(least)
             )
         });
         let lead =
-            "not visible to a client. No quota throttled the load, and no single broker stood out";
+            "unclear. The cause is not visible to a client. No quota throttled the load, and no \
+             single broker stood out";
         return lead.to_owned() + &times.unwrap_or_default();
     }
     let has_cpus = seen.usage.busy.is_some() && !seen.usage.are_cpus_saturated();
@@ -229,5 +231,5 @@ fn ruled_out(run: &Shortfall<'_>) -> String {
         (false, true) => ". The drive's bandwidth was not used up",
         (false, false) => "",
     };
-    format!("not found{spare}")
+    format!("unclear{spare}")
 }

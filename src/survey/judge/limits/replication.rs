@@ -30,7 +30,7 @@ pub(super) const UNSEEN_FOLLOWERS: Fact =
         run.is_behind() && run.shows_machine() && run.seen.may_followers_lag()
     });
 pub(super) const SLOW_FETCHES: Fact =
-    fact("followers fell behind, and not in their syncs", |run| {
+    fact("the followers fell behind, and not because of their syncs", |run| {
         let has_lagged = matches!(run.reason, Reason::Lag(Lag::Followers | Lag::LeftIsr));
         (has_lagged || (run.is_behind() && run.seen.waits_for_fetches)) && !waits_for_syncs(run)
     });
@@ -38,7 +38,7 @@ const IN_TRANSIT: Fact = fact("transfers between hosts took most of the time", |
     run.seen.wait == Some(Wait::Transfer)
         || (run.is_behind() && run.seen.cycle.in_transit >= Some(MOST))
 });
-const LONG_CYCLE: Fact = fact("round trips and loaded syncs fill the fetch cycle", |run| {
+const LONG_CYCLE: Fact = fact("round trips and syncs under load keep the followers from fetching fast enough", |run| {
     fills_loaded_cycle(run, run.seen.round_trip_ms)
 });
 
@@ -48,7 +48,8 @@ const DISTANCE: Limit = Limit {
     grade: Grade::Inherent,
     place: Place::Replication,
     shown_by: fact(
-        "round trips between the nodes miss the limit, or fill the fetch cycle",
+        "round trips between the nodes exceed the latency limit, or keep the followers from \
+         fetching fast enough",
         |run| {
             let has_waited = !run.is_behind() && run.seen.wait == Some(Wait::Distance);
             has_waited || is_idle_wait_too_long(run, run.seen.round_trip_ms)
@@ -62,7 +63,7 @@ const DISTANCE: Limit = Limit {
             "a write needs up to three"
         };
         let ms = number(run.seen.round_trip_ms);
-        format!("the distance: a round trip between the nodes takes {ms} ms, and {effect}")
+        format!("distance. A round trip between the nodes takes {ms} ms, and {effect}")
     },
     remedy: |run| match run.is_behind() {
         true => format!("use more --partitions, or {FOR_DISTANCE}"),
@@ -72,7 +73,7 @@ const DISTANCE: Limit = Limit {
     is_eased_by_fast: true,
     ignores_load: |run| !run.is_behind() && run.waited_by_design(),
     #[cfg(test)]
-    example: || late(|it| it.round_trip_ms = 20.0),
+    example: || late(|seen| seen.round_trip_ms = 20.0),
     ..MEASURED
 };
 
@@ -82,10 +83,10 @@ const DISTANCE_UNDER_LOAD: Limit = Limit {
     ruled_out_by: &[],
     #[cfg(test)]
     example: || {
-        behind(|it| {
-            it.round_trip_ms = 60.0;
-            it.cycle.sync_ms = Some(30.0);
-            it.cycle.fill_ms = Some(100.0);
+        behind(|seen| {
+            seen.round_trip_ms = 60.0;
+            seen.cycle.sync_ms = Some(30.0);
+            seen.cycle.fill_ms = Some(100.0);
         })
     },
     ..DISTANCE
@@ -95,10 +96,10 @@ pub(super) const NETWORK: Limit = Limit {
     name: "network",
     shown_by: IN_TRANSIT,
     ruled_out_by: &[cpus::CROWDED_CPUS, LONG_CYCLE],
-    sentence: |_| "the network: requests spent most of their time in transit".into(),
+    sentence: |_| "network. Requests spent most of their time in transit".into(),
     remedy: |_| "use a faster network".into(),
     #[cfg(test)]
-    example: || behind(|it| it.cycle.in_transit = Some(0.9)),
+    example: || behind(|seen| seen.cycle.in_transit = Some(0.9)),
     ..DISTANCE_UNDER_LOAD
 };
 
@@ -106,11 +107,11 @@ const FETCHERS: Limit = Limit {
     name: "replication",
     shown_by: SLOW_FETCHES,
     ruled_out_by: &[cpus::CROWDED_CPUS, LONG_CYCLE, IN_TRANSIT],
-    sentence: |_| "the replication between the brokers: the followers fetch too slowly".into(),
+    sentence: |_| "replication. The followers fetch too slowly".into(),
     remedy: |_| FOR_FETCHERS.into(),
     recurs: IF_LAG_ROSE,
     #[cfg(test)]
-    example: || behind(|it| it.waits_for_fetches = true),
+    example: || behind(|seen| seen.waits_for_fetches = true),
     ..NETWORK
 };
 
@@ -118,14 +119,14 @@ const HIGH_WATERMARK: Limit = Limit {
     name: "high_watermark",
     grade: Grade::Inherent,
     place: Place::Consumers,
-    shown_by: fact("records were acknowledged in time and committed late", |run| {
+    shown_by: fact("records were acknowledged in time, but the high watermark passed them late", |run| {
         !run.is_behind() && run.seen.read_wait() != Some(ReadWait::Fetches)
     }),
     sentence: |run| {
-        let doubt = if run.seen.read_wait() == Some(ReadWait::Either) { "probably " } else { "" };
+        let doubt = if run.seen.read_wait() == Some(ReadWait::Either) { ", probably" } else { "" };
         format!(
-            "{doubt}the followers. Even under acks=1, consumers get a record only once the ISR has \
-             it (the high watermark), and {}",
+            "high watermark{doubt}. Even under acks=1, consumers get a record only once the \
+             followers have it, and {}",
             late_commits(run).0
         )
     },
@@ -139,11 +140,12 @@ const FOLLOWERS_OR_CONSUMERS: Limit = Limit {
     grade: Grade::Inherent,
     place: Place::Consumers,
     shown_by: UNSEEN_FOLLOWERS,
-    ruled_out_by: &[fact("syncs and round trips fill the fetch cycle", |run| {
+    ruled_out_by: &[fact("syncs and round trips keep the followers from fetching fast enough", |run| {
         is_idle_wait_too_long(run, run.seen.sync_ms + run.seen.round_trip_ms)
     })],
     sentence: |_| {
-        "the followers or the consumers. Under acks=1, a client cannot tell which were slow".into()
+        "unclear. The followers or the consumers were slow; under acks=1, a client cannot tell \
+         which".into()
     },
     remedy: |_| "repeat with --acks all, which tells slow followers from slow consumers".into(),
     #[cfg(test)]

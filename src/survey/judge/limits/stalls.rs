@@ -13,7 +13,7 @@ macro_rules! stall {
     ($cause:ident, $kind:ident, $words:literal) => {
         Limit {
             name: Cause::$cause.name(),
-            shown_by: fact("it caused the stalls", |run| run.pause() == Some(Cause::$cause)),
+            shown_by: fact("the samples taken during the stalls show this cause", |run| run.pause() == Some(Cause::$cause)),
             sentence: |run| sentence(run, $words),
             #[cfg(test)]
             example: || stalled(Cause::$cause),
@@ -25,19 +25,19 @@ macro_rules! stall {
 pub(super) const ROWS: &[Limit] = &[
     HUNG,
     DEVICE,
-    stall!(Checkpoint, OF_DRIVE, "the drive, while the journal is copied into the segments"),
-    stall!(Discard, OF_FILES, "the drive, which pauses to discard (TRIM) deleted segments"),
-    stall!(SegmentWait, OF_FILES, "the drive, which is slow to provide new segment files"),
-    stall!(RollFlush, OF_FILES, "the segment size: appends wait while a full segment is flushed"),
-    stall!(WriteBack, OF_FILES, "the kernel's write-back of dirty pages, which blocks appends"),
-    stall!(FileSystem, OF_FILES, "the file system, which blocks appends from time to time"),
-    stall!(BrokerStopped, OUTSIDE, "something stopped a broker's process from time to time"),
-    stall!(FileSystemFrozen, OUTSIDE, "something froze the file system from time to time"),
-    stall!(MachinePaused, OUTSIDE, "the hypervisor, which pauses this machine from time to time"),
-    stall!(CpuStolen, STALL, "the hypervisor, which takes CPUs away from time to time"),
-    stall!(Memory, STALL, "a lack of memory"),
-    stall!(IsrChange, STALL, "changes of the ISR"),
-    stall!(Failover, STALL, "leader failovers"),
+    stall!(Checkpoint, OF_DRIVE, "checkpoint. The drive is busy while the journal is copied into the segments"),
+    stall!(Discard, OF_FILES, "discard. The drive pauses to discard (TRIM) deleted segments"),
+    stall!(SegmentWait, OF_FILES, "segment wait. The drive is slow to provide new segment files"),
+    stall!(RollFlush, OF_FILES, "roll flush. Appends wait while a full segment is flushed"),
+    stall!(WriteBack, OF_FILES, "write back. The kernel's write-back of dirty pages blocks appends"),
+    stall!(FileSystem, OF_FILES, "file system. It blocks appends from time to time"),
+    stall!(BrokerStopped, OUTSIDE, "broker stopped. Something stopped a broker's process from time to time"),
+    stall!(FileSystemFrozen, OUTSIDE, "file system frozen. Something froze the file system from time to time"),
+    stall!(MachinePaused, OUTSIDE, "machine paused. The hypervisor pauses this machine from time to time"),
+    stall!(CpuStolen, STALL, "CPU stolen. The hypervisor takes CPUs away from time to time"),
+    stall!(Memory, STALL, "memory. A lack of memory caused stalls"),
+    stall!(IsrChange, STALL, "ISR change. Changes of the ISR caused stalls"),
+    stall!(Failover, STALL, "failover. Leader failovers caused stalls"),
 ];
 
 /// The fraction of a disk's speed below which a lighter load does not help against its pauses.
@@ -54,7 +54,7 @@ const DEVICE: Limit = Limit {
         let idle = IDLE_SHARE * run.record.lasting_disk_speed().unwrap_or(0.0);
         run.seen.has_drive_hung() || (!run.is_behind() && run.seen.carried_bytes_per_s < idle)
     },
-    ..stall!(Device, OF_DRIVE, "the drive, which pauses from time to time")
+    ..stall!(Device, OF_DRIVE, "drive pauses. The drive stalls from time to time")
 };
 
 const HUNG: Limit = Limit {
@@ -65,7 +65,7 @@ const HUNG: Limit = Limit {
     }),
     ruled_out_by: &[],
     #[cfg(test)]
-    example: || behind(|it| it.write_back_pause_s = 10.0),
+    example: || behind(|seen| seen.write_back_pause_s = 10.0),
     ..DEVICE
 };
 

@@ -1,6 +1,6 @@
 //! Builds the rows' examples, checks that each selects its row, and writes the manual's list.
 
-use super::{Limit, UNKNOWN, rows};
+use super::{Limit, UNKNOWN, in_words, rows};
 use crate::analysis::results::client_view::{BrokerEvent, Refusal};
 use crate::analysis::results::stalls::{Cause, Shares};
 use crate::survey::existing::connections::ConnectionLimit;
@@ -49,7 +49,7 @@ pub(super) fn on_cluster(change: Change) -> Evidence {
 }
 
 pub(super) fn full(change: Change) -> Evidence {
-    let known = behind(|it| it.usage.drive_bytes_per_s_max = Some(100e6));
+    let known = behind(|seen| seen.usage.drive_bytes_per_s_max = Some(100e6));
     Evidence { fills_drive: true, drive_share: Some(1.0), ..known }.with(change)
 }
 
@@ -60,7 +60,7 @@ pub(super) fn read_slowly(change: Change) -> Evidence {
 pub(super) fn unseen_followers() -> Evidence {
     Evidence {
         system: System::Kafka,
-        ..read_slowly(|it| it.followers = Queue::Unclear(Lag::Followers))
+        ..read_slowly(|seen| seen.followers = Queue::Unclear(Lag::Followers))
     }
 }
 
@@ -122,6 +122,14 @@ fn each_example_selects_its_row_alone() {
 }
 
 #[test]
+fn each_sentence_begins_with_the_name_of_its_limit() {
+    for row in rows().chain([&UNKNOWN]) {
+        let sentence = Decision::of(&blank_record(), &(row.example)()).sentence.unwrap();
+        assert!(sentence.starts_with(&in_words(row.name)), "{}: {sentence}", row.name);
+    }
+}
+
+#[test]
 fn a_job_that_takes_only_idle_time_changes_no_limit() {
     for row in rows() {
         let alone = (row.example)();
@@ -138,7 +146,7 @@ fn a_job_that_takes_only_idle_time_changes_no_limit() {
 
 #[test]
 fn a_quota_that_delays_the_generator_fails_only_brokers_that_share_it() {
-    let mut evidence = late(|it| it.outside.is_driver_the_limit = true);
+    let mut evidence = late(|seen| seen.outside.is_driver_the_limit = true);
     evidence.usage.throttled = 0.6;
     assert_eq!(named(&evidence), (Inconclusive, vec!["cpu_quota"]));
     evidence.usage.is_beside_load_generator = true;
@@ -147,7 +155,7 @@ fn a_quota_that_delays_the_generator_fails_only_brokers_that_share_it() {
 
 #[test]
 fn an_idle_drive_is_not_full() {
-    let mut evidence = full(|it| it.sync_ms = 1.0);
+    let mut evidence = full(|seen| seen.sync_ms = 1.0);
     for (utilisation, limit) in [(0.05, "disk_limit"), (1.0, "drive_bandwidth")] {
         evidence.usage.drive_utilisation = Some(utilisation);
         assert_eq!(named(&evidence), (Fails, vec![limit]));
@@ -156,7 +164,7 @@ fn an_idle_drive_is_not_full() {
 
 #[test]
 fn slow_syncs_of_an_idle_drive_are_those_of_a_limit_on_requests() {
-    let mut evidence = late(|it| it.sync_ms = 7.5);
+    let mut evidence = late(|seen| seen.sync_ms = 7.5);
     evidence.usage.drive_bytes_per_s = Some(3e6);
     evidence.usage.drive_writes_per_s = Some(90.0);
     evidence.usage.write_limits.writes_per_s = Some(150.0);
@@ -180,7 +188,7 @@ fn an_io_limit_that_the_load_far_exceeded_is_not_its_limit() {
 
 #[test]
 fn no_number_of_producers_makes_up_for_the_distance() {
-    let mut evidence = on_cluster(|it| it.wait = Some(Wait::Distance));
+    let mut evidence = on_cluster(|seen| seen.wait = Some(Wait::Distance));
     evidence.few_producers = Some(FewProducers { are_the_users: false, ..FEW_PRODUCERS });
     assert_eq!(named(&evidence), (Fails, vec!["distance"]));
 }
@@ -197,7 +205,7 @@ fn with_producers(count: u32, is_one_per_thread: bool) -> Record {
 
 #[test]
 fn only_a_number_of_producers_that_the_user_named_fails_for_their_send_buffers() {
-    let evidence = on_cluster(|it| it.full_send_buffer_bytes = Some(131_072));
+    let evidence = on_cluster(|seen| seen.full_send_buffer_bytes = Some(131_072));
     for (is_one_per_thread, outcome) in [(false, Fails), (true, Inconclusive)] {
         let decision = Decision::of(&with_producers(2, is_one_per_thread), &evidence);
         assert_eq!(decision.outcome, outcome);
@@ -206,7 +214,7 @@ fn only_a_number_of_producers_that_the_user_named_fails_for_their_send_buffers()
 
 #[test]
 fn the_advice_of_more_threads_keeps_the_producers() {
-    let evidence = on_cluster(|it| it.outside.is_driver_the_limit = true);
+    let evidence = on_cluster(|seen| seen.outside.is_driver_the_limit = true);
     for (count, words) in [(16, "threads with --producers 16"), (2, "as many --producers")] {
         let remedy = Decision::of(&with_producers(count, false), &evidence).remedy.unwrap();
         assert!(remedy.contains(words), "{remedy}");

@@ -200,7 +200,7 @@ fn leaders_that_write_ahead_of_their_followers_do_not_lower_the_limit_of_a_drive
     let world = World::default();
     let mut survey = case(world, Ackmark, "fsync", 50.0, None).run().unwrap().survey;
     let cells = survey.results.iter_mut().flat_map(|result| &mut result.cells);
-    for second in cells.flat_map(|cell| &mut cell.repeats).flat_map(|it| &mut it.intervals) {
+    for second in cells.flat_map(|cell| &mut cell.repeats).flat_map(|repeat| &mut repeat.intervals) {
         second.records = second.records * 7 / 10;
     }
     for (amplification, expected) in [(None, 0.7), (Some(1.02), 0.98), (Some(1.2), 0.83)] {

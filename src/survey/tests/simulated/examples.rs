@@ -54,7 +54,7 @@ fn a_page_cache_load_is_judged_by_what_its_volume_sustains_after_a_burst() {
 fn a_busy_drive_is_at_its_limit_only_if_the_load_falls_behind() {
     let world = World { bytes_per_s: 1e9, cpus: 8.0, ..World::default() };
     let answer =
-        expect(&case(world, Ackmark, "fsync", 260.0, Some(5.0)), Fails, "the drive's sync latency");
+        expect(&case(world, Ackmark, "fsync", 260.0, Some(5.0)), Fails, "Limit drive syncs.");
     assert_eq!(answer.mode.run.unwrap().drive_sustained, None);
     expect(&case(world, Ackmark, "fsync", 400.0, Some(5.0)), Fails, "of its 1000 MB/s");
 }
@@ -88,10 +88,10 @@ fn a_parallel_drive_that_is_always_busy_is_not_full() {
 fn containers_and_neighbours_are_named_only_where_the_records_waited_for_them() {
     let usual = World::default();
     for (world, outcome, words) in [
-        (World { write_limit_bytes_per_s: 12e6, ..usual }, Fails, "I/O limit of 12 MB/s"),
+        (World { write_limit_bytes_per_s: 12e6, ..usual }, Fails, "I/O limit. The cgroup allows 12 MB/s"),
         (World { write_limit_bytes_per_s: 4e6, ..usual }, Fails, "remove the cgroup's I/O limit"),
-        (World { cpu_quota: 0.06, ..usual }, Fails, "CPU quota of 0.060 CPUs"),
-        (World { writes_per_s: 250.0, background_share: 1.0, ..usual }, Fails, "the drive's IOPS"),
+        (World { cpu_quota: 0.06, ..usual }, Fails, "CPU quota. The cgroup's quota of 0.060 CPUs"),
+        (World { writes_per_s: 250.0, background_share: 1.0, ..usual }, Fails, "drive IOPS."),
         (World { other_cpu_share: 0.97, ..usual }, Inconclusive, "processes on these CPUs"),
         (
             World { bytes_per_s: 12e6, read_bytes_per_s: 50e6, ..usual },
@@ -118,7 +118,7 @@ fn a_cap_on_requests_is_named_beside_the_partitions_that_a_large_host_implies() 
     };
     expect(&on(2.0), Holds, "3 partitions");
     let answer = expect(&on(64.0), Fails, "42 partitions");
-    assert!(answer.screen.contains("the drive's IOPS") && answer.mode.sufficient_advice.is_none());
+    assert!(answer.screen.contains("drive IOPS.") && answer.mode.sufficient_advice.is_none());
     assert_golden("ackmark-iops", &answer.screen);
 }
 
@@ -142,14 +142,15 @@ fn the_machine_is_blamed_only_if_fast_fails_too() {
     let world = World { bytes_per_s: 500e6, roll_hold: 1.0, cpus: 4.0, ..World::default() };
     let rolling =
         case(world, Kafka, "page-cache", 50.0, Some(20.0)).with("--set segment_bytes=256MiB");
-    let answer = expect(&rolling, Fails, "lighter brokers passed the same test");
+    let answer = expect(&rolling, Fails, "own brokers passed the same test");
     assert_says(&answer.survey, &["fast control holds"]);
     assert_golden("kafka-fails", &answer.screen);
-    let capped = expect(&rolling.with("--max-write 6GB --set segment_bytes=16MiB"), Fails, "");
+    let capped = rolling.with("--max-write 6GB --set segment_bytes=16MiB");
+    let capped = expect(&capped, Fails, "whether the machine is to blame is open");
     assert_says(&capped.survey, &["Kafka fails"]);
     assert!(capped.survey.result(Part::Fast).is_none());
     let full =
-        expect(&case(World::default(), Kafka, "fsync", 60.0, None), Fails, "failed here too");
+        expect(&case(World::default(), Kafka, "fsync", 60.0, None), Fails, "failed here too: ");
     assert_says(&full.survey, &["fast control fails"]);
     let own =
         expect(&case(world, Ackmark, "page-cache", 50.0, Some(20.0)), Fails, "as durable and held");
@@ -292,7 +293,7 @@ fn only_the_page_cache_may_fall_behind_for_as_long_as_a_roll_takes() {
     let world = World { bytes_per_s: 1e9, cpus: 8.0, ..World::default() };
     let synced_s = |modes: &[&str]| {
         let mut case = case(world, Ackmark, "fsync", 450.0, None).with("--max-write 2000GB");
-        case.need.as_mut().unwrap().durability = modes.iter().map(|it| it.to_string()).collect();
+        case.need.as_mut().unwrap().durability = modes.iter().map(|mode| mode.to_string()).collect();
         let survey = case.run().unwrap().survey;
         let mut cells = survey.result(Part::Need).unwrap().cells.iter();
         cells.find(|cell| cell.factors.durability == "fsync").unwrap().repeats[0].measured_s
@@ -326,7 +327,7 @@ fn a_lighter_load_is_not_advised_for_a_drive_that_pauses_while_nearly_idle() {
     let world = World { pause_s: 0.4, period_s: 5.0, ..World::default() };
     let advises_less = |megabytes| {
         let case = case(world, Ackmark, "fsync", megabytes, Some(100.0));
-        let changes = expect(&case, Fails, "the drive, which pauses").mode.changes;
+        let changes = expect(&case, Fails, "Limit drive pauses.").mode.changes;
         changes.iter().any(|(change, _)| matches!(change, Change::Need(_)))
     };
     assert_eq!([0.5, 10.0].map(advises_less), [false, true]);

@@ -185,7 +185,7 @@ fn the_screen_names_the_topic_its_consumers_and_what_was_neither_reached_nor_see
             "HOLDS",
             "topic loadtest, 4 subscriptions, 1 partition",
             "could not see the free space of brokers 1",
-            "brokers 4, 5, which the topic does not reach",
+            "brokers 4, 5, where the topic has no replica",
         ],
     );
 }

@@ -356,18 +356,18 @@ impl Session {
             let stall_s = self
                 .method
                 .cutoff
-                .map_or(0.0, |it| it.under(cell.durability).stall_max.as_secs_f64());
+                .map_or(0.0, |cutoff| cutoff.under(cell.durability).stall_max.as_secs_f64());
             let drain_s = if self.method.writes_back {
                 WRITTEN_BACK_DRAIN.as_secs_f64()
             } else {
                 DRAIN_S.max(stall_s)
             };
-            seconds.push(pieces(&mut cluster, drain_s, |it| it.at.consumed > it.load_s - 1e-6));
+            seconds.push(pieces(&mut cluster, drain_s, |cluster| cluster.at.consumed > cluster.load_s - 1e-6));
         }
         cluster.load_s = cluster.at.acknowledged;
         let mut write_back = Vec::new();
         while cluster.flush() {
-            write_back.push(pieces(&mut cluster, 1.0, |it| !it.flush()));
+            write_back.push(pieces(&mut cluster, 1.0, |cluster| !cluster.flush()));
         }
         if self.method.keeps_partial {
             let has_spent_credit =

@@ -137,7 +137,7 @@ impl Trace {
         acknowledged.record_event_ns(self.samples(&self.seconds, ACKNOWLEDGED).0.into_iter());
         acknowledged.pack();
         let intervals = self.intervals(ACKNOWLEDGED);
-        let in_time: u64 = intervals[..self.loaded().len()].iter().map(|it| it.records).sum();
+        let in_time: u64 = intervals[..self.loaded().len()].iter().map(|interval| interval.records).sum();
         Measured {
             repeat,
             cut_short: None,

@@ -161,7 +161,7 @@ impl Running {
             unconfirmed: Vec::new(),
         };
         let existing =
-            conditions.given.filter(|it| it.partitions > 0).map(|_| GIVEN_NAME.to_owned());
+            conditions.given.filter(|given| given.partitions > 0).map(|_| GIVEN_NAME.to_owned());
         Running {
             conditions,
             found,

@@ -59,7 +59,7 @@ fn healthy(need: &Need, count: u32) -> Vec<Survey> {
 #[track_caller]
 fn assert_whole(shares: Vec<Survey>, outcome: Outcome, words: &str) -> Survey {
     let whole =
-        join(&Vec::from_iter(shares.into_iter().map(|it| StoredShare::new(it).unwrap()))).unwrap();
+        join(&Vec::from_iter(shares.into_iter().map(|survey| StoredShare::new(survey).unwrap()))).unwrap();
     let summary = questions::answer(&whole);
     let screen = Vec::from_iter(screen::render(&whole, &summary).split_whitespace()).join(" ");
     crate::survey::tests::one_limit::assert_one_limit(&whole, &summary);
@@ -220,7 +220,7 @@ fn the_merged_histogram_decides_and_not_the_worst_share() {
             histogram.record_n_ns(300_500_000, late_records);
             repeat(survey).acknowledged = latency(&histogram.with_event_count(10_000));
         }
-        repeat(&mut shares[1]).intervals.iter_mut().for_each(|it| it.max_ns = Some(300_500_000));
+        repeat(&mut shares[1]).intervals.iter_mut().for_each(|interval| interval.max_ns = Some(300_500_000));
         let mut whole = assert_whole(shares, outcome, " 1 fails ");
         let merged = &repeat(&mut whole).acknowledged;
         assert_eq!((merged.count, merged.events()), (300_000, 30_000));

@@ -337,7 +337,7 @@ fn score(seed: u64, is_whole: bool) -> Vec<Count> {
     if let Some(worst) = scores.max() {
         if worst != Named::Right {
             let right =
-                Vec::from_iter(LIMITS.into_iter().filter(|it| of_model(it) == Named::Right));
+                Vec::from_iter(LIMITS.into_iter().filter(|name| of_model(name) == Named::Right));
             eprintln!(
                 "{worst:?} {named:?} for {right:?} {fault:?}, seed {seed}\n{sound:?}\n{}",
                 answer.screen
