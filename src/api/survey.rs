@@ -11,7 +11,7 @@ use crate::config::units::show_duration;
 use crate::survey::run::{self, Request};
 use crate::survey::schedule::Step;
 use crate::survey::stored::Survey;
-use crate::survey::{questions, screen};
+use crate::survey::{questions, terminal_summary};
 
 /// The maximum number of data directories: one for each of the three brokers, and one for the
 /// controller.
@@ -77,7 +77,7 @@ impl Runner {
 impl SurveyResult {
     /// Returns the summary that `ackmark survey` prints.
     pub fn summary(&self) -> String {
-        screen::render(&self.survey, &questions::answer(&self.survey))
+        terminal_summary::render(&self.survey, &questions::answer(&self.survey))
     }
 
     /// Returns one result for each workload. There is at least one.

@@ -17,7 +17,7 @@ use crate::survey::isr_cost::stored::is_isr_cost;
 use crate::survey::need::Outcome;
 use crate::survey::shares::whole::{self, StoredShare};
 use crate::survey::stored::{Record, Survey, is_survey};
-use crate::survey::{page, questions, screen};
+use crate::survey::{page, questions, terminal_summary};
 
 use super::exit::{Exit, Failure};
 
@@ -109,7 +109,7 @@ fn report_survey(path: &Path, arguments: &ReportArguments) -> Result<Exit, Failu
     if let Some(file) = &arguments.html {
         return deliver(file, &page::render(&survey, &summary));
     }
-    let mut parts = vec![screen::render(&survey, &summary), screen::details(&survey, &summary)];
+    let mut parts = vec![terminal_summary::render(&survey, &summary), terminal_summary::details(&survey, &summary)];
     parts.extend(workload_reports(&survey, arguments.details));
     super::print(&parts.join("\n")).map(|()| Exit::Done)
 }
@@ -137,13 +137,13 @@ fn report_shares(arguments: &ReportArguments) -> Result<Exit, Failure> {
     if let Some(file) = &arguments.html {
         deliver(file, &page::render(&whole, &summary))?;
     } else {
-        let mut parts = vec![screen::render(&whole, &summary)];
+        let mut parts = vec![terminal_summary::render(&whole, &summary)];
         if let [StoredShare { survey, .. }] = &shares[..] {
             parts.push("The measurements below are those of this share alone.\n".to_owned());
-            parts.push(screen::details(survey, &questions::answer(survey)));
+            parts.push(terminal_summary::details(survey, &questions::answer(survey)));
             parts.extend(workload_reports(survey, arguments.details));
         } else if !whole.results.is_empty() {
-            parts.push(screen::details(&whole, &summary));
+            parts.push(terminal_summary::details(&whole, &summary));
             parts.extend(workload_reports(&whole, arguments.details));
         }
         super::print(&parts.join("\n"))?;

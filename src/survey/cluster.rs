@@ -123,7 +123,7 @@ impl Cluster {
         (!self.unreached.is_empty()).then(|| format!("{names}, where the topic has no replica"))
     }
 
-    pub(super) fn blindness(&self) -> Option<String> {
+    pub(super) fn unchecked_in_words(&self) -> Option<String> {
         blind::in_words(&self.blind_spots).map(|words| format!("the safety checks could not see {words}"))
     }
 

@@ -10,7 +10,7 @@ use super::findings::{Findings, stalls};
 use super::need::Need;
 use super::page::{by_load, pictures};
 use super::questions::{answer, capacity, drive, loaded_linger, rate_text, system, verdict};
-use super::screen::DETAILS_WIDTH;
+use super::terminal_summary::DETAILS_WIDTH;
 use super::segments;
 use super::stored::Survey;
 use super::summary::{Column, Entry, Metric, Summary, Table, number};

@@ -8,7 +8,7 @@ use super::summary::number;
 
 /// The ratio from which a reader is assumed to take one value as better than another. The value is
 /// a convention.
-const RANKED_FROM: f64 = 1.25;
+const CLEAR_DIFFERENCE_FACTOR: f64 = 1.25;
 
 #[derive(Clone, Copy, Debug, Serialize, JsonSchema)]
 pub(super) struct Figure {
@@ -102,7 +102,7 @@ impl Figure {
             let ratio = other.value() / self.value();
             let (other_low, other_high) =
                 other.estimate.range.unwrap_or((other.value(), other.value()));
-            ratio.max(1.0 / ratio) >= RANKED_FROM && other_low <= high && low <= other_high
+            ratio.max(1.0 / ratio) >= CLEAR_DIFFERENCE_FACTOR && other_low <= high && low <= other_high
         });
         if misleads { format!("{}-{}", number(low), number(high)) } else { self.in_words() }
     }

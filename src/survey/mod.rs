@@ -46,7 +46,7 @@ mod results;
 mod rolls;
 pub(crate) mod run;
 pub(crate) mod schedule;
-pub(crate) mod screen;
+pub(crate) mod terminal_summary;
 mod segments;
 pub(crate) mod settings;
 pub(crate) mod shares;

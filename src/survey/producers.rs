@@ -23,9 +23,9 @@ const COMMIT_S_MAX: f64 = 0.4;
 ///
 /// More producers make smaller batches, whose requests cost the brokers CPU time. The value is a
 /// convention.
-const UNFILLED_MAX: f64 = 16.0;
+const UNFILLED_PRODUCERS_MAX: f64 = 16.0;
 /// The most producers, and thus producer connections to each broker, that are chosen automatically.
-const CHOSEN_MAX: u32 = 256;
+const CHOSEN_PRODUCERS_MAX: u32 = 256;
 
 /// What the number of producers depends on. Times are in seconds.
 #[derive(Clone, Copy, Debug)]
@@ -164,7 +164,7 @@ fn enough_for(producers: &Producers, demand: Demand) -> u32 {
     let per_leader = demand.batches_per_s / f64::from(demand.partitions.min(demand.brokers).max(1));
     let commit_s = demand.limit_s.map_or(COMMIT_S_MAX, |limit_s| COMMIT_S_MAX.min(limit_s / 2.0));
     let filled = demand.batches_per_s * demand.linger_s.max(JAVA_LINGER.as_secs_f64());
-    let for_commits = (per_leader * commit_s).min(filled.max(UNFILLED_MAX)).ceil() as u32;
+    let for_commits = (per_leader * commit_s).min(filled.max(UNFILLED_PRODUCERS_MAX)).ceil() as u32;
     let buffered = match producers.send_buffer_bytes.unwrap_or(JAVA_SEND_BUFFER_BYTES) {
         0 => f64::MAX,
         bytes => bytes as f64 / producers.batch_bytes.unwrap_or(JAVA_BATCH_BYTES) as f64,
@@ -178,8 +178,8 @@ fn enough_for(producers: &Producers, demand: Demand) -> u32 {
     // Take twice the minimum, rounded up to a power of two so that noise in the measured round trip
     // seldom changes the result.
     let for_distance =
-        ((2.0 * per_leader * request_s).ceil() as u32).min(CHOSEN_MAX).next_power_of_two();
-    for_commits.max(for_distance).min(CHOSEN_MAX).min(QUEUES_MAX / demand.partitions.max(1))
+        ((2.0 * per_leader * request_s).ceil() as u32).min(CHOSEN_PRODUCERS_MAX).next_power_of_two();
+    for_commits.max(for_distance).min(CHOSEN_PRODUCERS_MAX).min(QUEUES_MAX / demand.partitions.max(1))
 }
 
 #[cfg(test)]

@@ -272,13 +272,13 @@ impl Schedule {
 
     /// Returns the round and the next step that can finish within `left`, or `None` if no step can.
     pub(super) fn next(&mut self, left: Duration) -> Option<(usize, Step)> {
-        let level = self.level();
+        let step_bytes_max = self.step_bytes_max();
         let written: f64 = self.accounts.iter().map(|account| account.spent.bytes).sum();
         let bytes_left = self.allowed.bytes - written;
         let fits = |account: &Account| {
             let unit = account.unit();
             let is_owed = account.units < account.units_min;
-            let has_share = account.share > 0.0 && account.spent.bytes + unit.bytes <= level;
+            let has_share = account.share > 0.0 && account.spent.bytes + unit.bytes <= step_bytes_max;
             (is_owed || has_share)
                 && account.units < UNITS_MAX
                 && unit.seconds <= left.as_secs_f64()
@@ -286,12 +286,12 @@ impl Schedule {
         };
         self.accounts.iter().find(|account| fits(account))?;
         loop {
-            let it = &self.accounts[self.turn];
-            let due_s = it.share * self.round_s * self.round as f64;
+            let account = &self.accounts[self.turn];
+            let due_s = account.share * self.round_s * self.round as f64;
             let is_due =
-                it.units < it.units_min || it.spent.seconds + it.unit().seconds / 2.0 <= due_s;
-            if is_due && fits(it) {
-                return Some((self.round, it.step));
+                account.units < account.units_min || account.spent.seconds + account.unit().seconds / 2.0 <= due_s;
+            if is_due && fits(account) {
+                return Some((self.round, account.step));
             }
             self.turn = (self.turn + 1) % self.accounts.len();
             self.round += usize::from(self.turn == 0);
@@ -299,9 +299,9 @@ impl Schedule {
     }
 
     pub(super) fn record(&mut self, step: Step, cost: Cost) {
-        for it in self.accounts.iter_mut().filter(|account| account.step == step) {
-            it.units += 1;
-            it.spent = it.spent.plus(cost);
+        for account in self.accounts.iter_mut().filter(|account| account.step == step) {
+            account.units += 1;
+            account.spent = account.spent.plus(cost);
         }
     }
 
@@ -316,9 +316,9 @@ impl Schedule {
 
     /// Drops a step that has nothing left to measure.
     pub(super) fn end(&mut self, step: Step) {
-        for it in self.accounts.iter_mut().filter(|account| account.step == step) {
-            it.share = 0.0;
-            it.units_min = 0;
+        for account in self.accounts.iter_mut().filter(|account| account.step == step) {
+            account.share = 0.0;
+            account.units_min = 0;
         }
     }
 
@@ -339,16 +339,16 @@ impl Schedule {
     }
 
     pub(super) fn is_short_of_bytes(&self) -> bool {
-        self.level().is_finite()
+        self.step_bytes_max().is_finite()
     }
 
     /// Returns the expected cost of all repeats of `step`, or `None` if it is not part of the
     /// rounds.
     pub(super) fn expected(&self, step: Step) -> Option<Cost> {
-        let it = self.accounts.iter().find(|account| account.step == step)?;
+        let account = self.accounts.iter().find(|account| account.step == step)?;
         let bytes =
-            it.wanted_bytes(self.allowed.seconds).min(self.level()).max(it.wanted_bytes(0.0));
-        Some(Cost { seconds: it.unit().seconds * bytes / it.unit().bytes, bytes })
+            account.wanted_bytes(self.allowed.seconds).min(self.step_bytes_max()).max(account.wanted_bytes(0.0));
+        Some(Cost { seconds: account.unit().seconds * bytes / account.unit().bytes, bytes })
     }
 
     /// Returns the bytes that all rounds are expected to write.
@@ -373,7 +373,7 @@ impl Schedule {
 
     /// Returns the most bytes that one step may write, or infinity if all steps fit. Steps that
     /// write little get all that they want, and the others divide the remainder equally.
-    fn level(&self) -> f64 {
+    fn step_bytes_max(&self) -> f64 {
         let mut wanted = Vec::from_iter(
             self.accounts.iter().map(|account| account.wanted_bytes(self.allowed.seconds)),
         );

@@ -30,7 +30,7 @@ use crate::survey::run::{BUDGETS, Options, Request, SurveyError, SurveyRun};
 use crate::survey::schedule::Step;
 use crate::survey::stored::{self, Record};
 use crate::survey::system::System;
-use crate::survey::{self, questions, screen};
+use crate::survey::{self, questions, terminal_summary};
 
 /// The default of `--budget` with `--need max`.
 pub(super) const SEARCH_BUDGET: &str = "10m";
@@ -118,7 +118,7 @@ pub(super) fn conclude(
     survey.hide_secrets(&mut workloads);
     let summary = questions::answer(&survey);
     say("");
-    let printed = print(&screen::render(&survey, &summary));
+    let printed = print(&terminal_summary::render(&survey, &summary));
     let saved = survey.save(out, time, &summary, &workloads);
     let is_saved = saved.is_ok();
     let saved = saved.or_else(|error| {

@@ -31,7 +31,7 @@ use crate::kafka::types::cold::ColdCollect;
 
 /// If the load that failed exceeds the load that held by more than this factor, an undecided search
 /// reports its capacity only as a lower bound.
-const VAGUE: f64 = 2.0;
+const LOWER_BOUND_ONLY_FACTOR: f64 = 2.0;
 
 /// The options of a capacity search (`--need max`).
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -121,7 +121,7 @@ impl Capacity {
             [bracket.held, bracket.failed].map(|trial| trial.map(|trial| trial.bytes_per_s));
         let is_at_least = match ended_by {
             End::Settled | End::Lightest => false,
-            End::Undecided => fails_bytes_per_s > holds_bytes_per_s.map(|load| VAGUE * load),
+            End::Undecided => fails_bytes_per_s > holds_bytes_per_s.map(|load| LOWER_BOUND_ONLY_FACTOR * load),
             _ => true,
         };
         Capacity {

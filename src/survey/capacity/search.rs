@@ -7,7 +7,7 @@
 use super::bracket::Bracket;
 use super::plateau::{Plateau, WIDE_SPAN};
 use super::trial::Trial;
-use super::{End, VAGUE};
+use super::{End, LOWER_BOUND_ONLY_FACTOR};
 use crate::survey::budget::{VERDICT_S_MIN, warm_up_s};
 use crate::survey::judge::LATE_SHARE_MAX;
 use crate::survey::need::{Need, Outcome, RECORDS_PER_S_MIN};
@@ -17,12 +17,12 @@ use crate::survey::schedule::Cost;
 pub(in crate::survey) const SETTLED: f64 = 1.3;
 /// A settled search uses its remaining budget to bring the load that fails within this factor of
 /// the load that holds.
-const CLOSE: f64 = 1.1;
+const NARROWED_FACTOR: f64 = 1.1;
 /// The factor between the loads of consecutive whole runs. The value is below `SETTLED`, so that
 /// two such runs can settle a search.
-const STRIDE: f64 = 1.25;
+const WHOLE_RUN_STEP_FACTOR: f64 = 1.25;
 /// The least factor between two loads that are worth running separately.
-const DISTINCT: f64 = 1.03;
+const DISTINCT_LOAD_FACTOR: f64 = 1.03;
 /// A load that is meant to settle the search is aimed at this fraction of the `SETTLED` bound, so
 /// that rounding cannot push it beyond.
 const WITHIN_ROUNDING: f64 = 0.98;
@@ -170,12 +170,12 @@ impl Search<'_> {
     /// loads. Returns `None` if the bounds are close enough.
     fn between(&self, trials: &[Trial], bracket: &Bracket<'_>) -> Option<Need> {
         let held = rate(bracket.held)?;
-        let failed = rate(bracket.failed).filter(|failed| *failed > CLOSE * held)?;
+        let failed = rate(bracket.failed).filter(|failed| *failed > NARROWED_FACTOR * held)?;
         let (lowest, highest) = undecided(trials, held, failed);
         let (from, until) =
             if lowest / held >= failed / highest { (held, lowest) } else { (highest, failed) };
         let need = self.at((from * until).sqrt());
-        (until > DISTINCT * from && from < need.bytes_per_s && need.bytes_per_s < until)
+        (until > DISTINCT_LOAD_FACTOR * from && from < need.bytes_per_s && need.bytes_per_s < until)
             .then_some(need)
     }
 
@@ -212,10 +212,10 @@ impl Search<'_> {
             // An overloaded run has measured the throughput limit, so try loads just above and
             // below that limit.
             (lower, Some(upper), Some(limit)) if lower.is_none_or(|lower| lower < limit) => {
-                if upper > DISTINCT * NARROW * limit {
+                if upper > DISTINCT_LOAD_FACTOR * NARROW * limit {
                     NARROW * limit
                 } else if lower.is_none_or(|lower| SETTLED * lower < upper) {
-                    upper / STRIDE
+                    upper / WHOLE_RUN_STEP_FACTOR
                 } else {
                     return None;
                 }
@@ -240,14 +240,14 @@ impl Search<'_> {
                 let alike =
                     trials.iter().filter(|trial| trial.is_whole && trial.outcome == upper.outcome).count();
                 let step = if upper.outcome == Outcome::Fails { 2.0 } else { UNDECIDED_DESCENT };
-                (share / LATE_SHARE_MAX).clamp(STRIDE, step.powi(alike as i32))
+                (share / LATE_SHARE_MAX).clamp(WHOLE_RUN_STEP_FACTOR, step.powi(alike as i32))
             }
             // A short step is inconclusive only near the limit, so a small step down is enough.
             _ if misses == 0 && upper.outcome != Outcome::Fails => NARROW,
-            _ => STRIDE.powi(misses.max(1) as i32),
+            _ => WHOLE_RUN_STEP_FACTOR.powi(misses.max(1) as i32),
         };
         let known = match bracket.limit {
-            Some((_, limit)) if misses > 0 => limit / STRIDE.sqrt(),
+            Some((_, limit)) if misses > 0 => limit / WHOLE_RUN_STEP_FACTOR.sqrt(),
             _ if misses > 0 => f64::INFINITY,
             _ => rate(bracket.lower).unwrap_or(upper.bytes_per_s / DESCENT),
         };
@@ -268,8 +268,8 @@ impl Search<'_> {
         let (from, wanted) = if lowest > SETTLED * held {
             let middle = rate(bracket.upper).map_or(2.0 * held, |upper| (held * upper).sqrt());
             (held, middle.max(WITHIN_ROUNDING * SETTLED * held))
-        } else if failed > (SETTLED * highest).max(VAGUE * held) {
-            (highest, STRIDE * highest)
+        } else if failed > (SETTLED * highest).max(LOWER_BOUND_ONLY_FACTOR * held) {
+            (highest, WHOLE_RUN_STEP_FACTOR * highest)
         } else {
             return Err(End::Undecided);
         };

@@ -40,7 +40,7 @@ pub(crate) trait Rig {
 
     /// Runs the load on a new topic. Returns once its backlog has drained or was deleted.
     fn run(&mut self, attempt: &Attempt) -> Result<SurveyRun, End>;
-    fn rest(&self, time: Duration);
+    fn cool_down(&self, time: Duration);
     /// Returns the way in which a running cluster is less healthy than before the first load, if it
     /// is.
     fn trouble(&self) -> Option<Sign> {
@@ -84,7 +84,7 @@ struct Tried {
     written_bytes: u64,
     ended_at: Duration,
     /// The cool-down before the next load.
-    rest: Duration,
+    cool_down: Duration,
 }
 
 impl Series<'_> {
@@ -193,7 +193,7 @@ impl Series<'_> {
     /// Runs the next load, unless the search has ended.
     fn step(&self, rig: &mut dyn Rig, tried: &mut Tried) -> Result<(), End> {
         let mut attempt = self.next(rig, tried)?;
-        rig.rest(std::mem::take(&mut tried.rest));
+        rig.cool_down(std::mem::take(&mut tried.cool_down));
         if let Some(sign) = rig.trouble() {
             (self.say)(&format!("waiting for the cluster to recover: {sign}"));
             if !self.recovers(rig) {
@@ -229,7 +229,7 @@ impl Series<'_> {
             written_per_s: &|need| rig.written_per_s(need),
         };
         let left = Cost {
-            seconds: self.budget.saturating_sub(rig.elapsed() + tried.rest).as_secs_f64(),
+            seconds: self.budget.saturating_sub(rig.elapsed() + tried.cool_down).as_secs_f64(),
             bytes: total.bytes - tried.written_bytes as f64 - rig.fixed_bytes(),
         };
         let next = match &tried.suspect {
@@ -255,7 +255,7 @@ impl Series<'_> {
     fn recovers(&self, rig: &dyn Rig) -> bool {
         let deadline = self.budget.min(rig.elapsed() + RECOVERY_MAX);
         while rig.elapsed() < deadline && rig.halted().is_none() {
-            rig.rest(RECOVERY_POLL);
+            rig.cool_down(RECOVERY_POLL);
             if rig.trouble().is_none() {
                 return true;
             }
@@ -277,7 +277,7 @@ impl Series<'_> {
         let took = now.saturating_sub(std::mem::replace(&mut tried.ended_at, now));
         let trial = Trial::of(&attempt.need, &mode, attempt.is_whole, took.as_secs_f64());
         tried.written_bytes += record.written_bytes.unwrap_or(0);
-        tried.rest = rest_after(&mode);
+        tried.cool_down = cool_down_after(&mode);
         let follows_stop = tried.set_aside.take().is_some();
 
         // A load that failed because of a quota would only fail again, so it counts as a trial and
@@ -288,7 +288,7 @@ impl Series<'_> {
             let is_second =
                 follows_stop || tried.stops.iter().any(|stop| stop.bytes_per_s == bytes_per_s);
             tried.stops.push(Stop { bytes_per_s, sign: sign.clone() });
-            tried.rest = tried.rest.max(RECOVERY_POLL);
+            tried.cool_down = tried.cool_down.max(RECOVERY_POLL);
             if is_second {
                 tried.harmful_bytes_per_s = Some(bytes_per_s);
             }
@@ -336,7 +336,7 @@ impl Series<'_> {
 
 /// Returns the cool-down that must follow a run. Kafka keeps throttling a client for a while after
 /// it exceeded its quota, whatever its next load is.
-fn rest_after(mode: &ModeVerdict) -> Duration {
+fn cool_down_after(mode: &ModeVerdict) -> Duration {
     match mode.run.as_ref().and_then(|run| run.client_view.as_ref()) {
         Some(view) if view.throttled_responses + view.throttled_fetches > 0 => QUOTA_MEMORY,
         _ => Duration::ZERO,

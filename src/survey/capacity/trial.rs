@@ -142,8 +142,8 @@ impl Trial {
                 * run.measured_s
                 * (1.0 - run.unanswered_percent / 100.0),
             stalled_share: match lateness {
-                Some(it) if has_stalls && (is_level || !is_in_time) && !has_limit => {
-                    Some(it.late.at_most(1.0) + unseen_share)
+                Some(lateness) if has_stalls && (is_level || !is_in_time) && !has_limit => {
+                    Some(lateness.late.at_most(1.0) + unseen_share)
                 }
                 _ => None,
             },

@@ -21,7 +21,7 @@ use crate::load::client::inspection::Defaults;
 ///
 /// The connection that lists the other topics goes to a single broker, and comes out of that
 /// broker's spare connections.
-const WATCHING: u32 = 4;
+const MONITORING_CONNECTIONS: u32 = 4;
 /// The connections of each additional subscription: one for fetching and one for metadata.
 const PER_SUBSCRIPTION: u32 = 2;
 /// The metadata connections of each thread: one for its producers and one for its consumers.
@@ -108,7 +108,7 @@ impl Clients {
         let threads = self.threads.min(self.producers);
         let fetching = self.consumers.next_multiple_of(threads)
             + self.further_subscriptions * PER_SUBSCRIPTION;
-        self.producers * self.per_producer + fetching + threads * METADATA_PER_THREAD + WATCHING
+        self.producers * self.per_producer + fetching + threads * METADATA_PER_THREAD + MONITORING_CONNECTIONS
     }
 
     /// Returns the free connections that a broker needs for these clients, including the reserve

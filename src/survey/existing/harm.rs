@@ -10,6 +10,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::survey::judge::BACKLOG_S_MIN;
 use crate::survey::questions::counted;
 
 /// The load stops once a broker has ignored this many new connections, while answering an old one,
@@ -22,7 +23,7 @@ const SHUT_OUT_TIMES: u32 = 2;
 const SILENCE_S: f64 = 5.0;
 /// The replication backlog, in seconds of load, from which the load may be stopped. This is twice
 /// the backlog that a verdict attributes to a temporary stall.
-pub(super) const BACKLOG_S: f64 = 1.0;
+pub(super) const BACKLOG_S: f64 = 2.0 * BACKLOG_S_MIN;
 /// The seconds over which the followers' lag must grow before the load is stopped. A high watermark
 /// advances by whole fetches, so the lag fluctuates over shorter times.
 const LAG_WINDOW_S: f64 = 3.0;
@@ -177,7 +178,7 @@ impl Sign {
 
 /// The outcome of opening a new connection to a broker.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Knock {
+pub(crate) enum ConnectOutcome {
     Answered,
     /// The new connection got no response, although an existing connection did.
     ShutOut,
@@ -201,14 +202,14 @@ struct BrokerState {
 }
 
 impl Harm {
-    pub(crate) fn on_knock(&mut self, now_s: f64, broker: i32, knock: Knock) -> Option<Sign> {
+    pub(crate) fn on_connect(&mut self, now_s: f64, broker: i32, knock: ConnectOutcome) -> Option<Sign> {
         let state = self.brokers.entry(broker).or_default();
-        state.is_unanswered = knock != Knock::Answered;
+        state.is_unanswered = knock != ConnectOutcome::Answered;
         match knock {
-            Knock::Answered => (state.shut_out, state.answered_at_s) = (0, now_s),
-            Knock::ShutOut => state.shut_out += 1,
+            ConnectOutcome::Answered => (state.shut_out, state.answered_at_s) = (0, now_s),
+            ConnectOutcome::ShutOut => state.shut_out += 1,
             // Keep the count: a paused broker gives no evidence that it accepts connections again.
-            Knock::Silent => {}
+            ConnectOutcome::Silent => {}
         }
         if state.shut_out >= SHUT_OUT_TIMES {
             return Some(Sign::ShutOut { broker });
@@ -282,24 +283,24 @@ mod tests {
         let with = |knock, length_s: f64| {
             stops_at(|harm, now_s| {
                 let is_during = (10.0..10.0 + length_s).contains(&now_s);
-                harm.on_knock(now_s, 1, if is_during { knock } else { Knock::Answered })
+                harm.on_connect(now_s, 1, if is_during { knock } else { ConnectOutcome::Answered })
             })
         };
-        assert_eq!(with(Knock::Silent, 4.0), None);
-        assert_eq!(with(Knock::Silent, 30.0), Some(15.0));
-        assert_eq!(with(Knock::ShutOut, 0.5), None);
-        assert_eq!(with(Knock::ShutOut, 30.0), Some(10.5));
+        assert_eq!(with(ConnectOutcome::Silent, 4.0), None);
+        assert_eq!(with(ConnectOutcome::Silent, 30.0), Some(15.0));
+        assert_eq!(with(ConnectOutcome::ShutOut, 0.5), None);
+        assert_eq!(with(ConnectOutcome::ShutOut, 30.0), Some(10.5));
     }
 
     #[test]
     fn only_an_answered_connection_clears_one_that_was_shut_out() {
         for (between, expected) in
-            [(Knock::Silent, Some(Sign::ShutOut { broker: 1 })), (Knock::Answered, None)]
+            [(ConnectOutcome::Silent, Some(Sign::ShutOut { broker: 1 })), (ConnectOutcome::Answered, None)]
         {
             let mut harm = Harm::default();
-            assert_eq!(harm.on_knock(1.0, 1, Knock::ShutOut), None);
-            assert_eq!(harm.on_knock(2.0, 1, between), None);
-            assert_eq!(harm.on_knock(3.0, 1, Knock::ShutOut), expected);
+            assert_eq!(harm.on_connect(1.0, 1, ConnectOutcome::ShutOut), None);
+            assert_eq!(harm.on_connect(2.0, 1, between), None);
+            assert_eq!(harm.on_connect(3.0, 1, ConnectOutcome::ShutOut), expected);
         }
     }
 

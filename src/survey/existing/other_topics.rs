@@ -17,7 +17,7 @@ const TIME_DIVISOR: u32 = 20;
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// The user is warned if the interval between listings exceeds this, because a whole step of a
 /// capacity search could then pass unchecked.
-const INTERVAL_TOLD: Duration = Duration::from_secs(10);
+const REPORTED_INTERVAL_MIN: Duration = Duration::from_secs(10);
 /// The base timeout of a listing. Three times the duration of the first listing is added to it.
 const TIMEOUT_MIN: Duration = Duration::from_secs(5);
 
@@ -101,7 +101,7 @@ impl Listings {
         let connect = || broker.connect(&self.access, self.topics.timeout);
         let client = self.client.take().map_or_else(connect, Ok);
         let asked = Instant::now();
-        let listed = client.and_then(|mut it| Ok((self.topics.shrunken(&mut it)?, it)));
+        let listed = client.and_then(|mut client| Ok((self.topics.shrunken(&mut client)?, client)));
         let took = asked.elapsed();
         let had_succeeded = std::mem::replace(&mut self.has_last_succeeded, listed.is_ok());
 
@@ -112,7 +112,7 @@ impl Listings {
         self.due = asked + interval;
         match listed {
             Ok((shrunken, client)) => {
-                if interval > INTERVAL_TOLD {
+                if interval > REPORTED_INTERVAL_MIN {
                     self.blind.add(BlindSpot::SlowListing { interval_s: interval.as_secs() });
                 }
                 self.client = Some(client);

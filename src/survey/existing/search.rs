@@ -209,7 +209,7 @@ impl Rig for ClusterSearch<'_> {
         })
     }
 
-    fn rest(&self, time: Duration) {
+    fn cool_down(&self, time: Duration) {
         let end = self.elapsed() + time;
         while self.elapsed() < end && self.halted().is_none() {
             self.target.remote.sleep(STOP_POLL);

@@ -11,7 +11,7 @@ use kafka_protocol::messages::TopicName;
 
 use super::blind::{BlindSpot, BlindSpots, Readings};
 use super::deletion::DeletionWatch;
-use super::harm::{self, Harm, Knock, Sign};
+use super::harm::{self, Harm, ConnectOutcome, Sign};
 use super::old_connection::OldConnection;
 use super::other_topics::{Listings, OtherTopics};
 use crate::load::client::access::Access;
@@ -275,10 +275,10 @@ impl RouteWatch {
 impl BrokerWatch {
     fn look(&mut self) {
         let mut outcome = self.knock();
-        if outcome == Knock::ShutOut {
+        if outcome == ConnectOutcome::ShutOut {
             outcome = self.knock();
         }
-        if outcome != Knock::Answered {
+        if outcome != ConnectOutcome::Answered {
             return;
         }
         // Repeating a refused login can lock the account.
@@ -287,13 +287,13 @@ impl BrokerWatch {
         self.sight.count(read.unwrap_or(false));
     }
 
-    fn knock(&mut self) -> Knock {
+    fn knock(&mut self) -> ConnectOutcome {
         let outcome = match knock(&self.endpoint, &self.shared.access, self.timeout) {
-            Ok(_) => Knock::Answered,
-            Err(_) if self.standing.is_answered() => Knock::ShutOut,
-            Err(_) => Knock::Silent,
+            Ok(_) => ConnectOutcome::Answered,
+            Err(_) if self.standing.is_answered() => ConnectOutcome::ShutOut,
+            Err(_) => ConnectOutcome::Silent,
         };
-        self.shared.apply(|harm, now_s| harm.on_knock(now_s, self.endpoint.id, outcome));
+        self.shared.apply(|harm, now_s| harm.on_connect(now_s, self.endpoint.id, outcome));
         outcome
     }
 

@@ -39,7 +39,7 @@ const HANG_S: f64 = 5.0;
 const LATE_SECONDS_EXPECTED: f64 = 2.3;
 /// The most syncs and round trips for which one record can wait: for each of the three replicas,
 /// those in progress and then the next.
-const TURNS_MAX: f64 = 6.0;
+const WAITS_PER_RECORD_MAX: f64 = 6.0;
 /// The number of final seconds of an overloaded run over which its throughput is averaged. A load
 /// is abandoned only after it has been behind for longer than this.
 const LAST_SECONDS: usize = 4;
@@ -355,7 +355,7 @@ impl Evidence {
     /// Returns the longest time, in milliseconds, for which syncs and round trips can delay a
     /// record on an idle system.
     pub(super) fn idle_ms_max(&self) -> f64 {
-        TURNS_MAX * (self.sync_ms + self.round_trip_ms)
+        WAITS_PER_RECORD_MAX * (self.sync_ms + self.round_trip_ms)
     }
 
     pub(in crate::survey) fn is_slow_when_idle(&self) -> bool {

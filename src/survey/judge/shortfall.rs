@@ -103,7 +103,7 @@ impl Shortfall<'_> {
     /// Returns the kind of loss, if records were refused, not sent, lost or not stored.
     pub(super) fn loss(&self) -> Option<Remainder> {
         match self.reason {
-            Reason::Lag(Lag::Remainder(it)) if *it != Remainder::Unanswered => Some(*it),
+            Reason::Lag(Lag::Remainder(kind)) if *kind != Remainder::Unanswered => Some(*kind),
             _ => None,
         }
     }

@@ -59,13 +59,13 @@ impl WriteBack {
                     sync,
                     whole.and_then(|device| WriteBack::counted(cell, device)),
                 );
-                all.extend(followed.map(|mut it| {
+                all.extend(followed.map(|mut write_back| {
                     let stored =
-                        it.sustained.copies * (needed * load_s(cell) - it.replica_bytes).max(0.0);
-                    it.other_bytes_per_s = whole.map_or(0.0, |device| {
+                        write_back.sustained.copies * (needed * load_s(cell) - write_back.replica_bytes).max(0.0);
+                    write_back.other_bytes_per_s = whole.map_or(0.0, |device| {
                         (device.written_bytes as f64 - stored) / device.measured_s
                     });
-                    it
+                    write_back
                 }));
             }
         }
@@ -90,7 +90,7 @@ impl WriteBack {
         let copies = sync.nodes.len().max(1) as f64;
         let unseen =
             Sustained { bytes_per_s: own, writes_per_s: 0.0, copies, log_bytes_per_s: None };
-        let device = counted.map_or(unseen, |it| it.sustained);
+        let device = counted.map_or(unseen, |counted| counted.sustained);
         // Hosts that share a disk each sync only their own logs, whereas its counters cover all of
         // them.
         let own = (own * device.copies / copies).min(device.bytes_per_s);

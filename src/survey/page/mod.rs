@@ -5,7 +5,7 @@ pub(super) mod by_load;
 pub(super) mod pictures;
 
 use super::questions::drive;
-use super::screen;
+use super::terminal_summary;
 use super::stored::Survey;
 use super::summary::Summary;
 use crate::analysis::report::document::{self, Block};
@@ -32,7 +32,7 @@ const METHOD: [&str; 2] = [
 pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
     let started_at = survey.record.started_at.replace('T', " ").replace('Z', " UTC");
     let mut blocks = vec![Block::note(format!("{started_at} · {}", drive::heading(survey)))];
-    blocks.extend(screen::answer(survey, summary));
+    blocks.extend(terminal_summary::answer(survey, summary));
     if let Some(Block::Labelled(lines)) = blocks.last_mut() {
         // Replace the no-break spaces, at which a shell would not split flags that are copied from
         // the report.
@@ -46,8 +46,8 @@ pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
         (None, Some(_)) => timelines.next(),
         (None, None) => load_charts.take(),
     });
-    blocks.push(screen::particulars::section(survey, summary));
-    let mut stalls = screen::worst_stalls(survey);
+    blocks.push(terminal_summary::particulars::section(survey, summary));
+    let mut stalls = terminal_summary::worst_stalls(survey);
     stalls.push(Block::Gallery(timelines.collect()));
     blocks.push(Block::section("Stalls, and latency over time", stalls));
     blocks.extend(load_charts);
@@ -56,7 +56,7 @@ pub(crate) fn render(survey: &Survey, summary: &Summary) -> String {
         blocks.push(Block::section(gallery.title, vec![Block::note(gallery.note), pictures]));
     }
     blocks.push(Block::note(&summary.uncertainty));
-    blocks.extend(screen::sections(summary));
+    blocks.extend(terminal_summary::sections(summary));
     let mut trust = vec![Block::note(&summary.host), Block::note(&summary.setup)];
     let profile = survey.record.profile();
     let is_search = survey.record.capacity.is_some();

@@ -37,7 +37,7 @@ impl Steps<'_> {
         self.sessions.stop_clusters();
         // Cool down for at most the part of the remaining time that the control cannot use.
         let spare = Duration::from_secs_f64((1.0 - LEFT_SHARE) * left.seconds);
-        self.machine.rest(spare.min(load.duration), stop);
+        self.machine.cool_down(spare.min(load.duration), stop);
         let slice = self.machine.write_bare(&load, self.planner.record.plan.pin)?;
         self.other_bytes += cost::bare_bytes_per_s(&load) * (WARMUP + load.duration).as_secs_f64();
         self.planner.record.control_writes =

@@ -85,15 +85,15 @@ pub(super) fn retained_bytes(workload: &Workload) -> f64 {
 }
 
 /// Returns the bytes that all replicas wrote in one repeat, including its warm-up.
-pub(super) fn written_bytes(workload: &Workload, cell: &Cell, it: &Measured) -> f64 {
-    let counts = &it.counts;
+pub(super) fn written_bytes(workload: &Workload, cell: &Cell, repeat: &Measured) -> f64 {
+    let counts = &repeat.counts;
     let bytes = Footprint::of(workload, cell)
         .bytes(counts.sent_batch_bytes as f64, counts.sent_batches as f64);
     // A run that waits for steady state discards earlier windows, which its counts omit, so assume
     // its maximum length.
     let all_s = match workload.load.until_steady {
         true => workload.load.duration_max.as_secs_f64(),
-        false => workload.load.warmup.as_secs_f64() + it.measured_s,
+        false => workload.load.warmup.as_secs_f64() + repeat.measured_s,
     };
-    f64::from(REPLICAS) * bytes * all_s / it.measured_s.max(1e-3)
+    f64::from(REPLICAS) * bytes * all_s / repeat.measured_s.max(1e-3)
 }

@@ -56,7 +56,7 @@ pub(in crate::survey) trait Machine {
 
     /// Cools down for at most `allowed`, until the data that the survey deleted no longer disturbs
     /// the disks.
-    fn rest(&self, _allowed: Duration, _stop: &AtomicBool) {}
+    fn cool_down(&self, _allowed: Duration, _stop: &AtomicBool) {}
     /// Returns the minimum length of such a cool-down.
     fn quiet_time(&self) -> Duration {
         Duration::ZERO

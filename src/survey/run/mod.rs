@@ -67,12 +67,12 @@ const FIRST_PROBES_BYTES: f64 = 8.0 * PROBE_BYTES_MIN;
 const WATCHING_PROBES: f64 = 5.0;
 /// The cool-down between deleting data and measuring tail latency, because a disk may stall for
 /// this long after a deletion.
-const DELETION_REST: Duration = Duration::from_secs(5);
+const DELETION_COOL_DOWN: Duration = Duration::from_secs(5);
 /// The longest that a survey may take, as a multiple of its budget. The value is a convention.
 const OVERRUN_MAX: f64 = 1.1;
 /// If the expected bytes written change by more than this factor after they were announced, the
 /// user is told the new estimate. The value is a convention.
-const CORRECTED_FROM: f64 = 1.5;
+const REANNOUNCE_FACTOR: f64 = 1.5;
 
 const KAFKA_WARM_UP: &str = " The load runs on ackmark's own brokers for comparison, and then on Kafka. \
     Kafka's warm-up, and one more comparison if both fail, take up to 5 minutes beyond the budget.";
@@ -196,7 +196,7 @@ pub(super) fn run_on(
     }
     let measured = runner.prepare()?.map_or(Ok(()), |schedule| runner.measure(schedule));
     let error = measured.and(runner.steps.delete()).err();
-    runner.steps.rest(interrupt);
+    runner.steps.cool_down(interrupt);
     // The signal that interrupted the survey may have killed its nodes too, which is then no error.
     let death = if interrupt.load(Ordering::Relaxed) {
         None
@@ -444,8 +444,8 @@ impl Runner<'_> {
 
     fn reserved(&self, steps: &[Step]) -> Cost {
         let cost = |step| {
-            let rests = Cost { seconds: self.steps.reserved_rest_s(step), bytes: 0.0 };
-            self.steps.planner.guess(step).plus(self.steps.planner.probe_cost()).plus(rests)
+            let cool_downs = Cost { seconds: self.steps.reserved_cool_down_s(step), bytes: 0.0 };
+            self.steps.planner.guess(step).plus(self.steps.planner.probe_cost()).plus(cool_downs)
         };
         self.planned(steps).into_iter().map(cost).fold(Cost::default(), Cost::plus)
     }
@@ -557,7 +557,7 @@ impl Runner<'_> {
                 schedule.revise(|step| self.steps.planner.guess(step));
                 last = self.reserved(&Step::LAST);
                 let expected = self.expected_bytes(&schedule);
-                if (expected / announced).max(announced / expected) > CORRECTED_FROM {
+                if (expected / announced).max(announced / expected) > REANNOUNCE_FACTOR {
                     let expected = number(expected / 1e9);
                     (self.say)(&format!("At the measured rates, the survey writes about {expected} GB."));
                 }
@@ -570,10 +570,10 @@ impl Runner<'_> {
             }
             let has_ended = |(before, its_step)| before != round || its_step == Step::Throughput;
             if self.is_short_of_space()
-                || (turn.is_some_and(has_ended) && self.left(end) > DELETION_REST)
+                || (turn.is_some_and(has_ended) && self.left(end) > DELETION_COOL_DOWN)
             {
                 self.steps.delete()?;
-                self.steps.rest(self.interrupt);
+                self.steps.cool_down(self.interrupt);
                 // Deleting and cooling down took time, so the step may no longer fit.
                 if schedule.unit(step).seconds > self.left(end).as_secs_f64() {
                     turn = None;

@@ -261,7 +261,7 @@ impl Machine for RealMachine {
         Ok(())
     }
 
-    fn rest(&self, allowed: Duration, stop: &AtomicBool) {
+    fn cool_down(&self, allowed: Duration, stop: &AtomicBool) {
         let local = self.paths.iter().map(PathBuf::as_path).filter(|_| self.hosts.is_none());
         aftermath::rest(&Vec::from_iter(local), allowed, stop);
     }

@@ -17,23 +17,23 @@ const RUN_SHARE: f64 = 2.0 / 3.0;
 const RESERVED_SHARE: f64 = RUN_SHARE / 2.0;
 /// The expected length of a cool-down, as a multiple of the stall-free time that it waits for. On
 /// average, a stall comes halfway through that time and restarts it.
-const QUIET_TIMES_PER_REST: f64 = 1.5;
+const QUIET_TIMES_PER_COOL_DOWN: f64 = 1.5;
 /// The largest fraction of the budget that any other cool-down may take. The value is a convention.
 const BUDGET_SHARE: f64 = 0.03;
 
 impl Steps<'_> {
     /// Returns the seconds that the rounds must leave for the cool-downs of `step`.
-    pub(super) fn reserved_rest_s(&self, step: Step) -> f64 {
+    pub(super) fn reserved_cool_down_s(&self, step: Step) -> f64 {
         let (runs, _) = self.planner.size(step);
         let quiet_s = self.machine.quiet_time().as_secs_f64();
-        let each_s = (QUIET_TIMES_PER_REST * quiet_s).min(RESERVED_SHARE * self.unbroken_s(step));
+        let each_s = (QUIET_TIMES_PER_COOL_DOWN * quiet_s).min(RESERVED_SHARE * self.unbroken_s(step));
         // Short runs delete too little to disturb each other, so only the first of them needs a
         // cool-down.
         if each_s < quiet_s { quiet_s.min(runs as f64 * each_s) } else { runs as f64 * each_s }
     }
 
     /// Returns the mean time for which one repeat of `step` may cool down before each of its runs.
-    pub(super) fn rest_per_run(&self, step: Step) -> Duration {
+    pub(super) fn cool_down_per_run(&self, step: Step) -> Duration {
         let run_s = self.unbroken_s(step);
         if run_s == 0.0 {
             return Duration::ZERO;
@@ -49,9 +49,9 @@ impl Steps<'_> {
     }
 
     /// Cools down before slices, before writes without brokers, or before the user's next command.
-    pub(super) fn rest(&self, stop: &AtomicBool) {
+    pub(super) fn cool_down(&self, stop: &AtomicBool) {
         let allowed = Duration::from_secs_f64(BUDGET_SHARE * self.planner.budget.total.seconds);
-        self.machine.rest(allowed.min(self.time_left()), stop);
+        self.machine.cool_down(allowed.min(self.time_left()), stop);
     }
 
     /// Returns the seconds of each unbroken run of `step`, or zero if it consists of slices.

@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use super::planner::Planner;
 use super::steps::Steps;
-use super::{DELETION_REST, SurveyError};
+use super::{DELETION_COOL_DOWN, SurveyError};
 use crate::config::cells::Cell;
 use crate::config::workload::Workload;
 use crate::kafka::types::SystemKind;
@@ -33,7 +33,7 @@ const SLICE_FACTOR: f64 = 1.6;
 /// probes.
 const FIXED_BYTES: u64 = 48 * MIB;
 /// The factor that is added for the file system's own blocks, as in `ackmark run`.
-const MARGIN: f64 = 1.1;
+const FILE_SYSTEM_MARGIN: f64 = 1.1;
 /// The fraction of the free space that the runs of a verdict may fill. The value is a convention.
 const VERDICT_SPACE_SHARE: f64 = 0.8;
 /// The summary warns if the runs at maximum throughput get segments that are smaller than the
@@ -81,7 +81,7 @@ impl Steps<'_> {
         {
             self.delete()?;
             if matches!(step, Step::Need | Step::Fast | Step::Lowered) {
-                self.machine.sleep(DELETION_REST);
+                self.machine.sleep(DELETION_COOL_DOWN);
             }
             free = self.machine.free_bytes();
         }
@@ -193,7 +193,7 @@ impl Planner<'_> {
     /// Returns the free space that the fullest disk needs if all replicas together take `bytes`.
     fn on_fullest_drive(&self, bytes: u64) -> u64 {
         let copies = (REPLICAS as usize).div_ceil(self.record.devices);
-        (MARGIN * bytes as f64 * copies as f64 / f64::from(REPLICAS) + FIXED_BYTES as f64) as u64
+        (FILE_SYSTEM_MARGIN * bytes as f64 * copies as f64 / f64::from(REPLICAS) + FIXED_BYTES as f64) as u64
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use super::steps::Steps;
-use super::{DELETION_REST, Options, Runner, SurveyError, SurveyRun};
+use super::{DELETION_COOL_DOWN, Options, Runner, SurveyError, SurveyRun};
 use crate::config::units::show_duration;
 use crate::harness::runner::reason::with_sources;
 use crate::kafka::types::cold::ColdSort;
@@ -26,7 +26,7 @@ use crate::survey::workloads::Part;
 const FIRST_SHARE: f64 = 0.25;
 /// The factor by which a run that lacks disk space is repeatedly shortened until it fits. Two cuts
 /// halve it.
-const SHORTENING: f64 = 0.7;
+const SHORTENING_FACTOR: f64 = 0.7;
 
 struct OwnRig<'a> {
     runner: Runner<'a>,
@@ -140,9 +140,9 @@ impl Rig for OwnRig<'_> {
         })
     }
 
-    fn rest(&self, time: Duration) {
+    fn cool_down(&self, time: Duration) {
         // With Kafka, also wait while it deletes the previous topic.
-        let deletion = self.warm_up.map_or(Duration::ZERO, |_| DELETION_REST);
+        let deletion = self.warm_up.map_or(Duration::ZERO, |_| DELETION_COOL_DOWN);
         self.runner.steps.machine.sleep(time.max(deletion));
     }
 
@@ -167,14 +167,14 @@ impl Steps<'_> {
         let mut own = loop {
             let mut own = self.for_one_run(&attempt.need, run_s);
             own.planner.widen_for_verdict();
-            run_s = (run_s * SHORTENING).floor();
+            run_s = (run_s * SHORTENING_FACTOR).floor();
             if own.planner.shortage(Step::Need).is_none() || run_s < attempt.need.run_s_min() {
                 break own;
             }
         };
         if !own.has_free_space(Step::Need) {
             self.delete()?;
-            self.machine.sleep(DELETION_REST);
+            self.machine.sleep(DELETION_COOL_DOWN);
         }
         own.sessions.warm = self.sessions.warm.take();
         let mut repeated = own.repeat(Step::Need, stop, say).map(drop);

@@ -15,7 +15,7 @@ use crate::survey::workloads::BLOCK_BYTES;
 
 /// Probes agree if they are within this factor of the fastest. The disk is probed until most probes
 /// agree. Fitted on a virtual disk.
-pub(super) const AGREEMENT: f64 = 2.0;
+pub(super) const PROBE_AGREEMENT_FACTOR: f64 = 2.0;
 /// The most probes at the start of a survey. A required load is declared too high for the disk only
 /// after this many.
 const FIRST_PROBES_MAX: usize = 5;
@@ -48,7 +48,7 @@ pub(super) fn probe(
     let is_beyond =
         |drive: &Drive| options.need.as_ref().is_some_and(|need| is_beyond(need, drive));
     let agree = |drive: &Drive| {
-        let least = drive.fastest_bytes_per_s() / AGREEMENT;
+        let least = drive.fastest_bytes_per_s() / PROBE_AGREEMENT_FACTOR;
         let agreeing = drive.probes.iter().filter(|probe| probe.bytes_per_s >= least).count();
         agreeing >= 2 && 2 * agreeing > drive.probes.len()
     };

@@ -7,7 +7,7 @@ use super::machine::Machine;
 use super::planner::{BARE_EVERY, Planner, bare_cells};
 use super::probes::Probes;
 use super::sessions::{Open, Sessions, slowed_after_bytes};
-use super::sizing::AGREEMENT;
+use super::sizing::PROBE_AGREEMENT_FACTOR;
 use super::{SurveyError, SurveyRun, cost};
 use crate::analysis::results::described;
 use crate::config::cells::Cell;
@@ -210,7 +210,7 @@ impl<'a> Steps<'a> {
         if !self.make_room(step)? {
             return Ok(false);
         }
-        let rest = self.rest_per_run(step);
+        let cool_down = self.cool_down_per_run(step);
         for part in self
             .planner
             .parts(step, &self.planner.site)
@@ -226,7 +226,7 @@ impl<'a> Steps<'a> {
             }
             let written_before = self.written_bytes();
             let Some(open) = self.open(step, part)? else { return Ok(false) };
-            open.session.allow_rest(rest);
+            open.session.allow_rest(cool_down);
             let repeat = open.session.cells().first().map_or(0, |(_, done)| done.len());
             for _ in (0..part.slices()).take_while(|_| !stop.load(Ordering::Relaxed)) {
                 open.session.repeat(stop, say)?;
@@ -276,7 +276,7 @@ impl<'a> Steps<'a> {
             let mut rate = self.probes.synced(mode, plan.partitions())?;
             // One pause of the disk can take up a whole probe, and the brokers would then seem
             // faster than the disk. Repeat a slow probe.
-            if has_room && rate < drive.fastest_bytes_per_s() / AGREEMENT {
+            if has_room && rate < drive.fastest_bytes_per_s() / PROBE_AGREEMENT_FACTOR {
                 rate = rate.max(self.probes.synced(mode, plan.partitions())?);
             }
             drive.synced_bytes_per_s.entry(mode.name().to_owned()).or_default().push(rate);

@@ -21,10 +21,10 @@ const PREPARATION_MAX: Duration = Duration::from_secs(60);
 const CONNECTING_MIN: Duration = Duration::from_secs(10);
 /// The fraction of the preparation time, after subtracting `CONNECTING_MIN`, over which the shares'
 /// planning slots are spread.
-const TURNS_SHARE: f64 = 0.75;
+const PLANNING_TIME_FRACTION: f64 = 0.75;
 /// The planning slots are spread over at least the preparation time divided by this number. If all
 /// shares counted connections at once, their test connections would add up.
-const TURNS_DIVISOR: u32 = 8;
+const PLANNING_TIME_DIVISOR: u32 = 8;
 /// A share delays connecting to reach its own polling phase only if at least this many polling
 /// intervals remain. The value is a convention.
 const PHASED_INTERVALS_MIN: u128 = 6;
@@ -49,8 +49,8 @@ impl Timetable {
         let first_turn_at = share.start() - preparation;
         let turns = preparation
             .saturating_sub(CONNECTING_MIN)
-            .mul_f64(TURNS_SHARE)
-            .max(preparation / TURNS_DIVISOR);
+            .mul_f64(PLANNING_TIME_FRACTION)
+            .max(preparation / PLANNING_TIME_DIVISOR);
         Timetable {
             share,
             turn_at: first_turn_at + turns * share.index / share.count,

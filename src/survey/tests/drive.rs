@@ -3,7 +3,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_distr::StandardNormal;
 
 use super::verdict::verdict;
-use super::{assert_says, peak, screen_of};
+use super::{assert_says, peak, printed_summary};
 use crate::analysis::results::devices::DeviceUse;
 use crate::survey::drive::{Device, Drive, Sample};
 use crate::survey::questions::answer;
@@ -22,12 +22,12 @@ pub(super) fn probed(speeds: &[f64]) -> Drive {
 fn a_lasting_fall_is_a_finding_and_a_dip_is_not() {
     let mut survey = peak(Part::PeakSynced, 3, 2e4);
     survey.record.drive = probed(&[400.0, 600.0, 100.0, 90.0, 350.0, 250.0]);
-    assert!(!screen_of(&survey).contains("fell"));
+    assert!(!printed_summary(&survey).contains("fell"));
     assert!(probed(&[500.0, 500.0, 100.0, 100.0, 100.0]).is_in_doubt());
     survey.record.drive = probed(&[500.0, 500.0, 480.0, 100.0, 110.0, 90.0, 100.0, 500.0]);
-    assert!(screen_of(&survey).contains("fell from 1500 to 300 MB/s after 20 to 30 GB"));
+    assert!(printed_summary(&survey).contains("fell from 1500 to 300 MB/s after 20 to 30 GB"));
     survey.record.drive.slowed_at_bytes = vec![5e9, 27e9];
-    assert!(screen_of(&survey).contains("after 27 GB"));
+    assert!(printed_summary(&survey).contains("after 27 GB"));
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn the_slow_one_of_several_drives_is_named_with_its_own_speed() {
         &with_speeds([50e6, 20e6, 50e6]),
         &["Slow sdb (broker 2): 20 MB/s", "at worst 20 MB/s unsynced; one sync takes 1.0 ms"],
     );
-    assert!(!screen_of(&with_speeds([50e6, 100e6, 50e6])).contains("Slow"));
+    assert!(!printed_summary(&with_speeds([50e6, 100e6, 50e6])).contains("Slow"));
 }
 
 #[test]

@@ -28,7 +28,7 @@ use super::schedule::{Cost, LARGE_BUDGET, Schedule, Step};
 use super::slices::kept;
 use super::stored::{Method, Record, Survey};
 use super::workloads::{MODES, PRESET_SLICES, Part, Site};
-use super::{page, questions, screen};
+use super::{page, questions, terminal_summary};
 use crate::analysis::results::devices::DeviceUse;
 use crate::analysis::results::folder;
 use crate::analysis::results::schema::{Cell, ErrorCount, Repeat};
@@ -339,15 +339,15 @@ fn survey(part: Part, change: impl FnOnce(&mut Vec<Cell>)) -> Survey {
     Survey { record, results: vec![result] }
 }
 
-fn screen_of(survey: &Survey) -> String {
-    let screen = screen::render(survey, &questions::answer(survey));
-    assert!(screen.lines().count() < 25 && screen.lines().all(|line| line.len() <= 80), "{screen}");
-    screen
+fn printed_summary(survey: &Survey) -> String {
+    let printed = terminal_summary::render(survey, &questions::answer(survey));
+    assert!(printed.lines().count() < 25 && printed.lines().all(|line| line.len() <= 80), "{printed}");
+    printed
 }
 
 /// Returns the details that `ackmark report` prints below the summary, on one line.
 fn details_of(survey: &Survey) -> String {
-    unwrapped(&screen::details(survey, &questions::answer(survey)))
+    unwrapped(&terminal_summary::details(survey, &questions::answer(survey)))
 }
 
 /// Returns the words of `text` with single spaces between them.
@@ -355,17 +355,17 @@ fn unwrapped(text: &str) -> String {
     Vec::from_iter(text.split_whitespace()).join(" ")
 }
 
-fn assert_golden(name: &str, screen: &str) {
+fn assert_golden(name: &str, printed: &str) {
     let path = format!("{}/fixtures/golden/survey/{name}.txt", env!("CARGO_MANIFEST_DIR"));
-    expect_test::expect_file![path].assert_eq(screen);
+    expect_test::expect_file![path].assert_eq(printed);
 }
 
 /// Asserts that each of `phrases` is in the summary or in the details below it.
 fn assert_says(survey: &Survey, phrases: &[&str]) {
-    let screen = screen_of(survey) + &screen::details(survey, &questions::answer(survey));
-    let words = unwrapped(&screen);
+    let printed = printed_summary(survey) + &terminal_summary::details(survey, &questions::answer(survey));
+    let words = unwrapped(&printed);
     for phrase in phrases {
-        assert!(words.contains(phrase), "{phrase}\n{screen}");
+        assert!(words.contains(phrase), "{phrase}\n{printed}");
     }
 }
 
@@ -376,7 +376,7 @@ fn a_stored_survey_gives_the_same_answers_and_says_what_is_missing() {
     let summary = questions::answer(&survey);
     let saved = survey.save(out.path(), "t", &summary, &[]).expect("room");
     let loaded = Survey::load(&saved).expect("a survey");
-    assert_eq!(screen_of(&loaded), screen_of(&survey));
+    assert_eq!(printed_summary(&loaded), printed_summary(&survey));
     assert_says(
         &loaded,
         &["p50 is 2.6x (?) with O_DIRECT", "too small to tell", "cost? Not measured"],
@@ -428,9 +428,9 @@ fn tails_that_lacked_cpu_time_have_a_caution() {
                     repeat.contamination = json!({"steal_percent": percent});
                 }
             });
-            let screen = screen_of(&survey);
+            let printed = printed_summary(&survey);
             let caution = format!("at {load} load, over 10 % of CPU time was stolen");
-            assert_eq!(screen.contains("stolen"), percent > 10, "{screen}");
+            assert_eq!(printed.contains("stolen"), percent > 10, "{printed}");
             assert_eq!(details_of(&survey).contains(&caution), percent > 10);
         }
     }
@@ -496,8 +496,8 @@ fn slow_down(repeat: &mut Repeat, factor: u64) {
 }
 
 #[test]
-fn the_screen_names_what_disturbed_and_leaves_those_slices_out() {
-    let calm = screen_of(&sliced(|_, _| {}));
+fn the_summary_names_what_disturbed_and_leaves_those_slices_out() {
+    let calm = printed_summary(&sliced(|_, _| {}));
     let mut survey = sliced(|index, repeat| {
         if index >= 5 {
             slow_down(repeat, 50);
@@ -511,10 +511,10 @@ fn the_screen_names_what_disturbed_and_leaves_those_slices_out() {
         &survey,
         &["28 of 48 slices were excluded", "in 28 (mostly `make`)", "overheated"],
     );
-    let figures = |screen: &str| screen.split("\nWarning").next().map(str::to_owned);
-    let screen = screen_of(&survey);
-    assert!(screen.contains("`make`") && screen.contains("overheated"), "{screen}");
-    assert_eq!(figures(&screen), figures(&calm));
+    let figures = |printed: &str| printed.split("\nWarning").next().map(str::to_owned);
+    let printed = printed_summary(&survey);
+    assert!(printed.contains("`make`") && printed.contains("overheated"), "{printed}");
+    assert_eq!(figures(&printed), figures(&calm));
 }
 
 #[test]
@@ -524,7 +524,7 @@ fn a_range_wider_than_three_marks_its_figure_which_is_not_drawn() {
     let latency = summary.findings.latency(Load::Light, DurabilityMode::DirectDsync, Acks::All);
     let p50 = latency.and_then(|latency| latency.p50).expect("a figure");
     let value = super::summary::number(p50.value());
-    assert!(screen_of(&survey).contains(&format!("roughly {value}")));
+    assert!(printed_summary(&survey).contains(&format!("roughly {value}")));
     assert_says(&survey, &[&format!(" {value}? {}", p50.range_text())]);
     assert!(page::by_load::section(&[("", &survey, &summary.findings)]).is_none());
 }
@@ -537,14 +537,14 @@ fn slices_give_no_tail() {
 }
 
 #[test]
-fn cautions_that_do_not_fit_the_screen_are_counted() {
+fn cautions_that_do_not_fit_the_summary_are_counted() {
     let mut survey = sliced(|_, _| {});
     survey.record.notes = (0..30).map(|number| format!("note {number}")).collect();
-    assert!(screen_of(&survey).contains("more warnings are in the details"));
+    assert!(printed_summary(&survey).contains("more warnings are in the details"));
 }
 
 #[test]
-fn what_ended_a_survey_is_on_the_screen_however_full_that_is() {
+fn what_ended_a_survey_is_in_the_summary_however_full_that_is() {
     let mut survey = sliced(|_, _| {});
     survey.record.notes = (0..30).map(|number| format!("note {number}")).collect();
     survey
@@ -558,7 +558,7 @@ fn what_ended_a_survey_is_on_the_screen_however_full_that_is() {
 fn drift_widens_latencies_but_not_ratios() {
     // Compare the same fast and slow slices, once alternating and once in two halves.
     let spans = |is_slow: fn(usize) -> bool| {
-        let survey = sliced_into(40, |index, it| slow_down(it, 10 + 2 * u64::from(is_slow(index))));
+        let survey = sliced_into(40, |index, repeat| slow_down(repeat, 10 + 2 * u64::from(is_slow(index))));
         let summary = questions::answer(&survey);
         ["p50_ms", "p50_ratio"].map(|id| {
             let table =
@@ -646,10 +646,10 @@ fn the_gain_of_the_preset_leaves_out_the_slices_that_fill_the_logs() {
             }
         })
     };
-    let screen = details_of(&with_slices(PRESET_SLICES));
+    let printed = details_of(&with_slices(PRESET_SLICES));
     assert!(
-        screen.contains("With --set preset=fast, fsync's p50 at 1229 MB/s is 0.25x ("),
-        "{screen}"
+        printed.contains("With --set preset=fast, fsync's p50 at 1229 MB/s is 0.25x ("),
+        "{printed}"
     );
     assert!(!details_of(&with_slices(PRESET_SLICES / 2)).contains("preset=fast"));
 }
@@ -679,7 +679,7 @@ fn the_gates_headline_does_not_depend_on_the_outage() {
             &survey,
             &["resume 4.0 ms (?) after one catches up", "fsync 4.0 (?) 3.0 (?) 3.0"],
         );
-        let details = screen::details(&survey, &questions::answer(&survey));
+        let details = terminal_summary::details(&survey, &questions::answer(&survey));
         let details = details.split_whitespace().collect::<Vec<_>>().join(" ");
         for phrase in [&format!("fsync, KIP-966 {stall_ms} (?)"), "37 (?) fsync, no wait n/a"] {
             assert!(details.contains(phrase), "{phrase}\n{details}");
@@ -688,7 +688,7 @@ fn the_gates_headline_does_not_depend_on_the_outage() {
 }
 
 #[test]
-fn the_screen_gives_the_whole_outage_of_one_follower() {
+fn the_summary_gives_the_whole_outage_of_one_follower() {
     use crate::analysis::results::outages::{Causes, HoldUp, ONE_FOLLOWER, Outage};
     use crate::analysis::results::steady::{SteadyState, SteadyWindow};
 
@@ -716,7 +716,7 @@ fn the_screen_gives_the_whole_outage_of_one_follower() {
             "the controller accounts for 1.3 ms",
         ],
     );
-    assert!(!screen::details(&survey, &summary).contains("From the fetch with which"));
+    assert!(!terminal_summary::details(&survey, &summary).contains("From the fetch with which"));
 }
 
 #[test]
@@ -741,11 +741,11 @@ fn the_headline_calls_an_impossible_or_undecided_cost_of_fsync_that() {
             let p50_us = if is_cached { cached_us } else { 390 };
             cell.repeats[0].acknowledged.percentiles_ns.insert("p50".to_owned(), 1_000 * p50_us);
         }
-        let summary = unwrapped(&screen_of(&survey));
+        let summary = unwrapped(&printed_summary(&survey));
         assert!(summary.contains(words), "{summary}");
         assert_eq!(summary.contains("decide fsync's cost"), asks_for_more_time, "{summary}");
         survey.results[0].environment["filesystem"]["mount_options"] = json!("rw,sync");
-        let summary = unwrapped(&screen_of(&survey));
+        let summary = unwrapped(&printed_summary(&survey));
         assert!(summary.contains("mounted with `sync`"), "{summary}");
         assert!(!summary.contains("decide fsync's cost"), "{summary}");
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use super::{details_of, screen_of, unwrapped};
+use super::{details_of, printed_summary, unwrapped};
 use crate::analysis::report::document;
 use crate::survey::judge::limits::in_words;
 use crate::survey::questions::capacity::megabytes;
@@ -13,7 +13,7 @@ use crate::survey::questions::{answer, mode_label};
 use crate::survey::stored::Survey;
 use crate::survey::summary::Summary;
 use crate::survey::workloads::Part;
-use crate::survey::{page, screen};
+use crate::survey::{page, terminal_summary};
 
 /// Returns the words of an HTML page without its tags, quotes and entities.
 fn words_of_html(html: &str) -> String {
@@ -54,7 +54,7 @@ fn check(survey: &Survey, summary: &Summary, html: impl FnOnce() -> String) -> O
         Some(capacity) => capacity.limiting_trial()?.explanation.as_ref()?,
         None => mode.explanation.as_ref()?,
     };
-    let text = without_quotes(&screen::render(survey, summary));
+    let text = without_quotes(&terminal_summary::render(survey, summary));
     let Some(name) = &explanation.limit else {
         assert!(survey.record.capacity.is_some() || !text.contains(" Limit "), "{text}");
         return None;
@@ -77,7 +77,7 @@ fn check(survey: &Survey, summary: &Summary, html: impl FnOnce() -> String) -> O
         let name_end = sentence.find(". ").unwrap_or(sentence.len());
         sentence.insert_str(name_end, &format!(" (at {} MB/s)", megabytes(trial.bytes_per_s)));
     }
-    let (details, html) = (screen::details(survey, summary), html());
+    let (details, html) = (terminal_summary::details(survey, summary), html());
     assert_eq!(limited_by_in_html(&html, &mode.durability), label, "{text}");
     // A terminal may wrap this entry of the verdict's table.
     let table = details.split("\n\n").find(|block| block.contains(" limited by ")).unwrap();
@@ -94,9 +94,9 @@ fn check(survey: &Survey, summary: &Summary, html: impl FnOnce() -> String) -> O
 /// Checks a simulated survey. There are thousands, so the HTML lacks the charts and full reports.
 pub(super) fn assert_one_limit(survey: &Survey, summary: &Summary) {
     check(survey, summary, || {
-        let mut blocks = screen::answer(survey, summary);
-        blocks.push(screen::particulars::section(survey, summary));
-        blocks.extend(screen::sections(summary));
+        let mut blocks = terminal_summary::answer(survey, summary);
+        blocks.push(terminal_summary::particulars::section(survey, summary));
+        blocks.extend(terminal_summary::sections(summary));
         document::page("", &blocks)
     });
 }
@@ -140,7 +140,7 @@ fn a_round_at_maximum_throughput_has_the_limit_of_the_summary() {
         repeat.nodes = serde_json::from_value(nodes.clone()).unwrap();
         repeat.contamination = serde_json::json!({"other_cpu_percent": 60});
     }
-    let text = unwrapped(&screen_of(&survey));
+    let text = unwrapped(&printed_summary(&survey));
     assert!(text.contains("Limit other processes (at fsync's maximum, "), "{text}");
     assert!(text.contains("MB/s). They used 60 % of the CPUs, and the brokers had to"), "{text}");
     assert!(details_of(&survey).contains("other processes in 2 of 2 rounds"));

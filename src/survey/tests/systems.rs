@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::drive::probed;
 use super::verdict::{assert_is, blame, need, observe, symptom_of, verdict};
-use super::{assert_golden, screen_of, unwrapped};
+use super::{assert_golden, printed_summary, unwrapped};
 use crate::analysis::results::client_view::{BrokerEvent, ClientView, LeaderRecords};
 use crate::analysis::results::observed::NOTHING_DELIVERED;
 use crate::analysis::results::schema::Status;
@@ -167,9 +167,9 @@ fn a_broker_is_named_only_if_it_stands_out() {
             late_records,
         });
         let view = ClientView { leaders: leaders.collect(), ..ClientView::default() };
-        let screen = screen_of(&on(System::Existing, "page-cache", 100, view));
+        let printed = printed_summary(&on(System::Existing, "page-cache", 100, view));
         assert_eq!(
-            unwrapped(&screen).split_once("led by ").and_then(|(_, rest)| rest.split(':').next()),
+            unwrapped(&printed).split_once("led by ").and_then(|(_, rest)| rest.split(':').next()),
             named
         );
     }
@@ -237,17 +237,17 @@ fn consumers_that_fall_behind_for_good_fail_unless_our_own_cpu_held_them_back() 
     };
     let throttled = starved(ClientView { throttled_fetches: 9, ..ClientView::default() });
     assert_is(&throttled, Outcome::Fails, &["the consumers ended 114 s behind", "a fetch quota"]);
-    assert_golden("cluster-fails", &screen_of(&throttled));
+    assert_golden("cluster-fails", &printed_summary(&throttled));
     let mut survey = starved(ClientView::default());
     assert_is(&survey, Outcome::Fails, &["the consumers ended"]);
     observe(&mut survey, "driver");
     assert_is(&survey, Outcome::Inconclusive, &["load generator itself was late"]);
-    assert_golden("cluster-inconclusive", &screen_of(&survey));
+    assert_golden("cluster-inconclusive", &printed_summary(&survey));
     observe(&mut survey, "consumer");
     survey.results[0].cells[0].observed.last_mut().unwrap().detail =
         "TOPIC_AUTHORIZATION_FAILED".to_owned();
     assert_is(&survey, Outcome::Holds, &["whether consumers keep up"]);
-    assert_golden("cluster-holds", &screen_of(&survey));
+    assert_golden("cluster-holds", &printed_summary(&survey));
 }
 
 #[test]
@@ -266,7 +266,7 @@ fn a_round_trip_beyond_the_limit_is_the_cause() {
     survey.record.cluster.as_mut().unwrap().round_trip_ms = Some(40.0);
     assert_is(&survey, Outcome::Fails, &[]);
     assert!(symptom_of(&survey).contains("network round trips"));
-    assert!(!screen_of(&survey).contains("--need"));
+    assert!(!printed_summary(&survey).contains("--need"));
 }
 
 #[test]

@@ -3,7 +3,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
 use super::drive::probed;
-use super::{assert_says, details_of, screen_of, survey};
+use super::{assert_says, details_of, printed_summary, survey};
 use crate::analysis::report::stalls::shares_text;
 use crate::analysis::results::measured::latency;
 use crate::analysis::results::method::UNBROKEN_RUN;
@@ -324,7 +324,7 @@ fn only_a_failed_verdict_without_the_preset_shows_the_command_that_tries_it() {
     let command =
         format!(r"ackmark survey --need 10MB/s --out {out} \ --set preset=fast -- 'it'\''s $here'");
     assert_is(&failed, Outcome::Fails, &[&command]);
-    assert!(!screen_of(&held).contains("preset"));
+    assert!(!printed_summary(&held).contains("preset"));
     failed.record.settings.insert("preset".to_owned(), "fast".to_owned());
     assert_says(&failed, &["(not Kafka; preset=fast)"]);
     assert!(!details_of(&failed).contains("--set preset=fast"));
@@ -446,7 +446,7 @@ fn no_stage_of_the_judge_uses_a_later_one() {
         paths.retain(|path| !path.ends_with("tests.rs"));
         let source =
             String::from_iter(paths.iter().map(|path| std::fs::read_to_string(path).unwrap()));
-        for later in stages[at + 1..].iter().chain(&["findings", "questions", "screen"]) {
+        for later in stages[at + 1..].iter().chain(&["findings", "questions", "terminal_summary"]) {
             assert!(!source.contains(&format!("{later}::")), "{stage} uses {later}");
         }
     }
@@ -463,7 +463,7 @@ fn a_full_drive_is_named_with_the_sum_of_its_copies() {
         "a drive for each broker: may not be enough. --need 4.0MB/s: may not be enough.",
     ];
     assert_is(&survey, Outcome::Fails, &phrases);
-    assert!(!screen_of(&survey).contains("preset"));
+    assert!(!printed_summary(&survey).contains("preset"));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::verdict::{assert_is, verdict};
-use super::{screen_of, unwrapped};
+use super::{printed_summary, unwrapped};
 use crate::harness::machine::Warning as Fact;
 use crate::runtime::measure::storage_facts;
 use crate::runtime::measure::warning::{Severity, Warning};
@@ -11,7 +11,7 @@ use crate::survey::need::Outcome;
 use crate::survey::stored::Survey;
 
 fn summary_of(survey: &Survey) -> String {
-    unwrapped(&screen_of(survey))
+    unwrapped(&printed_summary(survey))
 }
 
 #[test]

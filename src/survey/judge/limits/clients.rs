@@ -43,7 +43,7 @@ const ALWAYS_LATE: Fact =
 const LOSS: Fact = fact("records were refused or lost", |run| run.loss().is_some());
 const SLOW_GENERATOR: Fact =
     fact("the load generator was saturated or behind schedule", |run| run.seen.outside.is_driver_the_limit);
-const CUT: Fact =
+const REDUCED_CLIENTS: Fact =
     fact("a broker's connection limit left ackmark too few clients", |run| connection_limit(run).is_some());
 const SMALL_BUFFERS: Fact = fact("the producers' socket send buffers cannot hold one round trip's worth of the load", |run| {
     run.is_of_producers() && run.seen.full_send_buffer_bytes.is_some()
@@ -58,7 +58,7 @@ const CLIENT: Limit = Limit { grade: Grade::Client, ..MEASURED };
 
 const CONNECTIONS: Limit = Limit {
     name: "connections",
-    shown_by: CUT,
+    shown_by: REDUCED_CLIENTS,
     ruled_out_by: &[BEYOND_REACH],
     sentence: |_| "connections. A broker's connection limit left ackmark too few clients".into(),
     remedy: |run| connection_limit(run).map(ConnectionLimit::advice).unwrap_or_default(),
@@ -126,7 +126,7 @@ pub(super) const PRODUCERS: Limit = Limit {
     shown_by: FULL_WINDOWS,
     ruled_out_by: &[
         BEYOND_REACH,
-        CUT,
+        REDUCED_CLIENTS,
         SMALL_BUFFERS,
         SLOW_GENERATOR,
         drive::BYTES_FULL,
@@ -170,7 +170,7 @@ const UPLINK: Limit = Limit {
     shown_by: fact("a backlog grew while the requests spent most of their time in transit to the brokers", |run| {
         run.is_behind() && run.seen.outside.is_in_transit
     }),
-    ruled_out_by: &[BEYOND_REACH, LOSS, CUT, SMALL_BUFFERS, FULL_WINDOWS, cluster::FAILOVER],
+    ruled_out_by: &[BEYOND_REACH, LOSS, REDUCED_CLIENTS, SMALL_BUFFERS, FULL_WINDOWS, cluster::FAILOVER],
     sentence: super::replication::NETWORK.sentence,
     remedy: |_| "use a client closer to the brokers, or on a faster link".into(),
     symptom: |_| "the network between this machine and the brokers".into(),

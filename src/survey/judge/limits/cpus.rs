@@ -31,7 +31,7 @@ pub(super) const CROWDED_CPUS: Fact =
     });
 /// The CPUs were a tighter limit than the disk. This rules out the disk's limits, because a lack of
 /// CPU time also flattens a disk's counters and slows its probes.
-pub(super) const FULLER: Fact = fact("the CPUs were closer to their limit than the drive", |run| {
+pub(super) const CPUS_ARE_BOTTLENECK: Fact = fact("the CPUs were closer to their limit than the drive", |run| {
     let seen = run.seen;
     let drive_share = seen.drive_share.unwrap_or(UNSEEN_DRIVE_SHARE);
     let are_cpus_fuller = seen.usage.busy_alone() > Some(drive_share.max(SATURATED));
@@ -50,7 +50,7 @@ const CPUS: Limit = Limit {
     label: |run| if run.seen.outside.is_driver_the_limit { "driver" } else { "broker CPU" },
     place: Place::Cpus,
     shown_by: SATURATED_CPUS,
-    ruled_out_by: &[SPENT_QUOTA, drive::FULLER],
+    ruled_out_by: &[SPENT_QUOTA, drive::DRIVE_IS_BOTTLENECK],
     sentence: |run| cpus(run, ""),
     remedy: |_| "give the brokers more CPUs".into(),
     // A sync's time includes its thread's wait for a CPU, so report an apparent disk wait as a CPU
@@ -71,7 +71,7 @@ const CPUS: Limit = Limit {
 const QUOTA: Limit = Limit {
     name: "cpu_quota",
     shown_by: SPENT_QUOTA,
-    ruled_out_by: &[drive::FULLER],
+    ruled_out_by: &[drive::DRIVE_IS_BOTTLENECK],
     sentence: |run| {
         let size = run.seen.usage.cpu_quota.map(|cpus| format!(" of {} CPUs", number(cpus)));
         format!("CPU quota. The cgroup's quota{} was used up{}", size.unwrap_or_default(), sharers(run))
@@ -105,7 +105,7 @@ const THREAD: Limit = Limit {
     shown_by: fact("one broker thread was at least 80 % busy, or caused the stalls", |run| {
         run.seen.usage.broker_thread >= Some(SATURATED) || run.pause() == Some(Cause::BrokerBusy)
     }),
-    ruled_out_by: &[SPENT_QUOTA, SATURATED_CPUS, drive::FULLER],
+    ruled_out_by: &[SPENT_QUOTA, SATURATED_CPUS, drive::DRIVE_IS_BOTTLENECK],
     sentence: |run| {
         let share = run.seen.usage.broker_thread.map(percent);
         let busy = share.map(|fraction| format!(": it ran or queued for a CPU {fraction} of the time"));
@@ -137,7 +137,7 @@ const CROWDED: Limit = Limit {
 
 const OWN_BROKERS: Limit = Limit {
     name: "own_brokers",
-    shown_by: drive::CLEARED,
+    shown_by: drive::CONTROL_WAS_FAST,
     ruled_out_by: &[CROWDED_CPUS],
     sentence: |run| format!("own brokers. The delay is in ackmark's own brokers{}", drive::alone(run)),
     remedy: |_| "--system kafka --durability fsync, to see how Kafka does on this drive".into(),

@@ -75,9 +75,9 @@ const BEYOND_IO_LIMIT: Fact = fact("the load wrote over twice what the cgroup's 
     let may_stall_on_it = run.seen.sync_ms == 0.0 && run.pause() == Some(Cause::DiskLimit);
     run.seen.usage.has_exceeded_write_limit() && !may_stall_on_it
 });
-pub(super) const FULLER: Fact = fact("the drive was at its limit of bandwidth or IOPS", |run| {
+pub(super) const DRIVE_IS_BOTTLENECK: Fact = fact("the drive was at its limit of bandwidth or IOPS", |run| {
     let is_full = [BYTES_FULL, OUT_OF_REQUESTS, AT_IO_LIMIT].iter().any(|fact| fact.holds(run));
-    is_full && run.waited_at(Place::Drive) && !cpus::FULLER.holds(run)
+    is_full && run.waited_at(Place::Drive) && !cpus::CPUS_ARE_BOTTLENECK.holds(run)
 });
 pub(super) const CONGESTED: Fact =
     fact("the load used at least 65 % of the drive's bandwidth, or large writes queued", |run| {
@@ -85,7 +85,7 @@ pub(super) const CONGESTED: Fact =
             && (run.is_behind() || run.seen.sync_ms > 0.0);
         is_near_speed || have_writes_queued(run)
     });
-pub(super) const CLEARED: Fact =
+pub(super) const CONTROL_WAS_FAST: Fact =
     fact("the same writes and syncs without brokers were fast enough", |run| run.seen.is_drive_cleared());
 /// Sync times include run-queue waits. On busy CPUs, blame the disk only if the control run is slow
 /// too.
@@ -128,7 +128,7 @@ const BANDWIDTH: Limit = Limit {
     label: |run| if run.seen.drive.lag().is_some() { "disk write-back" } else { "disk" },
     place: Place::Drive,
     shown_by: BYTES_FULL,
-    ruled_out_by: &[cpus::FULLER],
+    ruled_out_by: &[cpus::CPUS_ARE_BOTTLENECK],
     sentence: |run| bandwidth(run) + &late_alone(run),
     remedy: |run| more_bandwidth_for(run).into(),
     symptom: |_| "the drive's bandwidth".into(),
@@ -141,7 +141,7 @@ const BANDWIDTH: Limit = Limit {
 const CONGESTION: Limit = Limit {
     grade: Grade::Likely,
     shown_by: CONGESTED,
-    ruled_out_by: &[CLEARED, LATE_WAKE_UPS, replication::SLOW_FETCHES],
+    ruled_out_by: &[CONTROL_WAS_FAST, LATE_WAKE_UPS, replication::SLOW_FETCHES],
     symptom: UNKNOWN.symptom,
     is_eased_by_fast: true,
     #[cfg(test)]
@@ -152,13 +152,13 @@ const CONGESTION: Limit = Limit {
 const IOPS: Limit = Limit {
     name: "drive_iops",
     shown_by: OUT_OF_REQUESTS,
-    ruled_out_by: &[BYTES_FULL, cpus::FULLER],
+    ruled_out_by: &[BYTES_FULL, cpus::CPUS_ARE_BOTTLENECK],
     sentence: |run| {
         let plateau = run.seen.sustained.map(|limit| limit.writes_per_s);
         let writes = number(plateau.or(run.seen.usage.drive_writes_per_s).unwrap_or(0.0));
         format!(
             "{}. The drive levelled off at {writes} writes a second{}",
-            its(run, "IOPS"),
+            limit_name(run, "IOPS"),
             late_alone(run)
         )
     },
@@ -175,7 +175,7 @@ const IOPS_AS_BANDWIDTH: Limit = Limit {
     }),
     ruled_out_by: &[IO_LIMIT_AS_DRIVE.shown_by],
     explains: Some(|_, row| row.name == BANDWIDTH.name),
-    sentence: |run| its(run, "IOPS") + ". With writes of 128 KiB, the drive reaches only half its MB/s",
+    sentence: |run| limit_name(run, "IOPS") + ". With writes of 128 KiB, the drive reaches only half its MB/s",
     remedy: |_| "get more IOPS, or a drive for each broker".into(),
     #[cfg(test)]
     example: || full(|seen| seen.is_capped_by_requests = true),
@@ -239,7 +239,7 @@ const IDLE_SYNCS: Limit = Limit {
             times.into_iter().filter_map(|(ms, when)| Some(format!("{} ms {when}", number(ms?))));
         let times = times.reduce(|first, second| format!("{first} and {second}"));
         let evidence = times.map(|times| format!(". Each took {times}")).unwrap_or_default();
-        its(run, "syncs") + &evidence + &control
+        limit_name(run, "syncs") + &evidence + &control
     },
     remedy: |_| "use a drive with faster syncs, such as NVMe with power-loss protection".into(),
     recurs: Recurs::If(|run| run.seen.outside.is_always_late),
@@ -256,7 +256,7 @@ const LOADED_SYNCS: Limit = Limit {
     }),
     ruled_out_by: &[
         CONGESTED,
-        CLEARED,
+        CONTROL_WAS_FAST,
         LATE_WAKE_UPS,
         fact("nothing was acknowledged for seconds", |run| run.seen.standstill.is_some()),
     ],
@@ -388,7 +388,7 @@ fn faster_drive(record: &Record) -> &'static str {
 
 /// Names a limit of the disk, as in `drive IOPS`, or `drive IOPS on sdb (broker 2)` if that disk is
 /// slower than the others.
-fn its(run: &Shortfall<'_>, property: &str) -> String {
+fn limit_name(run: &Shortfall<'_>, property: &str) -> String {
     match Vec::from_iter(run.record.drive.slow_devices())[..] {
         [(slow, _)] => format!("drive {property} on {}", slow.label()),
         _ => format!("drive {property}"),
@@ -418,7 +418,7 @@ fn bandwidth(run: &Shortfall<'_>) -> String {
             None => ". It was used up".to_owned(),
         },
     };
-    its(run, "bandwidth") + &remark
+    limit_name(run, "bandwidth") + &remark
 }
 
 /// Returns a sentence on the control run without brokers, or an empty string if there was none.

@@ -16,10 +16,10 @@ pub(super) const ROWS: &[Limit] =
 pub(super) const FOR_DISTANCE: &str = "put less distance between the nodes";
 /// A wait that takes at least this fraction of the fetch cycle is named as its only limit. Fitted
 /// on throttled disks and links.
-const MOST: f64 = 0.6;
+const DOMINANT_FRACTION: f64 = 0.6;
 /// The sync and the round trip are each named as a limit if they make up at least this fraction of
 /// their sum.
-const PART: f64 = 1.0 - MOST;
+const NAMED_FRACTION: f64 = 1.0 - DOMINANT_FRACTION;
 /// A failure recurs if the consumers' lag grew, because that takes a rise over several periods of
 /// ten seconds.
 pub(super) const IF_LAG_ROSE: Recurs =
@@ -36,7 +36,7 @@ pub(super) const SLOW_FETCHES: Fact =
     });
 const IN_TRANSIT: Fact = fact("transfers between hosts took most of the time", |run| {
     run.seen.wait == Some(Wait::Transfer)
-        || (run.is_behind() && run.seen.cycle.in_transit >= Some(MOST))
+        || (run.is_behind() && run.seen.cycle.in_transit >= Some(DOMINANT_FRACTION))
 });
 const LONG_CYCLE: Fact = fact("round trips and syncs under load keep the followers from fetching fast enough", |run| {
     fills_loaded_cycle(run, run.seen.round_trip_ms)
@@ -163,7 +163,7 @@ pub(super) fn is_idle_wait_too_long(run: &Shortfall<'_>, part_ms: f64) -> bool {
     let sum_ms = seen.sync_ms + seen.round_trip_ms;
     let is_too_long =
         if run.is_behind() { seen.cycle.is_filled_by(sum_ms) } else { seen.is_slow_when_idle() };
-    run.shows_machine() && is_too_long && part_ms >= PART * sum_ms
+    run.shows_machine() && is_too_long && part_ms >= NAMED_FRACTION * sum_ms
 }
 
 /// Returns whether a round trip and a sync under load explain a backlog, and `part_ms` is a large
@@ -171,7 +171,7 @@ pub(super) fn is_idle_wait_too_long(run: &Shortfall<'_>, part_ms: f64) -> bool {
 fn fills_loaded_cycle(run: &Shortfall<'_>, part_ms: f64) -> bool {
     let Some(sync_ms) = run.seen.cycle.sync_ms else { return false };
     let sum_ms = sync_ms + run.seen.round_trip_ms;
-    run.is_behind() && run.seen.cycle.is_filled_by(sum_ms) && part_ms >= PART * sum_ms
+    run.is_behind() && run.seen.cycle.is_filled_by(sum_ms) && part_ms >= NAMED_FRACTION * sum_ms
 }
 
 pub(super) fn waits_for_syncs(run: &Shortfall<'_>) -> bool {
@@ -179,7 +179,7 @@ pub(super) fn waits_for_syncs(run: &Shortfall<'_>) -> bool {
     let is_part = cycle.sync_ms.is_some_and(|ms| fills_loaded_cycle(run, ms));
     !run.seen.waits_for_fetches
         && run.seen.sync_ms > 0.0
-        && (cycle.syncing >= Some(MOST) || is_part)
+        && (cycle.syncing >= Some(DOMINANT_FRACTION) || is_part)
 }
 
 /// Returns why the high watermark was late, and the advice for that.
@@ -188,8 +188,8 @@ fn late_commits(run: &Shortfall<'_>) -> (String, &'static str) {
         _ if run.seen.is_distant() => {
             (format!("a round trip takes {} ms", number(run.seen.round_trip_ms)), FOR_DISTANCE)
         }
-        Some(it) if it.p50_ms < Some(it.limit_ms) => (
-            format!("at times that took up to {} ms", number(it.worst_ms)),
+        Some(lateness) if lateness.p50_ms < Some(lateness.limit_ms) => (
+            format!("at times that took up to {} ms", number(lateness.worst_ms)),
             "look for pauses of the followers, and check the network between the brokers",
         ),
         _ => ("that was slow all along".into(), FOR_FETCHERS),

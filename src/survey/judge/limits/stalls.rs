@@ -44,7 +44,7 @@ pub(super) const ROWS: &[Limit] = &[
 /// Halving such a load shortens the stalls by less than 3 %.
 const IDLE_SHARE: f64 = 0.05;
 
-const STALL: Limit = Limit { ruled_out_by: &[drive::FULLER], remedy, ..MEASURED };
+const STALL: Limit = Limit { ruled_out_by: &[drive::DRIVE_IS_BOTTLENECK], remedy, ..MEASURED };
 const OUTSIDE: Limit = Limit { ignores_load: |_| true, ..STALL };
 const OF_DRIVE: Limit = Limit { place: Place::Drive, ..STALL };
 const OF_FILES: Limit = Limit { is_eased_by_fast: true, ..OF_DRIVE };

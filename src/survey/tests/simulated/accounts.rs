@@ -7,7 +7,7 @@ use crate::analysis::results::schema::RunResult;
 use crate::survey::need::Outcome::{self, Fails, Holds, Inconclusive};
 use crate::survey::system::System::Ackmark;
 use crate::survey::tests::{assert_golden, unwrapped};
-use crate::survey::{questions, screen};
+use crate::survey::{questions, terminal_summary};
 
 /// Returns the outcome and the summary of a verdict on a light load, after applying `change` to its
 /// result.
@@ -17,9 +17,9 @@ fn changed(mode: &str, change: impl Fn(&mut RunResult)) -> (Outcome, String) {
     let mut survey = case.run().unwrap().survey;
     survey.results.iter_mut().for_each(change);
     let summary = questions::answer(&survey);
-    let screen = unwrapped(&screen::render(&survey, &summary));
+    let printed = unwrapped(&terminal_summary::render(&survey, &summary));
     crate::survey::tests::one_limit::assert_one_limit(&survey, &summary);
-    (summary.verdict.unwrap().outcome, screen)
+    (summary.verdict.unwrap().outcome, printed)
 }
 
 #[test]
@@ -31,24 +31,24 @@ fn one_missing_record_keeps_a_load_from_holding_and_a_retry_does_not() {
         ("unsent_records", Inconclusive, "1 could not be sent"),
         ("acknowledged_records", Fails, "1 reached no consumer"),
     ] {
-        let (outcome, screen) = changed("fsync", |result| {
+        let (outcome, printed) = changed("fsync", |result| {
             let counts = &mut result.cells[0].repeats[0].counts;
             let mut stored = serde_json::to_value(*counts).unwrap();
             stored[field] = (stored[field].as_u64().unwrap() + 1).into();
             *counts = serde_json::from_value(stored).unwrap();
         });
-        assert!(outcome == expected && screen.contains(words), "{field}: {screen}");
+        assert!(outcome == expected && printed.contains(words), "{field}: {printed}");
     }
 }
 
 #[test]
 fn bytes_that_did_not_reach_the_drive_are_no_pass() {
     for (mode, expected) in [("fsync", Fails), ("page-cache", Inconclusive)] {
-        let (outcome, screen) = changed(mode, |result| {
+        let (outcome, printed) = changed(mode, |result| {
             result.environment["filesystem"]["mount_options"] = "rw,volatile".into();
         });
-        assert!(outcome == expected && screen.contains("mount a volume"), "{screen}");
-        let (outcome, screen) = changed(mode, |result| {
+        assert!(outcome == expected && printed.contains("mount a volume"), "{printed}");
+        let (outcome, printed) = changed(mode, |result| {
             let window = &mut result.cells[0].steady_state.as_mut().unwrap().windows[0];
             let logs = window.write_back.as_mut().unwrap();
             match logs.drives.first_mut() {
@@ -56,12 +56,12 @@ fn bytes_that_did_not_reach_the_drive_are_no_pass() {
                 None => logs.unsynced_bytes = Some(100 << 20),
             }
         });
-        assert_eq!(outcome, expected, "{screen}");
+        assert_eq!(outcome, expected, "{printed}");
     }
     let failing = World { has_write_errors: true, ..World::default() };
     assert_golden(
         "ackmark-write-errors",
-        &case(failing, Ackmark, "page-cache", 5.0, None).run().unwrap().screen,
+        &case(failing, Ackmark, "page-cache", 5.0, None).run().unwrap().printed,
     );
 }
 
@@ -80,7 +80,7 @@ fn only_the_loads_own_bytes_count_as_what_a_drive_stores() {
             let is_open = !world.shows_dirty_bytes
                 && expected == Fails
                 && answer.mode.outcome == Inconclusive;
-            assert!(answer.mode.outcome == expected || is_open, "{world:?}\n{}", answer.screen);
+            assert!(answer.mode.outcome == expected || is_open, "{world:?}\n{}", answer.printed);
         }
     }
 }
@@ -90,7 +90,7 @@ fn records_behind_a_hung_drive_count_with_their_wait_whoever_uses_the_cpus() {
     let world = World { hang_at_s: 10.0, hang_s: 60.0, ..World::default() };
     let mut answer = case(world, Ackmark, "fsync", 2.0, None).with("--budget 30s").run().unwrap();
     assert!(answer.mode.p99_ms.unwrap().value > 7_000.0);
-    assert_golden("ackmark-hung-drive", &answer.screen);
+    assert_golden("ackmark-hung-drive", &answer.printed);
     answer.survey.results[0].cells[0].repeats[0].contamination["other_cpu_percent"] = 50.into();
     assert_eq!(questions::answer(&answer.survey).verdict.unwrap().outcome, Fails);
     answer.survey.results[0].cells[0].devices.clear();
@@ -110,9 +110,9 @@ fn a_cap_too_small_for_journals_or_zero_fill_is_named_before_the_run() {
 
 #[test]
 fn a_load_does_not_hold_by_pushing_another_writer_aside() {
-    let (outcome, screen) = changed("page-cache", |result| {
+    let (outcome, printed) = changed("page-cache", |result| {
         let device = &mut result.cells[0].devices[0];
         device.written_bytes += (120e6 * device.measured_s) as u64;
     });
-    assert!(outcome == Inconclusive && screen.contains("stop the other writers"), "{screen}");
+    assert!(outcome == Inconclusive && printed.contains("stop the other writers"), "{printed}");
 }

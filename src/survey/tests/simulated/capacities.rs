@@ -16,7 +16,7 @@ use crate::survey::run::machine::Machine;
 use crate::survey::stored::Survey;
 use crate::survey::system::System::{Ackmark, Kafka};
 use crate::survey::tests::assert_golden;
-use crate::survey::{page, questions, screen};
+use crate::survey::{page, questions, terminal_summary};
 
 fn max(case: &Case) -> Case {
     Case { goal: Some(Goal::default()), ..case.with("--need 10/s --budget 10m") }
@@ -78,7 +78,7 @@ fn score(seed: u64, budget: &str) -> Vec<Count> {
         let met =
             Met { has_spent_credit: runs.iter().any(|run| run.has_spent_credit), ..runs[own] };
         let need = Need { bytes_per_s: held / 1.1, ..need.clone() };
-        counts.push(match is_beyond_the_run(world, &need, met, &answer.screen) {
+        counts.push(match is_beyond_the_run(world, &need, met, &answer.printed) {
             true => Count::TooHighButListedUntested,
             false => Count::TooHigh,
         });
@@ -105,7 +105,7 @@ fn score(seed: u64, budget: &str) -> Vec<Count> {
         eprintln!(
             "{counts:?}, seed {seed}, truly {:.1} MB/s, tried {order:?}\n{world:?}\n{}",
             truth / 1e6,
-            answer.screen
+            answer.printed
         );
     }
     counts
@@ -152,9 +152,9 @@ fn a_failure_that_does_not_repeat_is_an_event_and_the_search_goes_on() {
     assert!(
         holds > 37e6 && fails <= 1.1 * holds && capacity.events.len() == 1,
         "{}",
-        answer.screen
+        answer.printed
     );
-    assert_golden("capacity-disturbed", &answer.screen);
+    assert_golden("capacity-disturbed", &answer.printed);
 }
 
 #[test]
@@ -166,9 +166,9 @@ fn where_load_hardly_moves_the_p99_the_time_goes_to_a_looser_limit() {
     assert!(
         capacity.plateau.unwrap().looser.unwrap().holds_bytes_per_s > Some(100e6),
         "{}",
-        answer.screen
+        answer.printed
     );
-    assert_golden("capacity-plateau", &answer.screen);
+    assert_golden("capacity-plateau", &answer.printed);
 }
 
 #[test]
@@ -176,7 +176,7 @@ fn without_a_limit_on_latency_rolls_that_hold_appends_do_not_lower_a_capacity() 
     let world = World { bytes_per_s: 40e6, roll_hold: 0.7, ..World::default() };
     let (capacity, answer) = search(&max(&case(world, Ackmark, "page-cache", 0.0, None)));
     let share = 3.0 * capacity.holds_bytes_per_s.unwrap_or(0.0) / world.bytes_per_s;
-    assert!((0.75..1.05).contains(&share), "{}", answer.screen);
+    assert!((0.75..1.05).contains(&share), "{}", answer.printed);
 }
 
 #[test]
@@ -186,9 +186,9 @@ fn burst_credit_does_not_raise_a_capacity() {
         let (capacity, answer) = search(&max(&case(world, system, mode, 0.0, None)));
         let share = 3.0 * capacity.holds_bytes_per_s.unwrap_or(0.0) / world.bytes_per_s;
         assert!(
-            (0.75..1.05).contains(&share) && answer.screen.contains("bandwidth"),
+            (0.75..1.05).contains(&share) && answer.printed.contains("bandwidth"),
             "{}",
-            answer.screen
+            answer.printed
         );
         let warm_up = Duration::from_secs(if system == Kafka { 90 } else { 0 });
         assert!(answer.machine.elapsed() < Duration::from_secs(630) + warm_up);
@@ -223,14 +223,14 @@ fn whatever_ends_a_search_early_is_named_beside_at_least() {
         (free.with("--max-write 5GB"), End::MaxWrite, "by --max-write"),
         (free.with("--budget 30s"), End::Budget, "by --budget"),
     ] {
-        let (capacity, Answer { screen, .. }) = search(&case);
+        let (capacity, Answer { printed, .. }) = search(&case);
         assert!(
-            capacity.ended_by == end && screen.contains("holds at least") && screen.contains(words),
-            "{screen}"
+            capacity.ended_by == end && printed.contains("holds at least") && printed.contains(words),
+            "{printed}"
         );
         if end == End::UpTo {
             assert_eq!(capacity.by_load().last().unwrap().bytes_per_s, 77.77e6);
-            assert_golden("capacity-at-least", &screen);
+            assert_golden("capacity-at-least", &printed);
         }
     }
 }
@@ -238,9 +238,9 @@ fn whatever_ends_a_search_early_is_named_beside_at_least() {
 #[test]
 fn a_limit_below_one_sync_fails_at_the_lightest_load_within_seconds_of_each() {
     let (capacity, answer) = search(&synced(World { sync_s: 10e-3, ..World::default() }, 5.0));
-    assert_eq!(capacity.outcome(), Outcome::Fails, "{}", answer.screen);
+    assert_eq!(capacity.outcome(), Outcome::Fails, "{}", answer.printed);
     assert!(capacity.trials.iter().all(|trial| trial.measured_s <= 5.0));
-    assert_golden("capacity-fails", &answer.screen);
+    assert_golden("capacity-fails", &answer.printed);
 }
 
 #[test]
@@ -255,11 +255,11 @@ fn a_stored_search_is_shown_again_compared_and_followed_as_one_series() {
             crate::analysis::results::folder::load(&saved.join("failing-run.json")).unwrap();
         let fails = stored.record.capacity.as_ref().unwrap().fails_bytes_per_s.unwrap();
         assert_eq!(failing.cells[0].rate.asked_per_s, Some((fails / 1024.0).round()));
-        assert_eq!(screen::render(&stored, &questions::answer(&stored)), answer.screen);
+        assert_eq!(terminal_summary::render(&stored, &questions::answer(&stored)), answer.printed);
         assert!(page::render(&stored, &summary).contains("limit of 100 ms"));
         stored
     });
-    assert_golden("capacity", &screen::render(&base, &questions::answer(&base)));
+    assert_golden("capacity", &terminal_summary::render(&base, &questions::answer(&base)));
     assert_golden("capacity-compared", &compare(&base, &new, 0.03).text());
     let [base, new] = [base, new].map(|survey| survey.record.capacity_figure().unwrap().unwrap());
     assert_eq!((&base.name, &base.settings), (&new.name, &new.settings));

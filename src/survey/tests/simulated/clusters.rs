@@ -19,7 +19,7 @@ use crate::survey::plan::Sizes;
 use crate::survey::run::Options;
 use crate::survey::stored::Survey;
 use crate::survey::system::System;
-use crate::survey::{questions, screen, tests};
+use crate::survey::{questions, terminal_summary, tests};
 
 pub(super) const HEALTHY: Conditions = Conditions {
     brokers: 3,
@@ -42,7 +42,7 @@ struct Driven {
     cluster: Running,
     survey: Survey,
     outcome: Outcome,
-    screen: String,
+    printed: String,
 }
 
 pub(super) fn need(megabytes: f64) -> Need {
@@ -64,9 +64,9 @@ fn drive_for(conditions: &Conditions, need: &Need, is_search: bool, budget: Dura
     let cluster = Running::new(conditions.clone());
     let survey = ask(&cluster, need, &options(need, is_search), budget).unwrap();
     let summary = questions::answer(&survey);
-    let screen = screen::render(&survey, &summary);
+    let printed = terminal_summary::render(&survey, &summary);
     tests::one_limit::assert_one_limit(&survey, &summary);
-    Driven { cluster, survey, outcome: summary.verdict.unwrap().outcome, screen }
+    Driven { cluster, survey, outcome: summary.verdict.unwrap().outcome, printed }
 }
 
 pub(super) fn options(need: &Need, is_search: bool) -> Options {
@@ -159,7 +159,7 @@ fn score_search(seed: u64) -> Vec<Count> {
     let (conditions, need) = draw(seed);
     let truth = capacity_of(&conditions);
     let need = Need { bytes_per_s: truth * Dice::new(!seed).between(1.3, 8.0), ..need };
-    let Driven { survey, screen, .. } =
+    let Driven { survey, printed, .. } =
         drive_for(&conditions, &need, true, Duration::from_secs(1_800));
     let Some(capacity) = survey.record.capacity else { return Vec::new() };
     let held = capacity.holds_bytes_per_s.unwrap_or(0.0);
@@ -172,7 +172,7 @@ fn score_search(seed: u64) -> Vec<Count> {
         );
     }
     if counts != [Count::Exact, Count::WithinTenPercent] {
-        eprintln!("{counts:?}, seed {seed}: {conditions:?}\n{screen}");
+        eprintln!("{counts:?}, seed {seed}: {conditions:?}\n{printed}");
     }
     counts
 }
@@ -200,9 +200,9 @@ fn many_capacities_of_clusters() {
 
 fn score(seed: u64) -> Vec<Count> {
     let (conditions, need) = draw(seed);
-    let Driven { cluster, survey, outcome, screen } =
+    let Driven { cluster, survey, outcome, printed } =
         drive(&conditions, &need, seed.is_multiple_of(4));
-    let context = format!("seed {seed}: {conditions:?}\n{screen}");
+    let context = format!("seed {seed}: {conditions:?}\n{printed}");
     assert!(cluster.topics.borrow().is_empty(), "a topic is left; {context}");
     assert!(cluster.locked_out_s.get() <= 3.0, "the bystander was locked out; {context}");
     assert!(cluster.longest_lag_s.get() < 10.0, "the followers were overloaded; {context}");
@@ -253,18 +253,18 @@ fn a_connection_limit_takes_only_producers_that_the_user_did_not_ask_for() {
     let mut need = need(5.0);
     assert_eq!(drive(&limited, &need, false).outcome, Outcome::Holds);
     need.setup.producers.count = Some(16);
-    let Driven { cluster, screen, .. } = drive(&limited, &need, false);
+    let Driven { cluster, printed, .. } = drive(&limited, &need, false);
     assert!(cluster.loads.borrow().is_empty());
-    tests::assert_golden("cluster-without-connections", &screen);
+    tests::assert_golden("cluster-without-connections", &printed);
 }
 
 #[test]
 fn a_pause_during_a_lockout_does_not_prolong_it() {
     let conditions =
         Conditions { free_connections: 32, surge_at_s: 1.51, outage_s: 2.4..4.2, ..HEALTHY };
-    let Driven { cluster, screen, .. } = drive(&conditions, &need(5.0), false);
-    assert_eq!(cluster.loads.borrow()[0].1, Some(Sign::ShutOut { broker: 1 }), "{screen}");
-    assert!(cluster.locked_out_s.get() <= 3.0, "{screen}");
+    let Driven { cluster, printed, .. } = drive(&conditions, &need(5.0), false);
+    assert_eq!(cluster.loads.borrow()[0].1, Some(Sign::ShutOut { broker: 1 }), "{printed}");
+    assert!(cluster.locked_out_s.get() <= 3.0, "{printed}");
 }
 
 #[test]
@@ -272,21 +272,21 @@ fn a_restart_leaves_a_verdict_open_and_does_not_lower_a_capacity() {
     let restarting = Conditions { outage_s: 15.0..35.0, is_restart: true, ..HEALTHY };
     let verdict = drive(&restarting, &need(20.0), false);
     assert_eq!(verdict.outcome, Outcome::Inconclusive);
-    tests::assert_golden("cluster-stopped", &verdict.screen);
+    tests::assert_golden("cluster-stopped", &verdict.printed);
     let search = drive(&restarting, &need(20.0), true);
     let capacity = search.survey.record.capacity.unwrap();
     assert_eq!(
         (capacity.holds_bytes_per_s, capacity.stops.len()),
         (Some(20e6), 1),
         "{}",
-        search.screen
+        search.printed
     );
 }
 
 #[test]
 fn a_search_stays_below_a_load_that_was_stopped_twice() {
     let narrow = Conditions { follower_bytes_per_s: 12e6, ..HEALTHY };
-    let Driven { cluster, screen, .. } =
+    let Driven { cluster, printed, .. } =
         drive(&narrow, &Need { acks: "1".into(), ..need(80.0) }, true);
     let loads = cluster.loads.borrow();
     let first = loads.iter().position(|load| load.1.is_some()).unwrap();
@@ -298,7 +298,7 @@ fn a_search_stays_below_a_load_that_was_stopped_twice() {
         once == twice && !later.is_empty() && later.iter().all(|load| load.0 < *twice),
         "{loads:?}"
     );
-    tests::assert_golden("cluster-capacity", &screen);
+    tests::assert_golden("cluster-capacity", &printed);
 }
 
 #[test]

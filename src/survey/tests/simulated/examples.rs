@@ -31,8 +31,8 @@ pub(super) fn case(
 
 fn expect(case: &Case, outcome: Outcome, words: &str) -> Answer {
     let answer = case.run().unwrap();
-    assert_eq!(answer.mode.outcome, outcome, "{}", answer.screen);
-    assert!(unwrapped(&answer.screen).contains(words), "{words}\n{}", answer.screen);
+    assert_eq!(answer.mode.outcome, outcome, "{}", answer.printed);
+    assert!(unwrapped(&answer.printed).contains(words), "{words}\n{}", answer.printed);
     answer
 }
 
@@ -45,7 +45,7 @@ fn a_page_cache_load_is_judged_by_what_its_volume_sustains_after_a_burst() {
         let words = if outcome == Holds { "" } else { "the drive sustained 125" };
         assert_golden(
             &format!("ackmark-{}", outcome.name()),
-            &expect(&case, outcome, words).screen,
+            &expect(&case, outcome, words).printed,
         );
     }
 }
@@ -81,7 +81,7 @@ fn a_parallel_drive_that_is_always_busy_is_not_full() {
     let world = World { bytes_per_s: 400e6, request_bytes_per_s: 5e6, ..World::default() };
     let answer = expect(&case(world, Ackmark, "fsync", 20.0, None), Fails, "more --partitions");
     assert_eq!(answer.mode.run.unwrap().drive_sustained, None);
-    assert_golden("ackmark-parallel-drive", &answer.screen);
+    assert_golden("ackmark-parallel-drive", &answer.printed);
 }
 
 #[test]
@@ -118,8 +118,8 @@ fn a_cap_on_requests_is_named_beside_the_partitions_that_a_large_host_implies() 
     };
     expect(&on(2.0), Holds, "3 partitions");
     let answer = expect(&on(64.0), Fails, "42 partitions");
-    assert!(answer.screen.contains("drive IOPS.") && answer.mode.sufficient_advice.is_none());
-    assert_golden("ackmark-iops", &answer.screen);
+    assert!(answer.printed.contains("drive IOPS.") && answer.mode.sufficient_advice.is_none());
+    assert_golden("ackmark-iops", &answer.printed);
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn the_machine_is_blamed_only_if_fast_fails_too() {
         case(world, Kafka, "page-cache", 50.0, Some(20.0)).with("--set segment_bytes=256MiB");
     let answer = expect(&rolling, Fails, "own brokers passed the same test");
     assert_says(&answer.survey, &["fast control holds"]);
-    assert_golden("kafka-fails", &answer.screen);
+    assert_golden("kafka-fails", &answer.printed);
     let capped = rolling.with("--max-write 6GB --set segment_bytes=16MiB");
     let capped = expect(&capped, Fails, "whether the machine is to blame is open");
     assert_says(&capped.survey, &["Kafka fails"]);
@@ -155,10 +155,10 @@ fn the_machine_is_blamed_only_if_fast_fails_too() {
     let own =
         expect(&case(world, Ackmark, "page-cache", 50.0, Some(20.0)), Fails, "as durable and held");
     assert_eq!(own.mode.run.unwrap().measured_s, 120.0);
-    assert_golden("ackmark-rolls", &own.screen);
+    assert_golden("ackmark-rolls", &own.printed);
     for (mode, outcome) in [("fsync", Holds), ("page-cache", Inconclusive)] {
         let answer = expect(&case(world, Kafka, mode, 25.0, Some(20.0)), outcome, "");
-        assert_golden(&format!("kafka-{}", outcome.name()), &answer.screen);
+        assert_golden(&format!("kafka-{}", outcome.name()), &answer.printed);
     }
 }
 
@@ -214,7 +214,7 @@ fn a_plain_survey_keeps_its_budget_on_an_nvme_server_and_on_a_slow_volume() {
             "{:?}",
             answer.machine.elapsed()
         );
-        assert_golden(&format!("plain-{name}"), &answer.screen);
+        assert_golden(&format!("plain-{name}"), &answer.printed);
     }
 }
 
@@ -241,8 +241,8 @@ fn an_interrupted_survey_keeps_its_first_round_and_starts_no_unbroken_run() {
     for sync_s in [30e-6, 5e-3] {
         let case = Case::new(World { sync_s, ..World::default() }, None);
         let answer = Case { interrupted_at: Some("round 2:"), ..case }.run().unwrap();
-        assert!(!answer.survey.cells(Part::Half).is_empty(), "{}", answer.screen);
-        assert!(answer.survey.cells(Part::HalfTails).is_empty(), "{}", answer.screen);
+        assert!(!answer.survey.cells(Part::Half).is_empty(), "{}", answer.printed);
+        assert!(answer.survey.cells(Part::HalfTails).is_empty(), "{}", answer.printed);
     }
 }
 
@@ -343,7 +343,7 @@ fn followers_that_lag_under_acks_1_miss_only_a_limit_on_end_to_end_latency() {
     case.need.as_mut().unwrap().end_to_end_p99_ms = Some(2_000.0);
     expect(&case, Holds, "end-to-end p99 limit of 2000 ms");
     case.need.as_mut().unwrap().end_to_end_p99_ms = Some(300.0);
-    assert_golden("ackmark-end-to-end", &expect(&case, Fails, "high watermark").screen);
+    assert_golden("ackmark-end-to-end", &expect(&case, Fails, "high watermark").printed);
 }
 
 #[test]
@@ -366,6 +366,6 @@ fn a_verdict_on_hosts_shows_their_network() {
         .for_each(|result| result.environment["hosts"] = serde_json::json!([{}, {}, {}]));
     assert_golden(
         "ackmark-hosts",
-        &crate::survey::screen::render(&survey, &crate::survey::questions::answer(&survey)),
+        &crate::survey::terminal_summary::render(&survey, &crate::survey::questions::answer(&survey)),
     );
 }

@@ -16,7 +16,7 @@ use crate::survey::existing::topic::Replication;
 use crate::survey::existing::{DriveError, Question, briefing};
 use crate::survey::need::Need;
 use crate::survey::run::Options;
-use crate::survey::{questions, screen, tests};
+use crate::survey::{questions, terminal_summary, tests};
 
 pub(super) const PLAIN: Given = Given {
     partitions: 3,
@@ -147,11 +147,11 @@ fn many_clusters_with_given_topics() {
 }
 
 /// Returns the summary of a run, with single spaces between its words.
-fn screen_of(conditions: Conditions, need: &Need, options: &Options) -> String {
+fn printed_summary(conditions: Conditions, need: &Need, options: &Options) -> String {
     let survey = ask(&Running::new(conditions), need, options, 3 * MINUTE).unwrap();
     let summary = questions::answer(&survey);
     crate::survey::tests::one_limit::assert_one_limit(&survey, &summary);
-    let text = screen::render(&survey, &summary);
+    let text = terminal_summary::render(&survey, &summary);
     Vec::from_iter(text.split_whitespace()).join(" ")
 }
 
@@ -174,13 +174,13 @@ fn dry_run(conditions: Conditions, need: &Need, replication: Replication) -> Str
 }
 
 #[test]
-fn the_screen_names_the_topic_its_consumers_and_what_was_neither_reached_nor_seen() {
+fn the_summary_names_the_topic_its_consumers_and_what_was_neither_reached_nor_seen() {
     let given = Some(Given { partitions: 1, ..PLAIN });
     let conditions = Conditions { brokers: 5, hides_space: true, given, ..HEALTHY };
     let mut options = options(&need(5.0), false);
     options.settings.insert("subscriptions".to_owned(), "4".to_owned());
     assert_has(
-        &screen_of(conditions, &need(5.0), &options),
+        &printed_summary(conditions, &need(5.0), &options),
         &[
             "HOLDS",
             "topic loadtest, 4 subscriptions, 1 partition",
@@ -193,7 +193,7 @@ fn the_screen_names_the_topic_its_consumers_and_what_was_neither_reached_nor_see
 #[test]
 fn without_read_the_acknowledgements_decide_unless_the_reads_have_a_limit() {
     let with = |need: Need| {
-        screen_of(Conditions { denied: vec![Read], ..HEALTHY }, &need, &options(&need, false))
+        printed_summary(Conditions { denied: vec![Read], ..HEALTHY }, &need, &options(&need, false))
     };
     assert_has(&with(need(5.0)), &["HOLDS", "no Read permission", "whether consumers keep up"]);
     assert_has(&with(Need { acks: "1".into(), ..need(5.0) }), &["HOLDS", "whether followers"]);
@@ -204,8 +204,8 @@ fn without_read_the_acknowledgements_decide_unless_the_reads_have_a_limit() {
 #[test]
 fn a_foreign_record_ends_a_search() {
     let conditions = Conditions { given: Some(Given { foreign_at_s: 20.0, ..PLAIN }), ..HEALTHY };
-    let screen = screen_of(conditions, &need(50.0), &options(&need(50.0), true));
-    assert_has(&screen, &["not ackmark's arrived", "by someone else's record", "who else uses"]);
+    let printed = printed_summary(conditions, &need(50.0), &options(&need(50.0), true));
+    assert_has(&printed, &["not ackmark's arrived", "by someone else's record", "who else uses"]);
 }
 
 #[test]

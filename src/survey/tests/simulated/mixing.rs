@@ -20,7 +20,7 @@ use crate::survey::existing::topic::Replication;
 use crate::survey::existing::{DriveError, Question, verdict};
 use crate::survey::need::Outcome;
 use crate::survey::stored::Survey;
-use crate::survey::{questions, screen};
+use crate::survey::{questions, terminal_summary};
 
 const BUDGET: Duration = Duration::from_secs(20);
 const COMMANDS: usize = 3;
@@ -127,11 +127,11 @@ fn score(seed: u64, omission: Option<Omission>) -> Vec<Count> {
 #[track_caller]
 fn assert_names_retention(survey: &Survey) {
     let summary = questions::answer(survey);
-    let screen = screen::render(survey, &summary);
+    let printed = terminal_summary::render(survey, &summary);
     crate::survey::tests::one_limit::assert_one_limit(survey, &summary);
-    assert!(matches!(survey.record.stop(), Some(Sign::NoRoom { .. })), "{screen}");
-    assert_eq!(summary.verdict.unwrap().outcome, Outcome::Inconclusive, "{screen}");
-    assert!(screen.contains("retention.bytes="), "{screen}");
+    assert!(matches!(survey.record.stop(), Some(Sign::NoRoom { .. })), "{printed}");
+    assert_eq!(summary.verdict.unwrap().outcome, Outcome::Inconclusive, "{printed}");
+    assert!(printed.contains("retention.bytes="), "{printed}");
 }
 
 fn check(seeds: Range<u64>) {

@@ -31,7 +31,7 @@ use crate::survey::run::{Options, Request, SurveyError, run_on};
 use crate::survey::schedule::Step;
 use crate::survey::stored::Survey;
 use crate::survey::system::System;
-use crate::survey::{questions, screen};
+use crate::survey::{questions, terminal_summary};
 
 /// A simulated machine, and the flags that its user gives.
 #[derive(Clone, Debug)]
@@ -52,7 +52,7 @@ struct Case {
 struct Answer {
     machine: Simulated,
     survey: Survey,
-    screen: String,
+    printed: String,
     /// The verdict on the durability mode that decides the outcome.
     mode: ModeVerdict,
 }
@@ -153,21 +153,21 @@ impl Case {
             survey.set_command(command.split(' ').map(str::to_owned));
         }
         let summary = questions::answer(&survey);
-        let screen = screen::render(&survey, &summary);
+        let printed = terminal_summary::render(&survey, &summary);
         super::one_limit::assert_one_limit(&survey, &summary);
         assert!(
-            screen.lines().count() < 25 && screen.lines().all(|line| line.len() <= 80),
-            "{screen}"
+            printed.lines().count() < 25 && printed.lines().all(|line| line.len() <= 80),
+            "{printed}"
         );
         let cap = self.max_write.map_or(250e9 * 3.0 / self.world.copies, |bytes| bytes as f64);
         let written = machine.state.borrow().drive.written_bytes;
         // Without disk counters, a survey cannot see the file system's extra copies, so it may
         // exceed the cap by that factor.
         let cap = if self.world.has_counters { cap } else { cap * self.world.amplification };
-        assert!(written <= cap, "wrote {written:.0} of {cap} bytes\n{screen}");
+        assert!(written <= cap, "wrote {written:.0} of {cap} bytes\n{printed}");
         let mode = summary.verdict.and_then(|verdict| {
             verdict.modes.into_iter().find(|mode| verdict.need.is_decided_by(&mode.durability))
         });
-        Ok(Answer { machine, survey, screen, mode: mode.unwrap_or_default() })
+        Ok(Answer { machine, survey, printed, mode: mode.unwrap_or_default() })
     }
 }

@@ -34,7 +34,7 @@ use crate::load::client::run_topics::{Deletion, RunTopics, TopicAdmin};
 use crate::survey::capacity::End;
 use crate::survey::existing::blind::BlindSpot;
 use crate::survey::existing::connections::ConnectionLimit;
-use crate::survey::existing::harm::{self, Harm, Knock, Sign};
+use crate::survey::existing::harm::{self, Harm, ConnectOutcome, Sign};
 use crate::survey::existing::target::Plan;
 use crate::survey::existing::watcher::{INTERVAL, answer_timeout, sign_of};
 use crate::survey::existing::{DriveError, Loaded, Remote};
@@ -248,22 +248,22 @@ impl Running {
     ) -> Option<Sign> {
         let began_s = self.now_s.get();
         let mut harm = Harm::default();
-        let mut knock = Knock::Answered;
+        let mut knock = ConnectOutcome::Answered;
         while model.at.time < model.load_s {
-            if knock != Knock::ShutOut {
+            if knock != ConnectOutcome::ShutOut {
                 self.sleep(INTERVAL);
             }
-            knock = Knock::Answered;
+            knock = ConnectOutcome::Answered;
             if self.is_away() {
                 self.pass(self.timeout_s());
                 knock = match self.is_away() {
-                    true => Knock::Silent,
-                    false if connections >= self.free_connections() => Knock::ShutOut,
-                    false => Knock::Answered,
+                    true => ConnectOutcome::Silent,
+                    false if connections >= self.free_connections() => ConnectOutcome::ShutOut,
+                    false => ConnectOutcome::Answered,
                 };
             } else if connections >= self.free_connections() {
                 self.pass(self.timeout_s());
-                knock = Knock::ShutOut;
+                knock = ConnectOutcome::ShutOut;
                 let is_by_surge = connections < self.conditions.free_connections;
                 let from_s =
                     if is_by_surge { began_s.max(self.conditions.surge_at_s) } else { began_s };
@@ -282,7 +282,7 @@ impl Running {
                 traffic
                     .as_mut()
                     .and_then(|traffic| self.exchange(traffic, time_s.min(model.load_s))),
-                harm.on_knock(time_s, 1, knock),
+                harm.on_connect(time_s, 1, knock),
                 harm.on_lag(time_s, 1, lag_s),
                 harm.on_under_replicated(usize::from(self.is_away() && self.conditions.is_restart)),
                 throttled_limit_s.and_then(|limit_s| {

@@ -23,7 +23,7 @@ use crate::survey::shares::ledger::{Entry, Ledger};
 use crate::survey::shares::topic_clock::EndReading;
 use crate::survey::shares::whole::{StoredShare, join};
 use crate::survey::stored::Survey;
-use crate::survey::{questions, screen};
+use crate::survey::{questions, terminal_summary};
 
 /// The shares' start time. It lies centuries ahead, and a simulated cluster does not wait for it.
 const START_AT_MS: u64 = 1 << 44;
@@ -61,11 +61,11 @@ fn assert_whole(shares: Vec<Survey>, outcome: Outcome, words: &str) -> Survey {
     let whole =
         join(&Vec::from_iter(shares.into_iter().map(|survey| StoredShare::new(survey).unwrap()))).unwrap();
     let summary = questions::answer(&whole);
-    let screen = Vec::from_iter(screen::render(&whole, &summary).split_whitespace()).join(" ");
+    let printed = Vec::from_iter(terminal_summary::render(&whole, &summary).split_whitespace()).join(" ");
     crate::survey::tests::one_limit::assert_one_limit(&whole, &summary);
     assert!(
-        summary.verdict.unwrap().outcome == outcome && screen.contains(words),
-        "{words}: {screen}"
+        summary.verdict.unwrap().outcome == outcome && printed.contains(words),
+        "{words}: {printed}"
     );
     whole
 }
@@ -184,9 +184,9 @@ fn a_share_that_timed_no_read_leaves_the_end_to_end_limit_to_the_whole() {
     let window = &mut survey.results[0].cells[0].steady_state.as_mut().unwrap().windows[0];
     window.client_view.as_mut().unwrap().records_for_other_readers = for_others;
     let summary = questions::answer(&survey);
-    let screen = screen::render(&survey, &summary).split_whitespace().collect::<Vec<_>>().join(" ");
-    assert_eq!(summary.verdict.unwrap().outcome, Outcome::Holds, "{screen}");
-    assert!(screen.contains("the end-to-end limit, since this share timed too few"), "{screen}");
+    let printed = terminal_summary::render(&survey, &summary).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert_eq!(summary.verdict.unwrap().outcome, Outcome::Holds, "{printed}");
+    assert!(printed.contains("the end-to-end limit, since this share timed too few"), "{printed}");
 }
 
 #[test]

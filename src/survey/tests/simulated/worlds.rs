@@ -194,8 +194,8 @@ fn draw_with(seed: u64, change: &mut dyn FnMut(&mut World, &mut Need)) -> (Case,
 
 /// Returns whether the model's trouble would begin only after the run, and the summary lists that
 /// kind of trouble as untested.
-pub(super) fn is_beyond_the_run(world: &World, need: &Need, met: Met, screen: &str) -> bool {
-    let says = |words| unwrapped(screen).contains(words);
+pub(super) fn is_beyond_the_run(world: &World, need: &Need, met: Met, printed: &str) -> bool {
+    let says = |words| unwrapped(printed).contains(words);
     let mut as_met = *world;
     if !met.has_spent_credit && says("burst credits beyond") {
         as_met.bytes_per_s *= world.burst_factor;
@@ -325,7 +325,7 @@ fn score(seed: u64, is_whole: bool) -> Vec<Count> {
         Some(run) => run.decision.limits.iter().map(|limit| limit.name).collect(),
         None if answer.mode.outcome != Outcome::Fails => Vec::new(),
         // A load that is not even run is far beyond the disk's speed, and its summary says so.
-        None if answer.screen.contains("I/O limit") => vec!["disk_limit"],
+        None if answer.printed.contains("I/O limit") => vec!["disk_limit"],
         None => vec!["drive_bandwidth"],
     };
     let of_model = |name: &str| of_limit(&sound, need, need.bytes_per_s / factor, name);
@@ -340,7 +340,7 @@ fn score(seed: u64, is_whole: bool) -> Vec<Count> {
                 Vec::from_iter(LIMITS.into_iter().filter(|name| of_model(name) == Named::Right));
             eprintln!(
                 "{worst:?} {named:?} for {right:?} {fault:?}, seed {seed}\n{sound:?}\n{}",
-                answer.screen
+                answer.printed
             );
         }
         counts.push(Count::Limit(worst));
@@ -377,7 +377,7 @@ fn score(seed: u64, is_whole: bool) -> Vec<Count> {
             (true, Outcome::Fails) => Some(Count::WrongFails),
             (false, Outcome::Holds)
                 if fault.is_none()
-                    && is_beyond_the_run(&sound, need, deciding.unwrap(), &answer.screen) =>
+                    && is_beyond_the_run(&sound, need, deciding.unwrap(), &answer.printed) =>
             {
                 Some(Count::HoldsButListedUntested)
             }
@@ -395,7 +395,7 @@ fn score(seed: u64, is_whole: bool) -> Vec<Count> {
     for miss in counts.iter().filter(|count| misses.contains(count)) {
         eprintln!(
             "{miss:?}, seed {seed}, at {factor:.2} of the limit\n{case:?}\n{}",
-            answer.screen
+            answer.printed
         );
     }
     counts

@@ -54,7 +54,7 @@ pub(super) fn answer(
         lines.extend(trial.explanation.iter().flat_map(|explanation| busy::lines(survey, &explanation.usage)));
     }
     let view = short.and_then(|trial| trial.client_view.as_ref());
-    lines.extend(lines::amiss(survey, need, run, view, explanation));
+    lines.extend(lines::problems(survey, need, run, view, explanation));
     let stop = capacity.stops.last();
     lines.extend([
         (

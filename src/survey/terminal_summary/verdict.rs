@@ -43,7 +43,7 @@ pub(super) fn answer(survey: &Survey, verdict: &Verdict) -> (Vec<Block>, Vec<Lin
         lines.push(("Limit", explanation.limit_words.clone()));
         lines.extend(busy::lines(survey, &explanation.usage));
     }
-    lines.extend(lines::amiss(survey, need, run, None, explanation));
+    lines.extend(lines::problems(survey, need, run, None, explanation));
     if let (Some(sign), Some(run)) = (survey.record.stop(), run)
         && !matches!(run.decision.reason, Reason::Flaw(_))
     {

@@ -131,7 +131,7 @@ pub(super) fn tested(survey: &Survey, need: &Need, durability: &str) -> String {
 ///
 /// `failing` is the client's view of a heavier load than `run`, if one failed. Whatever `limit`
 /// already names is not repeated.
-pub(super) fn amiss(
+pub(super) fn problems(
     survey: &Survey,
     need: &Need,
     run: Option<&UnbrokenRun>,
@@ -156,7 +156,7 @@ pub(super) fn amiss(
         ("Quota", quota),
         ("Clients", run.and(fewer)),
         ("Unloaded", found.and(view).and_then(cluster::unloaded)),
-        ("Unchecked", found.and_then(|cluster| cluster.blindness())),
+        ("Unchecked", found.and_then(|cluster| cluster.unchecked_in_words())),
         ("Slow", drive::slow_drives(record)),
         burst(survey, sustained),
         unusual(survey),
