@@ -54,7 +54,7 @@ impl Footprint {
         if is_zero_filled {
             footprint.fixed_bytes +=
                 SEGMENTS_AHEAD * f64::from(cell.partitions) * workload.cluster.segment_bytes as f64;
-            // The padding of direct writes stays in the segment.
+            // The padding of direct writes stays in the segment, so zero-fill writes it once more.
             if cell.durability.is_direct() {
                 footprint.padding_bytes *= 2.0;
             }

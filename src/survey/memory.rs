@@ -63,8 +63,8 @@ impl Clusters {
             + self.pools() * (EVENT_LOOP_BYTES + pool_bytes)
     }
 
-    /// The largest `memory_bytes_max` that leaves half of the spare memory to the page cache and to
-    /// the backlog of a stall.
+    /// Returns the largest `memory_bytes_max` that leaves half of the spare memory to the page
+    /// cache and to the backlog of a stall.
     pub(super) fn pool_bytes_max(self, memory_bytes: u64) -> u64 {
         let spare = memory_bytes.saturating_sub(self.bytes(0));
         rounded_down(spare / 2 / self.pools()).max(POOL_BYTES_MIN)

@@ -111,8 +111,8 @@ impl Need {
         self.p99_ms.into_iter().chain(self.end_to_end_p99_ms).reduce(f64::min)
     }
 
-    /// Words the latency limits, as in ` with a p99 of 10 ms and an end-to-end p99 of 50 ms`, with
-    /// `noun` in place of each `p99`.
+    /// Formats the latency limits, as in ` with a p99 of 10 ms and an end-to-end p99 of 50 ms`,
+    /// with `noun` in place of each `p99`.
     pub(super) fn limits_in_words(&self, noun: &str) -> String {
         let limits = [("a", self.p99_ms), ("an end-to-end", self.end_to_end_p99_ms)];
         let each = limits

@@ -77,7 +77,7 @@ impl Pool {
         (1.0 - quantile) * self.batches as f64 >= BEYOND_MIN - 1e-6
     }
 
-    /// Whether the quantile falls among the records that were never acknowledged.
+    /// Returns whether the quantile falls among the records that were never acknowledged.
     pub(super) fn is_unanswered_at(&self, quantile: f64) -> bool {
         self.missing_share() > 1.0 - quantile
     }

@@ -95,7 +95,7 @@ impl Rolls {
         })
     }
 
-    /// Whether any log rolled during the run, however late.
+    /// Returns whether any log rolled during the run, however late.
     pub(super) fn has_begun(&self) -> bool {
         !self.affected.is_empty()
     }

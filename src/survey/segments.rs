@@ -23,12 +23,12 @@ pub(super) struct LogSizes {
     pub(super) retention_bytes: u64,
 }
 
-/// The segment size that the user set, or else the brokers' default.
+/// Returns the segment size that the user set, or else the brokers' default.
 pub(super) fn wanted_bytes(record: &Record) -> u64 {
     settings::size(&record.settings, "segment_bytes").unwrap_or(record.profile().segment_bytes)
 }
 
-/// The segment size that `result` was measured with.
+/// Returns the segment size that `result` was measured with.
 pub(super) fn bytes_of(result: &RunResult) -> Option<u64> {
     let cluster = &result.workload.cluster;
     if result.workload.name == System::Kafka.profile().workload_name

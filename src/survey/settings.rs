@@ -59,7 +59,7 @@ pub(crate) fn duration(settings: &BTreeMap<String, String>, key: &str) -> Option
     duration_from_str(settings.get(key)?).ok()
 }
 
-/// As [`duration`], for a size in bytes.
+/// Returns the size in bytes that the user set for `key`, as [`duration`] does for a time.
 pub(crate) fn size(settings: &BTreeMap<String, String>, key: &str) -> Option<u64> {
     units::size(&Scalar::Text(settings.get(key)?.clone())).ok()
 }

@@ -126,7 +126,7 @@ impl Cause {
         contamination[self.key].as_f64().unwrap_or(0.0)
     }
 
-    /// The amount as a multiple of its limit.
+    /// Returns the measured amount of this disturbance as a multiple of its limit.
     pub(super) fn level(&self, contamination: &Value) -> f64 {
         self.amount(contamination) / self.limit
     }

@@ -54,8 +54,8 @@ struct Document<'a> {
     summary: &'a Summary,
 }
 
-/// The JSON Schema (draft 7) of `survey.json`. It requires only the keys that every release wrote, and
-/// tolerates unknown ones.
+/// Returns the JSON Schema (draft 7) of `survey.json`. It requires only the keys that every release
+/// wrote, and tolerates unknown ones.
 pub(crate) fn json_schema() -> serde_json::Value {
     SchemaSettings::draft07().into_generator().into_root_schema_for::<Document>().to_value()
 }
@@ -192,7 +192,7 @@ pub(crate) enum ReadError {
     Result(#[from] LoadError),
 }
 
-/// Whether `path` is a survey's folder or its `survey.json`.
+/// Returns whether `path` is a survey's folder or its `survey.json`.
 pub(crate) fn is_survey(path: &Path) -> bool {
     path.join(RECORD_FILE).exists() || (path.ends_with(RECORD_FILE) && Record::load(path).is_ok())
 }
@@ -291,7 +291,7 @@ impl Record {
         self.system().profile()
     }
 
-    /// The load that `part` runs.
+    /// Returns the load that `part` runs.
     pub(super) fn need_of(&self, part: Part) -> Option<&Need> {
         if part == Part::Lowered { self.lowered.as_ref() } else { self.need.as_ref() }
     }
@@ -308,7 +308,7 @@ impl Record {
         times.into_iter().find(|(part, _)| part.name_in(self) == result.workload.name)?.1
     }
 
-    /// Whether the user set `preset=fast`.
+    /// Returns whether the user set `preset=fast`.
     pub(super) fn is_fast(&self) -> bool {
         self.has_setting(PRESET, Preset::Fast.name())
     }
@@ -345,7 +345,7 @@ impl Record {
         self.drive.bytes_per_s().or_else(|| median(self.disk_bytes_per_s.iter().copied()))
     }
 
-    /// As [`Record::disk_speed`], after any lasting slowdown.
+    /// Returns the speed of [`Record::disk_speed`] after any lasting slowdown.
     pub(super) fn lasting_disk_speed(&self) -> Option<f64> {
         let slowdown = self.drive.slowdown().filter(|slowdown| !slowdown.has_recovered);
         slowdown.map(|slowdown| slowdown.to_bytes_per_s).or(self.disk_speed())
@@ -399,7 +399,7 @@ impl Survey {
         }
     }
 
-    /// Why the verdict was known without running the load, if it was.
+    /// Returns why the verdict was known without running the load, if it was.
     pub(crate) fn foregone_reason(&self) -> Option<&str> {
         self.record.foregone.as_ref().map(|finding| finding.reason.as_str())
     }

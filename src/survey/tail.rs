@@ -137,8 +137,8 @@ impl<'a> Tail<'a> {
         observed.or_else(|| self.estimate(quantile, 0.5))
     }
 
-    /// Whether the quantile would halve without the two largest stalls, or double if the largest
-    /// had come twice.
+    /// Returns whether the quantile would halve without the two largest stalls, or double if the
+    /// largest had come twice.
     pub(super) fn is_decided_by_few_stalls(&self, quantile: f64) -> bool {
         let Some(ms) = self.records.quantile_ms(quantile) else { return false };
         let [lower, higher] = [ms / DECIDING_FACTOR, ms * DECIDING_FACTOR]

@@ -157,7 +157,7 @@ impl Capacity {
         }
     }
 
-    /// The last trial of each load, the lightest first.
+    /// Returns the last trial of each load, the lightest first.
     pub(super) fn by_load(&self) -> Vec<&Trial> {
         let each = self.trials.iter().map(|trial| (trial.bytes_per_s as u64, trial));
         each.cold_collect::<BTreeMap<_, _>>().into_values().collect()

@@ -1,5 +1,5 @@
-//! Words what `ackmark drive` tells the user about the cluster and about its plan before it writes
-//! anything.
+//! Describes what `ackmark drive` tells the user about the cluster and about its plan before it
+//! writes anything.
 
 use std::time::Duration;
 
@@ -75,7 +75,7 @@ fn shared_address(found: &Inspection) -> Option<String> {
     })
 }
 
-/// The id of the run that created `topic`, if one did.
+/// Returns the id of the run that created `topic`, if one did.
 pub(super) fn run_id_of(topic: &str, prefix: &str) -> Option<Uuid> {
     let end = topic.get(topic.len().saturating_sub(Hyphenated::LENGTH)..)?;
     Uuid::try_parse(end).ok().filter(|_| topic.starts_with(prefix))

@@ -175,7 +175,7 @@ impl Room {
         self.limit
     }
 
-    /// The limit, if a broker has fewer than `wanted` connections free.
+    /// Returns the limit, if a broker has fewer than `wanted` connections free.
     pub(super) fn limit_below(
         &mut self,
         wanted: u32,

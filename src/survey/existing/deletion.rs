@@ -66,7 +66,7 @@ impl DeletionWatch {
     /// Counts the `answers` of one poll, and returns whether the topic was deleted. The last poll
     /// decides alone, because no other can follow it.
     fn count(&mut self, answers: &[Answer], is_last: bool) -> bool {
-        // Repeating a refused login can lock the account.
+        // Never repeat a refused login, because that can lock the account.
         if answers.contains(&Answer::LoginRefused) {
             self.brokers.clear();
         }

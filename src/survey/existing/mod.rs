@@ -87,9 +87,9 @@ pub(crate) struct Loaded {
 
 /// Everything that planning and judging need from a running cluster.
 pub(crate) trait Remote: TopicAdmin {
-    /// The cluster as it was before any load.
+    /// Returns the cluster as it was before any load.
     fn found(&self) -> &Inspection;
-    /// The user that the brokers see, if that is known.
+    /// Returns the user that the brokers see, if that is known.
     fn user(&self) -> Option<&str>;
     /// Finds out what topic the cluster would agree to create for `workload`.
     fn probe(&self, workload: &Workload, wishes: TopicWishes) -> Result<External, ClientError>;

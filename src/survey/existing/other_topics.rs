@@ -118,7 +118,7 @@ impl Listings {
                 self.client = Some(client);
                 return Some(shrunken);
             }
-            // Repeating a refused login can lock the account.
+            // Never repeat a refused login, because that can lock the account.
             Err(ClientError::Login { .. }) => self.brokers.clear(),
             Err(_) => self.brokers.rotate_left(1),
         }

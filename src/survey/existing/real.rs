@@ -451,7 +451,7 @@ fn count_connections(
     Ok(ConnectionLimit { broker: broker.endpoint.id, answered: open.len() as u32, is_per_address })
 }
 
-/// Replaces "interrupted by the user" with `reason` throughout `result`.
+/// Replaces the status "interrupted" with `reason` throughout `result`.
 fn explain_stop(result: &mut RunResult, reason: &str) {
     let mut reasons = vec![&mut result.status_reason];
     for cell in &mut result.cells {

@@ -248,7 +248,7 @@ impl RouteWatch {
             .and_then(|mut client| client.metadata(Some(vec![TopicName(topic.clone().into())])));
         let expected = match metadata {
             Ok(metadata) => Expected::of(&metadata),
-            // Repeating a refused login can lock the account.
+            // Never repeat a refused login, because that can lock the account.
             Err(ClientError::Login { .. }) => return self.pending.clear(),
             Err(_) => return,
         };
@@ -281,7 +281,7 @@ impl BrokerWatch {
         if outcome != ConnectOutcome::Answered {
             return;
         }
-        // Repeating a refused login can lock the account.
+        // Never repeat a refused login, because that can lock the account.
         let read = if self.is_denied { Ok(false) } else { self.read_replication() };
         self.is_denied |= matches!(read, Err(ClientError::Login { .. }));
         self.sight.count(read.unwrap_or(false));

@@ -189,7 +189,7 @@ impl Verdict {
 }
 
 impl ModeVerdict {
-    /// See [`Explanation::named_limit`].
+    /// Names the limit, if one was identified. See [`Explanation::named_limit`].
     pub(in crate::survey) fn named_limit(&self) -> Option<String> {
         self.explanation.as_ref()?.named_limit()
     }
@@ -267,7 +267,7 @@ pub(in crate::survey) fn trials(record: &Record, need: &Need, mode: &ModeVerdict
     Trial::of(need, mode, false, 0.0).into_iter().chain(steps.cloned()).collect()
 }
 
-/// The cell of `mode` at the needed load.
+/// Returns the cell of `mode` at the needed load.
 fn cell<'a>(survey: &'a Survey, mode: &str) -> Option<(Part, &'a Cell)> {
     let of = |part| Some((part, find(survey, part, |factors| factors.durability == mode)?));
     of(Part::Need).or_else(|| of(Part::OtherModes))

@@ -35,7 +35,7 @@ const SLICE: Duration = Duration::from_millis(150);
 /// The load before each measurement, in which the connections and the fetch sessions start.
 const WARM_UP: Duration = Duration::from_millis(30);
 
-/// What the user chose.
+/// The flags that the user gave to `isr-cost`.
 #[derive(Debug)]
 pub(crate) struct Choices {
     /// The durability modes. If none is named, the page cache is measured, and then fsync if the
@@ -46,7 +46,7 @@ pub(crate) struct Choices {
     pub(crate) min_isr: u32,
     pub(crate) has_kafka_controller: bool,
     pub(crate) is_null_test: bool,
-    /// Keys of `[cluster]` and `[load]`.
+    /// The keys of `[cluster]` and `[load]` that the user set.
     pub(crate) settings: BTreeMap<String, String>,
 }
 
@@ -114,11 +114,11 @@ impl Kind {
 pub(in crate::survey) struct Plan {
     /// The replicas of the one partition, each on its own broker.
     pub(in crate::survey) replication_factor: u32,
-    /// `min.insync.replicas`.
+    /// The topic's `min.insync.replicas`.
     pub(super) min_isr: u32,
     /// The milliseconds for which the followers are paused.
     pub(in crate::survey) outage_ms: u64,
-    /// `replica.lag.time.max.ms`.
+    /// The brokers' `replica.lag.time.max.ms`.
     pub(super) lag_limit_ms: u64,
     /// The mean time, in milliseconds, from the start of one pause to the start of the next.
     period_ms: u64,
@@ -295,7 +295,8 @@ impl Plan {
         if kind == Kind::Outages {
             set("retry", &"until-acknowledged");
             set(LAG_LIMIT_KEY, &ms(self.lag_limit_ms));
-            // A follower whose fetch is parked for longer than the lag limit would be removed.
+            // Keep the fetch wait short: a follower whose fetch is parked for longer than the lag
+            // limit would be removed from the ISR.
             set("replica_fetch_wait_max", &ms(self.lag_limit_ms / 4));
             set("replica_fetch_backoff", &ms(self.lag_limit_ms / 4));
         }

@@ -183,7 +183,7 @@ impl IsrCost {
         Ok(IsrCost { results: results.collect::<Result<_, _>>()?, record })
     }
 
-    /// Stores everything below `out`, and returns the answer's folder.
+    /// Stores everything below `out`, and returns the folder of this result.
     pub(crate) fn save(&mut self, out: &Path, time: &str) -> Result<PathBuf, WriteError> {
         self.record.results.clear();
         for result in &self.results {

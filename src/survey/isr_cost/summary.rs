@@ -186,7 +186,7 @@ fn gravest<'a>(values: impl Iterator<Item = &'a Cost>) -> Option<&'a Cost> {
     })
 }
 
-/// Words the total time for which an outage blocked consumers and `acks=all` producers.
+/// Formats the total time for which an outage blocked consumers and `acks=all` producers.
 fn total(record: &Record) -> Option<String> {
     let waits = record.findings.waits.iter().filter(|wait| {
         wait.durability == record.first_mode()

@@ -93,7 +93,7 @@ impl Decision {
         self.is_certain || (is_whole && (has_lasted || comes_with_rolls))
     }
 
-    /// Whether the load generator or its network may have held the load back.
+    /// Returns whether the load generator or its network may have held the load back.
     pub(in crate::survey) fn is_driver_bound(&self) -> bool {
         self.excuse.is_some() && self.limits.iter().any(|row| row.bounds_generator())
     }

@@ -43,8 +43,8 @@ impl Sustained {
     /// load `is_behind`.
     ///
     /// A disk that serves requests in parallel reaches 100 % `%util` long before it is saturated.
-    /// It must therefore also be near its probed speed or, as when burst credit runs out, take
-    /// longer per write than in the probes.
+    /// Such a disk must therefore also be near its probed speed or, as when burst credit runs out,
+    /// take longer per write than in the probes.
     pub(super) fn under_load(record: &Record, cell: &Cell, is_behind: bool) -> Option<Sustained> {
         let sync_ms = record.drive.sync_ms()?;
         let probed = record.lasting_disk_speed()? * record.drive.amplification();

@@ -375,7 +375,7 @@ impl Evidence {
     /// Returns whether the control run shows that the disk is fast enough.
     ///
     /// Twice its p99 must be within the limit, to allow for a follower's sync after the leader's.
-    /// It must also have run long enough to encounter whatever delayed the brokers.
+    /// The control must also have run long enough to encounter whatever delayed the brokers.
     pub(in crate::survey) fn is_drive_cleared(&self) -> bool {
         self.control.zip(self.lateness.as_ref()).is_some_and(|(control, lateness)| {
             2.0 * control.p99_ms <= lateness.limit_ms

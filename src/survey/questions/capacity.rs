@@ -1,4 +1,4 @@
-//! Words the result of a capacity search, and builds its table.
+//! Formats the result of a capacity search, and builds its table.
 
 use super::verdict::subject;
 use crate::analysis::report::document::Table;
@@ -23,7 +23,7 @@ pub(crate) fn megabytes(bytes_per_s: f64) -> String {
     ((bytes_per_s / unit).round() * unit / 1e6).to_string()
 }
 
-/// Words the two bounds of a capacity, as in `holds at 84 MB/s, fails at 100`.
+/// Formats the two bounds of a capacity, as in `holds at 84 MB/s, fails at 100 MB/s`.
 pub(in crate::survey) fn loads(capacity: &Capacity) -> String {
     let held = match capacity.holds_bytes_per_s.map(megabytes) {
         Some(load) if capacity.is_at_least => format!("holds at least {load} MB/s"),
@@ -49,13 +49,13 @@ pub(super) fn conclusion(capacity: &Capacity) -> String {
     format!("CAPACITY: {}{limit}.", loads(capacity))
 }
 
-/// Words the conditions of a search, as in `acks=all with a p99 of 10 ms, fsync`.
+/// Formats the conditions of a search, as in `acks=all with a p99 of 10 ms, fsync`.
 pub(in crate::survey) fn asked(need: &Need) -> String {
     let limit = need.limits_in_words("p99");
     format!("acks={}{limit}{}", need.acks, subject(need))
 }
 
-/// Words what ended the search. Returns `None` if it ended because it had found its answer.
+/// Describes what ended the search. Returns `None` if it ended because it had found its answer.
 pub(in crate::survey) fn ending(capacity: &Capacity) -> Option<&'static str> {
     let last_sign = capacity.stops.last().map(|stop| &stop.sign);
     Some(match capacity.ended_by {
@@ -80,7 +80,7 @@ pub(in crate::survey) fn ending(capacity: &Capacity) -> Option<&'static str> {
     })
 }
 
-/// Words a trial's load and its result, as in `100 MB/s: it acknowledged 88 % of the load`.
+/// Formats a trial's load and its result, as in `100 MB/s: it acknowledged 88 % of the load`.
 pub(in crate::survey) fn reason(trial: &Trial) -> String {
     format!("{} MB/s: {}", megabytes(trial.bytes_per_s), trial.reason)
 }
@@ -110,7 +110,7 @@ pub(in crate::survey) fn table(capacity: &Capacity) -> Table {
     table
 }
 
-/// Words how two capacities differ. One counts as lower only if it fails at a load at which the
+/// Describes how two capacities differ. One counts as lower only if it fails at a load at which the
 /// other holds.
 pub(in crate::survey) fn difference((base, new): (&Capacity, &Capacity)) -> String {
     let is_below = |one: &Capacity, other: &Capacity| {

@@ -31,7 +31,7 @@ pub(in crate::survey) fn summarised_cells(survey: &Survey) -> Vec<&Cell> {
     }
 }
 
-/// Whether the summary is about a mode that syncs, if only periodically.
+/// Returns whether the summary is about a mode that syncs, if only periodically.
 pub(in crate::survey) fn has_synced_mode(survey: &Survey) -> bool {
     let is_synced =
         |cell: &&Cell| mode_named(&cell.factors.durability).is_some_and(|mode| mode.is_synced());
@@ -141,7 +141,8 @@ fn raised(survey: &Survey) -> Vec<Warning> {
     warnings
 }
 
-/// Whether a cell's `warning` counts errors that the survey's own faults are meant to cause.
+/// Returns whether a cell's `warning` counts errors that the survey's own faults are meant to
+/// cause.
 fn is_provoked(cell: &Cell, warning: &str) -> bool {
     !cell.is_steady() && PROVOKED_ERRORS.iter().any(|error| warning.contains(error))
 }
@@ -243,7 +244,7 @@ fn disturbances(survey: &Survey) -> Option<String> {
     (!causes.is_empty()).then(|| format!("{lead} {}", causes.join("; ")))
 }
 
-/// Words how many of `slices` had this disturbance, as in `other processes used … in 12 (mostly
+/// Describes how many of `slices` had this disturbance, as in `other processes used … in 12 (mostly
 /// make)`.
 fn describe(cause: &Cause, slices: &[&Value]) -> Option<String> {
     let hit = slices.iter().filter(|seen| cause.level(seen) > 1.0).count();

@@ -61,7 +61,7 @@ pub(in crate::survey) fn synced_speed(record: &Record) -> Option<f64> {
     median(record.drive.synced_bytes_per_s.get(DurabilityMode::Fsync.name())?.iter().copied())
 }
 
-/// Words the disk's speeds, as in `writes 1430 MB/s unsynced, 420 MB/s with fsync; one sync takes
+/// Formats the disk's speeds, as in `writes 1430 MB/s unsynced, 420 MB/s with fsync; one sync takes
 /// 0.36 ms`.
 pub(in crate::survey) fn speeds(record: &Record) -> Option<String> {
     if record.drive.is_memory {
@@ -95,7 +95,7 @@ pub(in crate::survey) fn slowdown(record: &Record) -> Option<String> {
     slowdown_to(record, f64::INFINITY).map(|clause| capitalised(&clause) + ".")
 }
 
-/// Words the disk's slowdown as a clause. The speed after it is capped at `replica_bytes_per_s`,
+/// Formats the disk's slowdown as a clause. The speed after it is capped at `replica_bytes_per_s`,
 /// which the disk is known to sustain at most.
 pub(in crate::survey) fn slowdown_to(record: &Record, replica_bytes_per_s: f64) -> Option<String> {
     let found = record.drive.slowdown()?;

@@ -91,8 +91,8 @@ pub(super) fn section(survey: &Survey, findings: &Findings) -> Section {
     }
 }
 
-/// Words each synced mode's p50 as a multiple of the page cache's, as in `2.4x (2.1-2.8) with fsync
-/// and 2.6x (2.2-3.0) with O_DIRECT`.
+/// Formats each synced mode's p50 as a multiple of the page cache's, as in `2.4x (2.1-2.8) with
+/// fsync and 2.6x (2.2-3.0) with O_DIRECT`.
 pub(super) fn ratios(findings: &Findings, load: Load) -> Option<String> {
     let clause = |mode: DurabilityMode| {
         let ratio = findings.latency(load, mode, Acks::All)?.ratio?;

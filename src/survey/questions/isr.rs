@@ -1,4 +1,4 @@
-//! Words and tabulates the cost of the min-ISR gate and of the wait for the controller.
+//! Describes and tabulates the cost of the min-ISR gate and of the wait for the controller.
 
 use super::{mode_label, rate_text};
 use crate::analysis::report::rule_costs::milliseconds;

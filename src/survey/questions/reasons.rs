@@ -59,14 +59,15 @@ impl Explanation {
         names.map(|name| limits::in_words(name)).reduce(|first, second| first + " and " + &second)
     }
 
-    /// As [`Explanation::limited_by`], but also `None` if no row of the table of limits applied.
+    /// Names the limits as [`Explanation::limited_by`] does, but returns `None` if no row of the
+    /// table of limits applied.
     pub(in crate::survey) fn named_limit(&self) -> Option<String> {
         self.limited_by().filter(|_| self.limit.as_deref() != Some(limits::UNKNOWN_NAME))
     }
 }
 
-/// Words what was observed, regardless of whose fault it is. Some results are spelt out more fully
-/// here than in a mode's `reason`.
+/// Describes what was observed, regardless of whose fault it is. Some results are spelt out more
+/// fully here than in a mode's `reason`.
 fn result(evidence: &Evidence, decision: &Decision) -> String {
     let late = late(evidence);
     match &decision.reason {

@@ -1,4 +1,4 @@
-//! Words the possible cost of segment rolls that a run did not measure at their true size.
+//! Formats the possible cost of segment rolls that a run did not measure at their true size.
 
 use super::mode_label;
 use crate::config::units::show_size;

@@ -1,4 +1,4 @@
-//! Words which brokers a verdict is about, and the command that repeats it on Kafka.
+//! Describes which brokers a verdict is about, and the command that repeats it on Kafka.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Words and tabulates the maximum throughput of each durability mode.
+//! Describes and tabulates the maximum throughput of each durability mode.
 
 use super::{counted, drive, mode_label};
 use crate::config::units::show_size;
@@ -129,7 +129,7 @@ fn disk_speed(record: &Record, drift: f64) -> Option<String> {
     })
 }
 
-/// Words the table's title from the shortest run, the fewest bytes written and the fewest rolls
+/// Formats the table's title from the shortest run, the fewest bytes written and the fewest rolls
 /// among `peaks`.
 fn title(peaks: &[Peak]) -> Option<String> {
     let least = |of: fn(&Peak) -> f64| peaks.iter().map(of).reduce(f64::min).map(number);
@@ -144,7 +144,7 @@ fn title(peaks: &[Peak]) -> Option<String> {
     ))
 }
 
-/// Words the rate that the page cache accepts until it is full, if that is clearly above its
+/// Formats the rate that the page cache accepts until it is full, if that is clearly above its
 /// throughput.
 fn intake(record: &Record, peak: &Peak) -> Option<String> {
     if record.write_back_s.is_empty() {
@@ -159,7 +159,7 @@ fn intake(record: &Record, peak: &Peak) -> Option<String> {
     })
 }
 
-/// Words the two most frequent limits, as in `disk in 4 of 6 rounds (drive bandwidth), broker CPU
+/// Formats the two most frequent limits, as in `disk in 4 of 6 rounds (drive bandwidth), broker CPU
 /// in 2`. The name in brackets is that of the limit which the summary describes.
 fn limits(peak: &Peak) -> Entry {
     let mut clauses: Vec<String> =

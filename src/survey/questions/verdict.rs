@@ -1,4 +1,4 @@
-//! Words a verdict, and builds its table.
+//! Formats a verdict, and builds its table.
 
 use super::{mode_label, system};
 use crate::kafka::types::DurabilityMode::PageCache;
@@ -143,7 +143,7 @@ pub(super) fn conclusion(verdict: &Verdict) -> String {
     format!("{}: {}{subject}{length}.", verdict.outcome.name().to_uppercase(), load(need))
 }
 
-/// Words the durability modes and the system, as a clause that follows the load.
+/// Formats the durability modes and the system, as a clause that follows the load.
 pub(super) fn subject(need: &Need) -> String {
     let modes = Vec::from_iter(need.durability.iter().map(|mode| mode_label(mode))).join(" and ");
     match need.system {

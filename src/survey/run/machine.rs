@@ -22,7 +22,7 @@ pub(in crate::survey) type Work<'a> = &'a mut dyn FnMut(&AtomicBool) -> Result<b
 
 /// The machine that a survey runs on. Tests run whole surveys on a simulated one.
 pub(in crate::survey) trait Machine {
-    /// The time since the survey began.
+    /// Returns the time since the survey began.
     fn elapsed(&self) -> Duration;
     fn sleep(&self, time: Duration);
     /// Runs `work` for at most `time`. Returns `None` if the time ran out or the user interrupted
@@ -31,14 +31,14 @@ pub(in crate::survey) trait Machine {
 
     /// Returns the remote hosts, if the nodes do not run on the load generator's machine.
     fn hosts(&self) -> Option<&SharedHosts>;
-    /// The host and the data directory of each replica.
+    /// Returns the host and the data directory of each replica.
     fn facts(&self) -> Vec<HostFacts>;
     /// Returns the disks that hold the replicas, not yet probed. Volumes on the same disk count as
     /// one.
     fn devices(&self) -> Result<Vec<Device>>;
     /// Returns the reason why `O_DIRECT` is unavailable, if it is.
     fn no_direct(&self) -> Option<&str>;
-    /// The free space in the fullest directory.
+    /// Returns the free space in the fullest directory.
     fn free_bytes(&self) -> u64;
 
     /// Returns the bytes that the disks have written for this survey, if their counters are

@@ -124,7 +124,7 @@ impl<'a> Planner<'a> {
         Ok(Rc::clone(self.parsed.borrow_mut().entry(text).or_insert(Rc::new(workload))))
     }
 
-    /// The parts of `step` that have a mode to measure.
+    /// Returns the parts of `step` that have a mode to measure.
     pub(super) fn parts(&self, step: Step, site: &Site) -> Vec<Part> {
         let has_mode = |part: &Part| !part.modes(self.record.need.as_ref(), &site.modes).is_empty();
         let is_wanted = |part: &Part| self.step_s.is_none() || *part != Part::Control;
@@ -257,7 +257,7 @@ impl<'a> Planner<'a> {
         Cost { seconds, bytes: self.record.drive.amplification() * bytes.min(self.probe_bytes_max) }
     }
 
-    /// The space that one repeat of `step` takes.
+    /// Returns the space that one repeat of `step` takes.
     pub(super) fn occupied_bytes(&self, step: Step) -> f64 {
         let workloads = self.workloads(step, &self.site_of(step));
         let retained: f64 =

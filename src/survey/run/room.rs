@@ -40,7 +40,7 @@ const VERDICT_SPACE_SHARE: f64 = 0.8;
 /// user's by at least this factor.
 const SHRINKAGE_NOTED: u64 = 4;
 
-/// What a step lacks.
+/// The disk space or memory that a step lacks.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Shortage {
     #[error("needs {} MB of free space, and has {} MB", needed.div_ceil(1_000_000), free / 1_000_000)]
@@ -61,7 +61,7 @@ impl Shortage {
 }
 
 impl Steps<'_> {
-    /// Whether a repeat of `step` fits beside the older data.
+    /// Returns whether a repeat of `step` fits beside the older data.
     pub(super) fn has_free_space(&self, step: Step) -> bool {
         self.planner.needed_bytes(&self.planner.sized(step)) <= self.machine.free_bytes()
     }

@@ -44,7 +44,8 @@ impl Sessions {
         cells.chain(warm_ups).sum()
     }
 
-    /// The median throughput of each mode so far, in records per second that reached the disk.
+    /// Returns the median throughput of each mode so far, in records per second that reached the
+    /// disk.
     pub(super) fn peaks(&self) -> impl Iterator<Item = (DurabilityMode, f64)> {
         let sessions = Step::Throughput.parts().iter().filter_map(|part| self.open.get(part));
         sessions.flat_map(|Open { session, workload, .. }| {

@@ -170,7 +170,7 @@ impl<'a> Steps<'a> {
         }
     }
 
-    /// The time for deleting the data and storing the results.
+    /// Returns the time for deleting the data and storing the results.
     pub(super) fn closing_time(&self) -> Duration {
         let mut deleting = (self.machine.elapsed() - self.deleted_at).mul_f64(self.deletion_share);
         // Retention has deleted most of what an unbroken run wrote, so bound the time by the space
@@ -358,7 +358,7 @@ impl<'a> Steps<'a> {
         Some(verdict)
     }
 
-    /// What has been measured so far.
+    /// Returns what has been measured so far.
     pub(super) fn so_far(&mut self) -> SurveyRun {
         self.calibrate();
         self.planner.record.timeline = self.sessions.timeline(self.planner.record.outage());

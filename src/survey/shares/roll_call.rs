@@ -83,7 +83,7 @@ fn difference(shares: &[StoredShare], facts: fn(&StoredShare) -> Value) -> Optio
     })
 }
 
-/// Words the first field in which two JSON values differ, as in `need.p99_ms: 20.0 and 50.0`.
+/// Formats the first field in which two JSON values differ, as in `need.p99_ms: 20.0 and 50.0`.
 fn first_difference(path: &str, one: &Value, other: &Value) -> Option<String> {
     let (Value::Object(own), Value::Object(others)) = (one, other) else {
         return (one != other).then(|| format!("{path}: {one} and {other}"));

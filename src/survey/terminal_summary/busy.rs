@@ -1,4 +1,4 @@
-//! Words the summary's lines on how busy the CPUs, the disk and the network were.
+//! Formats the summary's lines on how busy the CPUs, the disk and the network were.
 
 use super::lines::{Line, stacked};
 use crate::survey::judge::usage::Usage;

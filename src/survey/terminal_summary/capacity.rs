@@ -126,7 +126,8 @@ fn plateau(plateau: &Plateau, has_held: bool) -> String {
     )
 }
 
-/// Words the lightest run that failed once but does not count, because no second run confirmed it.
+/// Formats the lightest run that failed once but does not count, because no second run confirmed
+/// it.
 fn once(capacity: &Capacity) -> Option<String> {
     let passing = capacity.events.iter().map(|trial| (trial, "A second run did not confirm that"));
     let open =

@@ -1,4 +1,4 @@
-//! Words the lines that all kinds of summary have in common: what was tested, what was wrong, and
+//! Formats the lines that all kinds of summary have in common: what was tested, what was wrong, and
 //! what was not tested.
 
 use crate::analysis::results::client_view::ClientView;

@@ -63,7 +63,7 @@ pub(super) fn table(survey: &Survey, findings: &Findings) -> Table {
     table.with_note(note(survey, has_gap))
 }
 
-/// Words the note below the table: which columns include a linger, and what a dash means.
+/// Formats the note below the table: which columns include a linger, and what a dash means.
 fn note(survey: &Survey, has_gap: bool) -> String {
     let half = Load::Half.slices();
     let linger = loaded_linger(survey).filter(|_| survey.result(half).is_some()).map(|linger| {

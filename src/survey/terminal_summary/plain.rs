@@ -45,7 +45,7 @@ pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<L
     (vec![Block::group(cost(survey, findings)), table.into()], lines)
 }
 
-/// Words what fsync adds at `rate`, or why that is not known.
+/// Describes what fsync adds at `rate`, or why that is not known.
 fn added_by_fsync(cost: FsyncCost, rate: &str) -> String {
     let [added, synced, cached] =
         [cost.synced_ms - cost.cached_ms, cost.synced_ms, cost.cached_ms].map(number);

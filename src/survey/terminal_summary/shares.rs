@@ -1,5 +1,5 @@
-//! Words the parts of a verdict's summary that are about one share of a load (`--share`), or about
-//! all shares merged.
+//! Formats the parts of a verdict's summary that are about one share of a load (`--share`), or
+//! about all shares merged.
 
 use super::lines::Line;
 use crate::analysis::report::document::{Block, Entry, Table};

@@ -73,7 +73,7 @@ fn result(mode: &ModeVerdict) -> &str {
     mode.explanation.as_ref().map_or(&mode.reason, |explanation| &explanation.result)
 }
 
-/// Words the run's latency. Returns `None` if a backlog grew, because latency then only reflects
+/// Formats the run's latency. Returns `None` if a backlog grew, because latency then only reflects
 /// how long the run lasted.
 fn latency(need: &Need, mode: &ModeVerdict) -> Option<String> {
     let run = mode.run.as_ref()?;
@@ -98,11 +98,11 @@ fn latency(need: &Need, mode: &ModeVerdict) -> Option<String> {
     Some(format!("; p50 {} ms, p99 {p99} ms", number(run.p50_ms?)))
 }
 
-/// Words how ackmark's brokers did with a load that Kafka failed, which tells whether the machine
-/// is to blame.
+/// Describes how ackmark's brokers did with a load that Kafka failed, which tells whether the
+/// machine is to blame.
 ///
-/// Their default settings have stalls of their own, so only a failure under the preset `fast`
-/// counts against the machine.
+/// The default settings of those brokers have stalls of their own, so only a failure under the
+/// preset `fast` counts against the machine.
 fn comparison(survey: &Survey, verdict: &Verdict, mode: &ModeVerdict) -> Option<String> {
     if mode.outcome != Outcome::Fails
         || mode.is_limited_by_producers()

@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::survey::questions::answer;
 use crate::survey::stored::Survey;
 
-/// The summary that `release` stored, and the one made now from the same files.
+/// Returns the summary that `release` stored, and the one made now from the same files.
 fn summaries(release: &str, name: &str) -> (Value, Value) {
     let folder = Path::new("fixtures/releases").join(release).join(name).join("survey/stored");
     let stored = fs::read(folder.join("survey.json")).unwrap();

@@ -122,7 +122,7 @@ pub(super) fn assert_is(survey: &Survey, outcome: Outcome, phrases: &[&str]) {
     assert_eq!(answer(survey).verdict.map(|verdict| verdict.outcome), Some(outcome), "{phrases:?}");
 }
 
-/// What the records of the first mode were seen to wait for.
+/// Returns what the records of the first mode were seen to wait for.
 pub(super) fn symptom_of(survey: &Survey) -> String {
     let mode = answer(survey).verdict.expect("a verdict").modes.remove(0);
     mode.run.and_then(|run| run.decision.symptom).expect("a symptom")

@@ -184,7 +184,7 @@ impl<'a> File<'a> {
         toml::to_string(&document).expect("TOML has every type of a document")
     }
 
-    /// The keys of `[cluster]` and `[load]`, with the user's settings among them.
+    /// Returns the keys of `[cluster]` and `[load]`, with the user's settings among them.
     fn merged_keys(&self, record: &'a Record) -> BTreeMap<&'a str, String> {
         let mut keys = self.keys.clone();
         keys.extend(record.settings.iter().map(|(key, value)| (key.as_str(), value.clone())));
@@ -228,8 +228,8 @@ impl<'a> File<'a> {
     }
 
     fn lasts(&mut self, warmup_ms: u16, duration_ms: u16) {
-        // A partition's files are created by its first append, so many partitions need a longer
-        // warm-up.
+        // A partition's files are created by its first append, so a topic with many partitions
+        // needs a longer warm-up.
         let is_many = self.partitions.iter().any(|count| *count >= SLOW_START_PARTITIONS);
         self.warmup_ms = if is_many { duration_ms.min(1_000) } else { warmup_ms };
         self.duration = format!("{duration_ms}ms");

@@ -35,7 +35,7 @@ pub(super) const BATCH_BYTES: u64 = 512 << 10;
 /// The number of slices for each preset. The first half of them only fills the logs.
 pub(super) const PRESET_SLICES: usize = 20;
 
-/// The mode that results call `name`, if a survey can measure it.
+/// Returns the mode that results call `name`, if a survey can measure it.
 pub(crate) fn mode_named(name: &str) -> Option<DurabilityMode> {
     ALL_MODES.into_iter().find(|mode| mode.name() == name)
 }

@@ -337,7 +337,7 @@ fn of_all_shares(run: &Shortfall<'_>, count: u32) -> u32 {
     count.saturating_mul(run.record.share().map_or(1, |share| share.count)).min(PRODUCERS_MAX)
 }
 
-/// Words the advice to use more `--driver-threads`, together with the `--producers` that this
+/// Formats the advice to use more `--driver-threads`, together with the `--producers` that this
 /// needs. By itself the flag would also set the number of producers, and a thread without a
 /// producer has no work.
 fn threads_flag(run: &Shortfall<'_>) -> String {

@@ -87,12 +87,12 @@ pub(in crate::survey) struct Limit {
     /// For a row that gives the underlying cause of another row, the test of whether it explains
     /// that row. Such a row is named only in place of the other.
     explains: Option<fn(&Shortfall<'_>, &Limit) -> bool>,
-    /// Words the summary's *Limit* line: the name from `in_words`, a full stop, and the evidence.
+    /// Formats the summary's *Limit* line: the name from `in_words`, a full stop, and the evidence.
     pub(super) sentence: Words,
-    /// Words the advice. The text is empty if nothing is known to help.
+    /// Formats the advice. The text is empty if nothing is known to help.
     pub(super) remedy: Words,
     pub(super) symptom: Words,
-    /// Words the reason why the failure may not be the cluster's fault, which makes the verdict
+    /// Formats the reason why the failure may not be the cluster's fault, which makes the verdict
     /// INCONCLUSIVE.
     pub(super) excuse: fn(&Shortfall<'_>) -> Option<String>,
     pub(super) recurs: Recurs,

@@ -38,7 +38,7 @@ pub(super) struct Logs {
 }
 
 impl Logs {
-    /// A negative `retention_bytes` sets no limit.
+    /// Creates empty logs. A negative `retention_bytes` sets no limit.
     pub(super) fn new(partitions: u32, retention_bytes: i64, seed: u64) -> Logs {
         Logs {
             partitions: (0..partitions).map(|_| Log::default()).collect(),

@@ -136,7 +136,7 @@ impl Running {
         Running::with_logs(conditions, Rc::new(RefCell::new(logs)))
     }
 
-    /// A cluster whose existing topic has `logs`, to which other runs may write too.
+    /// Builds a cluster whose existing topic has `logs`, to which other runs may write too.
     pub(super) fn with_logs(conditions: Conditions, logs: Rc<RefCell<Logs>>) -> Running {
         let broker = |id| LiveBroker {
             endpoint: Endpoint { id, address: String::new(), rack: None },

@@ -25,7 +25,8 @@ use crate::survey::shares::whole::{StoredShare, join};
 use crate::survey::stored::Survey;
 use crate::survey::{questions, terminal_summary};
 
-/// The shares' start time. It lies centuries ahead, and a simulated cluster does not wait for it.
+/// The shares' start time. That time lies centuries ahead, and a simulated cluster does not wait
+/// for it.
 const START_AT_MS: u64 = 1 << 44;
 const WRITE_BYTES_MAX: u64 = 5_000_000_000;
 
