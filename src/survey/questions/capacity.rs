@@ -35,7 +35,7 @@ pub(in crate::survey) fn loads(capacity: &Capacity) -> String {
         Some(load) if capacity.holds_bytes_per_s.is_none() => {
             format!("{held}; fails at {load} MB/s")
         }
-        Some(load) => format!("{held}, fails at {load}"),
+        Some(load) => format!("{held}, fails at {load} MB/s"),
         None => held,
     }
 }

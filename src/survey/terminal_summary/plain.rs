@@ -49,7 +49,7 @@ pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<L
 fn added_by_fsync(cost: FsyncCost, rate: &str) -> String {
     let [added, synced, cached] =
         [cost.synced_ms - cost.cached_ms, cost.synced_ms, cost.cached_ms].map(number);
-    let both = format!("{synced} ms with it and {cached} without");
+    let both = format!("{synced} ms with it and {cached} ms without");
     match cost.certainty {
         Certainty::Measured => format!("{added} ms at {rate}"),
         Certainty::Rough => format!("roughly {added} ms at {rate}"),

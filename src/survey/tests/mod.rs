@@ -724,12 +724,12 @@ fn the_headline_calls_an_impossible_or_undecided_cost_of_fsync_that() {
     for (cached_us, words, asks_for_more_time) in [
         (
             50_000,
-            "adds an unknown amount at 2.0 MB/s (0.39 ms with it and 50 without: an impossible",
+            "adds an unknown amount at 2.0 MB/s (0.39 ms with it and 50 ms without: an impossible",
             true,
         ),
         (
             380,
-            "adds an undecided amount at 2.0 MB/s (0.39 ms with it and 0.38 without: too few",
+            "adds an undecided amount at 2.0 MB/s (0.39 ms with it and 0.38 ms without: too few",
             true,
         ),
         (90, "adds roughly 0.30 ms at 2.0 MB/s", false),
