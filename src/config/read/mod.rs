@@ -296,15 +296,20 @@ impl<'a> Source<'a> {
 
     fn text_error(&self, error: &toml::de::Error) -> ConfigError {
         let start = error.span().map_or(0, |span| span.start);
-        let (line, column) = self.place(start);
         let problem = match self.key_at(start) {
             Some(key) if error.message().starts_with("invalid type: ") => {
                 let hint = allowed_values(&key).unwrap_or_default();
-                format!("{key}: {}{hint}", for_people(error.message()))
+                format!("{key}: {}{hint}", reworded(error.message()))
             }
-            Some(key) => format!("{key}: {}", for_people(error.message())),
-            None => for_people(error.message()),
+            Some(key) => format!("{key}: {}", reworded(error.message())),
+            None => reworded(error.message()),
         };
+        self.error_at(start, problem)
+    }
+
+    /// Returns an error about the text at byte `position`.
+    pub(super) fn error_at(&self, position: usize, problem: String) -> ConfigError {
+        let (line, column) = self.place(position);
         ConfigError::Text { file: self.file.display().to_string(), line, column, problem }
     }
 
@@ -354,7 +359,7 @@ fn allowed_values(path: &str) -> Option<String> {
 }
 
 /// Rewords a message of serde or the TOML parser for users.
-fn for_people(message: &str) -> String {
+fn reworded(message: &str) -> String {
     if let Some(rest) = message.strip_prefix("unknown field `") {
         let allowed = rest.split_once("expected").map_or("", |(_, names)| names);
         let allowed = allowed.trim_start_matches(" one of").trim();

@@ -144,7 +144,7 @@ mod tests {
     const FAULT: &str = "[[fault]]\nkind = 'kill'\ntarget = 'leader'\nat = '1s'";
 
     fn read(text: &str, overrides: &str) -> Result<Workload, String> {
-        let overrides = Vec::from_iter(overrides.split_whitespace().map(|it| it.parse().unwrap()));
+        let overrides = Vec::from_iter(overrides.split_whitespace().map(|text| text.parse().unwrap()));
         let input = Input {
             file: "w".into(),
             text: format!("name = 'w'\n{text}"),
@@ -179,8 +179,13 @@ mod tests {
     fn a_bad_override_is_named_with_what_is_allowed() {
         for (set, problem) in [
             ("load.repeats=0", "load.repeats = 0: must be"),
-            ("load.repeat=1", "load.repeat: no such key; allowed here: "),
-            ("repeat=1", "no such key"),
+            ("load.repeat=1", "load.repeat: no such key; did you mean load.repeats?"),
+            ("repeat=1", "no such key; did you mean load.repeats?"),
+            ("load.brokers=3", "load.brokers: no such key; it belongs in [cluster]"),
+            ("min.insync.replicas=2", "no such key; use cluster.min_isr for Kafka's"),
+            ("cluster.min.insync.replicas=2", "no such key; use cluster.min_isr for Kafka's"),
+            ("linger.ms=5", "linger.ms: no such key; use load.linger for Kafka's"),
+            ("banana=1", "no such key; `ackmark schema workload` lists the keys"),
             ("session_timeout=1s", "is ambiguous; must be one of cluster.session_timeout"),
             ("rate=10,500/s", "matrix.rate = \"10,500/s\""),
             ("brokers=2", "cluster.brokers = 2: cluster.replication_factor"),
@@ -201,7 +206,7 @@ mod tests {
                 let editions =
                     Input::open(name.as_ref()).unwrap().editions(&[set.parse().unwrap()]);
                 Vec::from_iter(
-                    editions.unwrap().iter().map(|it| (it.cells().len(), it.notes.len())),
+                    editions.unwrap().iter().map(|edition| (edition.cells().len(), edition.notes.len())),
                 )
             };
             assert_eq!(cells_and_notes("acks=1"), [(3, 0), (3, 0)]);

@@ -22,6 +22,7 @@ mod schema;
 pub(crate) mod shipped;
 mod steady;
 mod target;
+mod unknown_keys;
 
 pub use crate::config::keys::rebalance::event::{self, GroupEvent, GroupEventKind, MemberRole};
 pub use crate::config::keys::rebalance::group::{

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use toml::{Table, Value};
 
-use super::{Matrix, PRESET};
+use super::{Matrix, PRESET, unknown_keys};
 use crate::config::keys;
 use crate::config::keys::rebalance::varied::Varied;
 use crate::config::keys::table::Table as _;
@@ -58,6 +58,12 @@ impl Override {
             [name, key] if !REPEATED.contains(&name) => self.put_in_table(document, name, key)?,
             [name, number, key] if REPEATED.contains(&name) => {
                 self.put(numbered(document, name, number)?, key, literal(&self.value))
+            }
+            // No key has a dot, so this is one of Kafka's names, or a mistake.
+            [name, ..] if !REPEATED.contains(&name) => {
+                let table = if is_table(name) { name } else { "" };
+                let key = self.key[table.len()..].trim_start_matches('.');
+                return Err(unknown_keys::problem(table, key));
             }
             _ => return Err("must be KEY, TABLE.KEY, fault.N.KEY or group_event.N.KEY".to_owned()),
         };
@@ -113,7 +119,7 @@ fn table_of(key: &str) -> Result<&'static str, String> {
     let mut names = Vec::from_iter(tables.iter().map(|table| table.name));
     names.retain(|name| *name != "offsets_topic" && !REPEATED.contains(name));
     match names[..] {
-        [] => Err("no such key; `ackmark schema workload` lists the keys".to_owned()),
+        [] => Err(unknown_keys::problem("", key)),
         [only] => Ok(only),
         _ if names.iter().all(|name| tables_sharing(key).contains(name)) => Ok("matrix"),
         _ => {

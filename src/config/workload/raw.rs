@@ -24,7 +24,7 @@ use crate::kafka::types::{
 
 use super::fault::{self, RawFault};
 use super::group::{self, GroupExperiment, RawGroup, RawGroupEvent};
-use super::kafka;
+use super::{kafka, unknown_keys};
 use super::{
     Cluster, CommitRouteChoice, LaterLoad, Load, Matrix, Mode, PRESET, Pacing, Retry, Workload,
 };
@@ -80,9 +80,19 @@ impl Known for Varying {
     }
 }
 
+/// Returns the reader's own error for `text`, which lists the keys in place of an unknown one.
+#[cfg(test)]
+pub(super) fn error_without_suggestion(text: &str) -> Option<String> {
+    let raw = Source::new(Path::new("w.toml"), text).raw::<RawWorkload>();
+    raw.err().map(|error| error.to_string())
+}
+
 pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
     let source = Source::new(file, text);
-    let raw: RawWorkload = source.raw()?;
+    let raw = source.raw::<RawWorkload>().map_err(|error| match unknown_keys::find(text) {
+        Some((position, problem)) => source.error_at(position, problem),
+        None => error,
+    })?;
     let name = source.needed("name", &raw.name, folder_name)?;
     let election = Reader { source: &source, prefix: "election.", raw: &raw.election };
     let cluster = cluster(&source, &raw.cluster, election::checked(&election)?)?;
@@ -107,7 +117,7 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
     let acks = raw.matrix.get("acks");
     if matrix.pacings.contains(&Pacing::Closed) && matrix.acks.contains(&Acks::None) {
         let problem =
-            "must not list 0 when load.mode = \"closed\": a closed loop waits for answers";
+            "must not list 0 when load.mode = \"closed\": a closed loop waits for responses";
         let mut listed = acks.iter().flat_map(Spanned::get_ref);
         let is_zero =
             |value: &&Spanned<Scalar>| units::choice(&[("0", ())])(value.get_ref()).is_ok();
@@ -116,8 +126,8 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
     }
     let is_share = |pacing: &Pacing| matches!(pacing, Pacing::Share { .. });
     if matrix.pacings.iter().any(is_share) && matrix.acks.contains(&Acks::None) {
-        let problem = "must not list 0 when matrix.rate lists shares of the saturation: without \
-                       answers nothing tells what was sustained";
+        let problem = "must not list 0 when matrix.rate lists percentages: without responses, the highest \
+             sustained rate cannot be found";
         let span = acks.as_ref().map_or(0..0, Spanned::span);
         return Err(source.refused("matrix.acks", span, "[…]", problem));
     }
@@ -126,7 +136,7 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
     let group = group(&source, &raw, &load)?;
     let is_of_nodes = |fault: &&Spanned<RawFault>| !group::is_of_members(fault.get_ref());
     let of_nodes = raw.fault.iter().filter(is_of_nodes);
-    let premises = (group.is_some(), matrix.replications.iter().any(|it| it.has_store()));
+    let premises = (group.is_some(), matrix.replications.iter().any(|replication| replication.has_store()));
     let faults = fault::faults(&source, of_nodes, (&cluster, &load), premises)?;
     let notes = Vec::new();
     let mut workload = Workload { name, cluster, load, matrix, faults, group, notes };
@@ -260,14 +270,14 @@ fn check_republish(
     raw: &RawWorkload,
     matrix: &Matrix,
 ) -> Result<(), ConfigError> {
-    let needs_topic = matrix.republishes.iter().find(|it| it.needs_topic());
+    let needs_topic = matrix.republishes.iter().find(|republish| republish.needs_topic());
     let hears = !matrix.replications.contains(&Replication::RemoteWal);
     let Some(republish) = needs_topic.filter(|_| !hears) else { return Ok(()) };
     let listed = raw.matrix.get("republish").map(|list| ("matrix.republish", list.span()));
     let single = raw.cluster.get("republish").map(|value| ("cluster.republish", value.span()));
     let (key, span) = listed.or(single).unwrap_or(("cluster.republish", 0..0));
-    let problem = "needs \"remote-wal-topic\" as the replication: under \"remote-wal\" a new leader \
-                   does not hear which bucket is lost";
+    let problem = "needs \"remote-wal-topic\" as the replication: under \"remote-wal\" a new leader does \
+         not learn which bucket is lost";
     Err(source.refused(key, span, format!("{:?}", republish.name()), problem))
 }
 

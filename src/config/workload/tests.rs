@@ -46,9 +46,9 @@ fn a_warm_up_may_outlast_the_run_to_reach_a_retention_limit() {
 }
 
 #[test]
-fn an_unknown_key_lists_the_known_ones() {
+fn an_unknown_key_is_named_with_the_nearest_known_one() {
     let error = refusal("name = \"n\"\n[flush]\nmessage = 5");
-    assert_eq!(error, "w.toml:3:1: flush.message: no such key; allowed here: messages, interval");
+    assert_eq!(error, "w.toml:3:1: flush.message: no such key; did you mean flush.messages?");
 }
 
 #[test]

@@ -79,21 +79,22 @@ fn the_reference_is_made_from_the_tables() {
     expect_file![file].assert_eq(&reference::filled(&page, &experiment::tables()));
 }
 
-/// The reader's own list of keys against `docs/reference/workloads.md`.
+/// Checks the schema's keys against `docs/reference/workloads.md`. A unit test of the schema checks
+/// that they are the reader's.
 #[test]
 fn every_key_is_in_the_reference() {
     let reference = std::fs::read_to_string("docs/reference/workloads.md").expect("the reference");
+    let schema = ackmark::config::workload::json_schema();
     for table in TABLES {
-        let text = format!("name = \"t\"\n{table}\nno_such_key = 1\n");
-        let error = Workload::from_text(Path::new("t.toml"), &text).expect_err("an unknown key");
-        let error = error.to_string();
-        let (_, keys) = error.split_once("allowed here: ").expect("it lists the keys");
+        let entry = &schema["properties"][table.trim_matches(['[', ']'])];
+        let keys = entry.get("items").unwrap_or(entry)["properties"].as_object().expect("its keys");
+        assert!(!keys.is_empty(), "{table}");
         let (_, section) = reference
             .split_once(&format!("## `{table}`"))
             .unwrap_or_else(|| panic!("no section on {table}"));
         let section = section.split("\n## ").next().unwrap_or_default();
         let names = String::from_iter(section.lines().filter_map(|row| row.split('|').nth(1)));
-        for key in keys.trim().split(", ") {
+        for key in keys.keys() {
             assert!(names.contains(&format!("`{key}`")), "{table} {key} is not described");
         }
     }

@@ -4,6 +4,7 @@ use super::*;
 use crate::config::keys::rebalance::varied::Varied;
 use crate::config::keys::table::Table;
 use crate::config::workload::Workload;
+use crate::config::workload::raw::error_without_suggestion;
 
 /// The smallest `[group]` table, which a matrix needs before it may list group keys.
 const A_GROUP: &str = "group.members = 4\n";
@@ -31,9 +32,10 @@ fn keys(schema: &Value) -> Vec<&String> {
     keys
 }
 
-/// The keys the reader names when it is asked for one it does not know.
+/// Returns the keys that the reader accepts after `prefix`, taken from its error for an unknown one.
 fn known(prefix: &str) -> Vec<String> {
-    let error = read(&format!("{prefix}no_such_key = 1\n")).expect_err("an unknown key");
+    let text = format!("{prefix}no_such_key = 1\n");
+    let error = error_without_suggestion(&text).expect("an unknown key");
     let (_, known) = error.split_once("allowed here: ").expect("it lists them");
     let mut known: Vec<String> = known.split(", ").map(str::to_owned).collect();
     known.sort();
