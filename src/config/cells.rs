@@ -80,10 +80,10 @@ impl Workload {
                 let started_with = |c: &Cell| {
                     (c.system, self.preset_of(c), self.engine_of(c), c.durability, c.cluster)
                 };
-                let is_burden = |c: &Cell| {
+                let needs_own_cluster = |c: &Cell| {
                     !self.faults.is_empty() && c.partitions >= OWN_CLUSTER_PARTITIONS_MIN
                 };
-                started_with(a) == started_with(b) && !is_burden(a) && !is_burden(b)
+                started_with(a) == started_with(b) && !needs_own_cluster(a) && !needs_own_cluster(b)
             }
         };
         let block = |cells: &[Cell]| Block {

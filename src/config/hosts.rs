@@ -129,7 +129,7 @@ fn host(source: &Source<'_>, table: &Spanned<Raw<HostTable>>) -> Result<Host, Co
 fn destination(value: &Scalar) -> Result<String, String> {
     let text = units::text(value)?;
     match text.is_empty() || text.starts_with('-') {
-        true => Err("must be what is typed behind `ssh`, such as \"me@node-1\"".to_owned()),
+        true => Err("must be an ssh destination, such as \"me@node-1\"".to_owned()),
         false => Ok(text),
     }
 }
@@ -192,8 +192,8 @@ mod tests {
             ),
             (
                 "[[host]]\nssh = \"-oProxyCommand=x\"\naddress = \"192.0.2.1\"",
-                "lab/hosts.toml:2:7: host.ssh = \"-oProxyCommand=x\": must be what is typed behind \
-                 `ssh`, such as \"me@node-1\"",
+                "lab/hosts.toml:2:7: host.ssh = \"-oProxyCommand=x\": must be an ssh \
+                 destination, such as \"me@node-1\"",
             ),
             (&format!("{host}port = 0"), "lab/hosts.toml:4:8: host.port = 0: must be 1 to 65000"),
             (

@@ -210,7 +210,7 @@ impl BrokerConfig {
 
     pub(crate) fn on_engine(mut self, engine: Option<Engine>) -> BrokerConfig {
         self.engine = engine.map_or(EngineKind::Uring, Engine::kind);
-        self.storage.named_engine = engine.filter(|it| *it != Engine::Glommio);
+        self.storage.named_engine = engine.filter(|engine| *engine != Engine::Glommio);
         self
     }
 

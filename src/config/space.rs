@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_run_at_a_share_fits_with_retention() {
+    fn a_long_run_at_a_percentage_of_saturation_fits_with_retention() {
         let mut workload = workload("", "rate = ['100%']\n[load]\nduration = '15m'");
         assert!(workload.required_bytes() > 900 * UNPACED_BYTES_PER_S);
         workload.fit_retention(6_000_000_000, |_| true);
@@ -253,8 +253,8 @@ mod tests {
             let matrix =
                 format!("rate = ['200k/s']\npartitions = [128]\n[load]\nduration = '30m'\n{load}");
             let mut long = workload("", &matrix);
-            long.fit_retention(6_000_000_000, |it| it.planned_bytes() < 30_000_000_000);
-            (long.cluster.segment_bytes >> 20, long.cluster.retention_bytes.map(|it| it >> 20))
+            long.fit_retention(6_000_000_000, |workload| workload.planned_bytes() < 30_000_000_000);
+            (long.cluster.segment_bytes >> 20, long.cluster.retention_bytes.map(|bytes| bytes >> 20))
         };
         assert_eq!(fitted(""), (16, Some(16)));
         assert_eq!(fitted("backlog_bytes = '4GiB'"), (2, Some(64)));

@@ -36,7 +36,7 @@ use crate::runtime::engine::{Io, OperationId};
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The pause before a retry is at least this multiple of the failed attempt's duration, because an
 /// attempt may scan a log and blocks the shard meanwhile.
-const PAUSE_PER_ATTEMPT: u32 = 10;
+const RETRY_PAUSE_FACTOR: u32 = 10;
 
 /// Writes a line to the broker's log.
 pub(crate) type Warn = fn(fmt::Arguments<'_>);
@@ -122,7 +122,7 @@ impl LogManager {
             _ => self.config.log,
         };
         let opened = self
-            .before_open(id, &directory, began)
+            .prepare_to_open(id, &directory, began)
             .and_then(|()| self.storage.open_log(id, &directory, &config, io));
         let (mut log, recovery) = match opened {
             Ok(opened) => opened,
@@ -171,7 +171,7 @@ impl LogManager {
 
     /// Prepares to open a log: finishes a delayed start, claims the directory, and checks that a
     /// file descriptor is available.
-    fn before_open(
+    fn prepare_to_open(
         &mut self,
         id: TopicPartition,
         directory: &Path,
@@ -196,7 +196,7 @@ impl LogManager {
     }
 
     fn pause(&mut self, began: MonotonicTime, now: MonotonicTime) {
-        self.retry_at = Some(now.plus(RETRY_PAUSE.max(now.since(began) * PAUSE_PER_ATTEMPT)));
+        self.retry_at = Some(now.plus(RETRY_PAUSE.max(now.since(began) * RETRY_PAUSE_FACTOR)));
     }
 
     fn not_served(
@@ -234,7 +234,7 @@ impl LogManager {
                 recovery.scanned_bytes,
                 recovery.batches,
                 recovery.truncated_bytes,
-                if recovery.hole { " (valid batches lay behind the first bad one)" } else { "" },
+                if recovery.hole { " (valid batches followed the first invalid one)" } else { "" },
                 recovery.log_end_offset,
             ));
         }

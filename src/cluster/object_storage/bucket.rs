@@ -101,7 +101,7 @@ impl Bucket {
         match self.store.get_range(&key, range).await {
             Ok(part) => Ok(part),
             // Backends return different errors for a range beyond the end.
-            Err(_) if self.store.head(&key).await.is_ok_and(|it| it.size <= start) => {
+            Err(_) if self.store.head(&key).await.is_ok_and(|object| object.size <= start) => {
                 Ok(Bytes::new())
             }
             Err(error) => Err(failed(error)),
@@ -221,11 +221,11 @@ mod tests {
             writers.spawn(async move { (of, bucket.put_new("a/b", &object(of)).await) });
         }
         let ended = writers.join_all().await;
-        let winners: Vec<u8> = ended.iter().filter(|(_, it)| it.is_ok()).map(|it| it.0).collect();
+        let winners: Vec<u8> = ended.iter().filter(|(_, result)| result.is_ok()).map(|outcome| outcome.0).collect();
         let [winner] = winners[..] else { panic!("{ended:?}") };
         let taken = StoreError::Taken("a/b".to_owned());
         assert!(
-            ended.iter().all(|(of, it)| *of == winner || *it == Err(taken.clone())),
+            ended.iter().all(|(of, result)| *of == winner || *result == Err(taken.clone())),
             "{ended:?}"
         );
         assert_eq!(bucket.put_new("a/b", &object(winner)).await, Ok(()), "the same once more");

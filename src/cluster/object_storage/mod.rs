@@ -78,7 +78,7 @@ pub enum Answer {
 pub enum StoreError {
     /// The key already holds different contents, so another incarnation of the broker is using
     /// these keys.
-    #[error("{0} is there already, with other bytes")]
+    #[error("{0} already exists with different contents")]
     Taken(String),
     /// Any other failure, with its message.
     #[error("{0}")]

@@ -35,7 +35,7 @@ pub(super) fn open(
 }
 
 fn service(environment: AmazonS3Builder, url: &BucketUrl) -> Result<AmazonS3, StoreError> {
-    #[expect(deprecated, reason = "what has more algorithms takes much longer to build")]
+    #[expect(deprecated, reason = "the provider with more algorithms takes much longer to build")]
     let provider = ring::default_provider();
     // This fails if a provider is already installed, which is fine.
     let _ = provider.install_default();
@@ -79,13 +79,13 @@ pub(super) fn reason(error: &object_store::Error) -> String {
     if let Some((code, _)) = code {
         return match code {
             "NoSuchBucket" => "there is no such bucket".to_owned(),
-            code => format!("the service refuses: {code}"),
+            code => format!("the service rejected the request: {code}"),
         };
     }
     let mut sources = std::iter::successors(error.source(), |&error| error.source());
     match sources.find_map(|error| error.downcast_ref::<HttpError>()).map(HttpError::kind) {
-        Some(HttpErrorKind::Connect) => "nobody listens there".to_owned(),
-        Some(HttpErrorKind::Timeout) => "nobody answers in time".to_owned(),
+        Some(HttpErrorKind::Connect) => "cannot connect to the service".to_owned(),
+        Some(HttpErrorKind::Timeout) => "the request to the service timed out".to_owned(),
         _ => text,
     }
 }
@@ -112,8 +112,8 @@ mod tests {
             (telling.clone(), service.url(BUCKET), None),
             (telling, "s3://b".to_owned(), Some(ENDPOINT_WITH_SECRET)),
             (by(SECRET), service.url("other"), Some("there is no such bucket")),
-            (by("x"), service.url(BUCKET), Some("the service refuses: SignatureDoesNotMatch")),
-            (by(SECRET), format!("s3://b?endpoint={nobody}"), Some("nobody listens there")),
+            (by("x"), service.url(BUCKET), Some("the service rejected the request: SignatureDoesNotMatch")),
+            (by(SECRET), format!("s3://b?endpoint={nobody}"), Some("cannot connect to the service")),
             (
                 unknown,
                 service.url(BUCKET),

@@ -160,7 +160,7 @@ impl Store {
 
     /// Retries a PUT with exponential backoff until it succeeds, finds its key taken or times out.
     async fn put(&self, zone: Option<&str>, key: &str, object: &[Bytes]) -> Result<(), StoreError> {
-        let mut last = "no attempt ended".to_owned();
+        let mut last = "no attempt finished".to_owned();
         let attempts = async {
             let mut pause = PUT_PAUSE;
             loop {
@@ -293,7 +293,7 @@ mod tests {
 
         let is_reachable = || {
             let (sender, answers) = mpsc::channel();
-            follower.ask(get(BUCKET_ITSELF, 10), Arc::new(move |it| drop(sender.send(it))));
+            follower.ask(get(BUCKET_ITSELF, 10), Arc::new(move |answer| drop(sender.send(answer))));
             matches!(answers.recv(), Ok(Answer::Got(10, Ok(_))))
         };
         assert!(is_reachable());

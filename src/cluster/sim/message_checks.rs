@@ -123,7 +123,7 @@ fn check_joiners(broker: &Broker, request: &AlterPartitionRequest) -> Result<(),
             // The proposal may have been queued while disconnected, and be outdated by now.
             let is_current = |machine: &&Partition| {
                 let pending = machine.pending_isr();
-                pending.is_some_and(|it| it.partition_epoch.0 == proposed.partition_epoch)
+                pending.is_some_and(|proposal| proposal.partition_epoch.0 == proposed.partition_epoch)
             };
             let machine = broker.replica(id).map(|(machine, _)| machine);
             let Some(machine) = machine.filter(is_current) else {
@@ -132,7 +132,7 @@ fn check_joiners(broker: &Broker, request: &AlterPartitionRequest) -> Result<(),
             let known = machine.committed_isr();
             let mut unnamed =
                 proposed.new_isr_with_epochs.iter().filter(|member| member.broker_epoch < 0);
-            let joiner = unnamed.find(|it| !known.contains(&BrokerId(it.broker_id.0)));
+            let joiner = unnamed.find(|member| !known.contains(&BrokerId(member.broker_id.0)));
             expect(joiner.is_none(), "joiners_have_epochs", || format!("{joiner:?}"))?;
         }
     }

@@ -37,17 +37,17 @@ pub fn partitions(options: &Options) -> impl Iterator<Item = TopicPartition> + u
 }
 
 fn topic_configs(options: &Options) -> Vec<(String, Option<String>)> {
-    let republish = Some(options.republish).filter(|it| *it != Republish::Minimal);
+    let republish = Some(options.republish).filter(|republish| *republish != Republish::Minimal);
     let values = [
         (topic_config::MIN_ISR, Some(options.min_isr.to_string())),
         (topic_config::UNCLEAN_ELECTION, Some(options.unclean_election.to_string())),
         (topic_config::ISR_WAIT, Some(options.isr_wait.name().to_owned())),
         (topic_config::ISR_EXPAND, Some(options.isr_expand.name().to_owned())),
         (topic_config::HWM_GATE, options.hwm_gate.map(|gate| gate.name().to_owned())),
-        (topic_config::UNCLEAN_RECOVERY, options.unclean_recovery.map(|it| it.to_string())),
-        (topic_config::REPUBLISH, republish.map(|it| it.name().to_owned())),
-        (log_policy::RETENTION_BYTES, options.clients.retention.bytes.map(|it| it.to_string())),
-        (log_policy::RETENTION_MS, options.clients.retention.ms.map(|it| it.to_string())),
+        (topic_config::UNCLEAN_RECOVERY, options.unclean_recovery.map(|strategy| strategy.to_string())),
+        (topic_config::REPUBLISH, republish.map(|republish| republish.name().to_owned())),
+        (log_policy::RETENTION_BYTES, options.clients.retention.bytes.map(|bytes| bytes.to_string())),
+        (log_policy::RETENTION_MS, options.clients.retention.ms.map(|ms| ms.to_string())),
     ];
     let given = values.into_iter().filter(|(_, value)| value.is_some());
     given.map(|(key, value)| (key.to_owned(), value)).collect()
@@ -64,7 +64,7 @@ pub fn choose(random: &mut Random, options: &Options, metadata: &ClusterMetadata
         2 => ElectionKind::LongestLogProactive,
         _ => {
             // A designated leader must be a current replica, and reassignments change those.
-            let first = metadata.partitions().filter_map(|(_, it)| it.replicas.first().copied());
+            let first = metadata.partitions().filter_map(|(_, partition)| partition.replicas.first().copied());
             ElectionKind::Designated(first.collect())
         }
     }

@@ -66,8 +66,8 @@ impl PartitionLog {
         let settled = stored.and_then(|()| self.mark_clean());
         self.health.close();
         settled?;
-        let ends = self.segments.list.iter().map(|it| (it.base_offset, it.end_position));
-        stored_files::take_down(self.directory(), &ends.collect())
+        let ends = self.segments.list.iter().map(|segment| (segment.base_offset, segment.end_position));
+        stored_files::describe_files(self.directory(), &ends.collect())
     }
 
     /// Syncs and indexes everything, and moves the recovery point to the log's end. Blocks; all

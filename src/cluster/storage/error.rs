@@ -87,7 +87,7 @@ pub enum StorageError {
         segment_bytes: u64,
     },
     /// The appended bytes cannot be parsed as a record batch.
-    #[error("append of bytes that are not the batch they are said to be")]
+    #[error("append of bytes that are not a valid record batch")]
     BadBatch(#[source] BatchError),
     /// An appended batch does not match the offsets or the leader epoch that the caller stated, or
     /// has trailing bytes.

@@ -158,7 +158,7 @@ impl<'a> LogOptions<'a> {
         self.resume_trailers(stored, &recovered)?;
         // Roll if the log no longer writes trailers, because buffered appends would overwrite a
         // part of the last one.
-        let rolls = !self.spec.recycles() && stored.is_some_and(|it| it.from.is_some());
+        let rolls = !self.spec.recycles() && stored.is_some_and(|trailers| trailers.from.is_some());
         let mut log = self.assemble(recovered, true);
         log.ready_active_segment(is_clean, rolls)?;
         Ok((log, report))
@@ -172,12 +172,12 @@ impl<'a> LogOptions<'a> {
         recovered: &Recovered,
     ) -> Result<(), StorageError> {
         let end = recovered.report.log_end_offset;
-        self.spec.trailer_key = self.spec.trailer_key.map(|new| stored.map_or(new, |it| it.key));
-        let is_current = |it: Trailers| recovered.is_clean && it.from.is_some_and(|at| at <= end);
+        self.spec.trailer_key = self.spec.trailer_key.map(|new| stored.map_or(new, |trailers| trailers.key));
+        let is_current = |trailers: Trailers| recovered.is_clean && trailers.from.is_some_and(|at| at <= end);
         let wanted = match self.spec.trailer_key {
             Some(_) if stored.is_some_and(is_current) => stored,
             Some(key) => Some(Trailers { key, from: Some(end) }),
-            None => stored.map(|it| Trailers { from: None, ..it }),
+            None => stored.map(|trailers| Trailers { from: None, ..trailers }),
         };
         if wanted == stored {
             return Ok(());

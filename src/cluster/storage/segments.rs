@@ -75,7 +75,7 @@ pub(super) struct Segments {
     slowed_segment: Option<Offset>,
     /// Whether `order` retries a failed order, and a write has waited for nothing else since. Only
     /// then is a failure of `order` recent enough to take the log offline.
-    is_reordered: bool,
+    is_retrying_order: bool,
 }
 
 impl Segments {
@@ -105,7 +105,7 @@ impl Segments {
             stalled_since: None,
             slowed_since: None,
             slowed_segment: None,
-            is_reordered: false,
+            is_retrying_order: false,
         }
     }
 
@@ -176,7 +176,7 @@ impl Segments {
             return self.prepare_now().map(Some);
         }
         let awaits_seals = self.seals_queued >= self.seals_queued_max();
-        self.is_reordered &= !awaits_seals && self.spares.is_empty();
+        self.is_retrying_order &= !awaits_seals && self.spares.is_empty();
         if let Some(spare) = self.spares.pop_if(|_| !awaits_seals) {
             return spare.open(self.spec).map(Some);
         }
@@ -188,8 +188,8 @@ impl Segments {
             return Ok(None);
         }
         let prepared = self.order.take().and_then(|order| order.take()).transpose();
-        self.is_reordered = prepared.is_err() && !self.is_reordered;
-        if self.is_reordered {
+        self.is_retrying_order = prepared.is_err() && !self.is_retrying_order;
+        if self.is_retrying_order {
             // Retry once, because the order may have failed long ago, on a disk that was full then.
             return self.take_prepared(at);
         }
@@ -306,7 +306,7 @@ impl Segments {
             segment.base_offset
         });
         let removed = removed.collect();
-        self.is_reordered = false;
+        self.is_retrying_order = false;
         if self.list.last().is_none_or(|active| active.handle != Handle::Missing) {
             self.end_stall();
         }
@@ -372,8 +372,8 @@ impl Segments {
 
     /// The segments that have been written to, and whose seal is not queued yet.
     pub(super) fn unsealed(&self) -> Vec<Offset> {
-        let unsealed = self.list.iter().rev().take_while(|it| it.sealing == Sealing::No);
-        unsealed.filter(|it| it.issued_end > 0).map(|it| it.base_offset).collect()
+        let unsealed = self.list.iter().rev().take_while(|segment| segment.sealing == Sealing::No);
+        unsealed.filter(|segment| segment.issued_end > 0).map(|segment| segment.base_offset).collect()
     }
 
     /// Queues the seals of the rolled segments that end at or below `written_offset`.

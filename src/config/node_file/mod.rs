@@ -390,8 +390,7 @@ fn address(value: &Scalar) -> Result<SocketAddr, String> {
 fn reachable(value: &Scalar) -> Result<SocketAddr, String> {
     let address = address(value)?;
     if address.ip().is_unspecified() || address.port() == 0 {
-        return Err("must be an address and a port that others connect to, such as \
-                    \"192.0.2.1:9092\""
+        return Err("must be an address and a port that others can connect to, such as \"192.0.2.1:9092\""
             .to_owned());
     }
     Ok(address)
@@ -402,9 +401,8 @@ fn reachable(value: &Scalar) -> Result<SocketAddr, String> {
 fn advertisable(value: &Scalar) -> Result<SocketAddr, String> {
     let address = address(value)?;
     if address.ip().is_unspecified() {
-        return Err("clients and followers cannot be told to connect to every address of a \
-                    machine: also set advertised to the one they reach it at, such as \
-                    advertised = \"192.0.2.1:9092\""
+        return Err("clients and followers cannot connect to a wildcard address: also set advertised to \
+             the address at which they reach this broker, such as advertised = \"192.0.2.1:9092\""
             .to_owned());
     }
     Ok(address)
@@ -413,7 +411,7 @@ fn advertisable(value: &Scalar) -> Result<SocketAddr, String> {
 /// Parses one or more addresses, separated by commas.
 fn addresses(value: &Scalar) -> Result<Vec<SocketAddr>, String> {
     let problem =
-        "must be addresses with commas between, such as \"127.0.0.1:9093,127.0.0.1:9094\"";
+        "must be addresses separated by commas, such as \"127.0.0.1:9093,127.0.0.1:9094\"";
     let text = units::text(value)?;
     text.split(',').map(|one| one.trim().parse().map_err(|_| problem.to_owned())).collect()
 }

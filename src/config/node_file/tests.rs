@@ -115,7 +115,7 @@ fn an_address_that_nobody_can_connect_to_is_not_advertised() {
     for nowhere in ["0.0.0.0:9092", "[::]:9092", "127.0.0.1:0"] {
         let advertised = format!("advertised = \"{nowhere}\"\n");
         let said = read("127.0.0.1:9092", &advertised).expect_err(nowhere).to_string();
-        assert!(said.contains("advertised") && said.contains("others connect to"), "{said}");
+        assert!(said.contains("advertised") && said.contains("others can connect to"), "{said}");
     }
 }
 

@@ -65,7 +65,7 @@ pub(super) fn check_timeouts(
         Err(reader.clash(key, show_duration(value), "controllers", problem))
     };
     let voters = (1..cluster.controllers).map(Site::Controller).map(to_controller).max();
-    if let Some(round_trip) = voters.filter(|it| !it.is_zero()) {
+    if let Some(round_trip) = voters.filter(|round_trip| !round_trip.is_zero()) {
         let least = ROUND_TRIPS_PER_ELECTION_TIMEOUT * (round_trip + zones.jitter() / 2);
         if cluster.controller_election_timeout < least {
             let [least, round_trip] = [least, round_trip].map(show_duration);
@@ -124,7 +124,7 @@ mod tests {
             ),
         ] {
             let error = with(keys).expect_err(keys);
-            assert!(words.iter().all(|it| error.contains(it)), "{error}");
+            assert!(words.iter().all(|word| error.contains(word)), "{error}");
         }
         for keys in ["zones = 'a'", "controller_election_timeout = '1200ms'"] {
             with(&format!("controllers = 3\n{keys}")).expect(keys);

@@ -13,7 +13,7 @@ impl Workload {
     }
 
     pub(crate) fn set_engines(&mut self, engines: &[Engine]) {
-        self.matrix.engines = engines.iter().map(|it| it.kind()).collect();
+        self.matrix.engines = engines.iter().map(|engine| engine.kind()).collect();
         self.cluster.set_engines(engines);
     }
 
@@ -29,7 +29,7 @@ impl Workload {
     }
 
     pub(crate) fn engine_of(&self, cell: &Cell) -> Engine {
-        let groups = self.group.as_ref().map_or(1, |it| it.varied.groups(it.group).len());
+        let groups = self.group.as_ref().map_or(1, |experiment| experiment.varied.groups(experiment.group).len());
         let (systems, engines) = (self.matrix.systems.len(), self.matrix.engines.len());
         // Within a preset, only the system varies more slowly than the engine.
         let cells_each = groups * self.matrix.cell_count() / (systems * engines);
@@ -55,9 +55,9 @@ mod tests {
                 read(&format!("[matrix]\nengine = ['epoll', 'uring', 'glommio']\n{other}"))
                     .unwrap();
             let engines = |cells: &[Cell]| {
-                Vec::from_iter(cells.iter().map(|it| workload.engine_of(it).name()))
+                Vec::from_iter(cells.iter().map(|cell| workload.engine_of(cell).name()))
             };
-            let blocks = Vec::from_iter(workload.blocks().iter().map(|it| engines(&it.cells)));
+            let blocks = Vec::from_iter(workload.blocks().iter().map(|block| engines(&block.cells)));
             assert_eq!(blocks, [["epoll"; 2], ["uring"; 2], ["glommio"; 2]]);
         }
         assert!(

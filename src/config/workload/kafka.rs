@@ -67,7 +67,7 @@ impl Workload {
     /// that the run starts itself.
     pub(crate) fn for_running_cluster(mut self) -> Workload {
         let mut was_defaulted = |key| {
-            let position = self.notes.iter().position(|it| it.starts_with(&note(key)));
+            let position = self.notes.iter().position(|text| text.starts_with(&note(key)));
             position.map(|position| self.notes.remove(position)).is_some()
         };
         if was_defaulted(LEVEL_KEY) {
@@ -95,7 +95,7 @@ pub(super) fn problem(workload: &Workload) -> Option<String> {
     }
     if workload.group.is_some() {
         return Some(
-            "a [group] needs brokers that tell when they commit, which kafka's do not".into(),
+            "a [group] needs brokers that report their commit times, which kafka's do not".into(),
         );
     }
     let is_known =
@@ -135,7 +135,7 @@ mod tests {
             Workload::from_text(Path::new("n.toml"), &format!("name = 'n'\n{rest}")).unwrap()
         };
         let settings =
-            |it: &Workload| (it.load.in_flight_max, it.load.level_window.as_secs(), it.notes.len());
+            |workload: &Workload| (workload.load.in_flight_max, workload.load.level_window.as_secs(), workload.notes.len());
         assert_eq!(settings(&read("")), (256, 0, 0));
         let both = "matrix.system = ['ackmark', 'kafka']";
         assert_eq!(settings(&read(both)), (5, 5, 3));

@@ -12,7 +12,7 @@ impl Workload {
             _ if cell.system == SystemKind::Kafka => Preset::Default,
             [only] => *only,
             several => {
-                let groups = self.group.as_ref().map_or(1, |it| it.varied.groups(it.group).len());
+                let groups = self.group.as_ref().map_or(1, |experiment| experiment.varied.groups(experiment.group).len());
                 several[cell.index / (groups * self.matrix.cell_count()) % several.len()]
             }
         }
@@ -67,14 +67,14 @@ mod tests {
         for other in ["acks = [1, 'all']", "policy = ['eager', 'coop-deferred']\n[group]"] {
             let keys = "[matrix]\npreset = ['fast', 'default']\nengine = ['epoll', 'uring']";
             let workload = read(&format!("{keys}\n{other}")).unwrap();
-            let name = |it: &Cell| {
-                format!("{} {}", workload.preset_of(it).name(), workload.engine_of(it).name())
+            let name = |cell: &Cell| {
+                format!("{} {}", workload.preset_of(cell).name(), workload.engine_of(cell).name())
             };
             let blocks = workload.blocks();
-            let names = blocks.iter().map(|it| Vec::from_iter(it.cells.iter().map(name)));
+            let names = blocks.iter().map(|block| Vec::from_iter(block.cells.iter().map(name)));
             let expected = ["fast epoll", "fast uring", "default epoll", "default uring"];
-            assert_eq!(Vec::from_iter(names), expected.map(|it| [it; 2]));
-            assert!(workload.cells().iter().map(|it| it.index).eq(0..8));
+            assert_eq!(Vec::from_iter(names), expected.map(|name| [name; 2]));
+            assert!(workload.cells().iter().map(|cell| cell.index).eq(0..8));
         }
     }
 
@@ -83,8 +83,8 @@ mod tests {
         let settings = |keys: &str| {
             let text = format!("cluster.preset = 'fast'\nmatrix.durability = 'fsync'\n{keys}");
             let workload = read(&text).unwrap();
-            Vec::from_iter(workload.cells().iter().map(|it| {
-                (it.cluster.fetch_pipeline, workload.cluster_of(it).segment_preparation.is_some())
+            Vec::from_iter(workload.cells().iter().map(|cell| {
+                (cell.cluster.fetch_pipeline, workload.cluster_of(cell).segment_preparation.is_some())
             }))
         };
         assert_eq!(settings(""), [(Pipelined, true)]);

@@ -140,6 +140,6 @@ pub(super) fn link(cluster: &Cluster, value: &Scalar) -> Result<Link, String> {
     match (side(left)?, side(right)?) {
         (Some(from), to) if to != Some(from) => Ok(Link { from, to, is_both, is_reversed: false }),
         (None, Some(from)) => Ok(Link { from, to: None, is_both, is_reversed: true }),
-        _ => Err(format!("{FORM}, between two ends")),
+        _ => Err(format!("{FORM}, between two different ends")),
     }
 }

@@ -65,14 +65,14 @@ fn refused(key: &str, object: &[u8]) -> Vec<String> {
 fn vectors() -> Vec<Value> {
     let vectors: Vec<Value> = serde_json::from_str(VECTORS).expect("JSON");
     // Events are not objects.
-    let is_object = |it: &Value| it["scope"] == "bytes" && it["given"].get("event").is_none();
+    let is_object = |vector: &Value| vector["scope"] == "bytes" && vector["given"].get("event").is_none();
     vectors.into_iter().filter(is_object).collect()
 }
 
 /// Returns the key and the bytes of the test vector's object of two slices.
 fn object() -> (String, Vec<u8>) {
     let vectors = vectors();
-    let vector = vectors.iter().find(|it| it["id"] == "RWY-OBJECT").expect("it exists");
+    let vector = vectors.iter().find(|vector| vector["id"] == "RWY-OBJECT").expect("it exists");
     (given(&vector["given"]["object"]).0.key("c"), unhex(&vector["expect"]["hex"]))
 }
 

@@ -121,7 +121,7 @@ impl Clients {
     pub fn given_up(&self) -> impl Iterator<Item = (TopicPartition, u64)> {
         self.producers
             .iter()
-            .flat_map(|it| it.given_up.iter().map(|number| (it.partition, *number)))
+            .flat_map(|producer| producer.given_up.iter().map(|number| (producer.partition, *number)))
     }
 
     /// Makes an idempotent producer resend a batch, or send a new one if `may_begin`.

@@ -261,7 +261,7 @@ impl Controllers {
 
     /// Rejects a request because the voter is not active.
     fn refuse(&mut self, Waiting { connection, head, if_deposed }: Waiting, out: &mut Outbox<'_>) {
-        self.respond(connection, if_deposed.and_then(|it| encode(&head, it)), out);
+        self.respond(connection, if_deposed.and_then(|response| encode(&head, response)), out);
     }
 
     /// Sends the response and serves the next request. Without a response, closes the connection.

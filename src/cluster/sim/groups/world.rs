@@ -26,7 +26,7 @@ const FAULTS: Duration = Duration::from_secs(20);
 /// assignments and rounds that wait for the slowest drain.
 const SETTLING: Duration = Duration::from_secs(40);
 /// The time without a new assignment that the end of a run requires.
-const REST: Duration = Duration::from_secs(4);
+const STABLE_FOR: Duration = Duration::from_secs(4);
 /// The interval between two records of a partition, in nanoseconds.
 const RECORD_INTERVAL_NS: u64 = 5_000_000;
 
@@ -429,10 +429,10 @@ impl World<'_> {
         }
         let all = usize::try_from(self.options.partition_count).unwrap_or(0);
         let is_even = loads.iter().max().unwrap_or(&0) - loads.iter().min().unwrap_or(&0) <= 1;
-        let at_rest = self.queue.now().since(self.last_applied) >= REST;
+        let is_stable = self.queue.now().since(self.last_applied) >= STABLE_FOR;
         let is_owned = owners.len() == all && owners.values().all(|&count| count == 1);
         let last = self.last_applied;
-        expect(is_owned && is_even && at_rest, "settles", || {
+        expect(is_owned && is_even && is_stable, "settles", || {
             format!("loads {loads:?} of {all} partitions, last round at {last:?}")
         })
     }

@@ -11,7 +11,8 @@ pub(super) fn check(view: &View<'_>) -> Result<(), String> {
     }
     match view.past.consumed {
         Some((end, digest)) if view.past.committed_digest(end) != Some(digest) => Err(format!(
-            "the consumer has read up to {end} what is not the committed log (which ends at {})",
+            "the records that the consumer has read up to offset {end} differ from the committed \
+             log (which ends at {})",
             view.past.committed_end()
         )),
         _ => Ok(()),

@@ -128,7 +128,7 @@ impl<'a> Present<'a> {
 
     /// The effective min ISR at the controller.
     pub fn min_isr(&self) -> usize {
-        self.partition().map_or(usize::MAX, |it| it.replicas.len().min(self.config.min_isr))
+        self.partition().map_or(usize::MAX, |partition| partition.replicas.len().min(self.config.min_isr))
     }
 
     /// The lowest min ISR in use, by the controller or by a leader with stale metadata.
@@ -165,7 +165,7 @@ impl<'a> View<'a> {
     /// Returns `None` while that replica is down.
     pub fn newest_leader(&self) -> Option<&'a ReplicaView<'a>> {
         let is_heard =
-            |it: &&ReplicaView<'_>| !self.past.crash_is_unheard(it.broker, self.now.metadata);
+            |replica: &&ReplicaView<'_>| !self.past.crash_is_unheard(replica.broker, self.now.metadata);
         let unclean = self.now.unclean_leader().filter(is_heard);
         let newest = self.past.reigns.keys().copied().max();
         let leaders = self.now.leaders().filter(|(_, machine, _)| machine.leader_epoch >= newest);

@@ -125,7 +125,7 @@ impl World<'_> {
                 }
                 Action::Transfer(transfer) => {
                     let storage = self.storage.filter(|_| self.injects_faults);
-                    let longest = storage.map_or(CALM_DELAY_MAX, |it| it.write_delay_max);
+                    let longest = storage.map_or(CALM_DELAY_MAX, |run| run.write_delay_max);
                     agenda.add(
                         extra + random.disk.operation(longest),
                         Event::Transfer(node, transfer),

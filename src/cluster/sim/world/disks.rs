@@ -129,7 +129,7 @@ impl World<'_> {
 
     pub(super) fn fill_disk(&mut self, index: usize) {
         let broker = &self.cluster.brokers[index];
-        if let Some(machine) = broker.machine.as_ref().filter(|it| !it.drive().is_full()) {
+        if let Some(machine) = broker.machine.as_ref().filter(|machine| !machine.drive().is_full()) {
             let id = broker.id();
             self.trace.event(self.agenda.now(), || format!("the disk of broker {id} is full"));
             machine.drive().set_full(true);
@@ -140,7 +140,7 @@ impl World<'_> {
     pub(super) fn free_space(&mut self, id: BrokerId) {
         let Some(index) = self.cluster.index_of(id) else { return };
         let broker = &mut self.cluster.brokers[index];
-        if let Some(machine) = broker.machine.as_ref().filter(|it| it.drive().is_full()) {
+        if let Some(machine) = broker.machine.as_ref().filter(|machine| machine.drive().is_full()) {
             self.trace.event(self.agenda.now(), || format!("the disk of broker {id} has space"));
             machine.drive().set_full(false);
             broker.space_freed_at = Some(self.agenda.now());
@@ -152,7 +152,7 @@ impl World<'_> {
         let broker = &self.cluster.brokers[index];
         let what = || format!("broker {}: {error}", broker.id());
         let is_full = broker.machine.as_ref().is_some_and(|machine| machine.drive().is_full());
-        let lacks_space = ["StorageFull", "No space left"].iter().any(|it| error.contains(it));
+        let lacks_space = ["StorageFull", "No space left"].iter().any(|phrase| error.contains(phrase));
         let since = broker.space_freed_at.map(|at| self.agenda.now().since(at));
         match lacks_space {
             true if is_full || since.is_some_and(|since| since <= REPORT_WITHIN) => Ok(()),

@@ -117,7 +117,7 @@ impl World<'_> {
     fn write_for_a_while(&mut self) -> Outcome {
         for _ in 0..TICKS_BETWEEN_STOPS {
             for id in self.witness.partitions() {
-                if let Some(leader) = self.cluster.metadata().partition(id).and_then(|it| it.leader)
+                if let Some(leader) = self.cluster.metadata().partition(id).and_then(|partition| partition.leader)
                 {
                     self.with_clients(|clients, io, _, _| {
                         clients.write(io, id, (Acks::All, 1), leader)

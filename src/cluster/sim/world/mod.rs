@@ -307,5 +307,5 @@ impl<'t> World<'t> {
 const CLIENT: Node = Node { address: Address::Client, life: 0, shard: 0 };
 
 fn not_in_time(invariant: &'static str, cluster: &Cluster) -> Outcome {
-    broken(invariant, format!("not in time: {}", cluster.describe()))
+    broken(invariant, format!("the cluster did not get there in time: {}", cluster.describe()))
 }

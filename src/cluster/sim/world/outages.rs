@@ -71,7 +71,7 @@ impl World<'_> {
                 self.cut(voters.flat_map(|voter| [(one, voter), (voter, one)]).collect())
             }
             Fault::CutFromBrokers => {
-                let others = self.cluster.brokers.iter().map(address).filter(|it| *it != one);
+                let others = self.cluster.brokers.iter().map(address).filter(|other| *other != one);
                 self.cut(others.flat_map(|other| [(one, other), (other, one)]).collect())
             }
             Fault::CutOneWay => self.cut(vec![(one, other)]),
@@ -130,9 +130,9 @@ impl World<'_> {
         let id = self.random.faults.pick(&self.witness.partitions());
         // Do not cancel if that would drop an eligible replica: the protocol does not protect
         // against it.
-        let may_cancel = self.cluster.metadata().partition(id).is_some_and(|it| {
-            let mut eligible = it.isr.iter().chain(&it.elr).chain(&it.last_known_elr);
-            !it.adding.is_empty() && !eligible.any(|member| it.adding.contains(member))
+        let may_cancel = self.cluster.metadata().partition(id).is_some_and(|partition| {
+            let mut eligible = partition.isr.iter().chain(&partition.elr).chain(&partition.last_known_elr);
+            !partition.adding.is_empty() && !eligible.any(|member| partition.adding.contains(member))
         });
         let cancels = may_cancel && self.random.faults.chance(500);
         let count = 1 + self.random.faults.below(self.cluster.brokers.len());

@@ -96,7 +96,7 @@ impl Buckets {
             let partitions = answer.topics.into_iter().flat_map(|topic| topic.partitions);
             let locations = partitions.flat_map(|partition| partition.objects);
             let is_there = |key: &str| is_of_tier(key) || is_stored_by(broker.id(), key);
-            for location in locations.filter(|it| is_there(&it.key)) {
+            for location in locations.filter(|location| is_there(&location.key)) {
                 expect(self.objects.contains_key(&location.key), "told_is_stored", || {
                     format!("{} is not there", location.key)
                 })?;
@@ -116,7 +116,7 @@ impl Buckets {
     ) -> Result<Answer, Violation> {
         let fails = random.chance(fails_per_mille);
         let is_done = !fails || random.chance(500);
-        let failed = || StoreError::Failed("it is the simulation's turn to fail".to_owned());
+        let failed = || StoreError::Failed("a simulated failure".to_owned());
         let result = if fails { Err(failed()) } else { Ok(()) };
         Ok(match request {
             Request::Put { number, key, object, .. } => {
@@ -180,11 +180,11 @@ impl Buckets {
         };
         let partition = key.split('/').nth(4).and_then(|partition| partition.parse().ok());
         let id = TopicPartition { topic: TOPIC, partition: PartitionId(partition.unwrap_or(-1)) };
-        let writer = cluster.brokers.iter().find(|it| it.id() == broker);
+        let writer = cluster.brokers.iter().find(|candidate| candidate.id() == broker);
         let stored = writer.and_then(|writer| writer.disk(id)).map(|disk| {
             let stored: Vec<_> = disk.batches(first.base_offset, last.end_offset()).collect();
             let is_alike =
-                stored.last().is_some_and(|it| it.span.leader_epoch == last.leader_epoch);
+                stored.last().is_some_and(|batch| batch.span.leader_epoch == last.leader_epoch);
             (
                 is_alike,
                 stored.iter().flat_map(|batch| batch.bytes.iter().copied()).collect::<Vec<_>>(),
@@ -208,17 +208,17 @@ impl Buckets {
         key: &str,
         object: Bytes,
     ) -> Result<(), Violation> {
-        let leader = cluster.brokers.iter().find(|it| it.id() == broker);
+        let leader = cluster.brokers.iter().find(|candidate| candidate.id() == broker);
         let head = Head::read(key, &object);
         expect(head.is_ok(), "deleted_is_replicated", || format!("{key}: {head:?}"))?;
         for slice in head.into_iter().flat_map(|head| head.slices) {
             let Listed { partition: id, publisher_epoch, end_offset: end, .. } = slice;
             let machine = leader.and_then(|leader| leader.replica(id)).map(|(machine, _)| machine);
             let leads =
-                |it: &Partition| it.is_leader() && it.leader_epoch() == Some(publisher_epoch);
+                |machine: &Partition| machine.is_leader() && machine.leader_epoch() == Some(publisher_epoch);
             // A newer leader may have voided the object before this one learns that it was deposed.
             let partition = cluster.metadata().partition(id);
-            let partition = partition.filter(|it| it.leader_epoch == publisher_epoch);
+            let partition = partition.filter(|partition| partition.leader_epoch == publisher_epoch);
             let Some(partition) = partition.filter(|_| machine.is_some_and(leads)) else {
                 continue;
             };
@@ -255,5 +255,5 @@ fn is_stored_again(key: &str, object: &Bytes) -> bool {
     let appended_under =
         |slice: &Listed| LeaderEpoch(object.slice(slice.place.position as usize + 12..).get_i32());
     let head = Head::read(key, object).ok();
-    head.is_some_and(|it| it.slices.iter().any(|one| appended_under(one) < one.publisher_epoch))
+    head.is_some_and(|head| head.slices.iter().any(|one| appended_under(one) < one.publisher_epoch))
 }

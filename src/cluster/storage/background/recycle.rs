@@ -50,8 +50,8 @@ impl Spare {
         spec: SegmentSpec,
         small_files: &mut SmallFiles,
     ) -> Result<Option<Spare>, StorageError> {
-        let usable = |it: &fs::Metadata| {
-            it.nlink() == 1 && it.len() <= spec.capacity_bytes && !reserve::is_short()
+        let usable = |metadata: &fs::Metadata| {
+            metadata.nlink() == 1 && metadata.len() <= spec.capacity_bytes && !reserve::is_short()
         };
         let (Some(metadata), Some(directory)) =
             (fs::metadata(path).ok().filter(usable), path.parent())

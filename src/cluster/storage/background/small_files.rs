@@ -57,7 +57,7 @@ impl SmallFiles {
         bytes: &[u8],
     ) -> Result<(), StorageError> {
         let is_long =
-            |path: &Path| fs::metadata(path).is_ok_and(|it| it.len() > SECTOR_BYTES as u64);
+            |path: &Path| fs::metadata(path).is_ok_and(|metadata| metadata.len() > SECTOR_BYTES as u64);
         match self.exchange {
             Some(exchange) if bytes.len() <= SECTOR_BYTES && !is_long(path) => {
                 self.replace_by_spare(path, bytes, |_| Ok(()), exchange)
@@ -124,7 +124,7 @@ fn spare_path(path: &Path) -> PathBuf {
 /// Overwrites the file at `path` in place with `bytes`. Creates a new file if it is missing, or if
 /// a backup has a hard link to it.
 fn overwrite(path: &Path, bytes: &[u8]) -> io::Result<File> {
-    if fs::metadata(path).is_ok_and(|it| it.nlink() > 1) {
+    if fs::metadata(path).is_ok_and(|metadata| metadata.nlink() > 1) {
         fs::remove_file(path)?;
     }
     let file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
@@ -151,7 +151,7 @@ mod tests {
             assert_eq!(fs::read(&path).unwrap(), bytes);
             held.push(File::open(&path).unwrap());
         }
-        let freed = held.iter().filter(|it| it.metadata().unwrap().nlink() == 0).count();
+        let freed = held.iter().filter(|file| file.metadata().unwrap().nlink() == 0).count();
         files.remove_spares().unwrap();
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
         freed
@@ -180,6 +180,6 @@ mod tests {
         fs::hard_link(&path, &backup).unwrap();
         files.replace(&path, b"2").unwrap();
         files.replace(&path, b"3").unwrap();
-        assert_eq!([path, backup].map(|it| fs::read(it).unwrap()), [b"3", b"1"]);
+        assert_eq!([path, backup].map(|path| fs::read(path).unwrap()), [b"3", b"1"]);
     }
 }

@@ -20,11 +20,11 @@ use super::space;
 const FILE: &str = "disk-reserve";
 /// The reserve is the segment size divided by this, clamped to `BYTES_MIN..=BYTES_MAX`, because
 /// indexes grow with their segments.
-const SEGMENT_SHARE: u64 = 16;
+const SEGMENT_DIVISOR: u64 = 16;
 const BYTES_MIN: u64 = 1 << 20;
 const BYTES_MAX: u64 = 32 << 20;
 /// The reserve is at most the disk's size divided by this, but no less than `BYTES_MIN`.
-const DISK_SHARE: u64 = 16;
+const DISK_DIVISOR: u64 = 16;
 /// The bytes that the reserve releases before each further attempt of a write.
 const STEP_BYTES: u64 = 128 << 10;
 
@@ -46,8 +46,8 @@ pub(crate) fn open(data_directory: &Path, segment_bytes: u64) -> io::Result<()> 
     let is_new = !path.exists();
     let file = open_file(data_directory)?;
     let disk = fstatvfs(&file)?;
-    let bytes = (segment_bytes / SEGMENT_SHARE)
-        .min(disk.f_blocks.saturating_mul(disk.f_frsize) / DISK_SHARE)
+    let bytes = (segment_bytes / SEGMENT_DIVISOR)
+        .min(disk.f_blocks.saturating_mul(disk.f_frsize) / DISK_DIVISOR)
         .clamp(BYTES_MIN, BYTES_MAX);
     let is_short = match fill(&file, bytes) {
         Err(error) if is_new || !space::is_full(&error) => {
@@ -80,7 +80,7 @@ pub(crate) fn with_space<T, E>(
 ) -> Result<T, E> {
     let mut result = write();
     if result.as_ref().is_err_and(is_full)
-        && let Some(reserve) = RESERVE.get().filter(|it| path.starts_with(&it.directory))
+        && let Some(reserve) = RESERVE.get().filter(|reserve| path.starts_with(&reserve.directory))
     {
         let _resizing = reserve.resizing.lock().unwrap_or_else(PoisonError::into_inner);
         // Another thread may have made room meanwhile.

@@ -241,7 +241,7 @@ impl<'a> Lines<'a> {
             line: self.line,
             problem: match found {
                 Some(found) => format!("`{found}` is not {expected}"),
-                None => format!("the file ends where {expected} belongs"),
+                None => format!("expected {expected}, but the file ends here"),
             },
         })
     }

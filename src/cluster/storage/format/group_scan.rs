@@ -36,7 +36,7 @@ impl GroupScan {
         // Require trailers from the next segment's base offset on, because stale bytes may follow a
         // rolled segment until it is sealed.
         let limit = |from: Offset| next.map_or(from, |next| from.min(next));
-        let trailers = trailers.and_then(|it| Some((it.key, limit(it.from?))));
+        let trailers = trailers.and_then(|stored| Some((stored.key, limit(stored.from?))));
         GroupScan { trailers, position: 0, expected: base_offset, end_position: 0 }
     }
 

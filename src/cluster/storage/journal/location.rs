@@ -65,7 +65,7 @@ impl Location {
         };
         let Some(stored) = location.stored.clone() else { return Ok(location) };
         let copied = location.parent.as_ref().zip(stored.file_name());
-        let copied = copied.map(|(parent, name)| parent.join(name)).filter(|it| it.is_dir());
+        let copied = copied.map(|(parent, name)| parent.join(name)).filter(|path| path.is_dir());
         let is_own = stored.is_dir() && location.owner_of(&stored) == Owner::ThisBroker;
         location.directory = copied.filter(|_| !is_own).unwrap_or(stored);
         location.owner = location.owner_of(&location.directory);
@@ -174,7 +174,7 @@ impl Location {
         };
         let stored = store_path(&directory.join(OWNER_FILE), &absolute(&self.data_directory)?)
             .and_then(|()| store_path(&file, directory));
-        if stored.is_err() && load_path(&file)?.is_none_or(|it| it != directory) {
+        if stored.is_err() && load_path(&file)?.is_none_or(|stored| stored != directory) {
             remove_empty(directory);
         }
         stored
@@ -210,6 +210,6 @@ fn absolute(path: &Path) -> Result<PathBuf, StorageError> {
 
 /// Returns whether `a` and `b` both exist and are the same file.
 fn is_same(a: &Path, b: &Path) -> bool {
-    let identity = |path: &Path| fs::metadata(path).ok().map(|it| (it.dev(), it.ino()));
-    identity(a).is_some_and(|it| Some(it) == identity(b))
+    let identity = |path: &Path| fs::metadata(path).ok().map(|metadata| (metadata.dev(), metadata.ino()));
+    identity(a).is_some_and(|first| Some(first) == identity(b))
 }

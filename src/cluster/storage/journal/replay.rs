@@ -55,7 +55,7 @@ impl Replay<'_> {
             if location.owner == Owner::Another && (is_closed || !expected.contains(&marker)) {
                 continue;
             }
-            expected.retain(|it| *it != marker);
+            expected.retain(|other| *other != marker);
             // Sync first: after a kill, the journal may have groups that are only in the page
             // cache.
             let synced = device::sync_data(journal.file());

@@ -271,7 +271,7 @@ impl Tail {
     /// Returns the next commit group: all batches that are not issued yet, up to the end of their
     /// chunk. They count as issued from now on.
     pub(in crate::cluster::storage) fn next_group(&mut self) -> Option<GroupBytes> {
-        let number = self.skips_to_unissued()?;
+        let number = self.first_unissued_chunk()?;
         if number != self.unissued.chunk {
             self.unissued = Cursor { chunk: number, byte: 0 };
         }
@@ -300,7 +300,7 @@ impl Tail {
 
     /// Returns the base offset of the segment that the next commit group belongs to.
     pub(in crate::cluster::storage) fn unissued_segment(&self) -> Option<Offset> {
-        let number = self.skips_to_unissued()?;
+        let number = self.first_unissued_chunk()?;
         Some(self.chunks[(number - self.first_chunk) as usize].segment)
     }
 
@@ -316,7 +316,7 @@ impl Tail {
     ) -> impl Iterator<Item = (&[u8], Offset)> {
         self.chunks_from(from).flat_map(move |chunk| {
             let batches = chunk.batches_from(from).iter();
-            batches.map(|it| (chunk.memory.bytes(it.start as usize..it.end()), it.end_offset))
+            batches.map(|batch| (chunk.memory.bytes(batch.start as usize..batch.end()), batch.end_offset))
         })
     }
 
@@ -529,7 +529,7 @@ impl Tail {
     }
 
     /// Returns the number of the first chunk that has bytes still to be issued.
-    fn skips_to_unissued(&self) -> Option<u64> {
+    fn first_unissued_chunk(&self) -> Option<u64> {
         let end = self.first_chunk + self.chunks.len() as u64;
         (self.unissued.chunk..end).find(|number| !self.is_issued(*number))
     }

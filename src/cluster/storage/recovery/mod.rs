@@ -390,7 +390,7 @@ impl Recoverer<'_> {
     /// a power failure, and are identified by their first batch.
     fn adopt_prepared(&mut self) -> Result<(), StorageError> {
         while !self.is_torn {
-            let Some(at) = self.position_of_next()? else { break };
+            let Some(at) = self.find_next_prepared()? else { break };
             let from = self.prepared.swap_remove(at);
             let base_offset = self.end_offset;
             let path = segment_path(self.directory, base_offset);
@@ -403,7 +403,7 @@ impl Recoverer<'_> {
     }
 
     /// Returns the index of the prepared file that begins with the expected next batch.
-    fn position_of_next(&self) -> Result<Option<usize>, StorageError> {
+    fn find_next_prepared(&self) -> Result<Option<usize>, StorageError> {
         for (at, path) in self.prepared.iter().enumerate() {
             if first_batch(path, self.end_offset)? {
                 return Ok(Some(at));

@@ -19,7 +19,7 @@ const OFFSETS_AHEAD_MAX: i64 = 1 << 31;
 /// The search's budget: candidates are checked until their sizes add up to this multiple of the
 /// bytes examined. Torn batches do not overlap, so they use at most one multiple, which leaves one
 /// for the first intact batch.
-const CHECKED_SHARES: u64 = 2;
+const SEARCH_BUDGET_FACTOR: u64 = 2;
 
 /// What follows the last valid batch of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub(in crate::cluster::storage) fn examine_rest(
 ) -> Result<Rest, StorageError> {
     let mut rest = Rest { nonzero_end: from, has_batch: false };
     let mut at = from;
-    let mut budget_bytes = CHECKED_SHARES * window.length().saturating_sub(from);
+    let mut budget_bytes = SEARCH_BUDGET_FACTOR * window.length().saturating_sub(from);
     while at < window.length() {
         let piece = window.piece(at, PIECE_BYTES)?;
         let length = piece.len() as u64;

@@ -25,19 +25,19 @@ use crate::cluster::storage::segment::{base_offset_of, list_segments, remove_if_
 const TAIL_BYTES: u64 = 64 << 10;
 /// The number of bytes after a segment's batches that its checksum also covers. They are zeros
 /// unless something was appended.
-const BEHIND_BYTES: u64 = 4 << 10;
+const AFTER_BATCHES_BYTES: u64 = 4 << 10;
 /// The suffix of a segment that was set aside because an earlier segment is missing.
 const SET_ASIDE_SUFFIX: &str = ".set-aside";
 
 /// Describes the files of the log in `directory`. `ends` has the byte position after the last batch
 /// of each segment.
-pub(in crate::cluster::storage) fn take_down(
+pub(in crate::cluster::storage) fn describe_files(
     directory: &Path,
     ends: &BTreeMap<Offset, u64>,
 ) -> Result<Vec<StoredFile>, StorageError> {
     read_all(directory, |name, bytes| {
         let end = base_offset_of(name).and_then(|base| ends.get(&base)).copied();
-        let (end, behind) = end.map_or((bytes, 0), |end| (end, BEHIND_BYTES));
+        let (end, behind) = end.map_or((bytes, 0), |end| (end, AFTER_BATCHES_BYTES));
         end.saturating_sub(TAIL_BYTES)..(end + behind).min(bytes)
     })
 }

@@ -122,9 +122,9 @@ impl Checkpoints {
         if now.is_deleting {
             return None;
         }
-        let share_left = (END_USAGE - now.usage) / (END_USAGE - BEGIN_USAGE);
-        let syncs_max = if share_left > 0.0 { 1 } else { SYNCS_MAX };
-        while running.waiting.len() as f64 >= share_left * running.log_count as f64
+        let fraction_left = (END_USAGE - now.usage) / (END_USAGE - BEGIN_USAGE);
+        let syncs_max = if fraction_left > 0.0 { 1 } else { SYNCS_MAX };
+        while running.waiting.len() as f64 >= fraction_left * running.log_count as f64
             && running.syncing.len() < syncs_max
             && let Some(log) = running.waiting.pop_first()
         {

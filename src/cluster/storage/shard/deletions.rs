@@ -38,7 +38,7 @@ impl Executor for Renamer {
         };
         let renamed = logs.iter().map(rename).collect::<Result<Vec<_>, _>>()?;
         let parents: BTreeSet<_> = renamed.iter().filter_map(|path| path.parent()).collect();
-        for parent in parents.into_iter().filter(|it| !it.as_os_str().is_empty()) {
+        for parent in parents.into_iter().filter(|parent| !parent.as_os_str().is_empty()) {
             device::sync_directory(parent)?;
         }
         Ok(renamed)
@@ -118,7 +118,7 @@ impl Deletions {
             return true;
         }
         let is_hurried =
-            !self.is_renaming_urgent && self.renaming.iter().any(|it| it.directory == directory);
+            !self.is_renaming_urgent && self.renaming.iter().any(|deletion| deletion.directory == directory);
         self.is_renaming_urgent |= is_hurried;
         is_hurried
     }
@@ -138,7 +138,7 @@ impl Deletions {
         if let Some(paths) = self.renamer.take_result().transpose()? {
             self.removals += paths.len();
             paths.into_iter().for_each(|path| self.remover.push(path));
-            self.renamed.extend(self.renaming.drain(..).map(|it| (it.directory, it.sequence)));
+            self.renamed.extend(self.renaming.drain(..).map(|deletion| (deletion.directory, deletion.sequence)));
             self.is_renaming_urgent = false;
         }
         while self.remover.take_result().transpose()?.is_some() {
@@ -148,7 +148,7 @@ impl Deletions {
             self.start_renaming();
         }
         self.renamed.retain(|(directory, sequence)| {
-            if sequence.is_some_and(|it| it >= durable_sequence) {
+            if sequence.is_some_and(|sequence| sequence >= durable_sequence) {
                 return true;
             }
             if let Some((count, successor)) = self.directories.get_mut(directory) {

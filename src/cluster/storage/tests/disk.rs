@@ -53,7 +53,7 @@ impl Disk {
     pub(super) fn complete(&mut self, at: usize) -> (OperationId, io::Result<()>) {
         let earlier = (self.pending[at].file, Route::Helper, Sync::None);
         let first =
-            self.pending[..at].iter().position(|it| (it.file, it.route, it.sync) == earlier);
+            self.pending[..at].iter().position(|write| (write.file, write.route, write.sync) == earlier);
         let write = self.pending.remove(first.unwrap_or(at));
         (write.operation, self.execute(&write))
     }

@@ -52,7 +52,7 @@ fn active_segment(rig: &Rig) -> PathBuf {
 
 fn prepared_files(directory: &Path) -> Vec<PathBuf> {
     let names = list_names(directory).unwrap().into_iter();
-    names.filter(|name| name.ends_with(PREPARED_SUFFIX)).map(|it| directory.join(it)).collect()
+    names.filter(|name| name.ends_with(PREPARED_SUFFIX)).map(|name| directory.join(name)).collect()
 }
 
 #[test]
@@ -69,9 +69,9 @@ fn a_log_under_retention_keeps_writing_the_same_files() {
             rig.turn([0]);
             rig.settle();
         }
-        let inodes: BTreeSet<_> = files.iter().map(|it| it.metadata().unwrap().ino()).collect();
+        let inodes: BTreeSet<_> = files.iter().map(|file| file.metadata().unwrap().ino()).collect();
         assert!(inodes.len() <= 3, "ten segments in {} files", inodes.len());
-        assert!(files.iter().all(|it| it.metadata().unwrap().nlink() == 1), "a file was freed");
+        assert!(files.iter().all(|file| file.metadata().unwrap().nlink() == 1), "a file was freed");
         let directory = rig.directory(0);
         rig.close();
         assert!(prepared_files(&directory).len() <= 1, "the spare file is removed");
@@ -189,7 +189,7 @@ fn stale_batches_behind_a_rolled_segment_do_not_end_the_log() {
         let _ = fs::remove_file(recycled.with_extension("index"));
 
         let directory = recycled.parent().unwrap();
-        let stored = StoredBatches::open(directory).unwrap().map(|it| it.unwrap().bytes.to_vec());
+        let stored = StoredBatches::open(directory).unwrap().map(|batch| batch.unwrap().bytes.to_vec());
         assert_eq!(stored.collect::<Vec<_>>(), written);
         assert_eq!(Rig::start(root.path(), &settings).read(0).unwrap(), written.concat());
     }
@@ -266,7 +266,7 @@ fn value_with_batch(base_offset: i64, at: usize) -> Vec<u8> {
 /// Returns the batches that `StoredBatches` reads, and asserts that recovery finds the same.
 fn recovered(root: &Path, settings: &Settings) -> Vec<u8> {
     let stored = StoredBatches::open(&root.join("topic-0")).unwrap();
-    let stored: Vec<u8> = stored.flat_map(|it| it.unwrap().bytes).collect();
+    let stored: Vec<u8> = stored.flat_map(|batch| batch.unwrap().bytes).collect();
     assert!(Rig::start(root, settings).read(0).unwrap() == stored);
     stored
 }

@@ -37,10 +37,10 @@ fn the_journal_commits_all_logs_with_one_write() {
     (0..30).for_each(|index| drop(rig.append(index, EPOCH, b"value")));
     rig.turn(0..30);
     assert_eq!(rig.disk.pending.len(), 1);
-    assert!(rig.replicas.iter().all(|it| it.log.durable_offset() == Offset(0)));
+    assert!(rig.replicas.iter().all(|replica| replica.log.durable_offset() == Offset(0)));
     rig.complete(0);
     rig.turn(None);
-    assert!(rig.replicas.iter().all(|it| it.log.durable_offset() == Offset(2)));
+    assert!(rig.replicas.iter().all(|replica| replica.log.durable_offset() == Offset(2)));
 }
 
 #[test]

@@ -53,7 +53,7 @@ fn a_whole_group_takes_the_backlog_and_counts_only_once_it_is_synced() {
         power::simulate(Some(root.path()), 0, || {
             written.extend((0..3).map(|_| rig.append(0, EPOCH, LARGE)));
             rig.turn([0]);
-            assert_eq!(Vec::from_iter(rig.disk.pending.iter().map(|it| it.sync)), syncs);
+            assert_eq!(Vec::from_iter(rig.disk.pending.iter().map(|write| write.sync)), syncs);
             while let Some(last) = rig.disk.pending.len().checked_sub(1) {
                 assert_eq!(rig.replicas[0].log.durable_offset(), Offset(2), "{route:?}");
                 for kept in power::take_images().iter().map(recover) {

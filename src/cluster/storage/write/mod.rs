@@ -261,7 +261,7 @@ impl Writes {
         let waits_for = if self.writes_by_route() {
             self.write_by_route(engine, segments, file, group, sync)?
         } else {
-            self.sync_left_segment(engine, segments, group.segment)?;
+            self.sync_previous_segment(engine, segments, group.segment)?;
             self.write_buffered(engine, segments, file, group)?;
             if shares_sync { None } else { self.sync_buffered(engine, segments, file, end_offset)? }
         };
@@ -349,7 +349,7 @@ impl Writes {
 
     /// Under `page-cache-flush`, syncs the unsynced records of the previous segment before a write
     /// to `segment` counts. One sync then always covers all unsynced records.
-    fn sync_left_segment(
+    fn sync_previous_segment(
         &mut self,
         engine: &mut Engine<'_>,
         segments: &mut Segments,
@@ -371,7 +371,7 @@ impl Writes {
         engine: &mut Engine<'_>,
         segments: &mut Segments,
     ) -> Result<Option<OperationId>, StorageError> {
-        match segments.starting_at(self.flushing.segment).and_then(|it| it.registered_file()) {
+        match segments.starting_at(self.flushing.segment).and_then(|segment| segment.registered_file()) {
             Some(file) => self.submit_sync(engine, segments, file),
             None => Ok(None),
         }

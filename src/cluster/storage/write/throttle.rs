@@ -16,14 +16,14 @@ const SEALS_AVERAGED: u32 = 4;
 
 /// The fraction of the headroom below which writes are slowed, so that a short burst is not. Linux
 /// likewise begins to throttle a writer halfway between its two limits on dirty pages.
-const SLOWED_BELOW: f64 = 0.5;
+const SLOW_BELOW_HEADROOM: f64 = 0.5;
 /// The fraction of the headroom that must be free again before writes stop being slowed. The
 /// headroom settles at half of it.
 ///
 /// The value was fitted to nine logs at maximum throughput on a virtual disk, whose slowest
 /// acknowledgement took three times as long with 0.5. Rerun `scripts/bench_stream.py --only max
 /// --modes page-cache` after a change.
-const RELEASED_AT: f64 = 0.9;
+const RELEASE_AT_HEADROOM: f64 = 0.9;
 
 /// How far a log is ahead of its seals.
 #[derive(Clone, Copy, Debug)]
@@ -83,12 +83,12 @@ impl Throttle {
         backlog: Backlog,
     ) {
         let Backlog { segment_bytes, headroom, headroom_max } = backlog;
-        let share = if self.is_slowing { RELEASED_AT } else { SLOWED_BELOW };
-        self.is_slowing = headroom < share * headroom_max;
+        let threshold = if self.is_slowing { RELEASE_AT_HEADROOM } else { SLOW_BELOW_HEADROOM };
+        self.is_slowing = headroom < threshold * headroom_max;
         let Some(since) = self.sealing_since.filter(|_| self.is_slowing) else { return };
         let seal = now.since(since).max(self.mean_seal.unwrap_or_default());
         // Headroom returns a segment at a time, so it cannot settle at less than one.
-        let factor = headroom.max(0.0) / (RELEASED_AT * headroom_max / 2.0).max(1.0);
+        let factor = headroom.max(0.0) / (RELEASE_AT_HEADROOM * headroom_max / 2.0).max(1.0);
         let pause = seal.mul_f64((bytes as f64 / segment_bytes as f64 / factor).min(1.0));
         self.resumes_at = (!pause.is_zero()).then(|| now.plus(pause));
     }

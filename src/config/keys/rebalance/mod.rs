@@ -35,7 +35,7 @@ impl Kind for Rebalance {
             TableRows { name: Group::NAME, about: group, rows: Group::rows() },
             TableRows {
                 name: OffsetsTopic::NAME,
-                about: "The topic that holds groups and their offsets.",
+                about: "The internal topic that stores consumer groups and their offsets.",
                 rows: OffsetsTopic::rows(),
             },
         ]

@@ -15,7 +15,7 @@ macro_rules! varied {
         #[derive(Clone, Debug, PartialEq)]
         pub struct Varied {
             $(
-                #[doc = concat!("Of `group.", stringify!($field), "`.")]
+                #[doc = concat!("The values of `group.", stringify!($field), "`.")]
                 pub $field: Vec<$T>,
             )*
         }

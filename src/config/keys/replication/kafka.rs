@@ -14,7 +14,7 @@ impl Values for Properties {
 
     fn read(&self, written: &Scalar) -> Result<Self::Value, String> {
         let is_word =
-            |it: &str| !it.is_empty() && it.chars().all(|c| c.is_ascii_graphic() && c != '\\');
+            |text: &str| !text.is_empty() && text.chars().all(|c| c.is_ascii_graphic() && c != '\\');
         let mut properties = std::collections::BTreeMap::new();
         for pair in units::text(written)?.split_terminator(',') {
             let (name, value) = pair.split_once('=').unwrap_or_default();

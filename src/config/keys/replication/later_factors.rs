@@ -50,7 +50,7 @@ impl Factors {
         let (plain, overrides) = (Cluster::plain(), self.group.get(OVERRIDES));
         for key in Preset::Fast.keys() {
             match key {
-                _ if overrides.is_some_and(|keys| keys.split(',').any(|it| it == key)) => {}
+                _ if overrides.is_some_and(|keys| keys.split(',').any(|other| other == key)) => {}
                 "fetch_pipeline" => factors.fetch_pipeline = plain.fetch_pipeline.name().into(),
                 "commit_pipeline_depth" => {
                     factors.commit_pipeline_depth = plain.commit_pipeline_depth;

@@ -39,18 +39,18 @@ impl Kind for Replication {
         let mut varied = Matrix::rows();
         varied.extend(LaterMatrix::rows());
         let cluster = Vec::from_iter(Cluster::rows().into_iter().chain(LaterSettings::rows()));
-        for row in varied.iter_mut().filter(|row| cluster.iter().any(|it| it.name == row.name)) {
+        for row in varied.iter_mut().filter(|row| cluster.iter().any(|other| other.name == row.name)) {
             row.default_shown = format!("`{}.{}`", Cluster::NAME, row.name);
         }
         let load = Vec::from_iter(Load::rows().into_iter().chain(LaterLoad::rows()));
         let table = |name, about, rows: Vec<Row>| TableRows { name, about, rows };
         vec![
             table(Cluster::NAME, "The cluster each cell runs on.", cluster),
-            table(Load::NAME, "How load is made.", load),
-            table(Matrix::NAME, "What is varied: a cell for each combination.", varied),
+            table(Load::NAME, "The load that the load generator puts on the cluster.", load),
+            table(Matrix::NAME, "The settings that are varied. Each combination of their values is one cell.", varied),
             table(
                 FlushTable::NAME,
-                "The thresholds of durability page-cache-flush.",
+                "The sync thresholds of the durability mode page-cache-flush.",
                 FlushTable::rows(),
             ),
             table(

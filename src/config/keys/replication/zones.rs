@@ -12,8 +12,8 @@ use crate::kafka::types::BrokerId;
 
 /// The value of `driver_zone` that puts the load generator into a zone without brokers.
 pub(crate) const OWN_ZONE: &str = "own";
-const ALLOWED: &str = "must be names of zones with commas between them, such as \"a,b,c\"; letters, \
-                       digits, . _ and - make a name";
+const ALLOWED: &str = "must be zone names separated by commas, such as \"a,b,c\"; a name may have letters, digits, \
+     . _ and -";
 
 /// A process of a run, which is in some zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +62,7 @@ impl Zones {
         let (name, number) = match site {
             Site::Driver => {
                 let chosen =
-                    Some(self.later.get().driver_zone.as_str()).filter(|it| !it.is_empty());
+                    Some(self.later.get().driver_zone.as_str()).filter(|zone| !zone.is_empty());
                 return chosen.or(self.first()).unwrap_or(OWN_ZONE).to_owned();
             }
             Site::Broker(id) => (self.of(id), i64::from(id.0)),
@@ -105,13 +105,13 @@ impl Zones {
 
     /// Returns the load generator's zone, or `None` without zones.
     pub fn home(&self) -> Option<&str> {
-        let chosen = Some(self.later.get().driver_zone.as_str()).filter(|it| !it.is_empty());
+        let chosen = Some(self.later.get().driver_zone.as_str()).filter(|zone| !zone.is_empty());
         self.load.as_deref().or(self.first().map(|first| chosen.unwrap_or(first)))
     }
 
     /// The zone of all `count` controllers; `None` unless they share one.
     pub fn of_controllers(&self, count: usize) -> Option<&str> {
-        let is_one_zone = self.load.is_none() && self.names.iter().all(|it| *it == self.names[0]);
+        let is_one_zone = self.load.is_none() && self.names.iter().all(|name| *name == self.names[0]);
         let first = self.first().filter(|_| count == 1 || is_one_zone);
         first.map(|first| if self.controller_rtt().is_zero() { first } else { "controllers" })
     }
@@ -153,7 +153,7 @@ impl Values for ZoneNames {
     }
 
     fn allowed(&self) -> String {
-        "names with commas between them; empty for none".to_owned()
+        "names separated by commas; empty for none".to_owned()
     }
 }
 

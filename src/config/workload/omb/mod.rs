@@ -55,10 +55,10 @@ const BATCH_OVERHEAD_BYTES: u64 = 256;
 const MINUTES_MAX: u64 = 24 * 60;
 /// The `producerRate` from which a load runs at maximum throughput. OMB's files write this rate for
 /// "as fast as possible".
-const FLAT_OUT: u64 = 10_000_000;
+const UNPACED_RATE: u64 = 10_000_000;
 /// The rate in bytes per second that is assumed for unpaced producers when the time for a backlog
 /// is planned.
-const FLAT_OUT_BYTES_PER_S: u64 = 100_000_000;
+const UNPACED_BYTES_PER_S: u64 = 100_000_000;
 
 /// Reads `WORKLOAD` or `WORKLOAD,DRIVER`.
 ///
@@ -177,7 +177,7 @@ impl Translation<'_> {
     /// Translates the producers' rate, and returns the bytes per second to plan with.
     fn rate(&mut self, record_bytes: u64, driver: &Driver) -> Result<u64, ConfigError> {
         match self.yaml.whole("producerRate", Some(0), 0..=INT_MAX)? {
-            rate @ 1..FLAT_OUT => {
+            rate @ 1..UNPACED_RATE => {
                 self.matrix.push(format!("rate = [\"{rate}/s\"]"));
                 return Ok(rate * record_bytes);
             }
@@ -188,7 +188,7 @@ impl Translation<'_> {
                 self.load.push("mode = \"max\"".to_owned());
             }
         }
-        Ok(FLAT_OUT_BYTES_PER_S)
+        Ok(UNPACED_BYTES_PER_S)
     }
 
     /// Translates the keys for consumers, and returns the minutes allowed for building and draining
@@ -289,8 +289,8 @@ mod tests {
     #[test]
     fn workloads_mean_what_is_recorded() {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/workloads/omb");
-        let files = std::fs::read_dir(folder).expect("a folder").map(|it| it.expect("a file"));
-        let files = files.map(|it| it.path()).filter(|it| it.extension() == Some("yaml".as_ref()));
+        let files = std::fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("a file"));
+        let files = files.map(|entry| entry.path()).filter(|path| path.extension() == Some("yaml".as_ref()));
         let files: Vec<_> = files.collect();
         assert!(files.len() > 5);
         for file in files {

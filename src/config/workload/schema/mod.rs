@@ -19,10 +19,10 @@ pub fn json_schema() -> Value {
         "type": "string",
         "pattern": "^[A-Za-z0-9_-][A-Za-z0-9._-]{0,99}$",
     });
-    let faults_about = "Faults to inject during each cell's measured part.";
+    let faults_about = "Faults to inject during each cell's measured period.";
     let group_events_about = "Membership changes of the consumer group.";
     let mut properties = Map::from_iter([
-        ("name".to_owned(), described(name, "Names the result folder.")),
+        ("name".to_owned(), described(name, "The workload's name, which also names its result folder.")),
         ("fault".to_owned(), described(faults(), faults_about)),
         ("group_event".to_owned(), described(group_events(), group_events_about)),
     ]);
@@ -32,7 +32,7 @@ pub fn json_schema() -> Value {
     json!({
         "$schema": "http://json-schema.org/draft-07/schema#",
         "title": "ackmark workload",
-        "description": "A cluster, a load, and a matrix of what is varied.",
+        "description": "A cluster, a load, and a matrix of the settings that are varied.",
         "type": "object",
         "required": ["name"],
         "additionalProperties": false,
@@ -43,20 +43,21 @@ pub fn json_schema() -> Value {
 /// Returns the schema of `[[fault]]`, none of whose keys has a default.
 fn faults() -> Value {
     let kinds = WORDS.map(|(name, _)| name);
-    let target = "A node: broker-1, leader, follower, any-broker, controller-100, \
-                  active-controller, standby-controller, group-coordinator; for kill, pause and stop \
-                  also group-leader and group-member. For cut and delay a link: \"A -> B\" or \
-                  \"A <-> B\", where one may be all; for cut-heartbeats one from a broker to a \
-                  controller.";
-    let to = "The topic's min.insync.replicas meanwhile, for min-isr, 1 to the replication factor; \
-              the cluster's eligible.leader.replicas.version, for elr-level, from 0.";
+    let target = "The node or link that the fault hits. A node is broker-1, leader, follower, any-broker, \
+         controller-100, active-controller, standby-controller or group-coordinator; kill, pause \
+         and stop also take group-leader and group-member. cut and delay take a link, \"A -> B\" \
+         or \"A <-> B\", of which one end may be all. cut-heartbeats takes a link from a broker \
+         to a controller.";
+    let to = "The value of the setting during the fault. For min-isr, it is the topic's \
+         min.insync.replicas, from 1 to the replication factor. For elr-level, it is the \
+         cluster's eligible.leader.replicas.version, from 0.";
     let above_zero = || time_above_zero().schema();
     let keys = [
         ("kind", "The kind of fault.", json!({ "type": "string", "enum": kinds })),
         ("target", target, json!({ "type": "string" })),
-        ("at", "First occurrence, from the start of the measured part.", time().schema()),
-        ("every", "The interval between occurrences; longer than for.", above_zero()),
-        ("for", "The duration; by default until the load ends.", above_zero()),
+        ("at", "The time of the first occurrence, from the start of the measured period.", time().schema()),
+        ("every", "The interval between occurrences, which must be longer than the key for.", above_zero()),
+        ("for", "How long each occurrence lasts; by default, until the load ends.", above_zero()),
         ("by", "The added latency, for delay, slow-sync and bucket-slow.", above_zero()),
         ("to", to, json!({ "type": "integer", "minimum": 0, "maximum": 64 })),
     ];
@@ -68,15 +69,16 @@ fn group_events() -> Value {
     let roles = MemberRole::ALL.map(|(name, _)| name);
     let keys = [
         ("kind", "The kind of membership change.", json!({ "type": "string", "enum": kinds })),
-        ("target", "The member; not for join and rolling events.", json!({ "enum": roles })),
+        ("target", "The member that is affected; not for join and rolling events.", json!({ "enum": roles })),
         (
             "count",
-            "The number of members.",
+            "The number of members that are affected.",
             json!({ "type": "integer", "minimum": 1, "maximum": 1000 }),
         ),
-        ("at", "First occurrence, from the start of the measured part.", time().schema()),
-        ("every", "The interval between members; by default none.", time().schema()),
-        ("for", "How long each is away or paused.", time_above_zero().schema()),
+        ("at", "The time of the first change, from the start of the measured period.", time().schema()),
+        ("every", "The interval between the changes of successive members; by default, all change at \
+             once.", time().schema()),
+        ("for", "How long each member is away or paused.", time_above_zero().schema()),
     ];
     several(keys.into(), &["kind", "at"])
 }
