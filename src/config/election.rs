@@ -29,7 +29,7 @@ pub(super) fn checked(reader: &Reader<'_, impl Known>) -> Result<ElectionConfig,
     Ok(ElectionConfig { elr_level, ..ElectionConfig::read(reader)? })
 }
 
-/// The highest level of `eligible.leader.replicas.version` that a cluster may finalize.
+/// Returns the highest level of `eligible.leader.replicas.version` that a cluster may finalize.
 pub(super) fn elr_level_max(compat: Compat) -> i16 {
     match compat {
         Compat::Kip => ElectionConfig::plain().elr_level,

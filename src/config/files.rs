@@ -46,8 +46,8 @@ fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<Vec<u8>> {
     String::from_utf16(&units).ok().map(String::into_bytes)
 }
 
-/// Whether `letter` looks like a space, or like nothing, but separates nothing in TOML or YAML.
-/// Such characters come with text that is copied from a web page.
+/// Returns whether `letter` looks like a space, or like nothing, but separates nothing in TOML or
+/// YAML. Such characters come with text that is copied from a web page.
 pub(super) fn is_odd_space(letter: char) -> bool {
     !letter.is_ascii()
         && (letter.is_whitespace() || matches!(letter, '\u{200b}' | '\u{2060}' | '\u{feff}'))

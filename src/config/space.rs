@@ -97,7 +97,7 @@ impl Workload {
         batches.min(rate_per_s).saturating_mul(BLOCK_BYTES)
     }
 
-    /// The layout and preparation that `cell` runs with.
+    /// Returns the layout and preparation that `cell` runs with.
     pub(crate) fn storage_method(&self, cell: &Cell) -> (LogLayout, Preparation) {
         if cell.system == SystemKind::Kafka {
             return (LogLayout::Segments, Preparation::Growing);

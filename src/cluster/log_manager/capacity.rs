@@ -95,7 +95,7 @@ impl OpenReplicas {
         self.unserved.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// Whether every shard has opened every replica that it is to host.
+    /// Returns whether every shard has opened every replica that it is to host.
     pub(crate) fn are_complete(&self) -> bool {
         self.unserved.load(Ordering::Relaxed) == 0
     }
@@ -125,7 +125,7 @@ fn open_files_max() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
-/// The broker's current resources; `None` if its data directory cannot be queried.
+/// Returns the broker's current resources; `None` if its data directory cannot be queried.
 pub(crate) fn resources(config: &BrokerConfig, open: &OpenReplicas) -> Option<Resources> {
     let replicas = open.count();
     let space = statvfs(&config.data_dir).ok()?;

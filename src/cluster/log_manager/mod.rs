@@ -86,7 +86,8 @@ impl LogManager {
         &self.open
     }
 
-    /// Whether [`LogManager::open_log`] would recover stored files instead of creating a log.
+    /// Returns whether [`LogManager::open_log`] would recover stored files instead of creating a
+    /// log.
     pub(crate) fn has_log_to_recover(&self, id: TopicPartition, name: &str) -> bool {
         self.log_directory(id, name).exists() || self.stored.has_stray_to_restore(id)
     }

@@ -116,7 +116,7 @@ impl StoredLogs {
         Ok(())
     }
 
-    /// Whether a log of `id` was set aside, and [`StoredLogs::claim`] may move it back.
+    /// Returns whether a log of `id` was set aside, and [`StoredLogs::claim`] may move it back.
     pub(super) fn has_stray_to_restore(&self, id: TopicPartition) -> bool {
         self.has_strays && !self.adding.contains_key(&id) && self.stray_path(id).is_dir()
     }

@@ -174,12 +174,12 @@ fn sweep_folder(folder: &Path, life: &Life) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// The path of the object `key` in the bucket at `folder`.
+/// Returns the path of the object `key` in the bucket at `folder`.
 fn file(folder: &Path, key: &str) -> PathBuf {
     folder.join(Key::from(key).as_ref())
 }
 
-/// The names of the entries of `folder`; empty if it does not exist.
+/// Returns the names of the entries of `folder`; empty if it does not exist.
 fn names(folder: &Path) -> Result<Vec<String>, StoreError> {
     let entries = match std::fs::read_dir(folder) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),

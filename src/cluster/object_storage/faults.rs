@@ -33,7 +33,7 @@ impl BucketFaults {
         };
     }
 
-    /// The active fault of the bucket of `zone`.
+    /// Returns the active fault of the bucket of `zone`.
     pub fn of(&self, zone: Option<&str>) -> Option<BucketFault> {
         let faults = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         faults.get(&zone.map(str::to_owned)).copied()

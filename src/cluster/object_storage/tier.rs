@@ -15,8 +15,8 @@ const PREFIX: &str = "ackmark/tier/";
 /// version is a suffix of its key.
 const FORMAT: Format = Format { name: "tier object", newest: 1 };
 
-/// The key of a range of batches in the slow tier. The offsets and the last leader epoch determine
-/// the contents, so every writer of a key stores the same bytes.
+/// Returns the key of a range of batches in the slow tier. The offsets and the last leader epoch
+/// determine the contents, so every writer of a key stores the same bytes.
 pub fn tier_key(
     cluster: &str,
     TopicPartition { topic, partition }: TopicPartition,
@@ -27,7 +27,7 @@ pub fn tier_key(
     format!("{PREFIX}{cluster}/{topic}/{partition}/{start:020}-{end}-{last}.v{}", FORMAT.newest)
 }
 
-/// Whether `key` belongs to the slow tier, whose objects have no head.
+/// Returns whether `key` belongs to the slow tier, whose objects have no head.
 pub fn is_of_tier(key: &str) -> bool {
     key.starts_with(PREFIX)
 }

@@ -137,7 +137,7 @@ impl Agenda {
         }
     }
 
-    /// The time of the current event.
+    /// Returns the time of the current event.
     pub fn now(&self) -> MonotonicTime {
         self.queue.now()
     }
@@ -170,12 +170,12 @@ impl Agenda {
         self.send(random, end, Packet::Open);
     }
 
-    /// The owner of `end`, unless it has closed the connection.
+    /// Returns the owner of `end`, unless it has closed the connection.
     pub fn node(&self, end: ConnectionId) -> Option<Node> {
         self.ends.get(&end).filter(|end| !end.is_given_up)?.node
     }
 
-    /// The local address of `end`.
+    /// Returns the local address of `end`.
     pub fn address(&self, end: ConnectionId) -> Option<Address> {
         self.ends.get(&end).map(|end| end.link.0)
     }

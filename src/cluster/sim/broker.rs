@@ -313,7 +313,7 @@ impl Broker {
         }
     }
 
-    /// The broker's id.
+    /// Returns the broker's id.
     pub fn id(&self) -> BrokerId {
         self.config.node_id
     }
@@ -333,18 +333,18 @@ impl Broker {
         self.config.log.durability.is_synced()
     }
 
-    /// The shard of `node`, if it belongs to the current process and is still running.
+    /// Returns the shard of `node`, if it belongs to the current process and is still running.
     pub fn running(&mut self, node: Node) -> Option<&mut Host<SimEnv>> {
         let host = self.shards.get_mut(usize::from(node.shard));
         host.filter(|host| node.life == self.starts && !host.is_finished())
     }
 
-    /// The shards of the running process.
+    /// Returns the shards of the running process.
     pub fn shards(&self) -> impl Iterator<Item = &Host<SimEnv>> {
         self.shards.iter()
     }
 
-    /// Whether the clean shutdown marker exists while a shard still has open logs.
+    /// Returns whether the clean shutdown marker exists while a shard still has open logs.
     pub fn is_marked_too_early(&self) -> bool {
         let is_marked = self.shards.iter().any(|host| host.place().mark.is_some());
         is_marked && self.shards.iter().any(|host| !host.is_finished())
@@ -427,7 +427,7 @@ impl Broker {
         open.chain(unopened).chain(self.machine.iter().flat_map(Machine::stored))
     }
 
-    /// The process's exit result, if it has finished or failed.
+    /// Returns the process's exit result, if it has finished or failed.
     pub fn end(&self) -> Option<Result<(), &HostError>> {
         let failure = self.shards.iter().find_map(Host::failure).map(Err);
         failure.or_else(|| self.shards.first()?.is_finished().then_some(Ok(())))

@@ -21,18 +21,18 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// The active controller's metadata, including uncommitted changes.
+    /// Returns the active controller's metadata, including uncommitted changes.
     pub fn metadata(&self) -> &ClusterMetadata {
         self.controllers.metadata()
     }
 
-    /// The index of broker `id` in `brokers`.
+    /// Returns the index of broker `id` in `brokers`.
     pub fn index_of(&self, id: BrokerId) -> Option<usize> {
         self.brokers.iter().position(|broker| broker.id() == id)
     }
 
-    /// The event loop that accepts a connection to `address`: a random shard, if the process is
-    /// running.
+    /// Returns the event loop that accepts a connection to `address`: a random shard, if the
+    /// process is running.
     pub fn listening(&self, random: &mut Random, address: Address) -> Option<Node> {
         match address {
             Address::Controller(voter) => Some(Node::controller(voter)),
@@ -50,7 +50,7 @@ impl Cluster {
         replicas.map(|(machine, _)| machine)
     }
 
-    /// The leader's log end offset, if the partition has a leader.
+    /// Returns the leader's log end offset, if the partition has a leader.
     pub fn leader_end(&self, id: TopicPartition) -> Option<Offset> {
         self.machines(id).find(|machine| machine.is_leader()).map(Partition::log_end_offset)
     }
@@ -98,7 +98,8 @@ impl Cluster {
             })
     }
 
-    /// The total number of records by which replicas trail the longest log of their partition.
+    /// Returns the total number of records by which replicas trail the longest log of their
+    /// partition.
     pub fn lacking_count(&self) -> i64 {
         let lacking = self.metadata().partitions().map(|(id, partition)| {
             let replicas = self.brokers.iter().filter(|broker| partition.replicas.contains(&broker.id()));

@@ -62,24 +62,24 @@ impl Disk {
         self.start
     }
 
-    /// The offset below which batches survive a power failure.
+    /// Returns the offset below which batches survive a power failure.
     pub fn flushed_end(&self) -> Offset {
         let last = self.flushed_count.checked_sub(1).map(|last| &self.batches[last]);
         last.map_or(self.start, |stored| stored.batch.span.end_offset)
     }
 
-    /// The start of the last segment, given `segment_batches` batches per segment.
+    /// Returns the start of the last segment, given `segment_batches` batches per segment.
     pub fn active_segment_start(&self, segment_batches: usize) -> Offset {
         let before = self.batches.len() / segment_batches * segment_batches;
         before.checked_sub(1).map_or(self.start, |last| self.batches[last].batch.span.end_offset)
     }
 
-    /// The number of batches from the one containing `from` to the end.
+    /// Returns the number of batches from the one containing `from` to the end.
     pub fn batches_from(&self, from: Offset) -> usize {
         self.batches.len() - self.count_below(from)
     }
 
-    /// The number of batches that a power failure may drop.
+    /// Returns the number of batches that a power failure may drop.
     pub fn unflushed_count(&self) -> usize {
         self.batches.len() - self.flushed_count
     }

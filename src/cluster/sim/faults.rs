@@ -82,7 +82,7 @@ impl Faults {
         self.armed.push(fault);
     }
 
-    /// Whether `fault` hits the current operation.
+    /// Returns whether `fault` hits the current operation.
     pub fn fires(&mut self, fault: Fault) -> bool {
         let armed = self.armed.iter().position(|&armed| armed == fault);
         armed.map(|index| self.armed.swap_remove(index)).is_some()
@@ -109,7 +109,7 @@ impl Faults {
         self.unclean.insert(id, registered);
     }
 
-    /// Whether broker `id` may stop uncleanly, given the limit on brokers that have not yet
+    /// Returns whether broker `id` may stop uncleanly, given the limit on brokers that have not yet
     /// recovered.
     pub fn allows_unclean(&mut self, metadata: &ClusterMetadata, id: BrokerId) -> bool {
         self.unclean.retain(|&id, known| {

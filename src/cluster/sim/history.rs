@@ -70,7 +70,7 @@ pub struct History {
 }
 
 impl History {
-    /// The highest high watermark of any leader.
+    /// Returns the highest high watermark of any leader.
     pub fn committed_end(&self) -> Offset {
         self.committed.last().map_or(Offset::ZERO, |&(end, _)| end)
     }
@@ -90,7 +90,7 @@ impl History {
         self.writes.iter().filter(|write| write.is_acknowledged)
     }
 
-    /// Whether `broker` has crashed and not registered again since.
+    /// Returns whether `broker` has crashed and not registered again since.
     pub fn crash_is_unheard(&self, broker: BrokerId, metadata: &ClusterMetadata) -> bool {
         let registered = metadata.broker(broker).map(|registered| registered.epoch);
         self.crashes.get(&broker).is_some_and(|&known| registered <= known)

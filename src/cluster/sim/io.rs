@@ -36,7 +36,7 @@ impl Address {
         SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 0, network, host)), 9092)
     }
 
-    /// The inverse of [`Address::socket`].
+    /// Returns the inverse of [`Address::socket`].
     pub fn of(socket: SocketAddr) -> Address {
         let IpAddr::V4(ip) = socket.ip() else { return Address::Client };
         match ip.octets() {
@@ -100,7 +100,8 @@ impl Io for SimIo<'_> {
         unreachable!("brokers speak plainly")
     }
 
-    /// The ends of connection *n* are 2*n* for the initiator and 2*n* + 1 for the acceptor.
+    /// Opens a connection. The ends of connection *n* are 2*n* for the initiator and 2*n* + 1 for
+    /// the acceptor.
     fn connect(&mut self, address: SocketAddr) -> ConnectionId {
         *self.opened += 1;
         let connection = ConnectionId(*self.opened * 2);

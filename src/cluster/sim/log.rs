@@ -77,7 +77,7 @@ impl ModelLog {
         }
     }
 
-    /// The stored batches.
+    /// Returns the stored batches.
     pub fn disk(&self) -> &Disk {
         &self.disk
     }

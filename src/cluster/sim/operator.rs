@@ -30,7 +30,7 @@ pub fn create_topic(options: &Options, id: TopicId, brokers: &[BrokerId]) -> Req
     Request::CreateTopics(CreateTopics { topics: vec![topic], validate_only: false })
 }
 
-/// The partitions of the topic under load.
+/// Returns the partitions of the topic under load.
 pub fn partitions(options: &Options) -> impl Iterator<Item = TopicPartition> + use<> {
     let count = i32::try_from(options.partition_count).unwrap_or(1);
     (0..count).map(|index| TopicPartition { topic: TOPIC, partition: PartitionId(index) })

@@ -66,7 +66,7 @@ impl Profile {
         Profile::ALL.into_iter().chain([("early-roles", Profile::EarlyRoles)])
     }
 
-    /// The profile's name on the command line.
+    /// Returns the profile's name on the command line.
     pub fn name(self) -> &'static str {
         Profile::accepted().find(|(_, profile)| *profile == self).map_or("", |(name, _)| name)
     }
@@ -333,8 +333,8 @@ impl Options {
         self.controller.elr_level == 2 && self.controller.unclean_recovery_manager
     }
 
-    /// Whether partitions always regain a leader without an operator. Level 0 keeps a replica in
-    /// the ISR, level 1 re-elects the last leader, and level 2 compares the logs.
+    /// Returns whether partitions always regain a leader without an operator. Level 0 keeps a
+    /// replica in the ISR, level 1 re-elects the last leader, and level 2 compares the logs.
     pub fn promises_recovery(&self) -> bool {
         let mapped = UncleanRecovery::of_unclean_election(self.unclean_election);
         let logs_decide = self.controller.unclean_recovery_manager

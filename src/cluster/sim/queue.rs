@@ -19,7 +19,7 @@ impl<E> Queue<E> {
         Queue { now: MonotonicTime::ZERO, events: BTreeMap::new(), scheduled_count: 0 }
     }
 
-    /// The time of the current event.
+    /// Returns the time of the current event.
     pub fn now(&self) -> MonotonicTime {
         self.now
     }

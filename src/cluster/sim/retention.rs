@@ -37,7 +37,8 @@ impl Limits {
         Limits { bytes, ms }
     }
 
-    /// Whether a long-idle log is within the limits. Without limits, it must have kept everything.
+    /// Returns whether a long-idle log is within the limits. Without limits, it must have kept
+    /// everything.
     pub(super) fn are_met(self, log: &SimLog) -> bool {
         let mut segments = log.segments();
         segments.retain(|segment| segment.end_offset > segment.base_offset.max(log.log_start_offset()));
@@ -66,7 +67,7 @@ impl Archive {
         }
     }
 
-    /// The digest of what expired before `start`.
+    /// Returns the digest of what expired before `start`.
     pub fn digest_at(&self, id: TopicPartition, start: Offset) -> Option<u64> {
         self.disks().get(&id)?.digest_at(start)
     }

@@ -15,7 +15,7 @@ impl Stats {
         *self.0.entry(what).or_default() += count;
     }
 
-    /// The value of the counter `what`.
+    /// Returns the value of the counter `what`.
     pub fn count(&self, what: &str) -> u64 {
         self.0.get(what).copied().unwrap_or(0)
     }

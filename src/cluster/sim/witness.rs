@@ -105,7 +105,7 @@ impl<'t> Witness<'t> {
         self.promises.lossless = false;
     }
 
-    /// The partitions being observed.
+    /// Returns the partitions being observed.
     pub fn partitions(&self) -> Vec<TopicPartition> {
         self.histories.keys().copied().collect()
     }

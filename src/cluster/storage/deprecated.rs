@@ -11,13 +11,13 @@ impl PartitionLog {
         self.segments.spec.block_bytes
     }
 
-    /// Each leader epoch in the log with its first offset.
+    /// Returns each leader epoch in the log with its first offset.
     #[deprecated(note = "use `Contents::epochs`")]
     pub fn leader_epochs(&self) -> &[(LeaderEpoch, Offset)] {
         &self.contents.epochs
     }
 
-    /// The first offset that is served from memory.
+    /// Returns the first offset that is served from memory.
     #[deprecated(note = "`read` reports whether it needs the disk")]
     pub fn memory_start_offset(&self) -> Offset {
         self.writes.tail.start_offset()

@@ -153,7 +153,7 @@ impl StorageError {
         move |source| StorageError::Io { action, path, source }
     }
 
-    /// Whether the call may succeed once space has been freed.
+    /// Returns whether the call may succeed once space has been freed.
     pub(super) fn is_disk_full(&self) -> bool {
         matches!(self, StorageError::Io { source, .. } if super::disk::space::is_full(source))
     }

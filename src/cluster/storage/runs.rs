@@ -18,8 +18,8 @@ const RUN_BYTES: usize = 256 << 10;
 
 impl PartitionLog {
     /// Appends as many of the first batches of `records` as need no copy, and returns their number.
-    /// They must carry their offsets and epochs. The caller appends the others one by one, which
-    /// also rolls the segment and reports an invalid batch.
+    /// The batches must carry their offsets and epochs. The caller appends the others one by one,
+    /// which also rolls the segment and reports an invalid batch.
     pub(crate) fn append_in_place(&mut self, records: &Bytes) -> Result<usize, StorageError> {
         if self.writes.tail.may_splice(records) { self.splice_runs(records) } else { Ok(0) }
     }

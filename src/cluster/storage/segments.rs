@@ -122,7 +122,7 @@ impl Segments {
         &mut self.list[last]
     }
 
-    /// The segment that starts at `base_offset`.
+    /// Returns the segment that starts at `base_offset`.
     pub(super) fn starting_at(&mut self, base_offset: Offset) -> Option<&mut Segment> {
         let found = self.list.binary_search_by_key(&base_offset, |segment| segment.base_offset);
         found.ok().map(|at| &mut self.list[at])
@@ -196,8 +196,8 @@ impl Segments {
         prepared
     }
 
-    /// Whether the disk is running out while deletions are queued behind seals. A full disk would
-    /// end the broker, so the backlog must shrink first.
+    /// Returns whether the disk is running out while deletions are queued behind seals. A full disk
+    /// would end the broker, so the backlog must shrink first.
     fn awaits_space(&mut self) -> bool {
         let available = self.order.as_ref().and_then(|order| order.available_bytes());
         let is_low = available.is_some_and(|bytes| self.space.is_low(bytes));
@@ -370,7 +370,7 @@ impl Segments {
         }
     }
 
-    /// The segments that have been written to, and whose seal is not queued yet.
+    /// Returns the segments that have been written to, and whose seal is not queued yet.
     pub(super) fn unsealed(&self) -> Vec<Offset> {
         let unsealed = self.list.iter().rev().take_while(|segment| segment.sealing == Sealing::No);
         unsealed.filter(|segment| segment.issued_end > 0).map(|segment| segment.base_offset).collect()

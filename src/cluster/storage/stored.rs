@@ -20,8 +20,8 @@ use super::segment::{list_segments, segment_path};
 
 /// An iterator over the batches in a log's directory, in order.
 ///
-/// It starts at the first segment, and ends at the first bytes that are not the expected next
-/// batch. CRCs are left for the caller to check.
+/// The iterator starts at the first segment, and ends at the first bytes that are not the expected
+/// next batch. CRCs are left for the caller to check.
 ///
 /// If the log is being appended to, the iterator ends wherever it catches up. The log's owner may
 /// trim and expire segments meanwhile. Segments that expire before the first batch is returned are

@@ -46,12 +46,12 @@ pub enum Said<F> {
 }
 
 impl<F> Factor<F> {
-    /// The factor as a phrase for a sentence; `None` if sentences omit it.
+    /// Returns the factor as a phrase for a sentence; `None` if sentences omit it.
     pub fn words(&self, factors: &F) -> Option<String> {
         self.said(&self.in_words, factors)
     }
 
-    /// The factor as part of a cell's name; `None` if names omit it.
+    /// Returns the factor as part of a cell's name; `None` if names omit it.
     pub fn name(&self, factors: &F) -> Option<String> {
         self.said(&self.in_name, factors)
     }
@@ -78,7 +78,7 @@ pub const fn setting<F>(
     Factor { key, level, heading: Some(heading), value, in_name, in_words }
 }
 
-/// The factors that have a table column, from left to right.
+/// Returns the factors that have a table column, from left to right.
 pub fn columns<'a, F: 'a>(factors: impl Iterator<Item = &'a Factor<F>>) -> Vec<&'a Factor<F>> {
     let with_column = factors.filter(|factor| factor.heading.is_some());
     let mut columns: Vec<&Factor<F>> = with_column.collect();

@@ -36,12 +36,12 @@ pub trait Kind {
     fn tables() -> Vec<TableRows>;
 }
 
-/// The factors of all kinds, in the order in which a cell's name has them.
+/// Returns the factors of all kinds, in the order in which a cell's name has them.
 pub fn factors() -> impl Iterator<Item = &'static Factor<Factors>> {
     Replication::FACTORS.iter().chain(replication::later_factors::FACTORS).chain(Rebalance::FACTORS)
 }
 
-/// The tables of all kinds of experiment. Rows of a shared table are merged.
+/// Returns the tables of all kinds of experiment. Rows of a shared table are merged.
 pub fn tables() -> Vec<TableRows> {
     let mut tables = Replication::tables();
     for table in Rebalance::tables() {

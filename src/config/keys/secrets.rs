@@ -20,14 +20,14 @@ static SECRET_PAIR: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(&pair).expect("a valid pattern")
 });
 
-/// Whether `value` is a single number, name, path or URL. Anything else may include another setting,
-/// or a login within a URL.
+/// Returns whether `value` is a single number, name, path or URL. Anything else may include another
+/// setting, or a login within a URL.
 pub(crate) fn is_word(value: &str) -> bool {
     let is_url = ["http://", "https://", "file:"].iter().any(|scheme| value.starts_with(scheme));
     value.chars().all(|c| c.is_alphanumeric() || "._-+/,~%${}".contains(c) || (is_url && c == ':'))
 }
 
-/// Whether `text` has only the characters that keys have.
+/// Returns whether `text` has only the characters that keys have.
 pub(crate) fn is_name(text: &str) -> bool {
     text.chars().all(|c| c.is_ascii_alphanumeric() || "._-[]%".contains(c))
 }

@@ -114,7 +114,7 @@ pub trait Table {
     /// The table's keys, in order.
     const KEYS: &'static [&'static str];
 
-    /// The table's keys, for the JSON schema and the reference.
+    /// Returns the table's keys, for the JSON schema and the reference.
     fn rows() -> Vec<Row>;
 }
 
@@ -208,7 +208,7 @@ macro_rules! keys {
                 false
             }
 
-            /// Every key with its value, as written in a file.
+            /// Returns every key with its value, as written in a file.
             pub fn written(&self) -> Vec<(&'static str, $crate::config::keys::units::Scalar)> {
                 use $crate::config::keys::values::Values as _;
                 vec![$((
@@ -217,7 +217,7 @@ macro_rules! keys {
                 )),*]
             }
 
-            /// Every key with its value, as stored in a result.
+            /// Returns every key with its value, as stored in a result.
             pub fn described(&self) -> $crate::config::keys::table::Described {
                 use $crate::config::keys::values::Values as _;
                 let entries: Vec<(&str, serde_json::Value)> = vec![$((

@@ -269,7 +269,7 @@ pub fn show_size(bytes: u64) -> String {
     format!("{bytes}B")
 }
 
-/// The value without quotes and surrounding space.
+/// Returns the value without quotes and surrounding space.
 fn plain(value: &Scalar) -> String {
     match value {
         Scalar::Text(text) => text.trim().to_owned(),

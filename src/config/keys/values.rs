@@ -199,7 +199,7 @@ pub const fn choice<T>(table: &'static [(&'static str, T)]) -> Choice<T> {
     Choice(table)
 }
 
-/// The schema of text that is one of `names`.
+/// Returns the schema of text that is one of `names`.
 pub fn one_of<'a>(names: impl Iterator<Item = &'a str>) -> Value {
     json!({ "type": "string", "enum": names.collect::<Vec<_>>() })
 }

@@ -320,7 +320,7 @@ impl<'a> Source<'a> {
         (before.matches('\n').count() + 1, before[line_start..].chars().count() + 1)
     }
 
-    /// The path of the key whose entry covers `position`, if the text is TOML at all.
+    /// Returns the path of the key whose entry covers `position`, if the text is TOML at all.
     fn key_at(&self, position: usize) -> Option<String> {
         let document = DeTable::parse(self.text).ok()?;
         key_in(document.get_ref(), position)

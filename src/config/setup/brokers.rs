@@ -36,7 +36,7 @@ pub(crate) struct Flushing {
     pub(crate) interval_ms: Option<u64>,
 }
 
-/// The value of `property` in a list of `kafka_properties`.
+/// Returns the value of `property` in a list of `kafka_properties`.
 pub(crate) fn property<'a>(list: &'a str, property: &str) -> Option<&'a str> {
     list.split(',').find_map(|pair| pair.strip_prefix(property)?.strip_prefix('='))
 }

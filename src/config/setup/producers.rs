@@ -96,7 +96,7 @@ impl Producers {
             || (self.has_file && self.in_flight > Some(SHARED_IN_FLIGHT_MAX))
     }
 
-    /// The keys of `[load]` that the user set, except for the count.
+    /// Returns the keys of `[load]` that the user set, except for the count.
     pub(crate) fn keys(&self) -> Vec<(&'static str, String)> {
         let keys = [
             ("batch_bytes", self.batch_bytes.map(|bytes| format!("{bytes}B"))),

@@ -17,7 +17,7 @@ impl Workload {
         self.cluster.set_engines(engines);
     }
 
-    /// Whether the engine was chosen, as opposed to left to what the brokers' hosts allow.
+    /// Returns whether the engine was chosen, as opposed to left to what the brokers' hosts allow.
     pub(crate) fn names_engine(&self) -> bool {
         !self.cluster.later_settings().engines.is_empty()
             || self.matrix.engines != [EngineKind::Uring]

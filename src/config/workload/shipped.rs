@@ -58,7 +58,7 @@ impl Shipped {
         Shipped::find(FILES.iter().find(|(_, text)| *text == content)?.0)
     }
 
-    /// The overrides that turn this workload into each of its earlier editions.
+    /// Returns the overrides that turn this workload into each of its earlier editions.
     pub(super) fn earlier_editions(self) -> impl Iterator<Item = Vec<Override>> {
         let set = |&(key, value): &(&str, &str)| Override { key: key.into(), value: value.into() };
         let own = EARLIER_EDITIONS.iter().filter(move |(name, _)| *name == self.name);

@@ -30,8 +30,8 @@ pub struct Origin {
 }
 
 impl Origin {
-    /// The object's key. A two-digit hash spreads the load, and the broker epoch keeps keys unique
-    /// across restarts.
+    /// Returns the object's key. A two-digit hash spreads the load, and the broker epoch keeps keys
+    /// unique across restarts.
     pub fn key(&self, cluster: &str) -> String {
         format!("{}/{}", root(cluster), self.within_root())
     }
@@ -47,7 +47,7 @@ impl Origin {
     }
 }
 
-/// The key prefix of a cluster's WAL objects.
+/// Returns the key prefix of a cluster's WAL objects.
 pub(super) fn root(cluster: &str) -> String {
     format!("ackmark/wal/{cluster}")
 }
@@ -64,7 +64,8 @@ pub struct Life {
 }
 
 impl Life {
-    /// Whether `key`, an object's key or a folder, belongs to an earlier epoch of this broker.
+    /// Returns whether `key`, an object's key or a folder, belongs to an earlier epoch of this
+    /// broker.
     pub fn succeeds(&self, key: &str) -> bool {
         let within = key.strip_prefix(&root(&self.cluster)).unwrap_or_default();
         let [_, _, broker, epoch] = within.split('/').take(4).collect::<Vec<_>>()[..] else {
@@ -105,7 +106,7 @@ pub struct Extent {
 }
 
 impl Extent {
-    /// The extent of an object whose `pieces` form a single slice.
+    /// Returns the extent of an object whose `pieces` form a single slice.
     pub fn of_all(pieces: &[Bytes]) -> Extent {
         let length = pieces.iter().map(Bytes::len).sum::<usize>() as u32;
         let crc32c = pieces.iter().fold(0, |crc, piece| crc::append(crc, piece));

@@ -109,7 +109,7 @@ pub(super) fn note(
     }
 }
 
-/// The error code of a produce response's only partition.
+/// Returns the error code of a produce response's only partition.
 pub(super) fn produced(response: &Response) -> Option<ErrorCode> {
     let Response::Produce(response) = response else { return None };
     Some(response.topics.first()?.partitions.first()?.error)

@@ -38,7 +38,7 @@ pub fn successor(mut topic: TopicId) -> TopicId {
     topic
 }
 
-/// Whether `topic` is [`TOPIC`] or one of its successors.
+/// Returns whether `topic` is [`TOPIC`] or one of its successors.
 pub fn is_under_load(topic: TopicId) -> bool {
     topic.0[1..] == TOPIC.0[1..]
 }
@@ -272,7 +272,7 @@ impl Clients {
         }
     }
 
-    /// Whether an idempotent producer has batches that are not acknowledged.
+    /// Returns whether an idempotent producer has batches that are not acknowledged.
     pub fn is_retrying(&self) -> bool {
         self.producers.iter().any(Idempotent::is_waiting)
     }
@@ -324,7 +324,7 @@ impl Clients {
         }
     }
 
-    /// The established connection to `broker`. Starts to connect if there is none.
+    /// Returns the established connection to `broker`. Starts to connect if there is none.
     fn connected(&mut self, io: &mut SimIo<'_>, broker: BrokerId) -> Option<ConnectionId> {
         let link = self.links.entry(broker).or_insert_with(|| Link {
             connection: io.connect(Address::Broker(broker).socket()),

@@ -126,17 +126,17 @@ impl Controllers {
         }
     }
 
-    /// The current incarnation of the state machine.
+    /// Returns the current incarnation of the state machine.
     pub fn life(&self) -> u64 {
         self.life
     }
 
-    /// The voter that is active.
+    /// Returns the voter that is active.
     pub fn active(&self) -> u8 {
         self.active
     }
 
-    /// The metadata, including uncommitted changes.
+    /// Returns the metadata, including uncommitted changes.
     pub fn metadata(&self) -> &ClusterMetadata {
         self.machine.metadata()
     }
@@ -186,7 +186,7 @@ impl Controllers {
         self.snapshot.take(&self.committed_metadata());
     }
 
-    /// The snapshot statistics so far.
+    /// Returns the snapshot statistics so far.
     pub fn stats(&self) -> Stats {
         self.snapshot.stats.clone()
     }

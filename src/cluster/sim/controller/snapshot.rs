@@ -31,7 +31,7 @@ impl Snapshot {
         self.end = None;
     }
 
-    /// The response to a fetch at `from`; `None` if the log still has that offset.
+    /// Returns the response to a fetch at `from`; `None` if the log still has that offset.
     pub(super) fn fetch(&mut self, from: Offset) -> Option<Result<Vec<Bytes>, ErrorCode>> {
         self.end.filter(|end| from < *end)?;
         if from > Offset::ZERO {

@@ -77,7 +77,7 @@ impl Broker {
         self.machine = Some(machine);
     }
 
-    /// The newest generation that a later coordinator would load.
+    /// Returns the newest generation that a later coordinator would load.
     pub(super) fn stored_generation(&self) -> i32 {
         let generation = |record: &Record| match &record.change {
             Change::Members(Some(group)) => Some(group.generation.0),

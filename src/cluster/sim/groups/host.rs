@@ -67,7 +67,7 @@ impl Host {
         }
     }
 
-    /// Whether the member holds `partition` under a valid lease.
+    /// Returns whether the member holds `partition` under a valid lease.
     fn holds(&self, now: MonotonicTime, partition: &GroupPartition) -> bool {
         let until = self.machine.as_ref().and_then(Member::runs_until);
         self.held.contains(partition) && until.is_some_and(|until| now < until)

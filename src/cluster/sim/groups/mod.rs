@@ -56,7 +56,7 @@ enum Event {
 }
 
 impl Event {
-    /// The member at which the event happens, if any.
+    /// Returns the member at which the event happens, if any.
     fn host(&self) -> Option<usize> {
         match self {
             Event::Answer(context, _) => Some(context.host),

@@ -28,9 +28,9 @@ pub(super) fn check(view: &View<'_>) -> Result<(), String> {
     }
 }
 
-/// Whether records were lost in a permitted way: acknowledged batches after too many unclean
-/// shutdowns, or other committed records in an election that the controller knows to be unclean.
-/// Such an election needs unclean shutdowns to have emptied the ISR and ELR.
+/// Returns whether records were lost in a permitted way: acknowledged batches after too many
+/// unclean shutdowns, or other committed records in an election that the controller knows to be
+/// unclean. Such an election needs unclean shutdowns to have emptied the ISR and ELR.
 pub(super) fn is_loss_excused(view: &View<'_>) -> bool {
     let end = view.past.committed_end();
     let lacks_committed = view.newest_leader().is_some_and(|leader| {

@@ -121,28 +121,28 @@ pub struct View<'a> {
 }
 
 impl<'a> Present<'a> {
-    /// The partition in the controller's metadata.
+    /// Returns the partition in the controller's metadata.
     pub fn partition(&self) -> Option<&'a PartitionRegistration> {
         self.metadata.partition(self.id)
     }
 
-    /// The effective min ISR at the controller.
+    /// Returns the effective min ISR at the controller.
     pub fn min_isr(&self) -> usize {
         self.partition().map_or(usize::MAX, |partition| partition.replicas.len().min(self.config.min_isr))
     }
 
-    /// The lowest min ISR in use, by the controller or by a leader with stale metadata.
+    /// Returns the lowest min ISR in use, by the controller or by a leader with stale metadata.
     pub fn lowest_min_isr(&self) -> usize {
         let leaders = self.leaders().map(|(.., leader)| leader.min_isr);
         leaders.fold(self.min_isr(), usize::min)
     }
 
-    /// The replica on `broker`.
+    /// Returns the replica on `broker`.
     pub fn replica(&self, broker: BrokerId) -> Option<&'a ReplicaView<'a>> {
         self.replicas.iter().find(|replica| replica.broker == broker)
     }
 
-    /// The leader, if it was elected from outside the ISR and ELR and has not yet reported
+    /// Returns the leader, if it was elected from outside the ISR and ELR and has not yet reported
     /// recovery.
     pub fn unclean_leader(&self) -> Option<&'a ReplicaView<'a>> {
         let partition = self.partition().filter(|partition| partition.recovering)?;
@@ -250,8 +250,8 @@ pub fn check_all(view: &View<'_>, only: Option<&str>) -> Option<Violation> {
     })
 }
 
-/// Whether committed records were lost after more unclean shutdowns than the protocol tolerates,
-/// which ends the guarantee.
+/// Returns whether committed records were lost after more unclean shutdowns than the protocol
+/// tolerates, which ends the guarantee.
 pub fn is_loss_excused(view: &View<'_>) -> bool {
     view.is_promised() && acknowledged_survives::is_loss_excused(view)
 }

@@ -33,7 +33,7 @@ impl LoopFiles {
         LoopFiles { files, waker: must(Waker::new()) }
     }
 
-    /// Whether the loop was woken since the last call.
+    /// Returns whether the loop was woken since the last call.
     pub(crate) fn take_wake(&self) -> bool {
         rustix::io::read(&self.waker, &mut [0; 8]).is_ok()
     }

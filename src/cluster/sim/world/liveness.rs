@@ -155,7 +155,7 @@ impl World<'_> {
         });
     }
 
-    /// The delay that the lasting fault adds to an action of `node`.
+    /// Returns the delay that the lasting fault adds to an action of `node`.
     pub(super) fn lasting_delay(&self, node: Node, action: &Action) -> Duration {
         if let (Some((Lasting::SlowSyncs, id)), Action::Transfer(transfer)) = (self.lasting, action)
             && node.address == Address::Broker(id)
@@ -168,7 +168,7 @@ impl World<'_> {
         Duration::ZERO
     }
 
-    /// The delay that the lasting fault adds to a broker's next background jobs.
+    /// Returns the delay that the lasting fault adds to a broker's next background jobs.
     pub(super) fn lasting_job_delay(&self, index: usize) -> Duration {
         let broker = &self.cluster.brokers[index];
         let is_slow = self.lasting == Some((Lasting::Deletions, broker.id()))

@@ -12,7 +12,8 @@ use crate::kafka::protocol::controller::ElectionKind;
 use crate::kafka::types::{Acks, TopicPartition};
 
 /// How long the cluster may take to heal: sessions expire, brokers register and followers catch up.
-/// It is extended while followers make progress, since the backlog and the fetch size are random.
+/// The limit is extended while followers make progress, since the backlog and the fetch size are
+/// random.
 const HEAL_WITHIN: Duration = Duration::from_secs(6);
 /// The time within which producers' last batches must be acknowledged, once the cluster has healed.
 const RETRY_WITHIN: Duration = Duration::from_secs(20);

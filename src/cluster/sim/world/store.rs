@@ -61,12 +61,12 @@ impl Buckets {
         self.objects.keys().all(|key| is_of_tier(key))
     }
 
-    /// The number of objects in the slow tier.
+    /// Returns the number of objects in the slow tier.
     pub(super) fn tiered(&self) -> u64 {
         self.objects.keys().filter(|key| is_of_tier(key)).count() as u64
     }
 
-    /// The keys of the remaining objects outside the slow tier.
+    /// Returns the keys of the remaining objects outside the slow tier.
     pub(super) fn names(&self) -> String {
         let names = self.objects.keys().filter(|key| !is_of_tier(key));
         names.map(String::as_str).collect::<Vec<_>>().join(", ")
@@ -232,7 +232,7 @@ impl Buckets {
     }
 }
 
-/// Whether `broker` stored the object `key` (spec/remote-wal.md 2).
+/// Returns whether `broker` stored the object `key` (spec/remote-wal.md 2).
 fn is_stored_by(broker: BrokerId, key: &str) -> bool {
     key.split('/').nth(4) == Some(&broker.to_string())
 }

@@ -69,7 +69,7 @@ impl World<'_> {
         self.write_everywhere()
     }
 
-    /// The links between `brokers` and all other nodes.
+    /// Returns the links between `brokers` and all other nodes.
     fn links_of(&self, brokers: &[BrokerId]) -> Vec<(Address, Address)> {
         let nodes = self.cluster.brokers.iter().map(|broker| broker.node().address);
         let mut links = Vec::new();

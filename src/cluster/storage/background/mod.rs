@@ -136,8 +136,8 @@ impl PartitionLog {
         self.journaled.as_ref().map_or(in_files, |log| log.start_offset.min(in_files))
     }
 
-    /// Whether a crash could undo a truncation, a restart, or the deletion of an earlier log in
-    /// the same directory.
+    /// Returns whether a crash could undo a truncation, a restart, or the deletion of an earlier
+    /// log in the same directory.
     pub(crate) fn has_pending_cut(&self) -> bool {
         self.confirmed.cuts < self.cuts || self.segments.background.awaits_directory
     }

@@ -51,7 +51,7 @@ pub(in crate::cluster::storage) struct Prepared {
     pub(in crate::cluster::storage) available_bytes: Option<u64>,
 }
 
-/// An unused name for a prepared file.
+/// Returns an unused name for a prepared file.
 pub(in crate::cluster::storage) fn prepared_path(directory: &Path) -> PathBuf {
     let count = PREPARED_COUNT.fetch_add(1, Ordering::Relaxed);
     directory.join(format!("next-{}-{count}{PREPARED_SUFFIX}", std::process::id()))

@@ -66,7 +66,7 @@ impl SegmentSpec {
         device::align_up(batches_end + trailer_bytes as u64, self.block_bytes)
     }
 
-    /// Whether a segment has space for a batch at `position`.
+    /// Returns whether a segment has space for a batch at `position`.
     pub(in crate::cluster::storage) fn fits(&self, position: u64, batch_bytes: usize) -> bool {
         self.group_end(position + batch_bytes as u64) <= self.capacity_bytes
     }

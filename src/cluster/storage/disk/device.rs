@@ -38,8 +38,8 @@ pub struct DirectIo {
     /// The alignment of memory addresses, in bytes.
     pub memory_align: usize,
     /// The write unit in bytes that avoids a read-modify-write in the file system and the device.
-    /// It is the largest of the two alignments, the device's physical block and the file system's
-    /// block.
+    /// The unit is the largest of the two alignments, the device's physical block and the file
+    /// system's block.
     pub block_bytes: usize,
 }
 

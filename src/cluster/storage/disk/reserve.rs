@@ -60,7 +60,7 @@ pub(crate) fn open(data_directory: &Path, segment_bytes: u64) -> io::Result<()> 
     Ok(())
 }
 
-/// Whether some of the reserve is in use.
+/// Returns whether some of the reserve is in use.
 pub(crate) fn is_short() -> bool {
     RESERVE.get().is_some_and(|reserve| reserve.is_short.load(Ordering::Relaxed))
 }

@@ -2,8 +2,8 @@
 //! replaced atomically.
 //!
 //! - `partition.metadata` names the log's topic (`version: 0`, `topic_id: <base64>`). Version 1,
-//!   for a log that has had trailers, adds `trailer_key: <number>` and `trailers_from: <offset or
-//!   none>`.
+//!   for a log that has had trailers, adds `trailer_key: <number>` and
+//!   `trailers_from: <offset or none>`.
 //! - `leader-epoch-checkpoint` has a version, a count, and one `epoch start-offset` per line. It is
 //!   complete only below the recovery point; the recovery scan reads newer epochs from the batches.
 //! - `recovery-point` has a version, and the offset below which all batches are on the device.

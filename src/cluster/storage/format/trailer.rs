@@ -59,7 +59,7 @@ impl From<u64> for Key {
 pub(in crate::cluster::storage) struct Trailers {
     pub(in crate::cluster::storage) key: Key,
     /// The offset from which commit groups need a trailer; `None` once the log no longer recycles.
-    /// It is raised only past batches that are on the device.
+    /// The offset is raised only past batches that are on the device.
     pub(in crate::cluster::storage) from: Option<Offset>,
 }
 
@@ -145,7 +145,7 @@ pub(in crate::cluster::storage) fn end_after(batches_end: u64) -> u64 {
     (batches_end + TRAILER_BYTES as u64).next_multiple_of(PADDING_UNIT_BYTES as u64)
 }
 
-/// The trailer at the end of `gap`, if only zeros precede it.
+/// Returns the trailer at the end of `gap`, if only zeros precede it.
 pub(in crate::cluster::storage) fn find(gap: &[u8]) -> Option<[u8; TRAILER_BYTES]> {
     let (zeros, trailer) = gap.split_last_chunk::<TRAILER_BYTES>()?;
     (trailer.starts_with(&TAG) && zeros.iter().all(|byte| *byte == 0)).then_some(*trailer)

@@ -106,7 +106,7 @@ pub(super) struct GroupHeader {
 
 impl GroupHeader {
     /// Writes this header and the CRC to the front of `group`, whose entries are already in place.
-    /// Their batches must have valid CRCs.
+    /// The batches in those entries must have valid CRCs.
     pub(super) fn encode(&self, group: &mut [u8]) {
         let mut fields = &mut group[4..];
         fields.put_u32(self.length as u32);
@@ -138,7 +138,8 @@ impl GroupHeader {
     }
 }
 
-/// The CRC-32C of `group` from its fifth byte on, without reading the records of large batches.
+/// Returns the CRC-32C of `group` from its fifth byte on, without reading the records of large
+/// batches.
 fn group_crc(group: &[u8]) -> u32 {
     // `crc` covers the bytes up to `covered`.
     let (mut crc, mut covered) = (0, 4);

@@ -178,7 +178,7 @@ impl Journal {
         self.durable
     }
 
-    /// The last stored checkpoint.
+    /// Returns the last stored checkpoint.
     pub(super) fn checkpoint(&self) -> Mark {
         self.header.checkpoint
     }

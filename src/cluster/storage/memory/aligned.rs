@@ -145,7 +145,7 @@ impl Pool {
         Some(Lease { memory, skipped, length })
     }
 
-    /// Whether `bytes` lie in this pool's memory.
+    /// Returns whether `bytes` lie in this pool's memory.
     pub(in crate::cluster::storage) fn holds(&self, bytes: &[u8]) -> bool {
         let offset =
             |slab: &Slab| bytes.as_ptr().addr().wrapping_sub(slab.memory.start.addr().get());

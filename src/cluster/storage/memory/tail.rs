@@ -304,12 +304,14 @@ impl Tail {
         Some(self.chunks[(number - self.first_chunk) as usize].segment)
     }
 
-    /// Whether [`Tail::forget_oldest`] is held up by batches that are in no commit group yet.
+    /// Returns whether [`Tail::forget_oldest`] is held up by batches that are in no commit group
+    /// yet.
     pub(in crate::cluster::storage) fn is_held_by_unissued(&self) -> bool {
         self.held_bytes > CHUNK_BYTES_MIN && !self.is_issued(self.first_chunk)
     }
 
-    /// The batches from offset `from` on, each with its end offset. None of them may be spliced.
+    /// Returns the batches from offset `from` on, each with its end offset. None of them may be
+    /// spliced.
     pub(in crate::cluster::storage) fn batches_from(
         &self,
         from: Offset,
@@ -320,7 +322,7 @@ impl Tail {
         })
     }
 
-    /// The last [`HEADER_BYTES`] of the batch that holds `offset`, if that is in memory.
+    /// Returns the last [`HEADER_BYTES`] of the batch that holds `offset`, if that is in memory.
     pub(in crate::cluster::storage) fn end_of_batch(&self, offset: Offset) -> Option<&[u8]> {
         self.chunks_from(offset).find_map(|chunk| {
             let end = chunk.batches_from(offset).first()?.end();

@@ -114,7 +114,7 @@ impl TailChunk {
         &newest[newest.partition_point(|batch| batch.end_offset <= from)..]
     }
 
-    /// The batches that end after `byte`, newest first.
+    /// Returns the batches that end after `byte`, newest first.
     pub(in crate::cluster::storage) fn batches_after(
         &self,
         byte: usize,

@@ -30,7 +30,7 @@ fn open_if_there(path: &Path) -> Result<Option<File>, StorageError> {
     }
 }
 
-/// Whether the file begins with a valid batch at `expected`.
+/// Returns whether the file begins with a valid batch at `expected`.
 pub(in crate::cluster::storage) fn first_batch(
     path: &Path,
     expected: Offset,

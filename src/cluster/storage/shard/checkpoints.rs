@@ -72,13 +72,14 @@ impl Checkpoints {
         self.dirty.insert(log, sequence);
     }
 
-    /// How many logs of the running checkpoint share a sync; `None` if each syncs its own files.
+    /// Returns how many logs of the running checkpoint share a sync; `None` if each syncs its own
+    /// files.
     pub(super) fn sharing(&self) -> Option<usize> {
         let running = self.running.as_ref()?;
         self.logs_per_shared_sync.filter(|logs| running.log_count >= *logs)
     }
 
-    /// Whether `log` must queue its sync now. Also notes a sync that has finished.
+    /// Returns whether `log` must queue its sync now. Also notes a sync that has finished.
     pub(super) fn wants_sync(&mut self, log: TopicPartition, is_syncing: bool) -> bool {
         let Some(running) = &mut self.running else { return false };
         let Some(is_queued) = running.syncing.get_mut(&log) else { return false };

@@ -123,7 +123,7 @@ impl Deletions {
         is_hurried
     }
 
-    /// Whether the directory of an urgent deletion may still be there after a crash.
+    /// Returns whether the directory of an urgent deletion may still be there after a crash.
     pub(super) fn has_urgent(&self) -> bool {
         !self.urgent.is_empty() || self.is_renaming_urgent
     }

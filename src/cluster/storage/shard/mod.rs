@@ -351,7 +351,7 @@ impl ShardStorage {
         self.idle_at
     }
 
-    /// Whether a completion is for [`ShardStorage::written`] and not for a log.
+    /// Returns whether a completion is for [`ShardStorage::written`] and not for a log.
     pub(crate) fn owns(operation: OperationId) -> bool {
         Journal::owns(operation)
     }

@@ -115,7 +115,7 @@ impl Inodes {
         self.image(Some(random))
     }
 
-    /// The tree as a process sees it.
+    /// Returns the tree as a process sees it.
     pub(super) fn current(&mut self) -> io::Result<Image> {
         self.image(None)
     }
@@ -227,7 +227,7 @@ fn tear(states: &[Vec<u8>], random: &mut ChaCha8Rng) -> Vec<u8> {
     content
 }
 
-/// The name and inode of the spare that `name` was exchanged with.
+/// Returns the name and inode of the spare that `name` was exchanged with.
 fn exchanged(before: &Listing, after: &Listing, name: &OsString) -> Option<(OsString, u64)> {
     let mut spare = name.clone();
     spare.push(SPARE_SUFFIX);

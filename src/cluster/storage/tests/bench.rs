@@ -119,7 +119,7 @@ impl Bench {
         })
     }
 
-    /// A new log of `mode` with the defaults.
+    /// Returns a new log of `mode` with the defaults.
     pub(super) fn of(mode: DurabilityMode) -> Option<Bench> {
         Bench::new(config(mode), 1)
     }

@@ -62,7 +62,7 @@ impl Disk {
         self.files.len()
     }
 
-    /// The result of a read that was submitted.
+    /// Returns the result of a read that was submitted.
     pub(super) fn take_read(&mut self, operation: OperationId) -> Bytes {
         let at = self.reads.iter().position(|(read, _)| *read == operation).expect("submitted");
         self.reads.swap_remove(at).1

@@ -257,7 +257,7 @@ fn forged(base_offset: i64) -> Vec<u8> {
     batch
 }
 
-/// The value that puts a batch with `base_offset` at byte `at` of the batch that holds it.
+/// Returns the value that puts a batch with `base_offset` at byte `at` of the batch that holds it.
 fn value_with_batch(base_offset: i64, at: usize) -> Vec<u8> {
     // The batch header and the first record's fields take 69 bytes before the value.
     [vec![7; at - 69], forged(base_offset)].concat()

@@ -60,7 +60,7 @@ impl Commits {
         self.groups.back().map(|group| group.end_offset)
     }
 
-    /// The operations in flight, in no order.
+    /// Returns the operations in flight, in no order.
     fn operations(&self) -> impl Iterator<Item = OperationId> {
         self.groups.iter().filter_map(|group| group.waits_for).chain(self.flush)
     }

@@ -117,7 +117,7 @@ impl Writes {
         self.commits.in_flight()
     }
 
-    /// Whether the sync of `flush.ms` is in flight.
+    /// Returns whether the sync of `flush.ms` is in flight.
     pub(super) fn is_flushing(&self) -> bool {
         self.commits.flush.is_some()
     }
@@ -131,7 +131,7 @@ impl Writes {
         self.undurable_bytes += bytes;
     }
 
-    /// Whether the mode ever puts records on the device before they are acknowledged.
+    /// Returns whether the mode ever puts records on the device before they are acknowledged.
     pub(super) fn reaches_device(&self) -> bool {
         self.plan.mode != DurabilityMode::PageCache
     }

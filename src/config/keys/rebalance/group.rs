@@ -38,8 +38,8 @@ keys! {
         /// The interval between heartbeats while a member expects a follow-up rebalance. With 0,
         /// heartbeat_interval applies.
         followup_poll: Duration = key(Duration::from_millis(10), time());
-        /// How long a departed member's partitions stay unassigned in case it returns; only for
-        /// coop-deferred, coop-incremental and connect.
+        /// How long a departed member's partitions stay unassigned in case it returns, under
+        /// coop-deferred, coop-incremental and connect. The same time caps backoff.
         max_delay: Duration = key(Duration::from_secs(3), time());
         /// Whether a member that returns within max_delay gets its partitions back at once, or when
         /// the delay expires.
@@ -201,7 +201,7 @@ impl Drain {
         ("mixed", Drain::Mixed),
     ];
 
-    /// The time to revoke `partition`.
+    /// Returns the time to revoke `partition`.
     pub fn of(self, partition: i32) -> Duration {
         const LIGHT: Duration = Duration::from_millis(2);
         const HEAVY: Duration = Duration::from_secs(2);

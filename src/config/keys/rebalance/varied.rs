@@ -47,7 +47,7 @@ macro_rules! varied {
                 counts.iter().any(|&(key, count)| key == name && count > 1)
             }
 
-            /// Every key with its value, as stored in a result.
+            /// Returns every key with its value, as stored in a result.
             pub fn described(&self) -> Described {
                 let mut described = Described::new();
                 $(
@@ -95,7 +95,7 @@ varied! {
     policy: Policy = "policy" said Plain;
 }
 
-/// The values that distinguish `group` within its matrix, as stored in results.
+/// Returns the values that distinguish `group` within its matrix, as stored in results.
 pub fn factors(group: &Group) -> std::collections::BTreeMap<String, String> {
     let written = group.written().into_iter().filter(|(key, _)| Varied::KEYS.contains(key));
     written.map(|(key, value)| (key.to_owned(), plain(&value))).collect()

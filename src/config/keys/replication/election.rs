@@ -5,7 +5,7 @@ use crate::config::keys::values::{Flag, choice, count};
 use crate::kafka::types::Compat;
 
 /// The default and highest `eligible.leader.replicas.version`, at which a new metadata log starts.
-/// An existing log keeps its level.
+/// An existing log keeps the version that it has.
 ///
 /// Level 0 is Kafka before KIP-966. Level 1 adds the ELR and the last known leader, and is all that
 /// `kafka-4.2` has. Level 2 remembers every last known ELR member, and recovers by comparing their

@@ -341,7 +341,7 @@ pub const FACTORS: [Factor<Factors>; 26] = [
     },
 ];
 
-/// Whether a journal is configured where none is used.
+/// Returns whether a journal is configured where none is used.
 fn ignores_journal(factors: &Factors) -> bool {
     let has_none = factors.durability.starts_with("page-cache") || factors.system == "kafka";
     has_none && !unvaried::is_log_layout(&factors.log_layout)

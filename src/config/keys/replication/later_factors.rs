@@ -23,7 +23,7 @@ pub(crate) const FACTORS: &[Factor<Factors>] =
     })];
 
 impl Factors {
-    /// The cell's `preset`, unless that is the default.
+    /// Returns the cell's `preset`, unless that is the default.
     pub fn preset(&self) -> Option<&str> {
         self.group.get(PRESET).map(String::as_str)
     }

@@ -64,7 +64,7 @@ macro_rules! matrix {
         }
 
         impl Matrix {
-            /// The cell at `index`, which is below [`Matrix::cell_count`].
+            /// Returns the cell at `index`, which is below [`Matrix::cell_count`].
             pub fn cell(&self, index: usize) -> Cell {
                 let mut step = self.cell_count();
                 let mut digit = |values: usize| {
@@ -106,7 +106,7 @@ macro_rules! matrix {
                 }
             )*
 
-            /// The number of cells, one per combination.
+            /// Returns the number of cells, one per combination.
             pub fn cell_count(&self) -> usize {
                 1 $( * self.$list.len() )*
             }
@@ -128,7 +128,7 @@ macro_rules! matrix {
                 })
             }
 
-            /// Every key with its value, as stored in a result.
+            /// Returns every key with its value, as stored in a result.
             pub fn described(&self) -> Described {
                 let mut described = Described::new();
                 $(

@@ -76,7 +76,7 @@ impl Cluster {
         });
     }
 
-    /// The settings that nodes run with under `preset` in `mode`.
+    /// Returns the settings that nodes run with under `preset` in `mode`.
     pub(crate) fn with_preset(&self, preset: Preset, mode: DurabilityMode) -> Cluster {
         let mut cluster = self.clone();
         cluster.apply_preset(preset, mode);

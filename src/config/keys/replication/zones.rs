@@ -83,13 +83,14 @@ impl Zones {
         self.name(one) != self.name(other)
     }
 
-    /// Whether `controller_rtt` sets the distance between two processes, instead of their zones.
+    /// Returns whether `controller_rtt` sets the distance between two processes, instead of their
+    /// zones.
     pub(crate) fn has_controller_rtt(&self, one: Site, other: Site) -> bool {
         let is_controller = |site| matches!(site, Site::Controller(_));
         is_controller(one) != is_controller(other) && !self.controller_rtt().is_zero()
     }
 
-    /// The round trip that is added between two processes in a cell with `zone_rtt`.
+    /// Returns the round trip that is added between two processes in a cell with `zone_rtt`.
     pub(crate) fn round_trip(&self, one: Site, other: Site, zone_rtt: Duration) -> Duration {
         if self.has_controller_rtt(one, other) {
             return self.controller_rtt();
@@ -97,7 +98,7 @@ impl Zones {
         if self.are_apart(one, other) { zone_rtt } else { Duration::ZERO }
     }
 
-    /// The zone of broker `id`. Ids start at 1.
+    /// Returns the zone of broker `id`. Ids start at 1.
     pub fn of(&self, id: BrokerId) -> Option<&str> {
         let index = usize::try_from(id.0 - 1).ok()?.checked_rem(self.names.len())?;
         self.names.get(index).map(String::as_str)
@@ -109,7 +110,7 @@ impl Zones {
         self.load.as_deref().or(self.first().map(|first| chosen.unwrap_or(first)))
     }
 
-    /// The zone of all `count` controllers; `None` unless they share one.
+    /// Returns the zone of all `count` controllers; `None` unless they share one.
     pub fn of_controllers(&self, count: usize) -> Option<&str> {
         let is_one_zone = self.load.is_none() && self.names.iter().all(|name| *name == self.names[0]);
         let first = self.first().filter(|_| count == 1 || is_one_zone);
