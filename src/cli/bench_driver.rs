@@ -6,7 +6,7 @@ use clap::{Args, value_parser};
 use super::exit::{Exit, Failure};
 use crate::analysis::statistics::median::median;
 use crate::harness::components::driver::{Cost, RECORD_BYTES, Trial};
-use crate::harness::components::rounds::{Ratios, in_turns};
+use crate::harness::components::rounds::{Ratios, interleaved};
 
 /// The two thread counts whose CPU time per record is compared.
 const THREADS: [u64; 2] = [1, 4];
@@ -46,7 +46,7 @@ pub(super) fn run(arguments: &BenchDriverArguments) -> Result<Exit, Failure> {
     for (mode, rate) in [("max", None), ("open", Some(rate))] {
         let mut costs: [Vec<Cost>; 2] = Default::default();
         for round in 0..rounds as usize {
-            for side in in_turns(round, THREADS.len()) {
+            for side in interleaved(round, THREADS.len()) {
                 let threads = THREADS[side];
                 let trial = Trial { threads, rate, partitions, batch_bytes, in_flight, seconds };
                 costs[side].push(trial.run().map_err(|error| Failure::failed(&*error))?);

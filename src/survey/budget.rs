@@ -17,8 +17,8 @@ pub(super) const VERDICT_S_MIN: f64 = 10.0;
 /// tail than a slice does. The value is a convention.
 const TAIL_S_MIN: f64 = 2.0;
 /// The fractions of the time budget and of the write cap that go to the runs that decide a verdict.
-const VERDICT_SHARE: f64 = 2.0 / 3.0;
-const VERDICT_BYTES_SHARE: f64 = 0.8;
+const VERDICT_FRACTION: f64 = 2.0 / 3.0;
+const VERDICT_BYTES_FRACTION: f64 = 0.8;
 /// The seconds reserved for the initial disk probes and for storing the results. Fitted on a
 /// virtual disk.
 const FIXED_S: f64 = 4.0;
@@ -39,7 +39,7 @@ const FIRST_ROUND_S: f64 = 20.0;
 /// A survey that measures only throughput runs one round of all durability modes for each period of
 /// this many seconds in its budget.
 const THROUGHPUT_ROUND_S: f64 = 90.0;
-const WARM_UP_SHARE: f64 = 0.1;
+const WARM_UP_FRACTION: f64 = 0.1;
 const WARM_UP_S_MAX: f64 = 2.0;
 /// The seconds that the steady-state run needs for starting, warming up and deleting its data.
 /// Fitted on a virtual disk.
@@ -111,19 +111,19 @@ pub(super) struct WriteCap {
 }
 
 pub(super) fn warm_up_s(run_s: f64) -> f64 {
-    (WARM_UP_SHARE * run_s).min(WARM_UP_S_MAX)
+    (WARM_UP_FRACTION * run_s).min(WARM_UP_S_MAX)
 }
 
 /// Returns the measured seconds of a load that lasts `load_s` including its warm-up.
 fn measured_s(load_s: f64) -> f64 {
-    (load_s / (1.0 + WARM_UP_SHARE)).max(load_s - WARM_UP_S_MAX)
+    (load_s / (1.0 + WARM_UP_FRACTION)).max(load_s - WARM_UP_S_MAX)
 }
 
 /// Returns the measured seconds of each of a verdict's `runs`. If `alone` is set, the survey has no
 /// other steps, so the runs fill the budget.
 fn each_run_s(budget_s: f64, runs: usize, alone: bool) -> f64 {
     let fitting = measured_s((budget_s - FIXED_S) / runs as f64 - RUN_OVERHEAD_S);
-    let share = if alone { 1.0 } else { VERDICT_SHARE };
+    let share = if alone { 1.0 } else { VERDICT_FRACTION };
     (share * budget_s / runs as f64 + 1e-6).min(fitting).floor()
 }
 
@@ -146,7 +146,7 @@ pub(super) fn trial_s(
     let shared_s = (left.seconds / 3.0).max(budget_s / 10.0);
     let wanted_s = if need.system.profile().has_own_brokers { shared_s } else { left.seconds };
     let all_s =
-        wanted_s.min(left.seconds - FIXED_S).min(VERDICT_BYTES_SHARE * left.bytes / bytes_per_s);
+        wanted_s.min(left.seconds - FIXED_S).min(VERDICT_BYTES_FRACTION * left.bytes / bytes_per_s);
     let run_s =
         measured_s(all_s / runs as f64 - RUN_OVERHEAD_S).min(verdict_s(budget_s, need)).floor();
     (runs > 0 && run_s >= need.run_s_min()).then_some(run_s)
@@ -165,7 +165,7 @@ pub(super) fn flags_for_run(record: &Record, need: &Need, run_s: f64) -> Option<
     let seconds = budgets.find(|seconds| verdict_s(f64::from(*seconds), need) >= run_s)?;
     let cap = record.write_cap.and_then(|cap| {
         let load_s = need.runs() as f64 * (run_s + warm_up_s(run_s));
-        Some((cap.fixed_bytes + load_s * cap.run_bytes_per_s) / VERDICT_BYTES_SHARE)
+        Some((cap.fixed_bytes + load_s * cap.run_bytes_per_s) / VERDICT_BYTES_FRACTION)
             .filter(|bytes| *bytes > cap.bytes)
     });
     let budget =
@@ -244,7 +244,7 @@ impl Budget {
         let beside_steady = if self.has(Step::Steady) { bytes_share::BESIDE_STEADY } else { 1.0 };
         let share = match step {
             _ if self.is_only(step) => bytes_share::ALONE,
-            Step::Need => VERDICT_BYTES_SHARE,
+            Step::Need => VERDICT_BYTES_FRACTION,
             Step::Steady => bytes_share::STEADY,
             Step::HalfTails => bytes_share::HALF_TAILS * beside_steady,
             Step::Throughput => bytes_share::THROUGHPUT * beside_steady,

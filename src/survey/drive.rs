@@ -26,7 +26,7 @@ pub(super) const DEEP_WRITE_BYTES: u64 = 128 << 10;
 pub(super) const SLOW_SAMPLES: usize = 4;
 /// One speed counts as slower than another only if it is below this fraction of it. `make
 /// calibrate` requires each speed to be right within 10 %, so a smaller difference may be error.
-const SLOW_SHARE: f64 = 0.8;
+const SLOW_FRACTION: f64 = 0.8;
 /// A disk is reported as slow if its syncs take more than this multiple of another disk's.
 ///
 /// The value is a convention. Two readings of the same time that are each right within 20 % differ
@@ -125,7 +125,7 @@ impl Drive {
     pub(super) fn is_capped_by_requests(&self, bytes_per_s: f64) -> bool {
         let Some(capped) = self.deep_bytes_per_s.map(|deep| 2.0 * deep) else { return false };
         let fastest = self.fastest_bytes_per_s();
-        fastest.min(bytes_per_s) > SLOW_SHARE * capped && capped > SLOW_SHARE * fastest
+        fastest.min(bytes_per_s) > SLOW_FRACTION * capped && capped > SLOW_FRACTION * fastest
     }
 
     /// Returns whether a replica's writes per second levelled off at the IOPS that the deep-queue
@@ -133,8 +133,8 @@ impl Drive {
     pub(super) fn is_at_request_cap(&self, bytes_per_s: f64, writes_per_s: f64) -> bool {
         let Some(deep) = self.deep_bytes_per_s else { return false };
         let ratio = writes_per_s * DEEP_WRITE_BYTES as f64 / deep;
-        let has_more_bytes = SLOW_SHARE.powi(2) * bytes_per_s > deep;
-        ratio.min(1.0 / ratio) > SLOW_SHARE
+        let has_more_bytes = SLOW_FRACTION.powi(2) * bytes_per_s > deep;
+        ratio.min(1.0 / ratio) > SLOW_FRACTION
             && (has_more_bytes || self.is_capped_by_requests(f64::INFINITY))
     }
 
@@ -167,7 +167,7 @@ impl Drive {
             let WriteLimits { bytes_per_s, writes_per_s } = device.write_limits;
             let by_requests = writes_per_s.map(|writes| writes * WRITE_BYTES as f64);
             let mut limits = bytes_per_s.into_iter().chain(by_requests);
-            limits.any(|limit| (SLOW_SHARE * limit..=PROBE_ERROR * limit).contains(&device.speed()))
+            limits.any(|limit| (SLOW_FRACTION * limit..=PROBE_ERROR * limit).contains(&device.speed()))
         })
     }
 
@@ -188,7 +188,7 @@ impl Drive {
             let is_faster = |fast: &&Device| {
                 let pairs = slow.bytes_per_s.iter().zip(&fast.bytes_per_s);
                 let mut latest = pairs.rev().take(SLOW_SAMPLES);
-                latest.all(|(slow, fast)| *slow < SLOW_SHARE * fast)
+                latest.all(|(slow, fast)| *slow < SLOW_FRACTION * fast)
                     || slow.sync_ms > SLOW_SYNC_FACTOR * fast.sync_ms
             };
             Some((slow, self.devices.iter().find(is_faster)?))
@@ -199,7 +199,7 @@ impl Drive {
     /// clearly higher.
     pub(super) fn bytes_per_s(&self) -> Option<f64> {
         let deep =
-            self.deep_bytes_per_s.filter(|deep| SLOW_SHARE * deep > self.fastest_bytes_per_s());
+            self.deep_bytes_per_s.filter(|deep| SLOW_FRACTION * deep > self.fastest_bytes_per_s());
         deep.or(self.slowdown().map(|slowdown| slowdown.from_bytes_per_s)).or(speed(&self.probes))
     }
 
@@ -263,7 +263,7 @@ pub(super) fn slowdown(samples: &[Sample]) -> Option<Slowdown> {
 
 fn is_slow(sample: &Sample, earlier: &[Sample]) -> bool {
     lower_median(earlier.iter().map(|probe| probe.bytes_per_s))
-        .is_some_and(|usual| sample.bytes_per_s < SLOW_SHARE * usual)
+        .is_some_and(|usual| sample.bytes_per_s < SLOW_FRACTION * usual)
 }
 
 fn speed(samples: &[Sample]) -> Option<f64> {

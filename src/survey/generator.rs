@@ -13,7 +13,7 @@ const RECORD_S: f64 = 0.3e-6;
 const BYTE_S: f64 = 1e-9;
 /// The fraction of the time that a thread is planned to be busy. The remainder lets it catch up
 /// after a stall.
-const BUSY_SHARE: f64 = 0.5;
+const BUSY_FRACTION: f64 = 0.5;
 /// The largest mean request size, in bytes, at which one thread may both produce and consume.
 /// Reading back a larger request would delay the thread's sends for too long.
 const SMALL_REQUEST_BYTES: f64 = 65_536.0;
@@ -57,14 +57,14 @@ impl Work {
     /// Returns the number of threads for this work, at most `cpus`. They have enough spare time to
     /// compress every batch, in case no pre-compressed body can be reused.
     pub(super) fn threads(self, cpus: f64) -> u8 {
-        let wanted = self.sending_cpus() / BUSY_SHARE + self.bytes * self.compressing_s();
+        let wanted = self.sending_cpus() / BUSY_FRACTION + self.bytes * self.compressing_s();
         wanted.ceil().min(cpus.floor()).clamp(1.0, THREADS_MAX) as u8
     }
 
     /// Returns whether a single thread has the time to both send and consume this load. Consuming
     /// is assumed to cost no more than sending.
     pub(super) fn leaves_time_to_consume(self) -> bool {
-        2.0 * self.sending_cpus() / BUSY_SHARE + self.bytes * self.compressing_s() <= 1.0
+        2.0 * self.sending_cpus() / BUSY_FRACTION + self.bytes * self.compressing_s() <= 1.0
             && self.bytes <= SMALL_REQUEST_BYTES * self.requests
     }
 

@@ -34,7 +34,7 @@ const WRITE_BACK_FACTOR: f64 = 1.5;
 const SIMILAR_SPEED: f64 = 1.3;
 /// The largest fraction of the time for which light load may keep a disk with slow syncs busy. The
 /// value is a convention.
-const LIGHT_SYNC_SHARE: f64 = 1.0 / 3.0;
+const LIGHT_SYNC_FRACTION: f64 = 1.0 / 3.0;
 /// The shortest slice, as a number of syncs or of round trips between zones. The value is twice the
 /// 20 samples that a median needs.
 const SLICE_WAITS: f64 = 40.0;
@@ -64,7 +64,7 @@ pub(super) const DEFAULT_SEGMENT_MIB: u16 = 64;
 const SLICE_MS_MIN: u16 = 100;
 /// The throughput that is assumed before it is measured, as a fraction of what the CPUs or the disk
 /// can do alone. The value is used only to size runs. Fitted on a virtual disk.
-const PEAK_SHARE: f64 = 0.7;
+const PEAK_FRACTION: f64 = 0.7;
 
 /// The properties of the host that a plan depends on.
 #[derive(Clone, Copy, Debug)]
@@ -152,11 +152,11 @@ impl Host {
     /// Returns the highest rate of light load: the usual rate, if the disk can sync every record
     /// separately at that rate.
     ///
-    /// Otherwise the rate is halved until syncs take at most `LIGHT_SYNC_SHARE` of the time.
+    /// Otherwise the rate is halved until syncs take at most `LIGHT_SYNC_FRACTION` of the time.
     /// Halving makes most surveys of one disk choose the same rate.
     fn light_per_s(&self) -> u32 {
         let usual = (LIGHT_PER_CPU_S * self.cpus.max(1.0)).min(LIGHT_PER_S.into());
-        let halvings = (usual / (LIGHT_SYNC_SHARE * self.syncs_per_s)).log2().ceil();
+        let halvings = (usual / (LIGHT_SYNC_FRACTION * self.syncs_per_s)).log2().ceil();
         two_digits(if usual <= self.syncs_per_s { usual } else { usual / halvings.exp2() })
     }
 
@@ -168,7 +168,7 @@ impl Host {
 
     /// Guesses a mode's maximum throughput in bytes per second, before it is measured.
     pub(super) fn peak(&self, shards: u8) -> f64 {
-        PEAK_SHARE * self.absorbed(shards).min(self.disk_bytes_per_s)
+        PEAK_FRACTION * self.absorbed(shards).min(self.disk_bytes_per_s)
     }
 }
 

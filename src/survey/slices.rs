@@ -131,22 +131,22 @@ impl Cause {
         self.amount(contamination) / self.limit
     }
 
-    pub(super) fn applies(&self, is_flat_out: bool) -> bool {
-        self.foreign.is_some() || !is_flat_out
+    pub(super) fn applies(&self, is_max_throughput: bool) -> bool {
+        self.foreign.is_some() || !is_max_throughput
     }
 }
 
 /// Returns the worst disturbance as a multiple of its limit. A slice is disturbed if this exceeds
 /// 1.
-pub(super) fn disturbance(contamination: &Value, is_flat_out: bool) -> f64 {
-    let causes = CAUSES.iter().filter(|cause| cause.applies(is_flat_out));
+pub(super) fn disturbance(contamination: &Value, is_max_throughput: bool) -> f64 {
+    let causes = CAUSES.iter().filter(|cause| cause.applies(is_max_throughput));
     causes.map(|cause| cause.level(contamination)).fold(0.0, f64::max)
 }
 
 /// Returns, for each slice of a cell, whether it counts. The undisturbed slices count or, if those
 /// are too few, the least disturbed ones.
-pub(super) fn kept<'a>(all: impl Iterator<Item = &'a Value>, is_flat_out: bool) -> Vec<bool> {
-    let levels = Vec::from_iter(all.map(|seen| disturbance(seen, is_flat_out)));
+pub(super) fn kept<'a>(all: impl Iterator<Item = &'a Value>, is_max_throughput: bool) -> Vec<bool> {
+    let levels = Vec::from_iter(all.map(|seen| disturbance(seen, is_max_throughput)));
     let mut sorted = levels.clone();
     sorted.sort_by(f64::total_cmp);
     let fewest = (levels.len() / KEPT_MIN).max(KEPT_MIN);

@@ -11,7 +11,7 @@ use crate::kafka::types::cold::ColdSort;
 /// to be wrong by the factor of two at which verdicts are calibrated.
 pub(crate) const GAP: f64 = 4.0;
 /// The fraction of late records that a limit on the p99 allows.
-pub(crate) const LATE_SHARE_MAX: f64 = 0.01;
+pub(crate) const LATE_FRACTION_MAX: f64 = 0.01;
 /// The time without a response, in milliseconds, above which a broker is blamed outright. It
 /// exceeds every limit that `--p99` accepts.
 const LONG_SILENCE_MS: f64 = 4_000.0;
@@ -156,7 +156,7 @@ fn pausing(view: &ClientView) -> Option<Culprit> {
     let is_used = worst.led_partitions > 0
         || view.brokers.iter().any(|leader| leader.awaited_followers.contains(&worst.broker));
     let late = late_share(&view.leaders);
-    let explains = is_used && late > LATE_SHARE_MAX && GAP * worst.silent_share >= late;
+    let explains = is_used && late > LATE_FRACTION_MAX && GAP * worst.silent_share >= late;
     let longest_ms = worst.longest_silence_ms;
     let fault = if worst.silent_share >= OVERLOADED_FRACTION {
         Fault::Overloaded { longest_ms }
@@ -221,11 +221,11 @@ fn fit(view: &ClientView, suspect: i32, role: Role) -> Option<(f64, Culprit)> {
         + DISTANCE_FRACTION * view.late_limit_ms;
     let is_distance =
         role != Role::Leader && affected.iter().all(|leader| round_trip_ms(leader) > Some(near_ms));
-    if least <= LATE_SHARE_MAX.max(GAP * most) || !is_lasting || is_distance {
+    if least <= LATE_FRACTION_MAX.max(GAP * most) || !is_lasting || is_distance {
         return None;
     }
     let fault = Fault::Slow { role, late: late_share(&affected), others_late: late_share(&others) };
-    Some((least / most.max(LATE_SHARE_MAX), Culprit { brokers: vec![suspect], fault }))
+    Some((least / most.max(LATE_FRACTION_MAX), Culprit { brokers: vec![suspect], fault }))
 }
 
 pub(crate) fn late_share(leaders: &[LeaderRecords]) -> f64 {

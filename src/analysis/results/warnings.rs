@@ -4,7 +4,7 @@ use super::measured::RECONCILIATION_TOLERANCE;
 use super::schema;
 
 /// A cell counts as overloaded if it achieved less than this fraction of its target rate.
-pub(super) const ACHIEVED_SHARE_MIN: f64 = 0.98;
+pub(super) const ACHIEVED_FRACTION_MIN: f64 = 0.98;
 /// The overload warning. It omits the rates, so that several cells can share it.
 pub(super) const OVERLOADED: &str =
     "overloaded, less was achieved than offered: latencies grow with the run's length";
@@ -15,7 +15,7 @@ pub(super) fn warnings(cell: &schema::Cell) -> Vec<String> {
     let measured_s = cell.repeats.iter().map(|repeat| repeat.measured_s).sum();
     if let Some(asked) = rate.asked_per_s
         && cell.status == schema::Status::Complete
-        && rate.achieved_per_s + counts.failed_per_s(measured_s) < ACHIEVED_SHARE_MIN * asked
+        && rate.achieved_per_s + counts.failed_per_s(measured_s) < ACHIEVED_FRACTION_MIN * asked
     {
         warnings.push(OVERLOADED.to_owned());
     }

@@ -2,7 +2,7 @@
 //! order within a round, and the range of a ratio over the rounds.
 
 /// Yields `0..sides`, reversed in odd rounds so that no side always runs first.
-pub(crate) fn in_turns(round: usize, sides: usize) -> impl Iterator<Item = usize> {
+pub(crate) fn interleaved(round: usize, sides: usize) -> impl Iterator<Item = usize> {
     (0..sides).map(move |side| if round % 2 == 1 { sides - 1 - side } else { side })
 }
 
@@ -45,6 +45,6 @@ mod tests {
 
     #[test]
     fn the_order_alternates() {
-        assert!((0..2).flat_map(|round| in_turns(round, 3)).eq([0, 1, 2, 2, 1, 0]));
+        assert!((0..2).flat_map(|round| interleaved(round, 3)).eq([0, 1, 2, 2, 1, 0]));
     }
 }

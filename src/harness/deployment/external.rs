@@ -15,7 +15,7 @@ use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
 use crate::load::client::endpoint::{Endpoint, METADATA_DELAY};
 use crate::load::client::gauges::LoadGauges;
-use crate::load::client::given_topic::TopicFacts;
+use crate::load::client::existing_topic::TopicFacts;
 use crate::load::client::run_topics::RunTopics;
 use crate::load::client::topics::{assigned, creatable, validate_topic, would_be_created};
 use crate::load::client::write_limit::WriteLimit;
@@ -175,7 +175,7 @@ impl External {
 
     /// Makes every cell append to the existing `topic`, which is not reconfigured. `settings` are
     /// the settings that a new topic would get.
-    pub(crate) fn on_given_topic(
+    pub(crate) fn on_existing_topic(
         mut self,
         topic: &TopicFacts,
         mut settings: Vec<Setting>,

@@ -52,7 +52,7 @@ pub(crate) trait Repeats {
 
     /// Allows an average cool-down of `_time` before each cell of the next repeat. The time is used
     /// only if the disk is still stalling.
-    fn allow_rest(&mut self, _time: Duration) {}
+    fn allow_cool_down(&mut self, _time: Duration) {}
 
     /// Discards the measurements and switches to `workload` and `method`, while keeping the running
     /// clusters.
@@ -273,7 +273,7 @@ impl Repeats for Session {
         outcome
     }
 
-    fn allow_rest(&mut self, time: Duration) {
+    fn allow_cool_down(&mut self, time: Duration) {
         self.slices.rests = CoolDownBudget::new(time, self.settings.workload.cells().len() as u32);
     }
 

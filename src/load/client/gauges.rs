@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use super::given_topic::Author;
+use super::existing_topic::Author;
 use super::retention_room::RetentionRoom;
 use crate::kafka::types::striping::Stripe;
 use crate::kafka::types::{BrokerId, MonotonicTime, Offset};

@@ -18,7 +18,7 @@ use super::access::Access;
 use super::blocking::{Client, ClientError};
 use super::endpoint::{Endpoint, LogDir, METADATA_DELAY};
 use super::quotas::Quotas;
-use super::rights::{Operation, Rights};
+use super::permissions::{Operation, Permissions};
 use super::routes::{self, Expected};
 use super::topics::{creatable, validate_once};
 use crate::kafka::wire::config_numbers::BROKER;
@@ -46,7 +46,7 @@ pub(crate) struct Inspection {
     /// The reason why the run could not delete its topics, or `None` if no obstacle is known.
     pub(crate) undeletable: Option<&'static str>,
     /// The user's permissions on the run's topics.
-    pub(crate) rights: Rights,
+    pub(crate) permissions: Permissions,
     /// The brokers whose advertised address could not be confirmed to lead to that broker.
     pub(crate) unconfirmed: Vec<i32>,
 }
@@ -135,7 +135,7 @@ impl Inspection {
         found.unconfirmed = routes::check(access, &mut client, &endpoints, &known_topics)?;
 
         let (RunTopic::New(name) | RunTopic::Given(name)) = topic;
-        found.rights = client.rights(name).unwrap_or_default();
+        found.permissions = client.permissions(name).unwrap_or_default();
         let mut settings = broker_settings(access, &first.endpoint).unwrap_or_default();
         let limits_addresses = limits_addresses(&settings);
         if let RunTopic::New(_) = topic {
@@ -210,7 +210,7 @@ impl Inspection {
             defaults,
             quotas: None,
             undeletable: None,
-            rights: Rights::default(),
+            permissions: Permissions::default(),
             unconfirmed: Vec::new(),
         })
     }
@@ -260,7 +260,7 @@ fn undeletable(
     if is_enabled == Some(false) {
         return Some("the cluster has delete.topic.enable=false");
     }
-    found.rights.lacks(Operation::Delete).then_some("this user lacks the Delete permission")
+    found.permissions.lacks(Operation::Delete).then_some("this user lacks the Delete permission")
 }
 
 fn paired(first: Vec<LogDir>, second: &[LogDir]) -> Vec<[LogDir; 2]> {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use super::payload::{self, HEADER_BYTES, Payload, PayloadHeader};
 use crate::kafka::record::{self, BatchBuilder};
 use crate::kafka::types::MonotonicTime;
-use crate::load::client::given_topic::Author;
+use crate::load::client::existing_topic::Author;
 use crate::runtime::measure::clock;
 
 /// The lower half of a seed, which identifies the cell even when the upper half is `AMONG_OTHERS`.

@@ -9,7 +9,7 @@ use super::plateau::{Plateau, WIDE_SPAN};
 use super::trial::Trial;
 use super::{End, LOWER_BOUND_ONLY_FACTOR};
 use crate::survey::budget::{VERDICT_S_MIN, warm_up_s};
-use crate::survey::judge::LATE_SHARE_MAX;
+use crate::survey::judge::LATE_FRACTION_MAX;
 use crate::survey::need::{Need, Outcome, RECORDS_PER_S_MIN};
 use crate::survey::schedule::Cost;
 
@@ -45,18 +45,18 @@ pub(in crate::survey) const SHORT_S_MIN: f64 = 3.0;
 const SHORT_S_MAX: f64 = VERDICT_S_MIN - 1.0;
 /// The fractions of the time and of the bytes for one short step, for all short steps together, and
 /// for one whole run.
-const SHORT_SHARE: f64 = 0.04;
-const ALL_SHORT_SHARE: f64 = 0.4;
-const WHOLE_SHARE: f64 = 0.15;
+const SHORT_FRACTION: f64 = 0.04;
+const ALL_SHORT_FRACTION: f64 = 0.4;
+const WHOLE_FRACTION: f64 = 0.15;
 /// The fraction of the time and of the bytes that one whole run may use if it needs that much to
 /// include segment rolls.
-const ROLLS_SHARE: f64 = 0.4;
+const ROLLS_FRACTION: f64 = 0.4;
 /// The length of a default verdict, in seconds. With a large budget, a whole run's fraction shrinks
-/// towards `WHOLE_SHARE_MIN` so that it stays near this length, which leaves time for more runs.
+/// towards `WHOLE_FRACTION_MIN` so that it stays near this length, which leaves time for more runs.
 const AMPLE_S: f64 = 120.0;
-const WHOLE_SHARE_MIN: f64 = 0.1;
+const WHOLE_FRACTION_MIN: f64 = 0.1;
 /// The fraction of the write cap that is reserved for indexes, journals and errors in the estimate.
-const UNCOUNTED_SHARE: f64 = 0.03;
+const UNCOUNTED_FRACTION: f64 = 0.03;
 /// The seconds that each run needs for starting, draining and storing its result.
 const OVERHEAD_S: f64 = 5.0;
 /// The lightest load that a search normally tries, in records per second. At this rate, the
@@ -104,13 +104,13 @@ impl Search<'_> {
         if Plateau::of(trials, self.first.p99_ms, WIDE_SPAN).is_some() {
             return self.below_plateau(trials, &bracket, left);
         }
-        let has_share = |left: f64, total: f64| left > (1.0 - ALL_SHORT_SHARE) * total;
+        let has_share = |left: f64, total: f64| left > (1.0 - ALL_SHORT_FRACTION) * total;
         let may_step = trials.len() < SHORT_STEPS_MAX
             && trials.iter().all(|trial| !trial.is_whole)
             && has_share(left.seconds, self.total.seconds)
             && has_share(left.bytes, self.total.bytes);
         if may_step && let Some(need) = self.short_step(trials) {
-            let run_s = self.share_s(&need, SHORT_SHARE).clamp(SHORT_S_MIN, SHORT_S_MAX);
+            let run_s = self.share_s(&need, SHORT_FRACTION).clamp(SHORT_S_MIN, SHORT_S_MAX);
             return self.fitted(Attempt { need, run_s, is_whole: false }, SHORT_S_MIN, left);
         }
         let need = match bracket.held {
@@ -162,7 +162,7 @@ impl Search<'_> {
         }
         let need = self.at(rate(bracket.upper).unwrap_or(0.0) / DESCENT);
         let least_s = need.run_s_min();
-        let run_s = self.share_s(&need, SHORT_SHARE).max(least_s);
+        let run_s = self.share_s(&need, SHORT_FRACTION).max(least_s);
         self.fitted(Attempt { need, run_s, is_whole: true }, least_s, left)
     }
 
@@ -183,11 +183,11 @@ impl Search<'_> {
         if trials.len() >= TRIALS_MAX {
             return Err(End::Budget);
         }
-        let share = (AMPLE_S / self.total.seconds).clamp(WHOLE_SHARE_MIN, WHOLE_SHARE);
+        let share = (AMPLE_S / self.total.seconds).clamp(WHOLE_FRACTION_MIN, WHOLE_FRACTION);
         let usual_s = self.share_s(&need, share).max(need.run_s_min());
         let rolls_bytes = trials.iter().map(|trial| trial.rolls_bytes).fold(0.0, f64::max);
         let run_s =
-            (rolls_bytes / need.bytes_per_s).min(self.share_s(&need, ROLLS_SHARE)).max(usual_s);
+            (rolls_bytes / need.bytes_per_s).min(self.share_s(&need, ROLLS_FRACTION)).max(usual_s);
         let least_s = (usual_s / 2.0).max(need.run_s_min());
         let is_new = trials.iter().all(|trial| trial.bytes_per_s != need.bytes_per_s);
         match self.fitted(Attempt { need: need.clone(), run_s, is_whole: true }, least_s, left) {
@@ -240,7 +240,7 @@ impl Search<'_> {
                 let alike =
                     trials.iter().filter(|trial| trial.is_whole && trial.outcome == upper.outcome).count();
                 let step = if upper.outcome == Outcome::Fails { 2.0 } else { UNDECIDED_DESCENT };
-                (share / LATE_SHARE_MAX).clamp(WHOLE_RUN_STEP_FACTOR, step.powi(alike as i32))
+                (share / LATE_FRACTION_MAX).clamp(WHOLE_RUN_STEP_FACTOR, step.powi(alike as i32))
             }
             // A short step is inconclusive only near the limit, so a small step down is enough.
             _ if misses == 0 && upper.outcome != Outcome::Fails => NARROW,
@@ -289,7 +289,7 @@ impl Search<'_> {
         // Lower the load until the shortest whole run fits into the write cap beside the short
         // steps.
         need.bytes_per_s *=
-            (self.share_s_of_bytes(&need, ALL_SHORT_SHARE) / VERDICT_S_MIN).min(1.0);
+            (self.share_s_of_bytes(&need, ALL_SHORT_FRACTION) / VERDICT_S_MIN).min(1.0);
         let unit = 10_f64.powf(need.bytes_per_s.log10().floor() - 2.0);
         // Do not round a load at the `--up-to` bound, or the search would run both the bound and
         // its rounded value.
@@ -312,7 +312,7 @@ impl Search<'_> {
     /// Shortens `attempt` to what is `left`, but not below `least_s`.
     fn fitted(&self, attempt: Attempt, least_s: f64, left: Cost) -> Result<Attempt, End> {
         let by_bytes =
-            (left.bytes - UNCOUNTED_SHARE * self.total.bytes) / (self.written_per_s)(&attempt.need);
+            (left.bytes - UNCOUNTED_FRACTION * self.total.bytes) / (self.written_per_s)(&attempt.need);
         let load_s = by_bytes.min(left.seconds - OVERHEAD_S);
         let run_s = attempt.run_s.min(load_s - warm_up_s(load_s)).floor();
         if run_s >= least_s.floor() {

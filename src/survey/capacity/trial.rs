@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::analysis::results::client_view::ClientView;
 use crate::analysis::results::observed::keeps_up;
 use crate::survey::findings::verdict::ModeVerdict;
-use crate::survey::judge::LATE_SHARE_MAX;
+use crate::survey::judge::LATE_FRACTION_MAX;
 use crate::survey::judge::evidence::Flaw;
 use crate::survey::judge::queues::Queue;
 use crate::survey::need::{Need, Outcome};
@@ -93,12 +93,12 @@ impl Trial {
         let is_throttled =
             run.client_view.as_ref().is_some_and(|view| view.throttled_responses > 0);
         let is_in_time =
-            lateness.is_none_or(|lateness| lateness.late.share_without_largest() <= LATE_SHARE_MAX);
+            lateness.is_none_or(|lateness| lateness.late.share_without_largest() <= LATE_FRACTION_MAX);
         let decision = &run.decision;
         let would_recur = decision.would_recur(evidence, is_whole);
         let is_clean = is_level && is_in_time && !is_throttled && decision.excuse.is_none();
         let unseen_share = lateness.map_or(0.0, |lateness| lateness.unseen_share);
-        let has_stalls = evidence.shares.main_cause().is_some() || unseen_share > LATE_SHARE_MAX;
+        let has_stalls = evidence.shares.main_cause().is_some() || unseen_share > LATE_FRACTION_MAX;
         // A throttled client gets less than its quota until it has made up for its burst, so its
         // throughput does not show the limit.
         let has_limit = !is_throttled
@@ -148,7 +148,7 @@ impl Trial {
                 _ => None,
             },
             rolls_bytes: match &evidence.rolls {
-                Some(rolls) if unseen_share > LATE_SHARE_MAX / 2.0 && !rolls.is_shrunken() => {
+                Some(rolls) if unseen_share > LATE_FRACTION_MAX / 2.0 && !rolls.is_shrunken() => {
                     need.bytes_per_s * rolls.sufficient_run_s()
                 }
                 _ => 0.0,

@@ -16,7 +16,7 @@ use crate::config::units::show_duration;
 use crate::config::workload::Workload;
 use crate::harness::deployment::external::External;
 use crate::harness::runner::subject;
-use crate::load::client::given_topic::TopicFacts;
+use crate::load::client::existing_topic::TopicFacts;
 use crate::load::client::inspection::Inspection;
 use crate::survey::cluster::Cluster;
 use crate::survey::need::Need;
@@ -140,7 +140,7 @@ pub(crate) fn details(plan: &Plan, scale: f64) -> Vec<String> {
     let Plan { workload, external, volumes, .. } = plan;
     let counts = &workload.matrix.partitions;
     let (subject, min_isr) = match &plan.given {
-        Some(topic) => (format!("Topic {}", topic.name), given::min_isr(topic)),
+        Some(topic) => (format!("Topic {}", topic.name), topic_admission::min_isr(topic)),
         None => ("Planned".to_owned(), Some(workload.cluster.min_isr as u32)),
     };
     let mut lines = vec![format!(
@@ -219,7 +219,7 @@ pub(super) fn cost(
         count => format!("reads it back {count} times"),
     };
     let kept = if let Some(topic) = given {
-        given::remains(topic, replicas as f64 * stored)
+        topic_admission::remains(topic, replicas as f64 * stored)
     } else if stored < written {
         format!("Retention keeps up to {} of that", size(replicas as f64 * stored))
     } else {

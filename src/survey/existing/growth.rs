@@ -9,7 +9,7 @@ use crate::kafka::types::MonotonicTime;
 use crate::load::client::access::Access;
 use crate::load::client::blocking::Client;
 use crate::load::client::endpoint::{Endpoint, LogEdge};
-use crate::load::client::given_topic::TopicFacts;
+use crate::load::client::existing_topic::TopicFacts;
 use crate::load::client::inspection::{LiveBroker, in_parallel};
 use crate::runtime::measure::clock;
 use crate::runtime::measure::threads::Periodic;

@@ -3,7 +3,7 @@
 use super::given;
 use crate::analysis::results::culprit::broker_names;
 use crate::config::workload::Workload;
-use crate::load::client::given_topic::TopicFacts;
+use crate::load::client::existing_topic::TopicFacts;
 use crate::survey::cluster::Cluster;
 use crate::survey::need::{Need, Outcome};
 use crate::survey::shares::Share;
@@ -34,7 +34,7 @@ pub(super) fn of_given_topic(cluster: &Cluster, topic: &TopicFacts) -> Option<Ob
     if !cluster.unreachable.is_empty() {
         return Some(unreachable(&cluster.unreachable));
     }
-    if let Some(sign) = given::out_of_sync(topic) {
+    if let Some(sign) = topic_admission::out_of_sync(topic) {
         return Some((Outcome::Inconclusive, sign.to_string(), sign.advice()));
     }
     let leader = topic.partitions.iter().find(|partition| partition.log.is_none())?.leader;

@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::blind::{BlindSpot, BlindSpots};
 use super::connections::ConnectionLimit;
 use super::growth::GrowthWatch;
-use super::guard::SpaceGuard;
+use super::space_check::SpaceGuard;
 use super::harm::Sign;
 use super::other_topics::OtherTopics;
 use super::target::Plan;
@@ -28,9 +28,9 @@ use crate::harness::runner::subject::{self, Subject, TopicWishes};
 use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
 use crate::load::client::gauges::LoadGauges;
-use crate::load::client::given_topic::{TopicClient, TopicFacts};
+use crate::load::client::existing_topic::{TopicClient, TopicFacts};
 use crate::load::client::inspection::{Defaults, Inspection, LiveBroker, RunTopic, in_parallel};
-use crate::load::client::rights::Operation;
+use crate::load::client::permissions::Operation;
 use crate::load::client::run_topics::{Deletion, RunTopics, TopicAdmin, request_deletion};
 use crate::load::driver::mark;
 use crate::survey::capacity::End;
@@ -319,8 +319,8 @@ impl Remote for RealCluster<'_> {
             return Some(Sign::Silent { broker: fenced.id });
         }
         if let Some(name) = self.conduct.choice.given()
-            && let Ok(topic) = self.topic_client(name).describe(self.found.rights)
-            && let Some(sign) = given::out_of_sync(&topic)
+            && let Ok(topic) = self.topic_client(name).describe(self.found.permissions)
+            && let Some(sign) = topic_admission::out_of_sync(&topic)
         {
             return Some(sign);
         }
@@ -412,8 +412,8 @@ fn other_topics(
         OtherTopics::new(conduct.topics.prefix(), conduct.choice.given(), listed.listing_time);
     // Kafka silently omits the topics that a user may not describe, so a restricted user who sees
     // none may be missing some.
-    let is_restricted = found.rights.lacks(Operation::DescribeConfigs)
-        || found.rights.lacks(Operation::Delete)
+    let is_restricted = found.permissions.lacks(Operation::DescribeConfigs)
+        || found.permissions.lacks(Operation::Delete)
         || found.brokers.iter().any(|broker| broker.log_dirs.is_err());
     if is_restricted && !listed.names.iter().any(|name| others.contains(name)) {
         blind.add(BlindSpot::HiddenTopics);

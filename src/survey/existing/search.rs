@@ -11,7 +11,7 @@ use super::space::{headroom, size};
 use super::target::{Plan, Prepared, Target};
 use super::{DriveError, Question, briefing, given, verdict};
 use crate::config::units::show_duration;
-use crate::load::client::given_topic::TopicFacts;
+use crate::load::client::existing_topic::TopicFacts;
 use crate::runtime::measure::warning::{Severity, Warning};
 use crate::survey::capacity::series::{Attempt, Rig, Series};
 use crate::survey::capacity::{End, Goal};
@@ -21,7 +21,7 @@ use crate::survey::run::SurveyRun;
 use crate::survey::run::existing::{PlannedVerdict, RunLength};
 
 /// The first load as a fraction of `--up-to`, which the search thus reaches after four doublings.
-const FIRST_SHARE: f64 = 1.0 / 16.0;
+const FIRST_FRACTION: f64 = 1.0 / 16.0;
 const STOP_POLL: Duration = Duration::from_millis(50);
 
 pub(crate) struct ClusterSearch<'a> {
@@ -88,7 +88,7 @@ impl<'a> ClusterSearch<'a> {
         let bytes = in_time.min(self.bytes_max.0);
         let topics = match (&self.given, self.target.found.undeletable) {
             (Some(topic), _) => {
-                format!("the topic {}. {}", topic.name, given::remains(topic, bytes))
+                format!("the topic {}. {}", topic.name, topic_admission::remains(topic, bytes))
             }
             (None, Some(_)) => "one new topic".to_owned(),
             (None, None) => "a new topic for each load".to_owned(),
@@ -97,7 +97,7 @@ impl<'a> ClusterSearch<'a> {
             "The load doubles from about {} MB/s up to {} MB/s, and stops within seconds where the cluster \
              falls behind. This takes up to {} and writes up to {} over all replicas ({bound}), to \
              {topics}. Ctrl-C ends it early.",
-            megabytes(self.need_at(FIRST_SHARE).bytes_per_s),
+            megabytes(self.need_at(FIRST_FRACTION).bytes_per_s),
             megabytes(heaviest.bytes_per_s),
             show_duration(self.question.budget),
             size(bytes),
@@ -124,7 +124,7 @@ impl<'a> ClusterSearch<'a> {
     /// Runs the search. Returns `None` if no load was run.
     pub(crate) fn find(&mut self, say: &dyn Fn(&str)) -> Option<SurveyRun> {
         let series = Series {
-            first: self.need_at(FIRST_SHARE),
+            first: self.need_at(FIRST_FRACTION),
             goal: self.goal,
             budget: self.question.budget,
             bytes_max: self.bytes_max,

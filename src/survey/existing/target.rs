@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::connections::{Clients, Room, consumers_for};
-use super::given::{self, Terms};
+use super::topic_admission::{self, Terms};
 use super::obstacles::{self, Obstacle};
 use super::space::{self, Placement, Retention, SEGMENT_KEY, TopicLoad, Volume, size};
 use super::topic::TopicChoice;
@@ -23,11 +23,11 @@ use crate::kafka::types::{ErrorCode, Offset};
 use crate::load::client::blocking::ClientError;
 use crate::load::client::errors;
 use crate::load::client::gauges::LoadGauges;
-use crate::load::client::given_topic::TopicFacts;
+use crate::load::client::existing_topic::TopicFacts;
 use crate::load::client::inspection::{Defaults, Inspection};
 use crate::load::client::quotas::{DRIVER_CLIENT_ID, FETCH_BYTES, Quota};
 use crate::load::client::retention_room::RetentionRoom;
-use crate::load::client::rights::Operation;
+use crate::load::client::permissions::Operation;
 use crate::survey::cluster::Cluster;
 use crate::survey::need::{Need, Outcome};
 use crate::survey::questions::counted;
@@ -124,7 +124,7 @@ impl<'a> Target<'a> {
             round_trip_ms: Some(found.round_trip().as_secs_f64() * 1e3),
             given_topic: choice.given().map(str::to_owned),
             topic_settings: choice.settings(),
-            lacks_read: found.rights.lacks(Operation::Read),
+            lacks_read: found.permissions.lacks(Operation::Read),
             ..Cluster::default()
         };
         Target {
@@ -177,7 +177,7 @@ impl<'a> Target<'a> {
         match &self.choice {
             TopicChoice::New(_) => self.plan_on_new_topic(question, length),
             TopicChoice::Given { name, mixes_records } => {
-                self.plan_on_given_topic(question, length, name, *mixes_records)
+                self.plan_on_existing_topic(question, length, name, *mixes_records)
             }
         }
     }
@@ -227,7 +227,7 @@ impl<'a> Target<'a> {
 
     /// Plans a load on the existing topic `name`. The topic is read again for each load, because
     /// others may have used or changed it in the meantime.
-    fn plan_on_given_topic(
+    fn plan_on_existing_topic(
         &self,
         question: &Question<'_>,
         length: RunLength,
@@ -236,8 +236,8 @@ impl<'a> Target<'a> {
     ) -> Result<Prepared, DriveError> {
         let read = || -> Result<TopicFacts, DriveError> {
             let topic = self.remote.read_topic(name)?;
-            given::check(&topic, question, self.found).map_err(|problem| refusal(name, problem))?;
-            given::check_shares(&topic, self.cluster.share_count())
+            topic_admission::check(&topic, question, self.found).map_err(|problem| refusal(name, problem))?;
+            topic_admission::check_shares(&topic, self.cluster.share_count())
                 .map_err(|problem| refusal(name, problem))?;
             Ok(topic)
         };
@@ -246,14 +246,14 @@ impl<'a> Target<'a> {
         let need =
             &Need { partitions: Some(topic.partitions.len() as u32), ..question.need.clone() };
         let question = &Question { need, ..*question };
-        let replicas = given::replicas(&topic);
+        let replicas = topic_admission::replicas(&topic);
         let brokers = self.found.brokers.iter().map(|broker| broker.endpoint.id);
         let usual = Cluster {
             replication_factor: Some(replicas),
-            min_isr: given::min_isr(&topic).map(|count| count.min(replicas)),
+            min_isr: topic_admission::min_isr(&topic).map(|count| count.min(replicas)),
             topic_settings: topic.overrides.clone(),
             unreached: brokers.filter(|id| !topic.has_replica_on(*id)).collect(),
-            lacks_read: topic.rights.lacks(Operation::Read),
+            lacks_read: topic.permissions.lacks(Operation::Read),
             ..self.cluster.clone()
         };
         let mut cluster = usual.clone();
@@ -289,13 +289,13 @@ impl<'a> Target<'a> {
         self.terms.set(Some(terms));
         let Some((workload, method)) = verdict.load() else { return Ok(Prepared::known(verdict)) };
 
-        let mut external = self.remote.reach()?.on_given_topic(&topic, own_settings(&workload));
-        let may_hold_others = given::may_hold_others(&topic, workload.load.subscriptions);
+        let mut external = self.remote.reach()?.on_existing_topic(&topic, own_settings(&workload));
+        let may_hold_others = topic_admission::may_hold_others(&topic, workload.load.subscriptions);
         // Without consumers, shares cannot tell each other's records from an application's.
         external.load.is_among_others =
-            given::is_taken_as_shared(&topic) || (may_hold_others && cluster.share_count() > 1);
+            topic_admission::is_taken_as_shared(&topic) || (may_hold_others && cluster.share_count() > 1);
         external.load.gauges = Some(Arc::new(self.gauges_for(&topic, terms, may_hold_others)));
-        let topic_notes = given::notes(&topic, terms);
+        let topic_notes = topic_admission::notes(&topic, terms);
         let plan = self.plan_load(need, &verdict, &cluster, workload, external, Some(topic));
         Ok(Prepared::Planned(Box::new((
             verdict,
@@ -306,7 +306,7 @@ impl<'a> Target<'a> {
     /// Returns the gauges of a load on `topic`, which hold the limits that its `terms` set.
     fn gauges_for(&self, topic: &TopicFacts, terms: Terms, may_hold_others: bool) -> LoadGauges {
         let (shares, is_exclusive) = (self.cluster.share_count(), terms != Terms::Mixed);
-        let room = given::room(topic, shares, self.retention_room.take()).filter(|_| !is_exclusive);
+        let room = topic_admission::room(topic, shares, self.retention_room.take()).filter(|_| !is_exclusive);
         // A share cannot see foreign records in the other shares' partitions, so with several
         // shares the limit is always enforced.
         if let Some(room) = room.as_ref().filter(|_| may_hold_others || shares > 1) {
@@ -334,7 +334,7 @@ impl<'a> Target<'a> {
     /// Writes one record without a key to an existing topic whose settings are hidden, and fails if
     /// that shows compaction. This is the first write, so all other checks must come before it.
     pub(super) fn rule_out_compaction(&self, plan: &Plan) -> Result<(), DriveError> {
-        if let Some(topic) = plan.given.as_ref().filter(|topic| given::may_be_compacted(topic))
+        if let Some(topic) = plan.given.as_ref().filter(|topic| topic_admission::may_be_compacted(topic))
             && !self.has_taken_keyless_record.get()
             && self.remote.halted().is_none()
         {
@@ -343,7 +343,7 @@ impl<'a> Target<'a> {
             let written =
                 self.remote.write_keyless(&topic.name, partition..partition + 1, is_among_others);
             written.map_err(|error| {
-                given::compaction_shown_by(&error)
+                topic_admission::compaction_shown_by(&error)
                     .map_or(error.into(), |problem| refusal(&topic.name, problem))
             })?;
             self.has_taken_keyless_record.set(true);
@@ -557,10 +557,10 @@ impl<'a> Target<'a> {
                  choose another prefix, or get a verdict on an existing topic with --topic NAME"
             )))
         };
-        if self.found.rights.lacks(Operation::Describe) {
+        if self.found.permissions.lacks(Operation::Describe) {
             return denied("Describe, Write and Read permissions");
         }
-        if self.found.rights.lacks(Operation::Write) {
+        if self.found.permissions.lacks(Operation::Write) {
             return denied("Write permission");
         }
         let wishes = TopicWishes {

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::analysis::results::client_view::LeaderRecords;
-use crate::analysis::results::culprit::{GAP, LATE_SHARE_MAX, late_share};
+use crate::analysis::results::culprit::{GAP, LATE_FRACTION_MAX, late_share};
 
 /// The leaders whose records were late far more often than the others'. The cause may also be a
 /// slow follower of theirs.
@@ -25,7 +25,7 @@ impl LateBrokers {
             Vec::from_iter(leaders.iter().copied().filter(|leader| leader.records > 0));
         leaders.sort_by(|a, b| late_share(&[*b]).total_cmp(&late_share(&[*a])));
         let stands_out = |pair: &[LeaderRecords]| {
-            late_share(&pair[..1]) > LATE_SHARE_MAX.max(GAP * late_share(&pair[1..]))
+            late_share(&pair[..1]) > LATE_FRACTION_MAX.max(GAP * late_share(&pair[1..]))
         };
         let (late, others) = leaders.split_at(leaders.windows(2).position(stands_out)? + 1);
         Some(LateBrokers {

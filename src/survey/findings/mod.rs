@@ -80,13 +80,13 @@ fn find(survey: &Survey, part: Part, matches: impl Fn(&Factors) -> bool) -> Opti
     survey.cells(part).iter().find(|cell| matches(&cell.factors))
 }
 
-pub(super) fn is_flat_out(cell: &Cell) -> bool {
+pub(super) fn is_max_throughput(cell: &Cell) -> bool {
     cell.factors.load_mode == "max"
 }
 
 /// Yields the repeats of `cell` that were not excluded as disturbed, each with its index.
 fn counted_repeats(cell: &Cell) -> impl Iterator<Item = (usize, &Repeat)> {
-    let kept = kept(cell.repeats.iter().map(|repeat| &repeat.contamination), is_flat_out(cell));
+    let kept = kept(cell.repeats.iter().map(|repeat| &repeat.contamination), is_max_throughput(cell));
     cell.repeats.iter().enumerate().filter(move |(index, _)| kept[*index])
 }
 

@@ -8,9 +8,9 @@ use crate::kafka::types::DurabilityMode::{self, PageCache};
 use crate::kafka::types::cold::ColdSort;
 use crate::survey::estimate::{Estimate, paired};
 use crate::survey::figure::Figure;
-use crate::survey::judge::ON_DISK_SHARE_MIN;
+use crate::survey::judge::ON_DISK_FRACTION_MIN;
 use crate::survey::judge::decision::Decision;
-use crate::survey::judge::flat_out::Round;
+use crate::survey::judge::max_throughput::Round;
 use crate::survey::plan::REPLICAS;
 use crate::survey::segments;
 use crate::survey::stored::Survey;
@@ -129,7 +129,7 @@ fn stored_per_s(cell: &Cell, repeat: &Repeat) -> f64 {
     let acknowledged = repeat.counts.acknowledged_records as f64 / repeat.measured_s;
     let on_disk =
         cell.storage.as_ref().and_then(|storage| storage.device_bytes_per_replicated_byte);
-    acknowledged * on_disk.filter(|share| *share > 0.0 && *share < ON_DISK_SHARE_MIN).unwrap_or(1.0)
+    acknowledged * on_disk.filter(|share| *share > 0.0 && *share < ON_DISK_FRACTION_MIN).unwrap_or(1.0)
 }
 
 /// Returns the mean of the runs' `rates`, with a range from how the throughput varied within the

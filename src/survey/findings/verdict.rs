@@ -21,7 +21,7 @@ use crate::survey::capacity::search::SETTLED;
 use crate::survey::capacity::trial::Trial;
 use crate::survey::estimate::Estimate;
 use crate::survey::figure::Figure;
-use crate::survey::judge::LATE_SHARE_MAX;
+use crate::survey::judge::LATE_FRACTION_MAX;
 use crate::survey::judge::account::Account;
 use crate::survey::judge::advice::{self, Change, Effect, Trials};
 use crate::survey::judge::decision::Decision;
@@ -208,7 +208,7 @@ impl ModeVerdict {
             lower_bound: self
                 .run
                 .as_ref()
-                .is_some_and(|run| run.unanswered_percent > 100.0 * LATE_SHARE_MAX),
+                .is_some_and(|run| run.unanswered_percent > 100.0 * LATE_FRACTION_MAX),
             few_stalls: self.run.as_ref().map(|run| run.has_few_stalls),
             ..Figure::from(self.p99_ms?)
         })
@@ -372,14 +372,14 @@ fn mode(
     } else if record.profile().has_own_brokers {
         let all = self::trials(record, need, &mode);
         let Bracket { lower, upper, .. } = Bracket::of(&all);
-        let flat_out =
+        let max_throughput =
             mode_named(durability).and_then(|mode| findings.peak(mode)).and_then(Peak::typical);
         mode.highest_bytes_per_s = lower.map(|trial| trial.bytes_per_s);
         mode.exceeded_at_bytes_per_s = upper.map(|trial| trial.bytes_per_s);
         mode.is_search_unfinished = lower
             .zip(upper)
             .is_none_or(|(lower, upper)| upper.bytes_per_s > SETTLED * lower.bytes_per_s);
-        let at_maximum = flat_out.and_then(|(_, decision)| decision.limits.first());
+        let at_maximum = max_throughput.and_then(|(_, decision)| decision.limits.first());
         mode.limited_by = mode.limited_by.or_else(|| match upper {
             Some(trial) => trial.limited_by(),
             None => at_maximum.map(|row| limits::in_words(row.name)),

@@ -6,7 +6,7 @@ use super::limits::FOR_IGNORED_SYNCS;
 use super::outcome::Reason;
 use super::queues::{Lag, Queue, Remainder};
 use super::shortfall::Shortfall;
-use super::{LATE_SHARE_MAX, MARGIN};
+use super::{LATE_FRACTION_MAX, MARGIN};
 use crate::analysis::results::stalls::Cause;
 use crate::harness::runner::session::WRITE_CAP_REACHED;
 use crate::survey::budget::max_write;
@@ -122,10 +122,10 @@ pub(in crate::survey) fn to_decide(evidence: &Evidence, decision: &Decision) -> 
             let late = &lateness.late;
             let unseen = lateness.unseen_share;
             let decides = |scale: &f64| {
-                late.at_most(*scale) <= LATE_SHARE_MAX || late.at_least(*scale) > LATE_SHARE_MAX
+                late.at_most(*scale) <= LATE_FRACTION_MAX || late.at_least(*scale) > LATE_FRACTION_MAX
             };
             let scale = LONGER.into_iter().find(decides).unwrap_or(f64::INFINITY);
-            let needs_rolls = late.share() + unseen > LATE_SHARE_MAX && unseen > late.share();
+            let needs_rolls = late.share() + unseen > LATE_FRACTION_MAX && unseen > late.share();
             if needs_rolls { scale.max(for_rolls) } else { scale }
         }
     };
@@ -219,9 +219,9 @@ fn without(evidence: &Evidence, stalls: Cause) -> Effect {
         Some(ms) if stalls == Cause::MachinePaused && ms > lateness.limit_ms => {
             Effect::LeavesP99(ms)
         }
-        _ if left > LATE_SHARE_MAX => Effect::Leaves(left),
+        _ if left > LATE_FRACTION_MAX => Effect::Leaves(left),
         // Only these causes can be removed completely. The remedy for any other merely reduces it.
-        _ if is_removable && MARGIN * left <= LATE_SHARE_MAX => Effect::Enough,
+        _ if is_removable && MARGIN * left <= LATE_FRACTION_MAX => Effect::Enough,
         _ => Effect::Untested,
     }
 }

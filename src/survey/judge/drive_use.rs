@@ -14,9 +14,9 @@ use crate::analysis::results::schema::Cell;
 use crate::survey::drive::WRITE_BYTES;
 use crate::survey::stored::Record;
 
-/// A disk can be at its limit only if its `%util` reaches `BUSY_SHARE` and its rate is flat, with a
+/// A disk can be at its limit only if its `%util` reaches `BUSY_FRACTION` and its rate is flat, with a
 /// mean deviation of at most `FLAT_DEVIATION` of the mean. Both are conventions.
-const BUSY_SHARE: f64 = 0.9;
+const BUSY_FRACTION: f64 = 0.9;
 const FLAT_DEVIATION: f64 = 0.06;
 /// The mean write size, in bytes, up to which a saturated disk is taken to be limited by IOPS and
 /// not by bandwidth. This is a quarter of the 256 KiB that cloud volumes count as one request.
@@ -65,7 +65,7 @@ impl Sustained {
             } else {
                 is_behind && is_flat(&bytes) && (is_near_probes || has_slowed(size.max(1.0)))
             };
-            let is_saturated = mean(&busy) >= BUSY_SHARE && request_ms > QUEUED_SYNCS * sync_ms;
+            let is_saturated = mean(&busy) >= BUSY_FRACTION && request_ms > QUEUED_SYNCS * sync_ms;
             (is_saturated && is_capped).then_some(found)
         });
         each.min_by(|a, b| a.per_replica().total_cmp(&b.per_replica()))

@@ -12,7 +12,7 @@ use super::standstill::{Standstill, write_back_pause_s};
 use super::usage::Usage;
 use super::wait::{Wait, round_trip_ns, windows_were_full};
 use super::windows::FewProducers;
-use super::{BACKLOG_S_MIN, DRIVE_FULL, LATE_SHARE_MAX, SATURATED};
+use super::{BACKLOG_S_MIN, DRIVE_FULL, LATE_FRACTION_MAX, SATURATED};
 use crate::analysis::results::client_view::ClientView;
 use crate::analysis::results::observed::NOTHING_DELIVERED;
 use crate::analysis::results::schema::Status;
@@ -368,7 +368,7 @@ impl Evidence {
     /// The control's p99 alone is not enough, because a single stall can decide it in a short run.
     pub(in crate::survey) fn is_drive_at_fault(&self) -> bool {
         self.control.zip(self.lateness.as_ref()).is_some_and(|(control, lateness)| {
-            control.late_share > LATE_SHARE_MAX.max(lateness.late.share() / 2.0)
+            control.late_share > LATE_FRACTION_MAX.max(lateness.late.share() / 2.0)
         })
     }
 
@@ -437,7 +437,7 @@ fn control(Run { need, record, cell, repeat, .. }: Run<'_>) -> Option<Control> {
     let late_seconds = p99s_ms.filter(|ms| !need.allows(*ms)).count();
     let records = Pool::of([&writes.slice]);
     Some(Control {
-        p99_ms: records.quantile_ms(1.0 - LATE_SHARE_MAX)?,
+        p99_ms: records.quantile_ms(1.0 - LATE_FRACTION_MAX)?,
         late_share: records.share_above(need.limit_ms()?),
         seconds: writes.seconds,
         expected_late_seconds: late_seconds as f64 * writes.seconds / repeat.measured_s,
@@ -526,5 +526,5 @@ fn exceeds_wake_ups(Run { need, record, repeat, .. }: Run<'_>, tail: &Tail<'_>) 
     record.drive.sync_ms().is_some_and(|ms| !need.allows(2.0 * ms))
         || need
             .limit_ms()
-            .is_some_and(|ms| tail.records.share_above(ms + delay_ms) > LATE_SHARE_MAX)
+            .is_some_and(|ms| tail.records.share_above(ms + delay_ms) > LATE_FRACTION_MAX)
 }

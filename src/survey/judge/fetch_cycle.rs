@@ -9,7 +9,7 @@ use crate::runtime::measure::stage::Stage;
 
 /// A wait limits the fetch cycle once it is this fraction of the time in which the load fills one
 /// fetch. Transfers and appends take the remainder. The value is a convention.
-const FULL_SHARE: f64 = 0.7;
+const FULL_FRACTION: f64 = 0.7;
 
 /// The timing of the followers' fetch cycle. Each field is `None` if it was not observed.
 #[derive(Clone, Copy, Debug, Default)]
@@ -47,7 +47,7 @@ impl FetchCycle {
     /// Returns whether a wait of `ms` in every cycle would limit the followers to about the load
     /// that was achieved.
     pub(super) fn is_filled_by(&self, ms: f64) -> bool {
-        self.fill_ms.is_some_and(|fill_ms| ms >= FULL_SHARE * fill_ms)
+        self.fill_ms.is_some_and(|fill_ms| ms >= FULL_FRACTION * fill_ms)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Measures the records that exceeded a latency limit, either until their acknowledgement or end to
 //! end.
 
-use super::LATE_SHARE_MAX;
+use super::LATE_FRACTION_MAX;
 use crate::analysis::results::schema::Cell;
 use crate::survey::need::Need;
 use crate::survey::rolls::Rolls;
@@ -36,7 +36,7 @@ pub(in crate::survey) enum ReadWait {
 
 impl Lateness {
     pub(super) fn of(limit_ms: f64, tail: &Tail<'_>, rolls: Option<&Rolls>) -> Lateness {
-        let quantile = 1.0 - LATE_SHARE_MAX;
+        let quantile = 1.0 - LATE_FRACTION_MAX;
         let records = &tail.records;
         Lateness {
             limit_ms,
@@ -45,7 +45,7 @@ impl Lateness {
             worst_ms: tail.worst_ms(),
             p50_ms: records.quantile_ms(0.5),
             unseen_share: rolls.map_or(0.0, |rolls| rolls.unseen_late_share(limit_ms)),
-            is_lasting: tail.is_late_throughout(limit_ms, LATE_SHARE_MAX),
+            is_lasting: tail.is_late_throughout(limit_ms, LATE_FRACTION_MAX),
             is_end_to_end: false,
             read_wait: None,
         }
@@ -62,12 +62,12 @@ impl Lateness {
         let of_reads = need.end_to_end_p99_ms.and_then(|limit_ms| {
             let reads = Lateness::of(limit_ms, &Tail::of_reads(cell)?, rolls);
             let is_afterwards = 2.0 * tail.records.share_above(limit_ms) < reads.late.share()
-                && tail.records.quantile_ms(1.0 - LATE_SHARE_MAX).map(|ms| 2.0 * ms)
+                && tail.records.quantile_ms(1.0 - LATE_FRACTION_MAX).map(|ms| 2.0 * ms)
                     < reads.p99_ms.or(Some(reads.worst_ms));
             let read_wait = is_afterwards.then(|| read_wait(need, cell));
             Some(Lateness { is_end_to_end: true, read_wait, ..reads })
         });
-        let rank = |lateness: &Lateness| match lateness.late.at_least(1.0) > LATE_SHARE_MAX {
+        let rank = |lateness: &Lateness| match lateness.late.at_least(1.0) > LATE_FRACTION_MAX {
             true => f64::INFINITY,
             false => lateness.late.at_most(1.0) + lateness.unseen_share,
         };

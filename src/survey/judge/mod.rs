@@ -12,7 +12,7 @@ pub(super) mod decision;
 pub(super) mod drive_use;
 pub(super) mod evidence;
 mod fetch_cycle;
-pub(super) mod flat_out;
+pub(super) mod max_throughput;
 pub(super) mod lateness;
 pub(super) mod limits;
 pub(super) mod outcome;
@@ -24,7 +24,7 @@ pub(super) mod wait;
 mod windows;
 mod write_back;
 
-pub(super) use crate::analysis::results::culprit::LATE_SHARE_MAX;
+pub(super) use crate::analysis::results::culprit::LATE_FRACTION_MAX;
 
 /// The utilisation from which a thread, or all CPUs together, count as saturated. Fitted on
 /// processes that were starved of CPU time.
@@ -42,7 +42,7 @@ pub(super) const DRIVE_CONGESTED: f64 = 0.65;
 pub(super) const BACKLOG_S_MIN: f64 = 0.5;
 /// If the device wrote less than this fraction of the appended bytes, retention is assumed to have
 /// deleted records before they reached the disk. The value is a convention.
-pub(super) const ON_DISK_SHARE_MIN: f64 = 0.9;
+pub(super) const ON_DISK_FRACTION_MIN: f64 = 0.9;
 /// The safety factor in advice on a latency, because queues grow long before a throughput limit is
 /// reached. The value is a convention.
 pub(super) const MARGIN: f64 = 2.0;

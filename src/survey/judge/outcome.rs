@@ -1,7 +1,7 @@
 //! Decides whether a load holds. It does if every record is accounted for, no observable queue
 //! grew, and the p99 is within its limit.
 
-use super::LATE_SHARE_MAX;
+use super::LATE_FRACTION_MAX;
 use super::evidence::{Evidence, Flaw};
 use super::lateness::Lateness;
 use super::queues::{Lag, Queue, Remainder};
@@ -86,28 +86,28 @@ fn had_failed(evidence: &Evidence, reason: &Reason, sign: &Sign) -> bool {
         Reason::Lag(Lag::LeftIsr) => true,
         Reason::Lag(_) => !evidence.is_only_disturbed,
         _ => evidence.lateness.as_ref().is_some_and(|lateness| {
-            lateness.late.at_least(1.0) * evidence.measured_s > LATE_SHARE_MAX * evidence.planned_s
+            lateness.late.at_least(1.0) * evidence.measured_s > LATE_FRACTION_MAX * evidence.planned_s
         }),
     }
 }
 
 fn of_lateness(evidence: &Evidence, lateness: &Lateness) -> (Outcome, Reason) {
     let late = &lateness.late;
-    if late.at_least(1.0) > LATE_SHARE_MAX {
+    if late.at_least(1.0) > LATE_FRACTION_MAX {
         let scale = evidence.rolls.as_ref().map_or(1.0, |rolls| rolls.scale);
         let comes_with_rolls = matches!(
             evidence.shares.main_cause(),
             Some(Cause::RollFlush | Cause::SegmentWait | Cause::Discard)
         );
-        match comes_with_rolls && scale * late.share() <= LATE_SHARE_MAX {
+        match comes_with_rolls && scale * late.share() <= LATE_FRACTION_MAX {
             true => (Inconclusive, Reason::SmallSegments),
             false => (Fails, Reason::LateShare),
         }
     } else if lateness.p99_ms.is_none() {
         (Inconclusive, Reason::FewBatches)
-    } else if late.at_most(1.0) > LATE_SHARE_MAX {
+    } else if late.at_most(1.0) > LATE_FRACTION_MAX {
         (Inconclusive, Reason::FewStalls)
-    } else if late.at_most(1.0) + lateness.unseen_share > LATE_SHARE_MAX {
+    } else if late.at_most(1.0) + lateness.unseen_share > LATE_FRACTION_MAX {
         (Inconclusive, Reason::UnmetRolls)
     } else {
         (Holds, Reason::LateShare)

@@ -4,7 +4,7 @@
 use super::backlog::Backlog;
 use super::drive_use::Sustained;
 use super::write_back::WriteBack;
-use super::{BACKLOG_S_MIN, DRIVE_TOLERANCE, LATE_SHARE_MAX, ON_DISK_SHARE_MIN};
+use super::{BACKLOG_S_MIN, DRIVE_TOLERANCE, LATE_FRACTION_MAX, ON_DISK_FRACTION_MIN};
 use crate::analysis::results::observed::{Verdict, keeps_up};
 use crate::analysis::results::periods::Period;
 use crate::analysis::results::schema::{Cell, Repeat, RunResult};
@@ -121,7 +121,7 @@ impl Run<'_> {
     /// Returns whether this is one share that timed too few reads to judge an end-to-end limit. The
     /// merged shares judge it instead.
     pub(super) fn leaves_reads_to_whole(&self) -> bool {
-        let supports_p99 = |reads: Tail<'_>| reads.records.supports(1.0 - LATE_SHARE_MAX);
+        let supports_p99 = |reads: Tail<'_>| reads.records.supports(1.0 - LATE_FRACTION_MAX);
         self.need.end_to_end_p99_ms.is_some()
             && self.record.share().is_some()
             && self.read_fraction() < 1.0
@@ -311,7 +311,7 @@ impl Run<'_> {
         }
         let storage = self.cell.storage.as_ref();
         let on_disk = storage.and_then(|storage| storage.device_bytes_per_replicated_byte);
-        if on_disk.is_some_and(|share| share < ON_DISK_SHARE_MIN) {
+        if on_disk.is_some_and(|share| share < ON_DISK_FRACTION_MIN) {
             return Queue::Unclear(Lag::Unwritten);
         }
         if WriteBack::all(self.cell, needed).is_some() {

@@ -22,16 +22,16 @@ const CROWDED_WAITING: f64 = 0.3;
 /// Other processes count as competing for the CPUs only if a broker thread waits for a CPU for this
 /// fraction of the time. A low-priority job fills the CPUs without causing such waits. The value is
 /// a convention.
-const QUEUED_SHARE: f64 = 0.2;
+const QUEUED_FRACTION: f64 = 0.2;
 /// Under a light load, a broker thread also counts as queued if it waits for this fraction of its
 /// runnable time. Three brokers that wake together wait behind each other for two thirds at most.
 const QUEUED_PART: f64 = 0.75;
 /// If writes exceed a control group's limit by this factor, the limit does not apply to them, as
 /// with write-back in cgroup v1.
-const UNTHROTTLED_SHARE: f64 = 1.3;
-/// A CPU quota counts as used up if it throttles the processes for `THROTTLED_SHARE` of the time,
+const UNTHROTTLED_FRACTION: f64 = 1.3;
+/// A CPU quota counts as used up if it throttles the processes for `THROTTLED_FRACTION` of the time,
 /// or at all while they use `QUOTA_USED` of it. Both are conventions.
-const THROTTLED_SHARE: f64 = 0.1;
+const THROTTLED_FRACTION: f64 = 0.1;
 const QUOTA_USED: f64 = 0.9;
 /// The most bytes that padding and metadata add to one synced write: two partial blocks, and a few
 /// in the file system's journal.
@@ -193,7 +193,7 @@ impl Usage {
     /// this is assumed.
     pub(super) fn have_brokers_queued(&self) -> bool {
         let runnable = self.broker_thread.unwrap_or(1.0);
-        self.broker_queued.is_none_or(|share| share >= QUEUED_SHARE.min(QUEUED_PART * runnable))
+        self.broker_queued.is_none_or(|share| share >= QUEUED_FRACTION.min(QUEUED_PART * runnable))
     }
 
     pub(super) fn have_others_used_cpus(&self) -> bool {
@@ -220,7 +220,7 @@ impl Usage {
     pub(in crate::survey) fn are_cpus_crowded(&self) -> bool {
         self.taken() >= Some(CROWDED_BUSY)
             && self.waiting >= Some(CROWDED_WAITING)
-            && self.broker_queued.is_none_or(|share| share >= QUEUED_SHARE / 2.0)
+            && self.broker_queued.is_none_or(|share| share >= QUEUED_FRACTION / 2.0)
     }
 
     /// Returns the CPU use, as a number of CPUs, that counts against the quota.
@@ -232,7 +232,7 @@ impl Usage {
     /// `throttled` is a fraction of all CPUs and understates a small quota on a large machine.
     pub(super) fn is_quota_spent(&self) -> bool {
         let is_used = self.cpu_quota.is_some_and(|quota| self.used_cpus() >= QUOTA_USED * quota);
-        self.throttled >= THROTTLED_SHARE || (self.throttled > 0.0 && is_used)
+        self.throttled >= THROTTLED_FRACTION || (self.throttled > 0.0 && is_used)
     }
 
     /// Returns the brokers' writes as a fraction of the control group's limit on bytes or on IOPS,
@@ -244,7 +244,7 @@ impl Usage {
         let requests = self.drive_writes_per_s.zip(self.write_limits.writes_per_s);
         let of_requests = requests.map(|(writes, most)| writes / most);
         let share = own_share * of_bytes.into_iter().chain(of_requests).reduce(f64::max)?;
-        (share < UNTHROTTLED_SHARE).then_some(share)
+        (share < UNTHROTTLED_FRACTION).then_some(share)
     }
 
     /// Returns whether the logs reached the disk far faster than the control group's bandwidth

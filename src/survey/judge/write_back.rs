@@ -12,7 +12,7 @@ use crate::runtime::measure::write_back::FinalSync;
 
 /// The fraction of a write-back's bytes, at its end, that is left out of the rate. Those are small
 /// files and metadata, which leave the disk mostly idle. The value is a convention.
-const LAST_BYTES_SHARE: f64 = 0.02;
+const LAST_BYTES_FRACTION: f64 = 0.02;
 /// The shortest write-back, in seconds, that is measured. A shorter one gives no reliable rate, and
 /// means that there was no backlog.
 const TOOK_S_MIN: f64 = 1.0;
@@ -79,7 +79,7 @@ impl WriteBack {
         let rest =
             if sync.has_ended { readings.iter().map(|(_, bytes)| *bytes).min()? } else { 0 };
         let is_last =
-            |(_, bytes): &&(f64, u64)| (*bytes - rest) as f64 <= LAST_BYTES_SHARE * first.1 as f64;
+            |(_, bytes): &&(f64, u64)| (*bytes - rest) as f64 <= LAST_BYTES_FRACTION * first.1 as f64;
         let &(took_s, left) = readings.iter().find(is_last).or(readings.last())?;
         let since =
             |(at_s, bytes): &(f64, u64)| bytes.saturating_sub(left) as f64 / (took_s - at_s);
@@ -111,7 +111,7 @@ impl WriteBack {
         let mut done = 0.0;
         let is_before_end = |second: &&f64| {
             done += **second;
-            done < (1.0 - LAST_BYTES_SHARE) * total
+            done < (1.0 - LAST_BYTES_FRACTION) * total
         };
         let whole = bytes.iter().take_while(is_before_end).count();
         // Burst credit is spent first, so only the second half counts.

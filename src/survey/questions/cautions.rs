@@ -10,7 +10,7 @@ use super::{counted, mode_label};
 use crate::analysis::results::schema::Cell;
 use crate::runtime::measure::warning::{Severity, Warning};
 use crate::survey::figure::Figure;
-use crate::survey::findings::is_flat_out;
+use crate::survey::findings::is_max_throughput;
 use crate::survey::slices::{CAUSES, Cause, STOLEN, THROTTLED, disturbance, kept};
 use crate::survey::stored::{Method, Survey};
 use crate::survey::summary::{Entry, Section};
@@ -21,7 +21,7 @@ use crate::survey::workloads::{MODES, Part, mode_named};
 const PROVOKED_ERRORS: [&str; 3] = ["NOT_ENOUGH_REPLICAS", "NOT_LEADER", "DISCONNECTED"];
 /// The fraction of disturbed slices above which the summary mentions the disturbance. The value is
 /// a convention.
-const DISTURBED_SHARE_NOTED: f64 = 0.1;
+const DISTURBED_FRACTION_NOTED: f64 = 0.1;
 
 /// Returns the cells that the summary is based on.
 pub(in crate::survey) fn summarised_cells(survey: &Survey) -> Vec<&Cell> {
@@ -83,7 +83,7 @@ fn disturbed<'a>(survey: &Survey, cells: impl Iterator<Item = &'a Cell> + Clone)
     for cause in &CAUSES {
         let is_hit = |seen: &Value| cause.level(seen) > 1.0;
         let is_common = all.iter().filter(|seen| is_hit(seen)).count() as f64
-            > DISTURBED_SHARE_NOTED * all.len() as f64;
+            > DISTURBED_FRACTION_NOTED * all.len() as f64;
         // Only disturbances by other processes are listed here. The other kinds show in the stalls,
         // or as a lack of CPU time.
         if let Some(brief) = cause.foreign
@@ -213,7 +213,7 @@ fn disturbances(survey: &Survey) -> Option<String> {
     let mut series: Vec<(Vec<&Value>, bool)> = cells
         .filter(|cell| !cell.is_unbroken_run())
         .map(|cell| {
-            (cell.repeats.iter().map(|repeat| &repeat.contamination).collect(), is_flat_out(cell))
+            (cell.repeats.iter().map(|repeat| &repeat.contamination).collect(), is_max_throughput(cell))
         })
         .collect();
     for (slices, mode) in
@@ -225,10 +225,10 @@ fn disturbances(survey: &Survey) -> Option<String> {
     let mut all = Vec::new();
     let mut set_aside = 0;
     let mut disturbed = 0;
-    for (slices, is_flat_out) in &series {
-        let kept = kept(slices.iter().copied(), *is_flat_out);
+    for (slices, is_max_throughput) in &series {
+        let kept = kept(slices.iter().copied(), *is_max_throughput);
         set_aside += kept.iter().filter(|is_kept| !**is_kept).count();
-        disturbed += slices.iter().filter(|seen| disturbance(seen, *is_flat_out) > 1.0).count();
+        disturbed += slices.iter().filter(|seen| disturbance(seen, *is_max_throughput) > 1.0).count();
         all.extend(slices);
     }
     let causes = Vec::from_iter(CAUSES.iter().filter_map(|cause| describe(cause, &all)));

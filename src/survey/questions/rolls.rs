@@ -3,7 +3,7 @@
 use super::mode_label;
 use crate::config::units::show_size;
 use crate::survey::findings::Findings;
-use crate::survey::judge::LATE_SHARE_MAX;
+use crate::survey::judge::LATE_FRACTION_MAX;
 use crate::survey::rolls::Rolls;
 use crate::survey::summary::number;
 
@@ -26,7 +26,7 @@ pub(super) fn missing_from_tails(findings: &Findings) -> Option<String> {
         let rolls = row.tail.rolls.as_ref()?;
         let late = rolls.unseen_late_share(row.tail.p99.or(row.tail.worst)?.value());
         let text =
-            unmeasured(rolls).filter(|_| rolls.is_shrunken() || late > LATE_SHARE_MAX / 2.0)?;
+            unmeasured(rolls).filter(|_| rolls.is_shrunken() || late > LATE_FRACTION_MAX / 2.0)?;
         Some((late, format!("Segment rolls ({}): {text}.", mode_label(row.mode.name()))))
     });
     rows.max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, text)| text)

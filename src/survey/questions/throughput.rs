@@ -7,7 +7,7 @@ use crate::survey::figure::Figure;
 use crate::survey::findings::Findings;
 use crate::survey::findings::throughput::Peak;
 use crate::survey::judge::decision::Decision;
-use crate::survey::judge::flat_out::Round;
+use crate::survey::judge::max_throughput::Round;
 use crate::survey::judge::limits::in_words;
 use crate::survey::plan::RECORD_BYTES;
 use crate::survey::stored::Record;

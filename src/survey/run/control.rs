@@ -11,10 +11,10 @@ use crate::survey::schedule::Cost;
 use crate::survey::stored::ControlWrites;
 use crate::survey::workloads::{Part, mode_named};
 
-/// The control lasts for `RUN_SHARE` of the run that it explains, and uses at most `LEFT_SHARE` of
+/// The control lasts for `RUN_FRACTION` of the run that it explains, and uses at most `LEFT_FRACTION` of
 /// the remaining time, bytes and space. Both are conventions.
-const RUN_SHARE: f64 = 0.1;
-const LEFT_SHARE: f64 = 0.7;
+const RUN_FRACTION: f64 = 0.1;
+const LEFT_FRACTION: f64 = 0.7;
 /// The shortest control run, in seconds. A shorter one has too few syncs to measure tail latency.
 const LENGTH_S_MIN: f64 = 3.0;
 /// The control's warm-up, which excludes the first writes to new files and the stalls that follow
@@ -36,7 +36,7 @@ impl Steps<'_> {
         announce("the same writes and syncs without brokers");
         self.sessions.stop_clusters();
         // Cool down for at most the part of the remaining time that the control cannot use.
-        let spare = Duration::from_secs_f64((1.0 - LEFT_SHARE) * left.seconds);
+        let spare = Duration::from_secs_f64((1.0 - LEFT_FRACTION) * left.seconds);
         self.machine.cool_down(spare.min(load.duration), stop);
         let slice = self.machine.write_bare(&load, self.planner.record.plan.pin)?;
         self.other_bytes += cost::bare_bytes_per_s(&load) * (WARMUP + load.duration).as_secs_f64();
@@ -68,10 +68,10 @@ impl Steps<'_> {
         };
         let bytes = left.bytes.min(self.machine.free_bytes() as f64)
             / self.planner.record.drive.amplification();
-        let allowed_s = LEFT_SHARE * left.seconds.min(bytes / cost::bare_bytes_per_s(&load))
+        let allowed_s = LEFT_FRACTION * left.seconds.min(bytes / cost::bare_bytes_per_s(&load))
             - WARMUP.as_secs_f64();
         let seconds =
-            (RUN_SHARE * failed.run.as_ref()?.measured_s).max(LENGTH_S_MIN).min(allowed_s);
+            (RUN_FRACTION * failed.run.as_ref()?.measured_s).max(LENGTH_S_MIN).min(allowed_s);
         (seconds >= LENGTH_S_MIN)
             .then(|| BareLoad { duration: Duration::from_secs(seconds as u64), ..load })
     }

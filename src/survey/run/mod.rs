@@ -11,7 +11,7 @@ mod planner;
 pub(crate) mod preview;
 mod probes;
 mod real;
-mod rests;
+mod cool_downs;
 mod room;
 mod searching;
 mod sessions;
@@ -29,7 +29,7 @@ use self::machine::Machine;
 use self::planner::Planner;
 use self::probes::{PROBE_BYTES_MIN, Probes};
 use self::real::RealMachine;
-use self::steps::{DELETION_SHARE, Steps};
+use self::steps::{DELETION_FRACTION, Steps};
 use super::budget::{Budget, VERDICT_S_MIN, WriteCap, max_write, trial_s};
 use super::capacity::Goal;
 use super::drive::Drive;
@@ -546,7 +546,7 @@ impl Runner<'_> {
         let end = self
             .request
             .budget
-            .saturating_sub(Duration::from_secs_f64((1.0 + DELETION_SHARE) * last.seconds));
+            .saturating_sub(Duration::from_secs_f64((1.0 + DELETION_FRACTION) * last.seconds));
         let mut announced_bytes = Some(self.expected_bytes(&schedule));
         let mut turn = None;
         while let Some((round, step)) = schedule.next(self.left(end)) {

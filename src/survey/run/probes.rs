@@ -20,7 +20,7 @@ const BLOCK_BYTES: u64 = 4096;
 /// the kernel's write-back keeps in flight.
 const DEEP_WRITERS_PER_REPLICA: u64 = 32;
 /// The fraction of the write cap that one probe may write.
-const PROBE_SHARE: f64 = 0.015;
+const PROBE_FRACTION: f64 = 0.015;
 /// The fewest bytes that a speed probe writes: one write from each writer.
 pub(super) const PROBE_BYTES_MIN: f64 =
     (REPLICAS as u64 * WRITERS_PER_REPLICA * WRITE_BYTES) as f64;
@@ -37,7 +37,7 @@ pub(super) struct Probes<'a> {
 
 impl<'a> Probes<'a> {
     pub(super) fn new(machine: &'a dyn Machine, cap_bytes: f64) -> Probes<'a> {
-        let bytes_max = (PROBE_SHARE * cap_bytes).max(PROBE_BYTES_MIN);
+        let bytes_max = (PROBE_FRACTION * cap_bytes).max(PROBE_BYTES_MIN);
         Probes { machine, written_bytes: 0.0, bytes_max, room_bytes: machine.free_bytes() }
     }
 

@@ -35,7 +35,7 @@ const FIXED_BYTES: u64 = 48 * MIB;
 /// The factor that is added for the file system's own blocks, as in `ackmark run`.
 const FILE_SYSTEM_MARGIN: f64 = 1.1;
 /// The fraction of the free space that the runs of a verdict may fill. The value is a convention.
-const VERDICT_SPACE_SHARE: f64 = 0.8;
+const VERDICT_SPACE_FRACTION: f64 = 0.8;
 /// The summary warns if the runs at maximum throughput get segments that are smaller than the
 /// user's by at least this factor.
 const SHRINKAGE_NOTED: u64 = 4;
@@ -128,7 +128,7 @@ impl Planner<'_> {
         for sized_for in [u64::MAX, free_bytes.saturating_mul(2), free_bytes] {
             self.verdict_free_bytes = sized_for;
             let needed = self.needed_bytes(&self.sized(Step::Need));
-            if needed as f64 <= VERDICT_SPACE_SHARE * free_bytes as f64 {
+            if needed as f64 <= VERDICT_SPACE_FRACTION * free_bytes as f64 {
                 break;
             }
         }

@@ -23,7 +23,7 @@ use crate::survey::workloads::Part;
 
 /// The first load of a search, as a fraction of the guessed maximum throughput. The value is a
 /// convention.
-const FIRST_SHARE: f64 = 0.25;
+const FIRST_FRACTION: f64 = 0.25;
 /// The factor by which a run that lacks disk space is repeatedly shortened until it fits. Two cuts
 /// halve it.
 const SHORTENING_FACTOR: f64 = 0.7;
@@ -71,7 +71,7 @@ impl Runner<'_> {
         let probed_bytes = self.steps.written_bytes();
         let series = Series {
             first: Need {
-                bytes_per_s: FIRST_SHARE * self.steps.planner.peak_bytes_per_s(),
+                bytes_per_s: FIRST_FRACTION * self.steps.planner.peak_bytes_per_s(),
                 ..need.clone()
             },
             goal,

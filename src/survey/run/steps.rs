@@ -26,7 +26,7 @@ use crate::survey::workloads::{LINGER, Part, Site};
 
 /// The assumed duration of a deletion, as a fraction of the time spent writing, until a deletion
 /// has been timed. Fitted on a virtual disk.
-pub(super) const DELETION_SHARE: f64 = 0.08;
+pub(super) const DELETION_FRACTION: f64 = 0.08;
 /// The bytes per second that even a file system which discards as it deletes can free. Fitted on a
 /// virtual disk.
 const DELETED_BYTES_PER_S: f64 = 500e6;
@@ -38,10 +38,10 @@ const REPEAT_STORED_IN: Duration = Duration::from_millis(2);
 const PROBE_PAUSE: Duration = Duration::from_millis(500);
 /// The smallest CPU quota, in CPUs, at which the disk is probed again. A probe needs a tenth of a
 /// CPU for each GB/s, so with less it may measure the quota.
-const PROBE_CPU_SHARE_MIN: f64 = 0.25;
+const PROBE_CPU_FRACTION_MIN: f64 = 0.25;
 /// The fraction of the write cap that Kafka's warm-up may write. This is half of what the runs of a
 /// verdict leave.
-const WARM_UP_BYTES_SHARE: f64 = 0.1;
+const WARM_UP_BYTES_FRACTION: f64 = 0.1;
 
 pub(super) struct Steps<'a> {
     pub(super) planner: Planner<'a>,
@@ -73,7 +73,7 @@ impl<'a> Steps<'a> {
             earlier_bytes: 0.0,
             surplus_bytes: 0.0,
             deleted_at: probes.machine.elapsed(),
-            deletion_share: DELETION_SHARE,
+            deletion_share: DELETION_FRACTION,
         }
     }
 
@@ -124,7 +124,7 @@ impl<'a> Steps<'a> {
         self.sessions.stop_clusters();
         for _ in 0..SLOW_SAMPLES {
             if self.bytes_left() < self.planner.record.drive.amplification() * self.probes.bytes_max
-                || self.planner.budget.cpu_share < PROBE_CPU_SHARE_MIN
+                || self.planner.budget.cpu_share < PROBE_CPU_FRACTION_MIN
             {
                 break;
             }
@@ -226,7 +226,7 @@ impl<'a> Steps<'a> {
             }
             let written_before = self.written_bytes();
             let Some(open) = self.open(step, part)? else { return Ok(false) };
-            open.session.allow_rest(cool_down);
+            open.session.allow_cool_down(cool_down);
             let repeat = open.session.cells().first().map_or(0, |(_, done)| done.len());
             for _ in (0..part.slices()).take_while(|_| !stop.load(Ordering::Relaxed)) {
                 open.session.repeat(stop, say)?;
@@ -269,7 +269,7 @@ impl<'a> Steps<'a> {
         if self.sessions.open.contains_key(&Part::PeakCached) {
             disk_bytes_per_s.extend(drive.probes.last().map(|probe| probe.bytes_per_s));
         }
-        if self.planner.budget.cpu_share < PROBE_CPU_SHARE_MIN {
+        if self.planner.budget.cpu_share < PROBE_CPU_FRACTION_MIN {
             return Ok(());
         }
         for &mode in self.planner.site.modes.iter().filter(|mode| mode.is_synced()) {
@@ -313,7 +313,7 @@ impl<'a> Steps<'a> {
                 {
                     cutoff.stall_max = need.roll_stall_max();
                 }
-                let warm_up_bytes_max = Some(WARM_UP_BYTES_SHARE * self.planner.budget.total.bytes);
+                let warm_up_bytes_max = Some(WARM_UP_BYTES_FRACTION * self.planner.budget.total.bytes);
                 let method = Method {
                     late_limit: part.late_limit(&self.planner.record),
                     p99_limit: crate::survey::tail::p99_limit(&self.planner.record),

@@ -7,8 +7,8 @@ use crate::survey::stored::{Record, Survey};
 use crate::survey::summary::{number, percent};
 
 /// The smallest fractions of the CPU time and of a disk's bytes that the summary lists separately.
-const CPU_SHARE_SHOWN: f64 = 0.02;
-const DRIVE_SHARE_SHOWN: f64 = 0.15;
+const CPU_FRACTION_SHOWN: f64 = 0.02;
+const DRIVE_FRACTION_SHOWN: f64 = 0.15;
 
 pub(super) fn lines(survey: &Survey, usage: &Usage) -> Vec<Line> {
     let record = &survey.record;
@@ -49,7 +49,7 @@ fn cpus(usage: &Usage) -> Option<String> {
     let rest = busy - own[0].1 - own[1].1 - usage.stolen;
     let others = [("others", rest), ("steal", usage.stolen)];
     let shown =
-        own.into_iter().chain(others.into_iter().filter(|(_, share)| *share >= CPU_SHARE_SHOWN));
+        own.into_iter().chain(others.into_iter().filter(|(_, share)| *share >= CPU_FRACTION_SHOWN));
     let parts = Vec::from_iter(shown.map(|(name, share)| format!("{name} {:.0} %", 100.0 * share)));
     let remark = match usage.cpu_quota {
         Some(quota) if quota < usage.cpus => {
@@ -85,7 +85,7 @@ fn drive(record: &Record, usage: &Usage) -> Option<String> {
         _ => format!("{copies:.0} copies of the load took"),
     };
     let others = usage.other_write_bytes_per_s + usage.other_read_bytes_per_s;
-    let is_shared = others > DRIVE_SHARE_SHOWN * speed;
+    let is_shared = others > DRIVE_FRACTION_SHOWN * speed;
     let share = match record.drive.limiting().and_then(|device| device.write_limits.bytes_per_s) {
         Some(limit) if record.drive.is_throttled() && !usage.has_exceeded_write_limit() => {
             format!("of the {} MB/s allowed", megabytes(limit))
@@ -102,7 +102,7 @@ fn drive(record: &Record, usage: &Usage) -> Option<String> {
     let mut parts = vec![format!("{subject} {} {share}", megabytes(logs))];
     if logs < sent / 2.0 {
         parts.push("the remainder is still in the page cache".to_owned());
-    } else if ours - logs > DRIVE_SHARE_SHOWN * ours {
+    } else if ours - logs > DRIVE_FRACTION_SHOWN * ours {
         let rest = megabytes(ours - logs);
         parts.push(match ours - logs <= usage.overhead_max() {
             true => format!("padding and metadata took {rest} MB/s (less under more load)"),
@@ -112,7 +112,7 @@ fn drive(record: &Record, usage: &Usage) -> Option<String> {
     for (verb, bytes) in
         [("wrote", usage.other_write_bytes_per_s), ("read", usage.other_read_bytes_per_s)]
     {
-        if bytes > DRIVE_SHARE_SHOWN * written.max(1e6) {
+        if bytes > DRIVE_FRACTION_SHOWN * written.max(1e6) {
             parts.push(format!("others {verb} {} MB/s", megabytes(bytes)));
         }
     }

@@ -1,5 +1,5 @@
 mod drive;
-mod flat_out;
+mod max_throughput;
 mod one_limit;
 mod releases;
 mod rolls;
@@ -272,9 +272,9 @@ fn throughput_is_measured_first_unless_the_rates_are_known() {
 
 #[test]
 fn disturbed_slices_are_set_aside_unless_too_few_would_be_left() {
-    let keep = |stolen: &[f64], is_flat_out| {
+    let keep = |stolen: &[f64], is_max_throughput| {
         let seen = Vec::from_iter(stolen.iter().map(|percent| json!({"steal_percent": percent})));
-        Vec::from_iter(kept(seen.iter(), is_flat_out).into_iter().map(u8::from))
+        Vec::from_iter(kept(seen.iter(), is_max_throughput).into_iter().map(u8::from))
     };
     assert_eq!(keep(&[0.0, 40.0, 9.0, 2.0, 11.0], false), [1, 0, 1, 1, 0]);
     assert_eq!(keep(&[20.0, 40.0, 30.0, 2.0, 50.0], false), [1, 0, 1, 1, 0]);

@@ -314,10 +314,10 @@ impl<'a> File<'a> {
         }
         self.retains_segments(record, site.free_bytes / 4 / site.modes.len() as u64);
         let scale = RECORD_BYTES / f64::from(record.record_bytes());
-        self.flat_out(plan, modes, cap_per_s.map(|rate| (f64::from(rate) * scale).ceil() as u64));
+        self.max_throughput(plan, modes, cap_per_s.map(|rate| (f64::from(rate) * scale).ceil() as u64));
     }
 
-    fn flat_out(&mut self, plan: &Plan, modes: &[DurabilityMode], cap_per_s: Option<u64>) {
+    fn max_throughput(&mut self, plan: &Plan, modes: &[DurabilityMode], cap_per_s: Option<u64>) {
         let window = if plan.slow_disk { 4 } else { 32 };
         self.set("batch_bytes", "64KiB");
         self.set("in_flight_max", window);
@@ -432,7 +432,7 @@ impl<'a> File<'a> {
     }
 
     fn steady(&mut self, record: &Record, site: &Site) {
-        self.flat_out(&record.plan, &[Fsync], None);
+        self.max_throughput(&record.plan, &[Fsync], None);
         self.retains_segments(record, site.free_bytes / 4);
         self.warmup_ms = 250;
         self.duration = "steady".to_owned();

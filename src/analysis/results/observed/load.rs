@@ -1,7 +1,7 @@
 //! The rules that observe the load: what was sent, what arrived, and what limited the rate.
 
 use super::{Context, Observation, Verdict};
-use crate::analysis::results::warnings::ACHIEVED_SHARE_MIN;
+use crate::analysis::results::warnings::ACHIEVED_FRACTION_MIN;
 
 /// The fraction of a CPU from which a load generator thread counts as saturated.
 const DRIVER_CPUS_MAX: f64 = 0.9;
@@ -159,7 +159,7 @@ pub(super) fn rate(context: &Context<'_>) -> Observation {
     let (records, due) =
         (measured.achieved_per_s * measured.measured_s, measured.counts.due_records);
     let is_paced = context.cell.factors.rate_per_s.is_some();
-    if !is_paced || !falls_short(context, records, due as f64, ACHIEVED_SHARE_MIN) {
+    if !is_paced || !falls_short(context, records, due as f64, ACHIEVED_FRACTION_MIN) {
         return context.judged(true, achieved, "counted by the load generator");
     }
     let cause = if context.evidence.load.producer.throttle.responses > 0 {

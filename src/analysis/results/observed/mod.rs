@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use self::evidence::Evidence;
 use super::measured::Measured;
 use super::schema::{Cell, RunResult, Status};
-use super::warnings::{ACHIEVED_SHARE_MIN, OVERLOADED};
+use super::warnings::{ACHIEVED_FRACTION_MIN, OVERLOADED};
 use crate::analysis::results::client_marks::REUSED_BODIES;
 use crate::analysis::statistics::biweight::ROUNDS_MIN;
 use crate::config::workload::Workload;
@@ -247,7 +247,7 @@ pub(crate) fn apply(
 /// Returns whether achieving the fraction `achieved_share` of the offered rate counts as keeping
 /// up.
 pub(crate) fn keeps_up(achieved_share: f64) -> bool {
-    achieved_share >= ACHIEVED_SHARE_MIN
+    achieved_share >= ACHIEVED_FRACTION_MIN
 }
 
 /// Returns whether the workload has many repeats that are each so short that one stall of the host

@@ -16,7 +16,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use super::rounds::{Ratios, in_turns};
+use super::rounds::{Ratios, interleaved};
 use crate::analysis::statistics::median::median_of_rounds;
 use crate::cluster::node::controller::{SeedError, seed};
 use crate::config::ConfigError;
@@ -217,7 +217,7 @@ fn latencies(nodes: &Nodes<'_>, rounds: usize, ranges: &mut Ranges) -> Result<Be
             &mut || Ok(one.alter(1)?),
             &mut || Ok(three.alter(1)?),
         ];
-        for side in in_turns(round, turns.len()) {
+        for side in interleaved(round, turns.len()) {
             let took_us = timed(OPERATIONS_PER_ROUND, &mut *turns[side])?;
             if round >= WARM_UP_ROUNDS {
                 sides[side].push(took_us);
@@ -279,7 +279,7 @@ fn starts(nodes: &Nodes<'_>, found: &mut BenchController) -> Result<Ratios> {
     let snapshot = seed(&data_dir, CLUSTER_ID, BrokerId(100), SNAPSHOT_PARTITIONS)?;
     found.snapshot_bytes = fs::metadata(&snapshot).map_err(floor("read the snapshot's size"))?.len();
     let (mut reads, mut starts) = (Vec::new(), Vec::new());
-    for side in (0..STARTUP_ROUNDS).flat_map(|round| in_turns(round, 2)) {
+    for side in (0..STARTUP_ROUNDS).flat_map(|round| interleaved(round, 2)) {
         if side == 0 {
             reads.push(cold_read(&snapshot)?.as_secs_f64() * 1e3);
             continue;

@@ -19,7 +19,7 @@ mod writer;
 use std::path::Path;
 use std::time::Duration;
 
-use super::rounds::{Ratios, in_turns};
+use super::rounds::{Ratios, interleaved};
 use crate::analysis::statistics::median::median_of_rounds;
 use crate::cluster::storage::default_route;
 use crate::harness::machine::fio::{self, FioEnd, FioError, FioPattern};
@@ -218,7 +218,7 @@ impl Cell<'_> {
         let mut uring = vec![Vec::new(); routes.len()];
         let (mut fio, mut glommio) = (Vec::new(), Vec::new());
         for round in 0..pairs {
-            for side in in_turns(round, routes.len() + 1) {
+            for side in interleaved(round, routes.len() + 1) {
                 match routes.get(side) {
                     Some(&route) => uring[side].push(self.log_writer(EngineKind::Uring, route)?),
                     None => fio.push(run_fio(&job)?),

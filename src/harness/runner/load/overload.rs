@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use crate::analysis::results::culprit::LATE_SHARE_MAX;
+use crate::analysis::results::culprit::LATE_FRACTION_MAX;
 use crate::analysis::results::observed::keeps_up;
 use crate::load::driver::load::LoadMode;
 use crate::load::driver::spec::CellSpec;
@@ -66,7 +66,7 @@ impl Overload {
             now.due_s - now.acknowledged_s > BACKLOG_S_MIN.max(self.stall_max.as_secs_f64());
         // The run cannot pass any more once its late records are twice the fraction that is allowed
         // for the whole run.
-        let is_lost = now.late_s > 2.0 * LATE_SHARE_MAX * planned_s;
+        let is_lost = now.late_s > 2.0 * LATE_FRACTION_MAX * planned_s;
         self.is_clear |= (is_behind && self.short_seconds >= SECONDS_IN_A_ROW)
             || (is_lost && self.late_seconds >= SECONDS_IN_A_ROW);
         self.is_clear

@@ -27,7 +27,7 @@ use crate::kafka::types::{Acks, BrokerId, ErrorCode, MonotonicTime, ProducerId};
 use crate::kafka::wire::{self, ApiKey, Request, Response, VersionRange};
 use crate::load::client::errors::{self, Reaction, THROTTLE_WAIT_MAX};
 use crate::load::client::link::Link;
-use crate::load::client::rights::{Operation, Rights};
+use crate::load::client::permissions::{Operation, Permissions};
 use crate::load::client::topics::{assigned, creatable};
 use crate::load::client::versions::{self, API_VERSIONS_VERSION};
 use crate::load::driver::CLIENT_ID;
@@ -465,7 +465,7 @@ impl MetadataClient {
     fn on_metadata(&mut self, response: &MetadataResponse) -> Result<View, DriverError> {
         if let Some(topic) = response.topics.first() {
             self.check(ApiKey::Metadata, topic.error_code)?;
-            self.lacks_write_permission = Rights::of(topic).lacks(Operation::Write);
+            self.lacks_write_permission = Permissions::of(topic).lacks(Operation::Write);
             self.lacks_topic = topic.error_code == ErrorCode::UnknownTopicOrPartition.code();
         }
         let mut view = self.learn(response)?;

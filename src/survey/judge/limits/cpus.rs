@@ -15,7 +15,7 @@ pub(super) const ROWS: &[Limit] =
 
 /// The utilisation that is assumed for a disk without counters. The CPUs count as the tighter limit
 /// only if they were even busier. The value is a convention.
-const UNSEEN_DRIVE_SHARE: f64 = 0.97;
+const UNSEEN_DRIVE_FRACTION: f64 = 0.97;
 
 pub(super) const SPENT_QUOTA: Fact = fact("the cgroup's CPU quota was used up", |run| {
     run.seen.usage.is_quota_spent() || run.stalls() == Some(Cause::CpuQuota)
@@ -33,7 +33,7 @@ pub(super) const CROWDED_CPUS: Fact =
 /// CPU time also flattens a disk's counters and slows its probes.
 pub(super) const CPUS_ARE_BOTTLENECK: Fact = fact("the CPUs were closer to their limit than the drive", |run| {
     let seen = run.seen;
-    let drive_share = seen.drive_share.unwrap_or(UNSEEN_DRIVE_SHARE);
+    let drive_share = seen.drive_share.unwrap_or(UNSEEN_DRIVE_FRACTION);
     let are_cpus_fuller = seen.usage.busy_alone() > Some(drive_share.max(SATURATED));
     let is_throttled = SPENT_QUOTA.holds(run) && seen.sustained.is_none();
     // A backlog at the disk would make its writes larger and use up its bandwidth. If that did not

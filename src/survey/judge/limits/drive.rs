@@ -7,7 +7,7 @@ use crate::analysis::results::stalls::Cause;
 use crate::survey::judge::queues::Remainder;
 use crate::survey::judge::shortfall::{Place, Shortfall};
 use crate::survey::judge::wait::Wait;
-use crate::survey::judge::{DRIVE_CONGESTED, DRIVE_FULL, LATE_SHARE_MAX, MARGIN, SATURATED};
+use crate::survey::judge::{DRIVE_CONGESTED, DRIVE_FULL, LATE_FRACTION_MAX, MARGIN, SATURATED};
 use crate::survey::slices::OTHER_WRITES;
 use crate::survey::stored::Record;
 use crate::survey::summary::{number, percent};
@@ -34,7 +34,7 @@ pub(in crate::survey) const FOR_IGNORED_SYNCS: &str =
 const IDLE_UTILISATION: f64 = 0.3;
 /// Another process's reads are blamed once they exceed this fraction of the write bandwidth that
 /// the disk has left. The value is a convention.
-const READ_SHARE: f64 = 0.5;
+const READ_FRACTION: f64 = 0.5;
 /// Writes count as queued if they take more than this multiple of a probe's write and sync. The
 /// value is a convention.
 const QUEUED_FACTOR: f64 = 10.0;
@@ -352,7 +352,7 @@ fn has_writer(run: &Shortfall<'_>) -> bool {
     let speed = run.record.lasting_disk_speed().unwrap_or(0.0);
     // A writer below this fraction of the disk's speed cannot move a p99 or, if every record was
     // late, explain that.
-    let share = if run.seen.outside.is_always_late { 1.0 } else { LATE_SHARE_MAX };
+    let share = if run.seen.outside.is_always_late { 1.0 } else { LATE_FRACTION_MAX };
     written > OTHER_WRITES.limit.max(share * speed)
 }
 
@@ -366,7 +366,7 @@ fn has_reader(run: &Shortfall<'_>) -> bool {
     }
     let takes_requests = usage.drive_writes_per_s.is_some_and(|own| usage.other_reads_per_s > own);
     let is_always_queued = usage.drive_utilisation >= Some(DRIVE_FULL) && run.pause().is_none();
-    read > READ_SHARE * left || (takes_requests && is_always_queued)
+    read > READ_FRACTION * left || (takes_requests && is_always_queued)
 }
 
 /// Returns the advice for more bandwidth from the probes alone, for a load that was not run.
@@ -430,7 +430,7 @@ pub(super) fn alone(run: &Shortfall<'_>) -> String {
 }
 
 fn fast_alone(run: &Shortfall<'_>) -> Option<String> {
-    let control = run.seen.control.filter(|control| control.late_share <= LATE_SHARE_MAX)?;
+    let control = run.seen.control.filter(|control| control.late_share <= LATE_FRACTION_MAX)?;
     Some(format!(
         "without brokers, the same writes and syncs (for {} s) had a p99 of {} ms",
         control.seconds,
@@ -441,7 +441,7 @@ fn fast_alone(run: &Shortfall<'_>) -> Option<String> {
 /// Returns a sentence on the control run only if it missed the limit. A control that met the limit
 /// may merely have missed rare stalls.
 pub(super) fn late_alone(run: &Shortfall<'_>) -> String {
-    let control = run.seen.control.filter(|control| control.late_share > LATE_SHARE_MAX);
+    let control = run.seen.control.filter(|control| control.late_share > LATE_FRACTION_MAX);
     let Some((control, lateness)) = control.zip(run.seen.lateness.as_ref()) else {
         return String::new();
     };

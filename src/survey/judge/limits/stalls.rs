@@ -42,7 +42,7 @@ pub(super) const ROWS: &[Limit] = &[
 
 /// The fraction of a disk's speed below which a lighter load does not help against its pauses.
 /// Halving such a load shortens the stalls by less than 3 %.
-const IDLE_SHARE: f64 = 0.05;
+const IDLE_FRACTION: f64 = 0.05;
 
 const STALL: Limit = Limit { ruled_out_by: &[drive::DRIVE_IS_BOTTLENECK], remedy, ..MEASURED };
 const OUTSIDE: Limit = Limit { ignores_load: |_| true, ..STALL };
@@ -51,7 +51,7 @@ const OF_FILES: Limit = Limit { is_eased_by_fast: true, ..OF_DRIVE };
 
 const DEVICE: Limit = Limit {
     ignores_load: |run| {
-        let idle = IDLE_SHARE * run.record.lasting_disk_speed().unwrap_or(0.0);
+        let idle = IDLE_FRACTION * run.record.lasting_disk_speed().unwrap_or(0.0);
         run.seen.has_drive_hung() || (!run.is_behind() && run.seen.carried_bytes_per_s < idle)
     },
     ..stall!(Device, OF_DRIVE, "drive pauses. The drive stalls from time to time")

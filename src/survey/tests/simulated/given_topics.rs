@@ -8,7 +8,7 @@ use super::clusters::{self, HEALTHY, ask, need, options, target};
 use super::model::UNLIMITED;
 use super::running::{Conditions, GIVEN_NAME, Given, Running};
 use super::worlds::{Dice, asked_seeds, tally};
-use crate::load::client::rights::Operation::{Describe, DescribeConfigs, Read, Write};
+use crate::load::client::permissions::Operation::{Describe, DescribeConfigs, Read, Write};
 use crate::load::client::run_topics::TopicAdmin;
 use crate::survey::existing::harm::Sign;
 use crate::survey::existing::target::Prepared;

@@ -27,9 +27,9 @@ use crate::load::client::access::Access;
 use crate::load::client::blocking::ClientError;
 use crate::load::client::endpoint::Endpoint;
 use crate::load::client::gauges::{Intake, LoadGauges};
-use crate::load::client::given_topic::{Author, PartitionFacts, TopicFacts};
+use crate::load::client::existing_topic::{Author, PartitionFacts, TopicFacts};
 use crate::load::client::inspection::{Defaults, Inspection, LiveBroker};
-use crate::load::client::rights::{Operation, Rights};
+use crate::load::client::permissions::{Operation, Permissions};
 use crate::load::client::run_topics::{Deletion, RunTopics, TopicAdmin};
 use crate::survey::capacity::End;
 use crate::survey::existing::blind::BlindSpot;
@@ -157,7 +157,7 @@ impl Running {
             defaults: Defaults::default(),
             quotas: None,
             undeletable: None,
-            rights: conditions.denied.iter().copied().fold(Rights::default(), Rights::without),
+            permissions: conditions.denied.iter().copied().fold(Permissions::default(), Permissions::without),
             unconfirmed: Vec::new(),
         };
         let existing =
@@ -218,7 +218,7 @@ impl Running {
         if let Some(partition) = self.write_foreign_record() {
             // A batch that was already on its way lands behind the record.
             self.logs.borrow_mut().send(gauges, partition, author, SMALL_BATCH_BYTES);
-            if !self.found.rights.lacks(Operation::Read)
+            if !self.found.permissions.lacks(Operation::Read)
                 && gauges.read_partitions.contains(partition)
             {
                 let mut intake = Intake::default();
@@ -354,12 +354,12 @@ impl Remote for Running {
     fn read_topic(&self, name: &str) -> Result<TopicFacts, ClientError> {
         let Conditions { brokers, hides_space, .. } = self.conditions;
         let given = self.conditions.given.unwrap();
-        let rights = self.found.rights;
+        let permissions = self.found.permissions;
         self.write_foreign_record();
         let partition = |index: u32| {
             let ids = (index..index + 3).map(|rank| BrokerId(1 + (rank % brokers) as i32));
             let replicas = Vec::from_iter(ids);
-            let may_read = !rights.lacks(Operation::Read);
+            let may_read = !permissions.lacks(Operation::Read);
             let log = self.logs.borrow().facts(index as usize, !hides_space, may_read);
             PartitionFacts { leader: replicas[0].0, in_sync: 3, replicas, log: Some(log) }
         };
@@ -372,10 +372,10 @@ impl Remote for Running {
             ("flush.messages", "1000"),
         ]
         .map(|(key, value)| (key.to_owned(), value.to_owned()));
-        let is_hidden = rights.lacks(Operation::DescribeConfigs);
+        let is_hidden = permissions.lacks(Operation::DescribeConfigs);
         Ok(TopicFacts {
             name: name.to_owned(),
-            rights,
+            permissions,
             is_internal: given.is_internal,
             partitions: (0..given.partitions).map(partition).collect(),
             settings: if is_hidden { BTreeMap::new() } else { settings.into() },
@@ -434,7 +434,7 @@ impl Remote for Running {
         let records_per_s = cell.pacing.rate_per_s().unwrap() as f64;
         let bytes_per_s = records_per_s * cell.record_bytes as f64;
         let began_s = self.now_s.get();
-        assert_eq!(external.load.skips_reads, self.found.rights.lacks(Operation::Read));
+        assert_eq!(external.load.skips_reads, self.found.permissions.lacks(Operation::Read));
         let topic = external.topic("load", &self.loads.borrow().len().to_string());
         if external.load.end_offsets.is_none() {
             self.admin_requests.update(|count| count + 1);

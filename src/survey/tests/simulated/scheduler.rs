@@ -7,7 +7,7 @@ use crate::analysis::results::schema::Node;
 
 /// The extra fraction of time that a woken thread waits when a low-priority job must first be
 /// preempted.
-const PREEMPTION_SHARE: f64 = 0.05;
+const PREEMPTION_FRACTION: f64 = 0.05;
 
 /// Returns the node statistics and the `contamination` of a run of `seconds` in which the brokers
 /// used `cpus` CPUs. The model's load generator takes no CPU time.
@@ -18,7 +18,7 @@ pub(super) fn report(world: &World, cpus: f64, seconds: f64) -> (Vec<Node>, Valu
     let waiting = taken.powf((2.0 * (world.cpus + 1.0)).sqrt());
     let wanted = (cpus / world.usable_cpus()).min(1.0);
     let throttled = (cpus / world.cpu_quota).min(1.0).powi(16) * (1.0 - cpus / world.cpus);
-    let queued = (wanted * waiting + throttled + PREEMPTION_SHARE * background).min(1.0);
+    let queued = (wanted * waiting + throttled + PREEMPTION_FRACTION * background).min(1.0);
     let pressure = if world.has_crowded_host { 1.0 } else { waiting.max(background) };
     let broker = json!({
         "measured_cpus": cpus,

@@ -17,7 +17,7 @@ use super::blocking::{Client, ClientError, accepted};
 use super::endpoint::{Endpoint, LogEdge};
 use super::errors::{self, RETRY_BACKOFF};
 use super::inspection::{Inspection, LiveBroker, in_parallel};
-use super::rights::{Operation, Rights};
+use super::permissions::{Operation, Permissions};
 use crate::kafka::record;
 use crate::kafka::types::{BrokerId, ErrorCode, Offset, PartitionId, TopicId};
 use crate::kafka::wire::config_numbers::{SET_FOR_TOPIC, TOPIC};
@@ -67,7 +67,7 @@ pub(crate) enum Author {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TopicFacts {
     pub(crate) name: String,
-    pub(crate) rights: Rights,
+    pub(crate) permissions: Permissions,
     pub(crate) is_internal: bool,
     /// The partitions in index order. The list is empty if the topic does not exist or the user may
     /// not describe it.
@@ -104,7 +104,7 @@ pub(crate) struct LogFacts {
 }
 
 impl TopicFacts {
-    fn of(name: &str, topic: &MetadataResponseTopic, rights: Rights) -> TopicFacts {
+    fn of(name: &str, topic: &MetadataResponseTopic, permissions: Permissions) -> TopicFacts {
         let partitions = topic.partitions.iter().map(|partition| {
             let facts = PartitionFacts {
                 leader: partition.leader_id.0,
@@ -116,7 +116,7 @@ impl TopicFacts {
         });
         TopicFacts {
             name: name.to_owned(),
-            rights,
+            permissions,
             is_internal: topic.is_internal,
             partitions: BTreeMap::from_iter(partitions).into_values().collect(),
             ..TopicFacts::default()
@@ -151,12 +151,12 @@ pub(crate) struct TopicClient<'a> {
 
 impl TopicClient<'_> {
     pub(crate) fn read(&self, author_of: AuthorOf) -> Result<TopicFacts, ClientError> {
-        let with = |rights| retried(|| self.read_once(rights, author_of));
-        match with(self.found.rights) {
+        let with = |permissions| retried(|| self.read_once(permissions, author_of));
+        match with(self.found.permissions) {
             // Not every cluster reports the user's permissions, so try again on the assumption that
             // Read is missing.
             Err(ClientError::Refused { error, .. }) if errors::is_unauthorized(error) => {
-                with(self.found.rights.without(Operation::Read))
+                with(self.found.permissions.without(Operation::Read))
             }
             facts => facts,
         }
@@ -192,16 +192,16 @@ impl TopicClient<'_> {
     }
 
     /// Returns the facts about the topic that a Metadata response contains.
-    pub(crate) fn describe(&self, rights: Rights) -> Result<TopicFacts, ClientError> {
+    pub(crate) fn describe(&self, permissions: Permissions) -> Result<TopicFacts, ClientError> {
         let mut client = self.bootstrap()?;
         let topic = client.metadata(Some(vec![self.topic_name()]))?.topics.pop();
         let topic = topic.ok_or_else(|| client.unexpected(ApiKey::Metadata))?;
         match ErrorCode::from_code(topic.error_code) {
             ErrorCode::None | ErrorCode::UnknownTopicOrPartition => {
-                Ok(TopicFacts::of(self.name, &topic, rights))
+                Ok(TopicFacts::of(self.name, &topic, permissions))
             }
             error if errors::is_unauthorized(error) => {
-                Ok(TopicFacts::of(self.name, &topic, Rights::of(&topic)))
+                Ok(TopicFacts::of(self.name, &topic, Permissions::of(&topic)))
             }
             error => {
                 let what = format!("describe topic {}", self.name);
@@ -210,12 +210,12 @@ impl TopicClient<'_> {
         }
     }
 
-    fn read_once(&self, rights: Rights, author_of: AuthorOf) -> Result<TopicFacts, ClientError> {
-        let mut facts = self.describe(rights)?;
+    fn read_once(&self, permissions: Permissions, author_of: AuthorOf) -> Result<TopicFacts, ClientError> {
+        let mut facts = self.describe(permissions)?;
         if facts.partitions.is_empty() || facts.is_internal {
             return Ok(facts);
         }
-        if !rights.lacks(Operation::DescribeConfigs) {
+        if !permissions.lacks(Operation::DescribeConfigs) {
             self.read_settings(&mut facts)?;
         }
         let read = in_parallel(Vec::from_iter(&self.found.brokers), |broker| {
@@ -246,7 +246,7 @@ impl TopicClient<'_> {
             Err(ClientError::Refused { error, .. }) if !errors::is_retriable(error) => Vec::new(),
             // A service that does not reveal topic settings may close the connection instead of
             // returning an error.
-            Err(ClientError::Broken { .. }) if !facts.rights.are_known() => Vec::new(),
+            Err(ClientError::Broken { .. }) if !facts.permissions.are_known() => Vec::new(),
             described => described?,
         };
         for config in configs {
@@ -288,7 +288,7 @@ impl TopicClient<'_> {
             let bytes = sizes.get(&index).copied();
             logs.insert(index, LogFacts { start: start?, end: end?, bytes, ..LogFacts::default() });
         }
-        if facts.rights.lacks(Operation::Read) {
+        if facts.permissions.lacks(Operation::Read) {
             return Ok(logs);
         }
         // A fetch at the end of the log shows whether the user may read the topic, even if the

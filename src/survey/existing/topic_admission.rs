@@ -18,10 +18,10 @@ use crate::harness::deployment::kafka::{FLUSH_KEY, RETENTION_KEY};
 use crate::kafka::types::DurabilityMode::Fsync;
 use crate::kafka::types::ErrorCode;
 use crate::load::client::blocking::ClientError;
-use crate::load::client::given_topic::{Author, LogFacts, TopicFacts};
+use crate::load::client::existing_topic::{Author, LogFacts, TopicFacts};
 use crate::load::client::inspection::Inspection;
 use crate::load::client::retention_room::RetentionRoom;
-use crate::load::client::rights::Operation;
+use crate::load::client::permissions::Operation;
 use crate::survey::questions::counted;
 
 const BATCH_LIMIT_KEY: &str = "max.message.bytes";
@@ -68,7 +68,7 @@ impl Terms {
     /// Refuses a topic that has foreign records, or in which they could not be detected, unless
     /// these terms allow mixing.
     pub(super) fn check(self, topic: &TopicFacts, subscriptions: usize) -> Result<(), String> {
-        let (problem, remedy) = if topic.rights.lacks(Operation::Read) {
+        let (problem, remedy) = if topic.permissions.lacks(Operation::Read) {
             let problem = "this user lacks the Read permission, so an application's records in it \
                            would go unseen";
             (problem.to_owned(), "grant Read")
@@ -128,7 +128,7 @@ pub(super) fn may_hold_others(topic: &TopicFacts, subscriptions: usize) -> bool 
 /// not read.
 pub(super) fn is_taken_as_shared(topic: &TopicFacts) -> bool {
     let has_records = topic.logs().any(|log| log.start < log.end);
-    foreign_batch(topic).is_some() || (topic.rights.lacks(Operation::Read) && has_records)
+    foreign_batch(topic).is_some() || (topic.permissions.lacks(Operation::Read) && has_records)
 }
 
 /// Returns the topic's `retention.bytes`, or `None` if it is unlimited or not visible.
@@ -202,11 +202,11 @@ pub(super) fn check(
 ) -> Result<(), String> {
     let problem = if topic.is_internal || topic.name.starts_with(INTERNAL_PREFIX) {
         "it is an internal topic: name one that is only for load tests"
-    } else if topic.rights.lacks(Operation::Describe) {
+    } else if topic.permissions.lacks(Operation::Describe) {
         "this user lacks the Describe permission: check the name, and grant Write, Read and Describe"
     } else if topic.partitions.is_empty() {
         "it does not exist, and is not created: check the name, or leave out --topic"
-    } else if topic.rights.lacks(Operation::Write) {
+    } else if topic.permissions.lacks(Operation::Write) {
         "this user lacks the Write permission: grant Write, Read and Describe"
     } else if topic.settings.get(CLEANUP_KEY).is_some_and(|policy| policy.contains("compact")) {
         "it is compacted: name a topic with cleanup.policy=delete"

@@ -11,22 +11,22 @@ use super::WIND_DOWN;
 use super::steps::Steps;
 use crate::survey::schedule::Step;
 
-/// The cool-down before an unbroken run takes at most `RUN_SHARE` of the run's length.
-/// `RESERVED_SHARE` of that length is reserved for it in advance. Both are conventions.
-const RUN_SHARE: f64 = 2.0 / 3.0;
-const RESERVED_SHARE: f64 = RUN_SHARE / 2.0;
+/// The cool-down before an unbroken run takes at most `RUN_FRACTION` of the run's length.
+/// `RESERVED_FRACTION` of that length is reserved for it in advance. Both are conventions.
+const RUN_FRACTION: f64 = 2.0 / 3.0;
+const RESERVED_FRACTION: f64 = RUN_FRACTION / 2.0;
 /// The expected length of a cool-down, as a multiple of the stall-free time that it waits for. On
 /// average, a stall comes halfway through that time and restarts it.
 const QUIET_TIMES_PER_COOL_DOWN: f64 = 1.5;
 /// The largest fraction of the budget that any other cool-down may take. The value is a convention.
-const BUDGET_SHARE: f64 = 0.03;
+const BUDGET_FRACTION: f64 = 0.03;
 
 impl Steps<'_> {
     /// Returns the seconds that the rounds must leave for the cool-downs of `step`.
     pub(super) fn reserved_cool_down_s(&self, step: Step) -> f64 {
         let (runs, _) = self.planner.size(step);
         let quiet_s = self.machine.quiet_time().as_secs_f64();
-        let each_s = (QUIET_TIMES_PER_COOL_DOWN * quiet_s).min(RESERVED_SHARE * self.unbroken_s(step));
+        let each_s = (QUIET_TIMES_PER_COOL_DOWN * quiet_s).min(RESERVED_FRACTION * self.unbroken_s(step));
         // Short runs delete too little to disturb each other, so only the first of them needs a
         // cool-down.
         if each_s < quiet_s { quiet_s.min(runs as f64 * each_s) } else { runs as f64 * each_s }
@@ -45,12 +45,12 @@ impl Steps<'_> {
         let needed_s: f64 = later.chain([step]).map(|other| planner.guess(other).seconds).sum();
         let spare_s = (self.time_left().as_secs_f64() - needed_s).max(0.0);
         let (runs, _) = planner.size(step);
-        Duration::from_secs_f64((spare_s / runs.max(1) as f64).min(RUN_SHARE * run_s))
+        Duration::from_secs_f64((spare_s / runs.max(1) as f64).min(RUN_FRACTION * run_s))
     }
 
     /// Cools down before slices, before writes without brokers, or before the user's next command.
     pub(super) fn cool_down(&self, stop: &AtomicBool) {
-        let allowed = Duration::from_secs_f64(BUDGET_SHARE * self.planner.budget.total.seconds);
+        let allowed = Duration::from_secs_f64(BUDGET_FRACTION * self.planner.budget.total.seconds);
         self.machine.cool_down(allowed.min(self.time_left()), stop);
     }
 

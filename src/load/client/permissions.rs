@@ -23,25 +23,25 @@ pub(crate) enum Operation {
 /// A user's permissions on a topic. The default denies nothing, and is used if the cluster does not
 /// report permissions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Rights {
+pub(crate) struct Permissions {
     denied: i32,
 }
 
-impl Rights {
-    pub(crate) fn of(topic: &MetadataResponseTopic) -> Rights {
+impl Permissions {
+    pub(crate) fn of(topic: &MetadataResponseTopic) -> Permissions {
         // Read, Write and Delete each imply Describe, so a user who may not describe the topic has
         // none of them.
         if topic.error_code == ResponseError::TopicAuthorizationFailed.code() {
-            return Rights { denied: !0 };
+            return Permissions { denied: !0 };
         }
         match topic.topic_authorized_operations {
-            allowed @ 1.. => Rights { denied: !allowed },
-            _ => Rights::default(),
+            allowed @ 1.. => Permissions { denied: !allowed },
+            _ => Permissions::default(),
         }
     }
 
-    pub(crate) fn without(self, operation: Operation) -> Rights {
-        Rights { denied: self.denied | 1 << operation as i32 }
+    pub(crate) fn without(self, operation: Operation) -> Permissions {
+        Permissions { denied: self.denied | 1 << operation as i32 }
     }
 
     /// Returns whether the cluster reported the permissions. No operation uses the sign bit, so
@@ -57,7 +57,7 @@ impl Rights {
 
 impl Client {
     /// Returns the user's permissions on `topic`, which need not exist and is not created.
-    pub(super) fn rights(&mut self, topic: &str) -> Result<Rights, ClientError> {
+    pub(super) fn permissions(&mut self, topic: &str) -> Result<Permissions, ClientError> {
         let named =
             MetadataRequestTopic::default().with_name(Some(TopicName(topic.to_owned().into())));
         let request = MetadataRequest::default()
@@ -65,7 +65,7 @@ impl Client {
             .with_allow_auto_topic_creation(false)
             .with_include_topic_authorized_operations(true);
         let response = self.request(METADATA_VERSION, request)?;
-        Ok(response.topics.first().map(Rights::of).unwrap_or_default())
+        Ok(response.topics.first().map(Permissions::of).unwrap_or_default())
     }
 }
 
@@ -86,7 +86,7 @@ mod tests {
                 .with_error_code(error)
                 .with_topic_authorized_operations(operations);
             let asked = [Operation::Read, Operation::Write, Operation::Describe];
-            assert_eq!(asked.map(|operation| Rights::of(&topic).lacks(operation)), expected, "{topic:?}");
+            assert_eq!(asked.map(|operation| Permissions::of(&topic).lacks(operation)), expected, "{topic:?}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Tests the limits of runs at maximum throughput, by their names in the column "limited by".
 
 use super::blank_record;
-use crate::survey::judge::flat_out::Round;
+use crate::survey::judge::max_throughput::Round;
 
 /// Builds a round from six fractions: of the disk's speed, the use of the busiest broker and load
 /// generator threads, the CPU use of the brokers and of the load generator, and the followers' time
