@@ -1,4 +1,4 @@
-//! Compares two stored results and lists the figures that got worse.
+//! Compares two stored results and lists the metrics that got worse.
 //!
 //! ```sh
 //! cargo run --release --example compare_results -- BASE NEW
@@ -19,10 +19,11 @@ fn main() -> Result<(), Box<dyn Error>> {
 
 pub(crate) fn run(base: &str, new: &str, out: &mut impl Write) -> Result<(), Box<dyn Error>> {
     let (base, new) = (ackmark::load_result(base)?, ackmark::load_result(new)?);
-    // Fails if the machines or workloads differ; the last argument lists differences to accept.
+    // The comparison fails if the results are from different machines or workloads. The last
+    // argument lists the differences to accept.
     let comparison = ackmark::compare_results(&base, &new, &[])?;
 
-    // The table that `ackmark compare` prints.
+    // Write the same table that `ackmark compare` prints.
     write!(out, "{}", ackmark::compare::text::report(&comparison))?;
 
     for cell in &comparison.cells {

@@ -23,7 +23,7 @@ pub(crate) fn run(
     out_dir: &str,
     out: &mut impl Write,
 ) -> Result<(), Box<dyn Error>> {
-    // The shipped workload `default`, reduced to two short cells.
+    // Load the built-in workload `default`, and reduce it to two cells of one second each.
     let overrides = ["acks=all", "durability=page-cache,fsync", "load.duration=1s", "repeats=1"];
     let workload = ackmark::load_workload("default", &overrides)?;
 

@@ -57,7 +57,8 @@ pub(crate) fn run(out: &mut impl Write) -> io::Result<()> {
     Ok(())
 }
 
-/// A broker would carry the output out.
+/// Returns a line of text for an output of the state machine. A real broker would perform the
+/// action instead.
 fn describe(output: &Output) -> String {
     match output {
         Output::Append { base_offset, .. } => format!("append at offset {base_offset}"),
@@ -115,6 +116,6 @@ fn follower_fetch(request: RequestId, offset: Offset) -> Input {
         durable_offset: None,
         wants_records: true,
     };
-    // A deadline that has passed asks for an immediate response.
+    // With a deadline of `NOW`, the leader responds at once instead of waiting for records.
     Input::Fetch { request, fetch, deadline: NOW }
 }
