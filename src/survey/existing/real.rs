@@ -18,7 +18,7 @@ use super::other_topics::OtherTopics;
 use super::target::Plan;
 use super::topic::TopicChoice;
 use super::watcher::{self, WatchedLoad, Watcher, answer_timeout, knock};
-use super::{DriveError, Loaded, Remote, given};
+use super::{DriveError, Loaded, Remote, topic_admission};
 use crate::analysis::results::schema::{INTERRUPTED, RunResult};
 use crate::config::workload::Workload;
 use crate::harness::deployment::external::External;

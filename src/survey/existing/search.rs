@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::harm::Sign;
 use super::space::{headroom, size};
 use super::target::{Plan, Prepared, Target};
-use super::{DriveError, Question, briefing, given, verdict};
+use super::{DriveError, Question, briefing, topic_admission, verdict};
 use crate::config::units::show_duration;
 use crate::load::client::existing_topic::TopicFacts;
 use crate::runtime::measure::warning::{Severity, Warning};
