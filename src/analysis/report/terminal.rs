@@ -44,7 +44,7 @@ pub fn render(result: &RunResult) -> String {
 pub(crate) fn brief(result: &RunResult) -> String {
     let mut topics = vec![outages::section(&[result])];
     topics.extend(topics::of_events(result));
-    around_table(result, topics, warnings::of_figures(result))
+    around_table(result, topics, warnings::of_measurements(result))
 }
 
 /// Lays out a conclusion and the blank line below it. The text is empty if the `blocks` are.

@@ -130,7 +130,7 @@ impl Warning {
             | Warning::VirtualMachine => with(Severity::Caveat),
             Warning::VolatileWriteCache { .. }
             | Warning::VirtualDisk { .. }
-            | Warning::NotNvme { .. } => with(Severity::Background),
+            | Warning::NotNvme { .. } => with(Severity::Setup),
         }
     }
 

@@ -242,13 +242,15 @@ impl Measurements {
         }
         let storage = |fault: &Fault| fault.kind.is_of_storage() && !fault.is_page_cache_loss();
         if workload.faults.iter().any(storage) {
-            warnings.push(Warning::background(
+            warnings.push(Warning::new(
+                Severity::Setup,
                 "disk faults are injected in the broker, at each write or sync call; the device \
                  itself is healthy",
             ));
         }
         if workload.faults.iter().any(|fault| fault.kind.is_of_buckets()) {
-            warnings.push(Warning::background(
+            warnings.push(Warning::new(
+                Severity::Setup,
                 "bucket faults are injected in the brokers, before each request; the buckets \
                  themselves are healthy",
             ));

@@ -24,7 +24,10 @@ pub(crate) enum Severity {
     SlowCpus,
     /// The warning qualifies the results, but changes no decision beyond what the summary says.
     Caveat,
-    /// The warning only describes the setup. A severity of a later release is read as this one.
+    /// The warning names the kind of disk or of fault injection, and puts no value in doubt.
+    Setup,
+    /// The warning is left out of a survey's summary. A severity of a later release is read as this
+    /// one.
     #[serde(other)]
     Background,
 }

@@ -163,7 +163,7 @@ pub(super) fn of(survey: &Survey, sections: &[Section]) -> (Vec<String>, Vec<Str
         cautions.push("*: that value's run has one of the warnings above".to_owned());
     }
     cautions.extend(texts(Severity::SlowCpus..=Severity::Caveat));
-    (cautions, texts(Severity::Background..=Severity::Background).collect())
+    (cautions, texts(Severity::Setup..=Severity::Background).collect())
 }
 
 pub(super) fn main_figures(sections: &[Section]) -> impl Iterator<Item = Figure> {

@@ -61,6 +61,7 @@ fn the_severity_and_not_the_wording_decides_what_a_verdict_shows() {
         (Severity::SlowCpus, true),
         (Severity::Omission, false),
         (Severity::Caveat, false),
+        (Severity::Setup, false),
         (Severity::Background, false),
     ] {
         let mut survey = verdict("fsync", 0, 1);
