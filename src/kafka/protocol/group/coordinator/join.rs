@@ -1,6 +1,6 @@
 //! JoinGroup: admitting members, and deciding whether a join triggers a rebalance.
 //!
-//! Source: spec/rebalancing.md 3.2, rules 1, 3, 8, 10, and "Static membership".
+//! Source: spec/rebalancing.md 3.2, rules 1, 3, 8, 10, and "Static members".
 
 use super::group::{Group, Scope, State, refuse};
 use super::member::{Member, Parked};

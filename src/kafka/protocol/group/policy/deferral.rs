@@ -1,6 +1,6 @@
 //! Delayed reassignment: a departed member's partitions are *lost*, and stay unassigned in case it
 //! returns. Decides which are deferred, until when, and who then gets them. Source:
-//! spec/rebalancing.md 5.4, "Memory" and steps 1 to 4 and 6.
+//! spec/rebalancing.md 5.4.
 
 use std::collections::BTreeMap;
 

@@ -22,11 +22,11 @@ use super::subscription::EmbeddedProtocol;
 pub enum Policy {
     /// Members revoke all partitions before each rebalance.
     Eager(Assignor),
-    /// Design I: cooperative; partitions are moved and unowned ones assigned without delay.
+    /// Cooperative: partitions are moved and unowned ones assigned without delay.
     Immediate,
-    /// Design II: a departed member's partitions stay unassigned for a while, in case it returns.
+    /// A departed member's partitions stay unassigned for a while, in case it returns.
     Deferred(Deferral),
-    /// Design III: as `Deferred`, but only a few partitions move per rebalance.
+    /// As `Deferred`, but only a few partitions move per rebalance.
     Incremental(Deferral, Pace),
 }
 

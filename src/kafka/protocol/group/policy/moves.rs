@@ -1,4 +1,4 @@
-//! Rate limits on moving partitions between live members: a few per rebalance (Design III), and a
+//! Rate limits on moving partitions between live members: a few per rebalance, and a
 //! back-off between consecutive revocations. Source: spec/rebalancing.md 5.4 "coop-incremental",
 //! 5.5.
 
