@@ -23,7 +23,8 @@ mod tests {
 
     #[test]
     fn every_subcommand_shows_an_example_that_parses() {
-        for subcommand in command().get_subcommands().filter(|subcommand| !subcommand.is_hide_set()) {
+        for subcommand in command().get_subcommands().filter(|subcommand| !subcommand.is_hide_set())
+        {
             let examples = of(subcommand.get_name());
             assert!(!examples.is_empty(), "{subcommand} has no example");
             for example in examples {
@@ -31,7 +32,8 @@ mod tests {
                     subcommand.clone().render_help().to_string().contains(example),
                     "{example}"
                 );
-                let words = example.split_whitespace().take_while(|word| !["|", ">"].contains(word));
+                let words =
+                    example.split_whitespace().take_while(|word| !["|", ">"].contains(word));
                 command().try_get_matches_from(words).unwrap();
             }
         }

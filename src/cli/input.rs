@@ -47,7 +47,8 @@ impl Input {
         let capacity = record.and_then(|record| record.capacity_figure()).transpose();
         let capacity =
             capacity.map_err(|why| Failure::invalid(format!("{}: {why}", path.display())))?;
-        let results = paths.into_iter().map(|path| compare::load(&path).map(|result| (path, result)));
+        let results =
+            paths.into_iter().map(|path| compare::load(&path).map(|result| (path, result)));
         let results = results.collect::<Result<_, _>>()?;
         Ok(Input { results, is_survey, history: stored::NAME, capacity })
     }

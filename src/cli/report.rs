@@ -87,7 +87,8 @@ pub fn run(arguments: &ReportArguments) -> Result<Exit, Failure> {
     let Some(file) = &arguments.html else {
         let events =
             Some(terminal::events(&results)).filter(|table| results.len() > 1 && !table.is_empty());
-        let tables = Vec::from_iter(events.into_iter().chain(results.iter().map(on_terminal)));
+        let tables: Vec<_> =
+            events.into_iter().chain(results.iter().map(on_terminal)).into_iter().collect();
         super::print(&tables.join("\n"))?;
         return Ok(Exit::Done);
     };
@@ -109,7 +110,10 @@ fn report_survey(path: &Path, arguments: &ReportArguments) -> Result<Exit, Failu
     if let Some(file) = &arguments.html {
         return deliver(file, &page::render(&survey, &summary));
     }
-    let mut parts = vec![terminal_summary::render(&survey, &summary), terminal_summary::details(&survey, &summary)];
+    let mut parts = vec![
+        terminal_summary::render(&survey, &summary),
+        terminal_summary::details(&survey, &summary),
+    ];
     parts.extend(workload_reports(&survey, arguments.details));
     super::print(&parts.join("\n")).map(|()| Exit::Done)
 }

@@ -62,7 +62,9 @@ impl InLogDir {
     /// Returns the log directory's parent if folders can be created there, on the same file system.
     /// Otherwise returns the reason why not.
     pub(crate) fn parent(&self) -> Result<&Path, String> {
-        let device = |path: &Path| Some(path.ancestors().find_map(|ancestor| ancestor.metadata().ok())?.dev());
+        let device = |path: &Path| {
+            Some(path.ancestors().find_map(|ancestor| ancestor.metadata().ok())?.dev())
+        };
         let wanted = device(&self.log_dir.join(&self.below));
         let parent = self.log_dir.parent().filter(|parent| device(parent) == wanted);
         let parent =

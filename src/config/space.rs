@@ -254,7 +254,10 @@ mod tests {
                 format!("rate = ['200k/s']\npartitions = [128]\n[load]\nduration = '30m'\n{load}");
             let mut long = workload("", &matrix);
             long.fit_retention(6_000_000_000, |workload| workload.planned_bytes() < 30_000_000_000);
-            (long.cluster.segment_bytes >> 20, long.cluster.retention_bytes.map(|bytes| bytes >> 20))
+            (
+                long.cluster.segment_bytes >> 20,
+                long.cluster.retention_bytes.map(|bytes| bytes >> 20),
+            )
         };
         assert_eq!(fitted(""), (16, Some(16)));
         assert_eq!(fitted("backlog_bytes = '4GiB'"), (2, Some(64)));

@@ -124,7 +124,8 @@ impl Cluster {
     }
 
     pub(super) fn unchecked_in_words(&self) -> Option<String> {
-        blind::in_words(&self.blind_spots).map(|words| format!("the safety checks could not see {words}"))
+        blind::in_words(&self.blind_spots)
+            .map(|words| format!("the safety checks could not see {words}"))
     }
 
     /// Describes what was wrong with the cluster before the load. Returns `None` if it was healthy.
@@ -145,7 +146,9 @@ impl Cluster {
 /// of consumers other than one.
 pub(super) fn tested(survey: &Survey) -> Vec<String> {
     let cluster = survey.record.cluster.as_ref();
-    let given = cluster.and_then(|cluster| cluster.given_topic.as_ref()).map(|name| format!("topic {name}"));
+    let given = cluster
+        .and_then(|cluster| cluster.given_topic.as_ref())
+        .map(|name| format!("topic {name}"));
     let subscriptions = survey.record.settings.get("subscriptions").filter(|count| *count != "1");
     let consumers = match cluster {
         Some(cluster) if cluster.lacks_read => Some("no consumer (no Read permission)".to_owned()),
@@ -204,7 +207,7 @@ pub(super) fn changes(view: &ClientView) -> Option<String> {
 
 pub(super) fn unloaded(view: &ClientView) -> Option<String> {
     let idle = view.brokers.iter().filter(|broker| broker.led_partitions == 0);
-    let ids = Vec::from_iter(idle.map(|broker| broker.broker));
+    let ids: Vec<_> = idle.map(|broker| broker.broker).into_iter().collect();
     (1..view.brokers.len())
         .contains(&ids.len())
         .then(|| format!("{} led no partition", broker_names(&ids)))

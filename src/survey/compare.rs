@@ -10,11 +10,11 @@ use super::findings::{Findings, stalls};
 use super::need::Need;
 use super::page::{by_load, pictures};
 use super::questions::{answer, capacity, drive, loaded_linger, rate_text, system, verdict};
-use super::terminal_summary::DETAILS_WIDTH;
 use super::segments;
 use super::stored::Survey;
 use super::summary::{Column, Entry, Metric, Summary, Table, number};
 use super::system::System;
+use super::terminal_summary::DETAILS_WIDTH;
 use super::workloads::Part;
 use crate::analysis::report::document::{self, Block};
 use crate::config::units::show_size;
@@ -103,7 +103,7 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
     let tables = if capacities.is_some() {
         Vec::new()
     } else {
-        Vec::from_iter(tables(&one).filter_map(shared))
+        tables(&one).filter_map(shared).into_iter().collect::<Vec<_>>()
     };
     let mut cautions = Vec::new();
     let systems = [base, new].map(|survey| system::name(&survey.record));
@@ -128,7 +128,8 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
         Some(Need { system: System::Ackmark, bytes_per_s, ..need })
     };
     if load(base) != load(new) {
-        cautions.push("the surveys were asked to judge different loads or latency limits".to_owned());
+        cautions
+            .push("the surveys were asked to judge different loads or latency limits".to_owned());
     } else if tables
         .iter()
         .flat_map(|table| &table.figures)
@@ -163,18 +164,23 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
         && base != new
     {
         let [base, new] = [base, new].map(show_size);
-        cautions
-            .push(format!("tail latency was measured with different segment sizes: base has {base}; new \
-                 has {new}"));
+        cautions.push(format!(
+            "tail latency was measured with different segment sizes: base has {base}; new \
+                 has {new}"
+        ));
     }
     if base.record.method != new.record.method {
         cautions.push(
             "change of method: only one survey measured with long unbroken runs and reused its \
-             topics between slices".to_owned(),
+             topics between slices"
+                .to_owned(),
         );
     } else if base.record.bare.is_empty() != new.record.bare.is_empty() {
-        cautions.push("only one survey also measured the disk without brokers (the bare writer), so their \
-             methods may differ".to_owned());
+        cautions.push(
+            "only one survey also measured the disk without brokers (the bare writer), so their \
+             methods may differ"
+                .to_owned(),
+        );
     }
     let difference_count = cautions.len();
     for (side, own, theirs) in [("base", &one, &other), ("new", &other, &one)] {
@@ -223,7 +229,10 @@ fn engines(survey: &Survey) -> Option<String> {
     }
     let result = survey.results.first()?;
     let driver = if result.has_epoll_driver() { "epoll" } else { "uring" };
-    Some(format!("brokers on {} and the load generator on {driver}", result.cells.first()?.factors.engine))
+    Some(format!(
+        "brokers on {} and the load generator on {driver}",
+        result.cells.first()?.factors.engine
+    ))
 }
 
 fn conditions(sides: [(&Survey, &Summary); 2]) -> Vec<Condition> {
@@ -383,12 +392,15 @@ fn conclusion(tables: &[Figures], summaries: [&Summary; 2]) -> String {
             let most = number(factors.reduce(f64::max)?);
             Some(format!("{} of {} {name} (up to {most}x)", changed.count(), own.count()))
         });
-        let clauses = Vec::from_iter(clauses);
+        let clauses: Vec<_> = clauses.into_iter().collect();
         (!clauses.is_empty())
             .then(|| format!("The new survey is {word} in {}.", clauses.join(", ")))
     };
-    let mut sentences =
-        Vec::from_iter([(true, "slower"), (false, "faster")].into_iter().filter_map(sentence));
+    let mut sentences: Vec<_> = [(true, "slower"), (false, "faster")]
+        .into_iter()
+        .filter_map(sentence)
+        .into_iter()
+        .collect();
     let has_ranges = |pair: &Pair| {
         [&pair.base, &pair.new]
             .iter()
@@ -399,17 +411,23 @@ fn conclusion(tables: &[Figures], summaries: [&Summary; 2]) -> String {
         .count();
     let all = pairs().count();
     if sentences.is_empty() && open < all {
-        sentences.push("Neither survey is faster by more than the uncertainty of its values.".to_owned());
+        sentences.push(
+            "Neither survey is faster by more than the uncertainty of its values.".to_owned(),
+        );
     }
     if all == 0 {
         sentences.push("The surveys have no metric in common.".to_owned());
     } else if open > 0 {
-        sentences.push(format!("{open} of {all} values cannot be compared: they lack a range, or differ in load, \
-             method or system."));
+        sentences.push(format!(
+            "{open} of {all} values cannot be compared: they lack a range, or differ in load, \
+             method or system."
+        ));
     }
     let has = |metric| pairs().any(|pair| pair.column.basis.is_some_and(|(own, _)| own == metric));
     if has(Metric::P50) && !has(Metric::P90) && !has(Metric::P99) {
-        sentences.push("No tail latency was compared, so stalls do not show; raise --budget.".to_owned());
+        sentences.push(
+            "No tail latency was compared, so stalls do not show; raise --budget.".to_owned(),
+        );
     }
     if let [Some(base), Some(new)] =
         summaries.map(|summary| Some(summary.verdict.as_ref()?.outcome.name()))

@@ -102,7 +102,9 @@ impl Figure {
             let ratio = other.value() / self.value();
             let (other_low, other_high) =
                 other.estimate.range.unwrap_or((other.value(), other.value()));
-            ratio.max(1.0 / ratio) >= CLEAR_DIFFERENCE_FACTOR && other_low <= high && low <= other_high
+            ratio.max(1.0 / ratio) >= CLEAR_DIFFERENCE_FACTOR
+                && other_low <= high
+                && low <= other_high
         });
         if misleads { format!("{}-{}", number(low), number(high)) } else { self.in_words() }
     }

@@ -50,7 +50,10 @@ impl Work {
             bytes: need.bytes_per_s,
             codec: need.setup.producers.compression,
             is_compressible: need.setup.producers.payload_file.is_some()
-                || record.settings.get("compressibility").is_some_and(|value| value.parse() != Ok(0.0)),
+                || record
+                    .settings
+                    .get("compressibility")
+                    .is_some_and(|value| value.parse() != Ok(0.0)),
         }
     }
 

@@ -46,7 +46,6 @@ mod results;
 mod rolls;
 pub(crate) mod run;
 pub(crate) mod schedule;
-pub(crate) mod terminal_summary;
 mod segments;
 pub(crate) mod settings;
 pub(crate) mod shares;
@@ -55,6 +54,7 @@ pub(crate) mod stored;
 pub(crate) mod summary;
 pub(crate) mod system;
 mod tail;
+pub(crate) mod terminal_summary;
 #[cfg(test)]
 mod tests;
 mod warning;

@@ -177,9 +177,13 @@ fn enough_for(producers: &Producers, demand: Demand) -> u32 {
     let request_s = demand.client_trip_s / window + 2.0 * demand.replica_trip_s;
     // Take twice the minimum, rounded up to a power of two so that noise in the measured round trip
     // seldom changes the result.
-    let for_distance =
-        ((2.0 * per_leader * request_s).ceil() as u32).min(CHOSEN_PRODUCERS_MAX).next_power_of_two();
-    for_commits.max(for_distance).min(CHOSEN_PRODUCERS_MAX).min(QUEUES_MAX / demand.partitions.max(1))
+    let for_distance = ((2.0 * per_leader * request_s).ceil() as u32)
+        .min(CHOSEN_PRODUCERS_MAX)
+        .next_power_of_two();
+    for_commits
+        .max(for_distance)
+        .min(CHOSEN_PRODUCERS_MAX)
+        .min(QUEUES_MAX / demand.partitions.max(1))
 }
 
 #[cfg(test)]

@@ -246,7 +246,8 @@ impl Schedule {
         all.extend(steps.contains(&Step::Isr).then_some(Step::IsrControls));
         let is_pilot = !has_rates && all.iter().any(|step| step.needs_rates());
         all.extend(is_pilot.then_some(Step::Throughput));
-        let all = Vec::from_iter(Step::ORDER.into_iter().filter(|step| all.contains(step)));
+        let all: Vec<_> =
+            Step::ORDER.into_iter().filter(|step| all.contains(step)).into_iter().collect();
         let weight = |step: Step| match step {
             Step::Throughput if !steps.contains(&step) => 0.0,
             _ => step.claim().0,
@@ -278,7 +279,8 @@ impl Schedule {
         let fits = |account: &Account| {
             let unit = account.unit();
             let is_owed = account.units < account.units_min;
-            let has_share = account.share > 0.0 && account.spent.bytes + unit.bytes <= step_bytes_max;
+            let has_share =
+                account.share > 0.0 && account.spent.bytes + unit.bytes <= step_bytes_max;
             (is_owed || has_share)
                 && account.units < UNITS_MAX
                 && unit.seconds <= left.as_secs_f64()
@@ -288,8 +290,8 @@ impl Schedule {
         loop {
             let account = &self.accounts[self.turn];
             let due_s = account.share * self.round_s * self.round as f64;
-            let is_due =
-                account.units < account.units_min || account.spent.seconds + account.unit().seconds / 2.0 <= due_s;
+            let is_due = account.units < account.units_min
+                || account.spent.seconds + account.unit().seconds / 2.0 <= due_s;
             if is_due && fits(account) {
                 return Some((self.round, account.step));
             }
@@ -346,8 +348,10 @@ impl Schedule {
     /// rounds.
     pub(super) fn expected(&self, step: Step) -> Option<Cost> {
         let account = self.accounts.iter().find(|account| account.step == step)?;
-        let bytes =
-            account.wanted_bytes(self.allowed.seconds).min(self.step_bytes_max()).max(account.wanted_bytes(0.0));
+        let bytes = account
+            .wanted_bytes(self.allowed.seconds)
+            .min(self.step_bytes_max())
+            .max(account.wanted_bytes(0.0));
         Some(Cost { seconds: account.unit().seconds * bytes / account.unit().bytes, bytes })
     }
 
@@ -374,9 +378,12 @@ impl Schedule {
     /// Returns the most bytes that one step may write, or infinity if all steps fit. Steps that
     /// write little get all that they want, and the others divide the remainder equally.
     fn step_bytes_max(&self) -> f64 {
-        let mut wanted = Vec::from_iter(
-            self.accounts.iter().map(|account| account.wanted_bytes(self.allowed.seconds)),
-        );
+        let mut wanted: Vec<_> = self
+            .accounts
+            .iter()
+            .map(|account| account.wanted_bytes(self.allowed.seconds))
+            .into_iter()
+            .collect();
         wanted.sort_by(f64::total_cmp);
         let mut left = self.allowed.bytes;
         for (index, bytes) in wanted.iter().enumerate() {

@@ -76,7 +76,7 @@ pub(crate) fn key(typed: &str) -> Result<&'static str, String> {
         Some("threads") => "use --driver-threads".to_owned(),
         _ => format!(
             "the key must be one of {}",
-            Vec::from_iter(settable().map(|entry| entry.1)).join(", ")
+            settable().map(|entry| entry.1).into_iter().collect::<Vec<_>>().join(", ")
         ),
     })
 }

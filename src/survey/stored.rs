@@ -438,7 +438,9 @@ impl Survey {
         for (name, text) in workloads {
             write(&format!("{name}.toml"), Ok(text.clone()))?;
         }
-        if let Some(run) = self.record.capacity.as_ref().and_then(|capacity| capacity.failing_run.as_deref()) {
+        if let Some(run) =
+            self.record.capacity.as_ref().and_then(|capacity| capacity.failing_run.as_deref())
+        {
             write(FAILING_RUN_FILE, serde_json::to_string(run).map_err(io::Error::other))?;
         }
         write(PAGE_FILE, Ok(page::render(self, summary)))?;

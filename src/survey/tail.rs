@@ -70,8 +70,9 @@ impl<'a> Tail<'a> {
                 .iter()
                 .filter(|interval| (3.0 * interval.second as f64 / self.length_s) as u32 == third);
             let records: u64 = seconds.clone().map(|interval| interval.records).sum();
-            let late: f64 =
-                seconds.map(|interval| interval.records as f64 * late_share(interval, limit_ms * 1e6)).sum();
+            let late: f64 = seconds
+                .map(|interval| interval.records as f64 * late_share(interval, limit_ms * 1e6))
+                .sum();
             late > share * records as f64
         })
     }
@@ -160,7 +161,8 @@ impl<'a> Tail<'a> {
         }
         let value = self.records.quantile_ms(quantile)?;
         let whole = self.seconds.iter().filter(|second| second.second < self.length_s as u64);
-        let shares = Vec::from_iter(whole.map(|second| late_share(second, value * 1e6)));
+        let shares: Vec<_> =
+            whole.map(|second| late_share(second, value * 1e6)).into_iter().collect();
         let is_common = 2 * shares.iter().filter(|share| **share > 0.0).count() > shares.len();
         let (fewest, most) = Estimate::of_mean(1.0 - quantile, &shares).range?;
         let at = |share: f64| self.records.quantile_ms((1.0 - share).max(0.5));

@@ -51,7 +51,8 @@ impl Survey {
                 .filter(|_| status.contains(&parent))
         };
         wait_for("the nodes", || {
-            let nodes = Vec::from_iter(fs::read_dir("/proc").unwrap().flatten().filter_map(child));
+            let nodes: Vec<_> =
+                fs::read_dir("/proc").unwrap().flatten().filter_map(child).into_iter().collect();
             (nodes.len() >= count).then_some(nodes)
         })
     }

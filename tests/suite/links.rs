@@ -29,7 +29,7 @@ fn texts(path: &Path) -> Vec<(PathBuf, String)> {
         return fs::read_dir(path).unwrap().flat_map(|it| texts(&it.unwrap().path())).collect();
     }
     let text = fs::read_to_string(path).ok().filter(|_| !path.ends_with("suite/links.rs"));
-    Vec::from_iter(text.map(|text| (path.to_owned(), text)))
+    text.map(|text| (path.to_owned(), text)).into_iter().collect()
 }
 
 fn is_page(path: &Path) -> bool {
@@ -115,13 +115,14 @@ fn exactly_the_pages_that_released_programs_name_are_forwarded() {
         expected.extend(target.split('#').next().map(PathBuf::from));
     }
     let paths = fs::read_dir("docs").unwrap().map(|entry| entry.unwrap().path());
-    assert_eq!(BTreeSet::from_iter(paths.filter(|path| is_page(path))), expected);
+    assert_eq!(paths.filter(|path| is_page(path)).into_iter().collect::<BTreeSet<_>>(), expected);
 }
 
 #[test]
 fn the_index_lists_every_page() {
     let (docs, index) = (Path::new("docs"), fs::read_to_string("docs/README.md").unwrap());
-    let listed = Vec::from_iter(links(&index).into_iter().map(|target| docs.join(target)));
+    let listed: Vec<_> =
+        links(&index).into_iter().map(|target| docs.join(target)).into_iter().collect();
     for part in ["guides", "reference", "findings", "internals"] {
         for (path, _) in texts(&docs.join(part)) {
             assert!(listed.contains(&path), "docs/README.md lacks {}", path.display());

@@ -59,9 +59,18 @@ impl Metrics {
             let prefix = format!("# {field} {family} ");
             self.0.lines().find_map(|line| line.strip_prefix(&prefix)).unwrap().to_owned()
         };
-        let mut rows = Vec::from_iter(self.families().into_iter().map(|name| {
-            format!("| `{name}` | {} | {} |\n", described("TYPE", name), described("HELP", name))
-        }));
+        let mut rows: Vec<_> = self
+            .families()
+            .into_iter()
+            .map(|name| {
+                format!(
+                    "| `{name}` | {} | {} |\n",
+                    described("TYPE", name),
+                    described("HELP", name)
+                )
+            })
+            .into_iter()
+            .collect();
         rows.sort_unstable();
         format!("| family | type | meaning |\n|---|---|---|\n{}", rows.concat())
     }

@@ -50,7 +50,9 @@ const JAVA: &str = "#!/bin/sh\necho '<h4><a>num.io.threads</a></h4><th>Type:</th
     <th>Valid Values:</th><td></td>'";
 
 fn planted(line: &str, random: &mut ChaCha8Rng) -> String {
-    let mut word = |list: &'static str| *Vec::from_iter(list.split(' ')).choose(random).unwrap();
+    let mut word = |list: &'static str| {
+        *list.split(' ').into_iter().collect::<Vec<_>>().choose(random).unwrap()
+    };
     let known = word(KNOWN);
     let [first, joint, second, last] = [WORDS, ". - _", WORDS, WORDS].map(word);
     let key = format!("{first}.x{}{joint}{second}.{last}", random.random_range(0..99));
@@ -96,7 +98,8 @@ fn no_message_repeats_a_secret_under_an_unknown_key_or_in_a_malformed_line() {
         let mut mentions = 0;
         for line in LINES.repeat(3) {
             let lines = planted(line, &mut random);
-            let lines = String::from_iter(lines.lines().map(|line| format!("{indent}{line}\n")));
+            let lines: String =
+                lines.lines().map(|line| format!("{indent}{line}\n")).into_iter().collect();
             fs::write(at("f.yml"), format!("{head}{lines}")).unwrap();
             let said = said(folder.path(), words);
             assert!(!said.contains(MARK) && !said.contains("panicked"), "{words}\n{lines}\n{said}");
@@ -112,7 +115,7 @@ fn no_result_holds_a_secret_of_the_producers_file() {
     let folder = tempfile::tempdir().unwrap();
     let mut random = ChaCha8Rng::seed_from_u64(2);
     let readable = LINES.repeat(20).into_iter().filter(|line| !line.contains("\\u"));
-    let lines = String::from_iter(readable.map(|line| planted(line, &mut random)));
+    let lines: String = readable.map(|line| planted(line, &mut random)).into_iter().collect();
     fs::write(folder.path().join("p"), format!("{PROVIDER}{lines}")).unwrap();
     let login = format!("bootstrap.servers={},\\\npin={MARK}", cluster.address(1));
     fs::write(folder.path().join("c"), login).unwrap();
@@ -121,7 +124,8 @@ fn no_result_holds_a_secret_of_the_producers_file() {
     assert!(!screen.contains(MARK), "{screen}");
     let mut surveys = fs::read_dir(folder.path().join("results/survey")).expect(&screen);
     let files = fs::read_dir(surveys.next().expect(&screen).unwrap().path()).unwrap();
-    let stored = String::from_iter(files.map(|it| fs::read_to_string(it.unwrap().path()).unwrap()));
+    let stored: String =
+        files.map(|it| fs::read_to_string(it.unwrap().path()).unwrap()).into_iter().collect();
     assert!(stored.contains("retries.x") && !stored.contains(MARK), "{stored}");
 }
 

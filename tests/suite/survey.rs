@@ -153,9 +153,13 @@ fn a_verdict_on_kafka_is_refused_at_once_without_its_jars_or_java() {
 fn verdict(options: &str) -> (Output, String, tempfile::TempDir) {
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let root = folder.path().to_str().unwrap();
-    let output = ackmark(&Vec::from_iter(
-        ["survey", root, "--out", root].into_iter().chain(options.split(' ')),
-    ));
+    let output = ackmark(
+        &["survey", root, "--out", root]
+            .into_iter()
+            .chain(options.split(' '))
+            .into_iter()
+            .collect::<Vec<_>>(),
+    );
     let survey = fs::read_dir(format!("{root}/survey")).unwrap().next();
     let survey = survey.unwrap_or_else(|| panic!("{output:?}")).unwrap().path();
     (output, survey.to_str().unwrap().to_owned(), folder)

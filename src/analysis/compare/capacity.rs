@@ -21,10 +21,16 @@ pub(crate) fn obstacles(
     let keys = base.settings.keys().chain(added).filter(|key| !excused.contains(key));
     values.extend(keys.map(|key| (key.as_str(), base.settings.get(key), new.settings.get(key))));
     let differing = values.into_iter().filter(|(_, base, new)| base != new);
-    Vec::from_iter(differing.map(|(key, base, new)| {
-        let [base, new] = [base, new].map(|value| value.map_or("not set", String::as_str));
-        Obstacle { kind: Kind::Workload, what: format!("{key} is {base} in BASE and {new} in NEW") }
-    }))
+    differing
+        .map(|(key, base, new)| {
+            let [base, new] = [base, new].map(|value| value.map_or("not set", String::as_str));
+            Obstacle {
+                kind: Kind::Workload,
+                what: format!("{key} is {base} in BASE and {new} in NEW"),
+            }
+        })
+        .into_iter()
+        .collect()
 }
 
 /// Judges the new capacity against the baseline's. `report` compares the two stored runs, but their
@@ -47,9 +53,10 @@ pub(crate) fn judge(
         ..Row::new(Metric::Rate, (1, 1))
     };
     let reason = match decision {
-        Decision::Inconclusive => {
-            Some("NEW did not fail at a load that BASE held; run a verdict at that load to decide".to_owned())
-        }
+        Decision::Inconclusive => Some(
+            "NEW did not fail at a load that BASE held; run a verdict at that load to decide"
+                .to_owned(),
+        ),
         Decision::Regression => {
             excuse.map(|excuse| excuse.reason(base.holds_per_s, new.holds_per_s, true))
         }

@@ -162,10 +162,15 @@ fn differing_settings(base: &RunResult, new: &RunResult) -> BTreeSet<(String, St
         all.extend(cell.own_load());
         all
     };
-    let mut found = Vec::from_iter(new.cells.iter().filter_map(|cell| {
-        let twin = base.cells.iter().find(|twin| are_twins(twin, cell))?;
-        Some(differing(&of_cell(&of_base, twin), &of_cell(&of_new, cell)))
-    }));
+    let mut found: Vec<_> = new
+        .cells
+        .iter()
+        .filter_map(|cell| {
+            let twin = base.cells.iter().find(|twin| are_twins(twin, cell))?;
+            Some(differing(&of_cell(&of_base, twin), &of_cell(&of_new, cell)))
+        })
+        .into_iter()
+        .collect();
     if found.is_empty() {
         found.push(differing(&of_base, &of_new));
     }

@@ -58,7 +58,8 @@ fn is_saturated(cell: &Cell) -> bool {
 }
 
 fn was_warmed_up(result: &RunResult) -> bool {
-    let ended_early = |warning: &String| warning.contains(NOT_LEVEL) || warning.contains(STILL_COMPILING);
+    let ended_early =
+        |warning: &String| warning.contains(NOT_LEVEL) || warning.contains(STILL_COMPILING);
     result.workload.load.get("level_window").is_none_or(|window| window != "0s")
         && !result.warnings.iter().any(ended_early)
 }
@@ -70,7 +71,8 @@ fn was_restarted(cell: &Cell) -> bool {
 
 fn is_unsettled(cell: &Cell) -> bool {
     let medians = || {
-        complete_repeats(cell).filter_map(|repeat| repeat.acknowledged.percentiles_ns.get("p50").copied())
+        complete_repeats(cell)
+            .filter_map(|repeat| repeat.acknowledged.percentiles_ns.get("p50").copied())
     };
     medians().min().zip(medians().max()).is_some_and(|(low, high)| high > SPREAD_MAX * low)
 }

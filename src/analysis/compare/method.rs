@@ -44,7 +44,8 @@ pub(crate) fn of(cell: &Cell) -> Option<String> {
 /// Describes how a survey measured `cell`, including the number of independent producers and any
 /// linger that the survey chose. Returns `None` if the cell records no such method.
 fn measured_by(cell: &Cell) -> Option<String> {
-    let producers = cell.observation("producers").map(|seen| format!(", {PRODUCERS}: {}", seen.asked));
+    let producers =
+        cell.observation("producers").map(|seen| format!(", {PRODUCERS}: {}", seen.asked));
     let linger = cell.observation(SIZED_LINGER).map(|seen| format!("{LINGER}{}", seen.asked));
     Some(format!(
         "{}{}{}",

@@ -24,12 +24,9 @@ pub fn bars(result: &RunResult, seed: u64) -> Vec<Bar> {
         if cell.is_steady() && cell.differs_in("replication") {
             let measured =
                 cell.observation("replication").map(|seen| seen.detail.clone()).unwrap_or_default();
-            return Vec::from_iter(bar(
-                cell,
-                "followers read from the store".to_owned(),
-                measured,
-                false,
-            ));
+            return bar(cell, "followers read from the store".to_owned(), measured, false)
+                .into_iter()
+                .collect::<Vec<_>>();
         }
         let twin = result.cells.iter().find(|other| other.factors == direct(cell));
         let steady = cell.is_steady().then(|| steady(result, cell, twin, seed));
@@ -71,9 +68,10 @@ fn parts(cell: &Cell) -> Option<Bar> {
     // Repeats do not store their service time, so the spread between them is taken from the
     // acknowledgement latency.
     let p50 = |latency: &Latency| latency.percentiles_ns.get("p50").map(|ns| *ns as f64);
-    let medians = Vec::from_iter(cell.repeats.iter().filter_map(|repeat| p50(&repeat.acknowledged)));
+    let medians: Vec<_> =
+        cell.repeats.iter().filter_map(|repeat| p50(&repeat.acknowledged)).into_iter().collect();
     let mean = medians.iter().sum::<f64>() / medians.len() as f64;
-    let ratios = Vec::from_iter(medians.iter().map(|median| ratio * median / mean));
+    let ratios: Vec<_> = medians.iter().map(|median| ratio * median / mean).into_iter().collect();
     Some(TARGETS.remote_wal.floor.judge(&cell.name, Measured::Repeats(ratio, &ratios), measured))
 }
 
@@ -124,9 +122,13 @@ fn kept(cell: &Cell) -> Option<Bar> {
 fn outage(cell: &Cell, twin: Option<&Cell>) -> Option<Bar> {
     let [own, direct] = [cell, twin?].map(|cell| {
         let losses = cell.repeats.iter().flat_map(|repeat| &repeat.failovers);
-        Vec::from_iter(losses.filter_map(|loss| Some(*loss.took_ns.get("acknowledged")? as f64)))
+        losses
+            .filter_map(|loss| Some(*loss.took_ns.get("acknowledged")? as f64))
+            .into_iter()
+            .collect::<Vec<_>>()
     });
-    let ratios = Vec::from_iter(own.iter().zip(&direct).map(|(own, direct)| own / direct));
+    let ratios: Vec<_> =
+        own.iter().zip(&direct).map(|(own, direct)| own / direct).into_iter().collect();
     let (own_ns, direct_ns) = median(own).zip(median(direct))?;
     let ratio = own_ns / direct_ns.max(1.0);
     let [own, direct] = [own_ns as u64, direct_ns as u64].map(numbers::latency);

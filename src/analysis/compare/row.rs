@@ -248,7 +248,12 @@ impl Row {
         if self.is_too_wide() {
             let [base, new] = [(base_blocks, base), (new_blocks, new)].map(|(blocks, figure)| {
                 let shown = |value| numbers::rate_or_latency(value, self.bigger_is_better);
-                Vec::from_iter(interval::singles(blocks, figure).into_iter().map(shown)).join(", ")
+                interval::singles(blocks, figure)
+                    .into_iter()
+                    .map(shown)
+                    .into_iter()
+                    .collect::<Vec<_>>()
+                    .join(", ")
             });
             let what = if paired { "rounds" } else { "repeats" };
             self.reason = Some(format!("too few {what} for an interval: base {base}; new {new}"));

@@ -18,7 +18,8 @@ const RISE_PERCENT_MIN: f64 = 5.0;
 /// Returns the mean CPU steal of the complete repeats in percent, rounded to one decimal, or `None`
 /// if the host does not report it.
 pub(crate) fn percent(cell: &Cell) -> Option<f64> {
-    let known = complete_repeats(cell).filter_map(|repeat| repeat.contamination["steal_percent"].as_f64());
+    let known =
+        complete_repeats(cell).filter_map(|repeat| repeat.contamination["steal_percent"].as_f64());
     let (sum, count) = known.fold((0.0, 0.0), |(sum, count), it| (sum + it, count + 1.0));
     (count > 0.0).then(|| f64::round(10.0 * sum / count) / 10.0)
 }

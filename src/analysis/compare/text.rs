@@ -31,8 +31,9 @@ fn heading(report: &Report) -> Block {
         let (name, started, version) = (&side.workload, &side.started_at, &side.version);
         Block::Paragraph(format!("{label} {name}, {started}{runs}, ackmark {version}"))
     };
-    let allowed =
-        Block::Warnings(report.allowed.iter().map(|obstacle| format!("allowed, {obstacle}")).collect());
+    let allowed = Block::Warnings(
+        report.allowed.iter().map(|obstacle| format!("allowed, {obstacle}")).collect(),
+    );
     Block::group(vec![side("base", &report.base), side("new ", &report.new), allowed])
 }
 

@@ -258,7 +258,8 @@ pub(crate) fn reread_settings(result: &RunResult) -> Option<Vec<String>> {
 /// Returns whether only the later of two methods reads a framework's configuration file, such as
 /// Spring Boot's, by the rules of that framework.
 pub(crate) fn reads_application_anew([before, after]: [Option<String>; 2]) -> bool {
-    let has_mark = |method: Option<String>| method.is_some_and(|method| method.contains(APPLICATION));
+    let has_mark =
+        |method: Option<String>| method.is_some_and(|method| method.contains(APPLICATION));
     !has_mark(before) && has_mark(after)
 }
 

@@ -123,7 +123,8 @@ pub(super) fn range(bound: &Bound, ratios: &[f64]) -> String {
 
 /// Renders the bounds as a table. The text is empty if no cell has a twin.
 pub fn text(result: &RunResult, seed: u64) -> String {
-    let title = "cost of the min-ISR gate while every ISR is full: kip966 against legacy, 95 % confidence";
+    let title =
+        "cost of the min-ISR gate while every ISR is full: kip966 against legacy, 95 % confidence";
     let mut table = Table::new(&["", ""]).words(&[""]).titled(title);
     for (bound, ratios) in gate_with_ratios(result, seed) {
         let (within, range, pairs) = (100.0 * bound.within(), range(&bound, &ratios), bound.blocks);

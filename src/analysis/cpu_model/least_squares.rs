@@ -53,7 +53,9 @@ impl Sums {
             let by = self.solve(&apart, target).unwrap_or_default();
             let covered: f64 =
                 apart.iter().zip(&by).map(|(&other, price)| price * target[other]).sum();
-            if whole > 0.0 && whole - covered > whole * UNEXPLAINED_FRACTION_MIN * UNEXPLAINED_FRACTION_MIN {
+            if whole > 0.0
+                && whole - covered > whole * UNEXPLAINED_FRACTION_MIN * UNEXPLAINED_FRACTION_MIN
+            {
                 apart.push(column);
             } else {
                 explained.push(Explained { column, by: self.spread(&apart, &by) });

@@ -115,14 +115,17 @@ pub fn answer(group: &Group, costs: &Costs, load: &Load) -> String {
         Err(refusal) => format!("no prediction: {refusal}"),
         Ok(Estimate { value, low, high }) => {
             let [value, low, high] = [value, low, high].map(numbers::significant);
-            format!("{value} CPUs ({low} to {high}) for all brokers, {:.0} % busy", 100.0 * TARGET_UTILISATION)
+            format!(
+                "{value} CPUs ({low} to {high}) for all brokers, {:.0} % busy",
+                100.0 * TARGET_UTILISATION
+            )
         }
     });
     let beyond = beyond(load, &group.seen);
     if !beyond.is_empty() {
         let times =
             beyond.iter().map(|(key, times)| format!("{key} {}x", numbers::significant(*times)));
-        let times = Vec::from_iter(times).join(", ");
+        let times = times.into_iter().collect::<Vec<_>>().join(", ");
         lines.push(format!(
             "extrapolated: {times}. The interval covers noise, not extrapolation error"
         ));

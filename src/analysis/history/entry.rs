@@ -245,7 +245,9 @@ mod tests {
             ["brokers", "replication_factor", "min_isr"].map(|key| (key.to_owned(), 4.into())),
         );
         assert!(
-            [&many, &replicated].iter().all(|result| first(result).settings != first(&earlier).settings)
+            [&many, &replicated]
+                .iter()
+                .all(|result| first(result).settings != first(&earlier).settings)
         );
 
         many.continue_series_of_threads(1);

@@ -21,7 +21,8 @@ const SETTINGS: &str = "filesystem.mount_options cpu.governor device.scheduler d
 const VERSIONS: [&str; 2] = ["device.firmware", "cpu.microcode"];
 
 fn is_setting(key: &str) -> bool {
-    (key.starts_with("kernel.") && key != MEMORY) || SETTINGS.split(' ').any(|setting| setting == key)
+    (key.starts_with("kernel.") && key != MEMORY)
+        || SETTINGS.split(' ').any(|setting| setting == key)
 }
 
 /// Maps the digest of each machine in `runs` to the digest of the first machine with the same
@@ -46,7 +47,8 @@ pub(super) fn hosts<'a>(runs: &[&'a Run]) -> BTreeMap<&'a str, &'a str> {
     let mut first_of = BTreeMap::new();
     for host in 0..hosts.len() {
         let machines = runs.iter().copied().map(|run| run.entry.machine.as_str());
-        let machines = Vec::from_iter(machines.filter(|machine| host_of.get(machine) == Some(&host)));
+        let machines: Vec<_> =
+            machines.filter(|machine| host_of.get(machine) == Some(&host)).into_iter().collect();
         if !alternates(&machines) {
             first_of.extend(machines.iter().map(|machine| (*machine, machines[0])));
         }
@@ -69,7 +71,7 @@ pub(super) fn changes(runs: &[&Run]) -> Vec<(usize, String)> {
         found.entry(at).or_default().push(format!("{key} {before} -> {after}"));
     };
     let facts = runs.iter().map(|run| &run.machine_facts).enumerate();
-    let facts = Vec::from_iter(facts.filter(|(_, facts)| !facts.is_empty()));
+    let facts: Vec<_> = facts.filter(|(_, facts)| !facts.is_empty()).into_iter().collect();
     for pair in facts.windows(2) {
         for (key, before, after) in differences(pair[0].1, pair[1].1) {
             add(pair[1].0, key, before, after);

@@ -10,10 +10,15 @@ const RATE_RATIO_MAX: f64 = 1.1;
 
 /// Describes what differs between the cells of `earlier` and of `run`.
 pub(super) fn between(earlier: &Run, run: &Run) -> String {
-    let changed = Vec::from_iter(earlier.workload_settings.iter().filter_map(|(key, then)| {
-        let now = run.workload_settings.get(key)?;
-        (now != then).then(|| format!("{key} was {then} and is {now}"))
-    }));
+    let changed: Vec<_> = earlier
+        .workload_settings
+        .iter()
+        .filter_map(|(key, then)| {
+            let now = run.workload_settings.get(key)?;
+            (now != then).then(|| format!("{key} was {then} and is {now}"))
+        })
+        .into_iter()
+        .collect();
     if !changed.is_empty() {
         return changed.join("; ");
     }
@@ -24,7 +29,13 @@ pub(super) fn between(earlier: &Run, run: &Run) -> String {
     });
     let Some((then, now)) = namesakes else {
         let [then, now] = [earlier, run].map(|run| {
-            Vec::from_iter(run.entry.cells.iter().map(|cell| cell.name.as_str())).join(", ")
+            run.entry
+                .cells
+                .iter()
+                .map(|cell| cell.name.as_str())
+                .into_iter()
+                .collect::<Vec<_>>()
+                .join(", ")
         });
         return format!("the cells were {then} and are {now}");
     };

@@ -43,7 +43,7 @@ const MISS_DEVIATIONS: f64 = 3.0;
 /// Returns the noise's standard deviation at each run. `logs` must have at least two values.
 pub(super) fn deviations(logs: &[f64]) -> Vec<f64> {
     let distances = distances(logs);
-    let misfits = Vec::from_iter(distances.iter().map(|distance| misfits(*distance)));
+    let misfits: Vec<_> = distances.iter().map(|distance| misfits(*distance)).into_iter().collect();
     let path = cheapest_path(distances.len(), CANDIDATE_DEVIATIONS, &|at, from, to| {
         misfits[at][to] + if from == to { 0.0 } else { CHANGE_COST }
     });
@@ -85,14 +85,14 @@ pub(super) fn in_one_mode(logs: &[f64]) -> Option<Vec<f64>> {
         let unexplained = logs[at + 1] - logs[at] - gap * (to as f64 - from as f64);
         (unexplained / within).powi(2).min(2.0 * OUTLIER_COST) + from.abs_diff(to) as f64
     });
-    let stays = Vec::from_iter(modes.chunk_by(|a, b| a == b));
+    let stays: Vec<_> = modes.chunk_by(|a, b| a == b).into_iter().collect();
     let brief = stays.iter().filter(|stay| stay.len() < SEGMENT_MIN).count();
     if stays.len() <= SWITCHES_MIN || brief < 2 {
         return None;
     }
     let [low, high] = [0, 1].map(|mode| {
         let own = stays.iter().filter(|stay| stay[0] == mode);
-        median(&Vec::from_iter(own.map(|stay| stay.len() as f64)))
+        median(&own.map(|stay| stay.len() as f64).into_iter().collect::<Vec<_>>())
     });
     let (rarer, shift) = if high <= low { (1, -gap) } else { (0, gap) };
     let mut moved = logs.to_vec();
@@ -142,15 +142,18 @@ fn gap_between_modes(logs: &[f64]) -> Option<(f64, f64)> {
     let in_order = distances(logs);
     let mut distances = in_order.clone();
     distances.sort_unstable_by(f64::total_cmp);
-    let split = |gap: f64| distances.split_at(distances.partition_point(|distance| *distance < gap / 2.0));
+    let split =
+        |gap: f64| distances.split_at(distances.partition_point(|distance| *distance < gap / 2.0));
     let first_guess = *distances.iter().rev().nth(SWITCHES_MIN - 1)?;
     let gap = (0..3).fold(first_guess, |gap, _| median(split(gap).1));
     let (small, large) = split(gap);
     // In a noisy period of a quiet series, the differences beside the large ones are not small.
     let mixed = in_order.windows(2).filter(|pair| (pair[0] < gap / 2.0) != (pair[1] < gap / 2.0));
-    let beside = Vec::from_iter(mixed.map(|pair| pair[0].min(pair[1])));
+    let beside: Vec<_> = mixed.map(|pair| pair[0].min(pair[1])).into_iter().collect();
     let within = deviation(small).max(deviation(&beside)).max(NOISE_MIN);
-    let spread = deviation(&Vec::from_iter(large.iter().map(|distance| (distance - gap).abs())));
+    let spread = deviation(
+        &large.iter().map(|distance| (distance - gap).abs()).into_iter().collect::<Vec<_>>(),
+    );
     (gap > GAP_DEVIATIONS * within.max(spread) && spread < 3.0 * within).then_some((gap, within))
 }
 
@@ -176,9 +179,10 @@ fn cheapest_path(
     // After each move and for each state: the lowest total, and the state before.
     let mut best = vec![vec![(0.0, 0); states]];
     for at in 0..moves {
-        let next = Vec::from_iter(
-            (0..states).map(|to| cheapest(&|from| best[at][from].0 + cost(at, from, to))),
-        );
+        let next: Vec<_> = (0..states)
+            .map(|to| cheapest(&|from| best[at][from].0 + cost(at, from, to)))
+            .into_iter()
+            .collect();
         best.push(next);
     }
     let mut path = vec![cheapest(&|state| best[moves][state].0).1; moves + 1];

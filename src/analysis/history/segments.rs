@@ -101,7 +101,8 @@ impl Fit {
     pub(super) fn of(logs: &[f64]) -> Fit {
         let deviations = noise::deviations(logs);
         let noise = deviations.iter().copied().fold(f64::INFINITY, f64::min);
-        let weights = Vec::from_iter(deviations.iter().map(|deviation| (noise / deviation).powi(2)));
+        let weights: Vec<_> =
+            deviations.iter().map(|deviation| (noise / deviation).powi(2)).into_iter().collect();
         let logs = without_spikes(logs, &deviations);
         let (sums, boundaries) = (Sums::of(&logs, &weights), boundaries(&logs, &deviations));
         let unit = (logs.len().max(CHARGED_RUNS_MIN) as f64).ln();
@@ -118,7 +119,8 @@ impl Fit {
         };
         let scored = |segments: Vec<Segment>| (score(&segments, Segment::cost), segments);
         let lower = |a: &(f64, _), b: &(f64, _)| a.0.total_cmp(&b.0);
-        let candidates = Vec::from_iter(whole.into_iter().take(allowed).chain(split).map(scored));
+        let candidates: Vec<_> =
+            whole.into_iter().take(allowed).chain(split).map(scored).into_iter().collect();
         let mut best = candidates.iter().cloned().min_by(lower).unwrap_or_default();
         while let Some(better) = with_ramp(&best.1, &sums, &boundaries)
             .into_iter()
@@ -130,7 +132,9 @@ impl Fit {
         }
         let (_, mut segments) = best;
         let is_flat = |segments: &[Segment]| segments.iter().all(|segment| segment.slope.is_none());
-        let staircases = candidates.into_iter().filter(|(_, candidate)| candidate.len() > 2 && is_flat(candidate));
+        let staircases = candidates
+            .into_iter()
+            .filter(|(_, candidate)| candidate.len() > 2 && is_flat(candidate));
         if let Some((_, stairs)) = staircases.min_by(lower)
             && !is_flat(&segments)
             && median_jump(&stairs) >= STAIR_DEVIATIONS * noise
@@ -139,9 +143,16 @@ impl Fit {
             segments = stairs;
         }
         let periods = residual_noise(&logs, &weights, &segments);
-        let variances = Vec::from_iter(periods.iter().flat_map(|period| {
-            std::iter::repeat_n(period.innovation / (1.0 - period.correlation).powi(2), period.runs)
-        }));
+        let variances: Vec<_> = periods
+            .iter()
+            .flat_map(|period| {
+                std::iter::repeat_n(
+                    period.innovation / (1.0 - period.correlation).powi(2),
+                    period.runs,
+                )
+            })
+            .into_iter()
+            .collect();
         Fit { segments, variances, logs, weights }
     }
 
@@ -184,7 +195,7 @@ fn median_jump(segments: &[Segment]) -> f64 {
             (pair[0].weight + pair[1].weight) / (pair[1].runs.end - pair[0].runs.start) as f64;
         (pair[1].mean - pair[0].mean).abs() * weight.sqrt()
     };
-    median(&Vec::from_iter(segments.windows(2).map(jump)))
+    median(&segments.windows(2).map(jump).into_iter().collect::<Vec<_>>())
 }
 
 /// Replaces spikes with the running median. The median's window is as wide as possible without
@@ -209,7 +220,7 @@ fn boundaries(logs: &[f64], deviations: &[f64]) -> Vec<usize> {
         let sum = |runs: Range<usize>| logs[runs].iter().sum::<f64>();
         (sum(at..at + SEGMENT_MIN) - sum(at - SEGMENT_MIN..at)).abs() / deviations[at]
     };
-    let mut chosen = Vec::from_iter(SEGMENT_MIN..=logs.len() - SEGMENT_MIN);
+    let mut chosen: Vec<_> = (SEGMENT_MIN..=logs.len() - SEGMENT_MIN).into_iter().collect();
     chosen.cold_sort_by(|a, b| contrast(*b).total_cmp(&contrast(*a)));
     chosen.truncate(BOUNDARIES_MAX / 2);
     chosen.extend((0..logs.len()).step_by(2 * logs.len() / BOUNDARIES_MAX).chain([logs.len()]));
@@ -266,7 +277,7 @@ impl Sums {
         let Range { start, end } = runs;
         let is_inside = |at: &usize| (start + SEGMENT_MIN..=end - SEGMENT_MIN).contains(at);
         let inside = boundaries.iter().copied().filter(is_inside);
-        let bends = Vec::from_iter([start].into_iter().chain(inside).chain([end]));
+        let bends: Vec<_> = [start].into_iter().chain(inside).chain([end]).into_iter().collect();
         let [count, _, _, total, _] = self.between(start, end);
         // A regression on x, which rises from 0 at `from` to 1 at `until`.
         let fit = |from: usize, until: usize| {
@@ -364,16 +375,21 @@ struct Period {
 /// Estimates the residuals' noise separately for each period of equal weight, so that slow
 /// wandering in a quiet period does not explain a step into a noisy one.
 fn residual_noise(logs: &[f64], weights: &[f64], segments: &[Segment]) -> Vec<Period> {
-    let residuals = Vec::from_iter(segments.iter().flat_map(|segment| {
-        segment.runs.clone().map(move |run| {
-            (weights[run], weights[run].sqrt() * (logs[run] - segment.at(run as f64)))
+    let residuals: Vec<_> = segments
+        .iter()
+        .flat_map(|segment| {
+            segment.runs.clone().map(move |run| {
+                (weights[run], weights[run].sqrt() * (logs[run] - segment.at(run as f64)))
+            })
         })
-    }));
+        .into_iter()
+        .collect();
     let period = |runs: &[(f64, f64)]| {
         let count = runs.len() as f64;
         // An offset of the whole period is a misfit, and no sign of correlation.
         let offset = runs.iter().map(|(_, residual)| residual).sum::<f64>() / count;
-        let centred = Vec::from_iter(runs.iter().map(|(_, residual)| residual - offset));
+        let centred: Vec<_> =
+            runs.iter().map(|(_, residual)| residual - offset).into_iter().collect();
         let squares: f64 = centred.iter().map(|residual| residual * residual).sum();
         let squares = squares.max(count * NOISE_MIN.powi(2));
         let products: f64 = centred.windows(2).map(|pair| pair[0] * pair[1]).sum();
@@ -382,7 +398,8 @@ fn residual_noise(logs: &[f64], weights: &[f64], segments: &[Segment]) -> Vec<Pe
             + (offset * (1.0 - correlation)).powi(2);
         Period { runs: runs.len(), innovation, correlation }
     };
-    let mut periods = Vec::from_iter(residuals.chunk_by(|a, b| a.0 == b.0).map(period));
+    let mut periods: Vec<_> =
+        residuals.chunk_by(|a, b| a.0 == b.0).map(period).into_iter().collect();
     let total: f64 = periods.iter().map(|period| period.runs as f64 * period.innovation).sum();
     for period in &mut periods {
         let own = period.runs as f64 / (period.runs as f64 + POOLED_RUNS);

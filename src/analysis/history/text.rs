@@ -241,7 +241,8 @@ pub fn value(series: &Series, value: f64) -> String {
 /// Abbreviates a full commit id. Any other label is returned whole, since its end may be what
 /// distinguishes it.
 pub fn commit(commit: &str) -> &str {
-    let is_id = commit.len() >= COMMIT_ID_DIGITS && commit.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let is_id =
+        commit.len() >= COMMIT_ID_DIGITS && commit.bytes().all(|byte| byte.is_ascii_hexdigit());
     if is_id { &commit[..COMMIT_WIDTH] } else { commit }
 }
 

@@ -72,7 +72,11 @@ pub(super) struct EnvironmentChange {
 impl From<Series> for Trend {
     fn from(series: Series) -> Trend {
         Trend {
-            step_ranges: series.steps.iter().map(|step| range(&series, (step.at, step.at))).collect(),
+            step_ranges: series
+                .steps
+                .iter()
+                .map(|step| range(&series, (step.at, step.at)))
+                .collect(),
             series,
             drifts: Vec::new(),
             environment_changes: Vec::new(),
@@ -115,9 +119,11 @@ impl Trend {
 
     /// Finds the steps and drifts, separately in each stretch between changes of method.
     fn analyse(&mut self, same_within: f64) {
-        let values = Vec::from_iter(self.series.points.iter().map(|point| point.value));
+        let values: Vec<_> =
+            self.series.points.iter().map(|point| point.value).into_iter().collect();
         let methods = self.series.method_changes.iter().map(|change| change.at);
-        let ends = Vec::from_iter([0].into_iter().chain(methods).chain([values.len()]));
+        let ends: Vec<_> =
+            [0].into_iter().chain(methods).chain([values.len()]).into_iter().collect();
         for pair in ends.windows(2) {
             let from = pair[0];
             let found = changes::analyse(&values[from..pair[1]], same_within);
@@ -161,7 +167,8 @@ impl Trend {
             is_worse: (change.ratio() > 1.0) != series.bigger_is_better,
         };
         let marks = self.environment_changes.iter_mut();
-        let near = marks.filter(|mark| mark.step.is_none() && (earliest..=latest).contains(&mark.at));
+        let near =
+            marks.filter(|mark| mark.step.is_none() && (earliest..=latest).contains(&mark.at));
         if let Some(mark) = near.min_by_key(|mark| mark.at.abs_diff(change.at)) {
             mark.step = Some(step(mark.at));
             return;
@@ -173,7 +180,8 @@ impl Trend {
 }
 
 fn range(series: &Series, (earliest, latest): (usize, usize)) -> StepRange {
-    let commit = |at: usize| series.points.get(at).map(|point| point.commit.clone()).unwrap_or_default();
+    let commit =
+        |at: usize| series.points.get(at).map(|point| point.commit.clone()).unwrap_or_default();
     let (last_before, first_after) = (commit(earliest.saturating_sub(1)), commit(latest));
     StepRange { earliest, latest, last_before, first_after, steal: None }
 }

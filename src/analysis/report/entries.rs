@@ -15,11 +15,15 @@ pub(super) fn count(value: u64, path: &str) -> Entry {
 }
 
 pub(super) fn latency(value_ns: Option<u64>, path: &str) -> Entry {
-    value_ns.map_or_else(Entry::missing, |value_ns| Entry::stored(numbers::latency(value_ns), path, value_ns))
+    value_ns.map_or_else(Entry::missing, |value_ns| {
+        Entry::stored(numbers::latency(value_ns), path, value_ns)
+    })
 }
 
 pub(super) fn mean(value_ns: Option<f64>, path: &str) -> Entry {
-    value_ns.map_or_else(Entry::missing, |value_ns| Entry::stored(numbers::latency(value_ns as u64), path, value_ns))
+    value_ns.map_or_else(Entry::missing, |value_ns| {
+        Entry::stored(numbers::latency(value_ns as u64), path, value_ns)
+    })
 }
 
 pub(super) fn rate(per_s: Option<f64>, path: &str) -> Entry {

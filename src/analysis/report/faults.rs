@@ -41,7 +41,8 @@ pub fn failover(cell: &Cell) -> Option<String> {
     let totals: Vec<String> =
         totals.iter().filter_map(|(name, label)| shown(name, label)).collect();
     let parts: Vec<String> = PARTS.iter().filter_map(|name| shown(name, name)).collect();
-    let mut text = format!("leaders lost: {}, successors by origin: {}", losses.len(), successors.join(", "));
+    let mut text =
+        format!("leaders lost: {}, successors by origin: {}", losses.len(), successors.join(", "));
     for group in [totals, parts].into_iter().filter(|group| !group.is_empty()) {
         text.push_str("; ");
         text.push_str(&group.join(", "));

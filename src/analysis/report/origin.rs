@@ -12,21 +12,26 @@ pub fn host(result: &RunResult) -> String {
     let machines = match environment["hosts"].as_array() {
         None => machine(environment),
         Some(hosts) => {
-            let all = Vec::from_iter(hosts.iter().map(machine));
+            let all: Vec<_> = hosts.iter().map(machine).into_iter().collect();
             let kinds = all.iter().enumerate().filter(|(at, kind)| !all[..*at].contains(kind));
-            let kinds = kinds.map(|(_, kind)| match all.iter().filter(|other| *other == kind).count() {
-                1 => format!("1 host of {kind}; "),
-                count => format!("{count} hosts of {kind}; "),
-            });
-            format!("{}load generator on {}", kinds.collect::<String>(), processor(&environment["driver"]))
+            let kinds =
+                kinds.map(|(_, kind)| match all.iter().filter(|other| *other == kind).count() {
+                    1 => format!("1 host of {kind}; "),
+                    count => format!("{count} hosts of {kind}; "),
+                });
+            format!(
+                "{}load generator on {}",
+                kinds.collect::<String>(),
+                processor(&environment["driver"])
+            )
         }
     };
     format!("{machines}, ackmark {} ({})", result.tool.version, result.tool.build)
 }
 
 fn machine(environment: &Value) -> String {
-    let [kernel, filesystem, device] =
-        ["/kernel/release", "/filesystem/kind", "/device/name"].map(|pointer| fact(environment, pointer));
+    let [kernel, filesystem, device] = ["/kernel/release", "/filesystem/kind", "/device/name"]
+        .map(|pointer| fact(environment, pointer));
     format!("{}, Linux {kernel}, {filesystem} on {device}", processor(environment))
 }
 

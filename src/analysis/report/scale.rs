@@ -121,7 +121,10 @@ fn elections(cell: &Cell) -> Option<Bar> {
     let lost: usize = cell.repeats.iter().map(|repeat| repeat.failovers.len()).sum();
     let judge = |value, shown| Some(TARGETS.scale.elections.judge(&cell.name, value, shown));
     if interval.latency.count < lost as u64 {
-        return judge(Measured::Missing, "a failed broker was not seen to lose all its leaderships".to_owned());
+        return judge(
+            Measured::Missing,
+            "a failed broker was not seen to lose all its leaderships".to_owned(),
+        );
     }
     judge(Measured::Exact(longest_ns as f64 / 1e9), numbers::latency(longest_ns))
 }

@@ -12,11 +12,13 @@ const COLUMNS: &str = "ack: until the response; commit: until the ISR has the re
 /// Renders one table of the outages of all `results`, followed by caveats about its values. The
 /// text is empty if there were no outages.
 pub(crate) fn events(results: &[RunResult]) -> String {
-    let section = outages::section(&Vec::from_iter(results));
+    let section = outages::section(&results.into_iter().collect::<Vec<_>>());
     let mut doubts = Vec::new();
     for result in results.iter().filter(|_| !section.is_empty()) {
         let name = &result.workload.name;
-        doubts.extend(result.status_reason.iter().map(|reason| format!("{name} is partial: {reason}")));
+        doubts.extend(
+            result.status_reason.iter().map(|reason| format!("{name} is partial: {reason}")),
+        );
         for cell in &result.cells {
             let marked = cell.observed.iter().filter(|seen| seen.is_marked());
             doubts.extend(marked.map(|seen| format!("{name}, {}: {}", cell.name, seen.warning())));

@@ -111,9 +111,9 @@ impl ClientView {
     /// Returns the first error that made a producer give up a batch or, if none did, the most
     /// frequent error.
     pub(crate) fn main_refusal(&self) -> Option<&Refusal> {
-        self.refusals
-            .iter()
-            .max_by_key(|refusal| (self.first_loss.as_ref() == Some(&refusal.error), refusal.batches))
+        self.refusals.iter().max_by_key(|refusal| {
+            (self.first_loss.as_ref() == Some(&refusal.error), refusal.batches)
+        })
     }
 }
 

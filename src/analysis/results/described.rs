@@ -63,7 +63,9 @@ pub fn workload(workload: &Workload) -> schema::Workload {
 fn add_presets(workload: &Workload, described: &mut schema::Workload) {
     let (cluster, presets) = (&workload.cluster, workload.cluster.presets());
     described.cluster.remove(PRESET);
-    described.matrix.insert(PRESET.to_owned(), presets.iter().map(|preset| preset.name()).collect());
+    described
+        .matrix
+        .insert(PRESET.to_owned(), presets.iter().map(|preset| preset.name()).collect());
     let keys = presets.iter().flat_map(|preset| preset.keys());
     for key in keys.filter(|key| !cluster.later_settings().preset_overrides.contains(key)) {
         let mut values = Vec::new();

@@ -91,13 +91,18 @@ mod tests {
         let mut settings = described::workload(workload);
         settings.matrix.clear();
         settings.load.remove("repeats");
-        Vec::from_iter(workload.cells().iter().map(|cell| {
-            json!([
-                described::mode_name(workload, cell),
-                described::factors(workload, cell),
-                settings
-            ])
-        }))
+        workload
+            .cells()
+            .iter()
+            .map(|cell| {
+                json!([
+                    described::mode_name(workload, cell),
+                    described::factors(workload, cell),
+                    settings
+                ])
+            })
+            .into_iter()
+            .collect()
     }
 
     #[test]
@@ -110,7 +115,7 @@ mod tests {
                 serde_json::from_reader(GzDecoder::new(file)).unwrap();
             for (name, text) in texts {
                 let editions = Input::shipped(&name).unwrap().editions(&[]).unwrap();
-                let kept = Vec::from_iter(editions.iter().flat_map(cells));
+                let kept: Vec<_> = editions.iter().flat_map(cells).into_iter().collect();
                 for cell in cells(&workload::Workload::from_text(name.as_ref(), &text).unwrap()) {
                     assert!(kept.contains(&cell), "{name} lost a cell of {release:?}: {cell}");
                 }

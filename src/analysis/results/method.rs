@@ -137,8 +137,8 @@ impl RunResult {
     fn match_by(&mut self, other: &Workload, keys: &[&str]) -> bool {
         let mut differs = false;
         for &key in keys {
-            let [own, other] =
-                [&self.workload, other].map(|workload| workload.cluster.get(key).or(workload.load.get(key)));
+            let [own, other] = [&self.workload, other]
+                .map(|workload| workload.cluster.get(key).or(workload.load.get(key)));
             if let Some(value) = other
                 && own != other
             {

@@ -106,10 +106,10 @@ mod tests {
         let samples = [(10, 1), (20, 2), (50, 1)]
             .map(|bucket| PeriodSamples { acknowledged: vec![bucket], ..Default::default() });
         let periods = summarised(0, 18.0, &samples, false);
-        let found = periods
-            .iter()
-            .map(|period| (period.length_s, period.acknowledged.count, period.acknowledged.ns["mean"]));
-        assert_eq!(Vec::from_iter(found), [(10.0, 1, 10), (8.0, 3, 30)]);
+        let found = periods.iter().map(|period| {
+            (period.length_s, period.acknowledged.count, period.acknowledged.ns["mean"])
+        });
+        assert_eq!(found.into_iter().collect::<Vec<_>>(), [(10.0, 1, 10), (8.0, 3, 30)]);
         assert!(periods[0].consumed.ns.is_empty());
     }
 }

@@ -120,7 +120,10 @@ pub(crate) struct ReadersMeasured {
 pub(crate) fn apply(load: &Load, cell: &mut Cell, repeats: &[ReadersMeasured]) {
     let subscription = |index: usize| {
         let mut all = LatencyHistogram::new();
-        repeats.iter().filter_map(|repeat| repeat.subscriptions.get(index)).for_each(|histogram| all.merge(histogram));
+        repeats
+            .iter()
+            .filter_map(|repeat| repeat.subscriptions.get(index))
+            .for_each(|histogram| all.merge(histogram));
         latency(&all)
     };
     let mut readers = Readers {
@@ -140,7 +143,9 @@ pub(crate) fn apply(load: &Load, cell: &mut Cell, repeats: &[ReadersMeasured]) {
             is_unbroken,
         ));
         readers.drains.extend(measured.drain.iter().map(|drain| Drain { repeat, ..*drain }));
-        readers.rebuilds.extend(measured.rebuilds.iter().map(|rebuild| Rebuild { repeat, ..*rebuild }));
+        readers
+            .rebuilds
+            .extend(measured.rebuilds.iter().map(|rebuild| Rebuild { repeat, ..*rebuild }));
         if stored.status == Status::Complete {
             of_subscriptions.extend(observe_subscriptions(measured));
             of_backlog
@@ -149,7 +154,8 @@ pub(crate) fn apply(load: &Load, cell: &mut Cell, repeats: &[ReadersMeasured]) {
     }
     for found in [of_subscriptions, of_backlog] {
         let worst = found.into_iter().max_by_key(|seen| seen.verdict);
-        cell.warnings.extend(worst.iter().filter(|seen| seen.is_marked()).map(Observation::warning));
+        cell.warnings
+            .extend(worst.iter().filter(|seen| seen.is_marked()).map(Observation::warning));
         cell.observed.extend(worst);
     }
     cell.readers = (readers != Readers::default()).then_some(readers);
@@ -186,9 +192,10 @@ fn observe_backlog(drain: Option<&Drain>) -> Observation {
     const TOO_SHORT: &str = "the load ended first; raise load.duration";
     let (observed, detail) = match drain {
         None => ("no drain", TOO_SHORT.to_owned()),
-        Some(Drain { expired_records: expired @ 1.., .. }) => {
-            ("missing records", format!("retention deleted {expired} records before they were read"))
-        }
+        Some(Drain { expired_records: expired @ 1.., .. }) => (
+            "missing records",
+            format!("retention deleted {expired} records before they were read"),
+        ),
         Some(Drain { caught_up: false, .. }) => ("an unfinished drain", TOO_SHORT.to_owned()),
         Some(Drain { disk_read_bytes: None, .. }) => (
             "a drain that may have been cached",

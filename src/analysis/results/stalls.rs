@@ -102,7 +102,7 @@ impl Shares {
         for (cause, count) in records.into_iter().filter(|(_, count)| *count > 0.0) {
             *sums.entry(cause).or_default() += whole * count / total;
         }
-        let mut shares = Vec::from_iter(sums);
+        let mut shares: Vec<_> = sums.into_iter().collect();
         // The bits of positive numbers sort as the numbers do.
         shares.cold_sort_by_key(|(_, share)| Reverse(share.to_bits()));
         Shares(shares)
@@ -244,7 +244,11 @@ impl Cell {
         let encoded = self.latency.acknowledged.histogram_v2_deflate_base64.as_deref();
         let histogram = encoded.and_then(|text| LatencyHistogram::from_base64(text).ok());
         let limit_ns = u64::try_from(limit.as_nanos()).ok()?;
-        shares_over(self.windows(), &histogram.map(|histogram| histogram.buckets()).unwrap_or_default(), limit_ns)
+        shares_over(
+            self.windows(),
+            &histogram.map(|histogram| histogram.buckets()).unwrap_or_default(),
+            limit_ns,
+        )
     }
 
     /// Returns the effect of the machine's pauses on this cell, or `None` if it hardly paused or
@@ -258,7 +262,8 @@ impl Cell {
             let encoded = &pauses.unpaused_histogram_v2_deflate_base64;
             rest.merge(&LatencyHistogram::from_base64(encoded).ok()?);
         }
-        let time_share = Some(paused_ns / watched_ns).filter(|share| *share >= PAUSED_FRACTION_MIN)?;
+        let time_share =
+            Some(paused_ns / watched_ns).filter(|share| *share >= PAUSED_FRACTION_MIN)?;
         let (all, counts) = (&self.latency.acknowledged, &self.counts);
         let batches = all.events() as f64 * rest.count() as f64 / all.count.max(1) as f64;
         let missing = [counts.unanswered_records, counts.unsent_records, counts.failed_records];
@@ -275,14 +280,16 @@ fn shares_over(
     latencies: &[(u64, u64)],
     limit_ns: u64,
 ) -> Option<Shares> {
-    let over = |ns: u64| latencies.iter().filter(|bucket| bucket.0 > ns).map(|bucket| bucket.1 as f64).sum::<f64>();
+    let over = |ns: u64| {
+        latencies.iter().filter(|bucket| bucket.0 > ns).map(|bucket| bucket.1 as f64).sum::<f64>()
+    };
     let threshold_ns = windows.iter().filter_map(|window| window.stall_threshold_ns).min()?;
     // Records arrive evenly during a stall, so their latencies are spread evenly up to the worst.
     let late = |(cause, records, worst_ns): (Cause, u64, u64)| {
         let spread_ns = worst_ns.saturating_sub(threshold_ns).max(worst_ns / 4).max(1);
         (cause, records as f64 * worst_ns.saturating_sub(limit_ns) as f64 / spread_ns as f64)
     };
-    let by_cause = Vec::from_iter(windows.iter().flat_map(late_groups).map(late));
+    let by_cause: Vec<_> = windows.iter().flat_map(late_groups).map(late).into_iter().collect();
     let in_stalls =
         by_cause.iter().map(|(_, records)| records).sum::<f64>().max(over(threshold_ns));
     let whole = (in_stalls / over(limit_ns)).min(1.0);

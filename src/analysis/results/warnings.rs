@@ -29,7 +29,8 @@ pub(super) fn warnings(cell: &schema::Cell) -> Vec<String> {
         warnings.push(count.describe(name));
     }
     if let Some(lost) = cell.isr.as_ref().map(|isr| isr.lost_events).filter(|&lost| lost > 0) {
-        warnings.push(format!("{lost} ISR events were lost, so the ISR counts and times are too low"));
+        warnings
+            .push(format!("{lost} ISR events were lost, so the ISR counts and times are too low"));
     }
     if cell.reconciliation.agrees == Some(false) {
         warnings.push(format!(

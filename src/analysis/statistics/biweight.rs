@@ -37,11 +37,14 @@ pub(crate) fn biweight(values: &[f64]) -> Option<(f64, Option<(f64, f64)>)> {
     let reach = (ZERO_WEIGHT_MADS * deviation).max(f64::MIN_POSITIVE);
     // Yields each round's deviation from `middle`, and the square root of its weight.
     let around = |middle: f64| {
-        values.iter().map(move |value| (value - middle, (1.0 - ((value - middle) / reach).powi(2)).max(0.0)))
+        values
+            .iter()
+            .map(move |value| (value - middle, (1.0 - ((value - middle) / reach).powi(2)).max(0.0)))
     };
     let pulls = |middle: f64| around(middle).map(|(off, root)| off * root * root);
     for _ in 0..ITERATIONS {
-        middle += pulls(middle).sum::<f64>() / around(middle).map(|round| round.1 * round.1).sum::<f64>();
+        middle +=
+            pulls(middle).sum::<f64>() / around(middle).map(|round| round.1 * round.1).sum::<f64>();
     }
     let squares: f64 = pulls(middle).map(|pull| pull * pull).sum();
     let neighbours: f64 = pulls(middle).zip(pulls(middle).skip(1)).map(|(a, b)| a * b).sum();

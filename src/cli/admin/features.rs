@@ -23,8 +23,10 @@ const SAFE_DOWNGRADE: i8 = 2;
 
 /// Show or change the cluster's feature levels
 #[derive(Debug, Args)]
-#[command(after_help = "Levels of eligible.leader.replicas.version: 0 has no eligible leader replicas (ELR); 1 has \
-     ELR as in Kafka 4; 2 adds unclean recovery from the replicas' logs.")]
+#[command(
+    after_help = "Levels of eligible.leader.replicas.version: 0 has no eligible leader replicas (ELR); 1 has \
+     ELR as in Kafka 4; 2 adds unclean recovery from the replicas' logs."
+)]
 pub struct FeaturesArguments {
     /// Whether to show, raise or lower the feature levels
     #[arg(value_enum, default_value = "describe")]
@@ -111,7 +113,10 @@ fn answer(arguments: &FeaturesArguments) -> Result<String, AdminError> {
         strategy::warn_of_level(&mut client, update.level);
     }
     Ok(cluster.render(&Updated { action, features: updates }, |_| {
-        updates.iter().map(|update| format!("{action}d {} to {}\n", update.name, update.level)).collect()
+        updates
+            .iter()
+            .map(|update| format!("{action}d {} to {}\n", update.name, update.level))
+            .collect()
     }))
 }
 
@@ -140,7 +145,10 @@ fn change(
 
 pub(super) fn elr_level(client: &mut Client) -> Result<i16, AdminError> {
     let features = describe(client)?.features;
-    Ok(features.iter().find(|feature| feature.name == ELR_FEATURE).map_or(0, |feature| feature.level))
+    Ok(features
+        .iter()
+        .find(|feature| feature.name == ELR_FEATURE)
+        .map_or(0, |feature| feature.level))
 }
 
 fn describe(client: &mut Client) -> Result<Described, AdminError> {
@@ -150,7 +158,8 @@ fn describe(client: &mut Client) -> Result<Described, AdminError> {
     };
     accepted("describe features", response.error_code, None)?;
     let features = response.supported_features.iter().map(|supported| {
-        let finalized = response.finalized_features.iter().find(|feature| feature.name == supported.name);
+        let finalized =
+            response.finalized_features.iter().find(|feature| feature.name == supported.name);
         Feature {
             name: supported.name.to_string(),
             level: finalized.map_or(0, |feature| feature.max_version_level),

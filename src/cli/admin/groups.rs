@@ -69,7 +69,8 @@ pub(super) fn answer(arguments: &GroupsArguments) -> Result<String, AdminError> 
             Ok(cluster.render(&listed, |listed| list(&listed.groups)))
         }
         Action::Describe => {
-            let described: Result<_, _> = groups.iter().map(|group| brokers.describe(group)).collect();
+            let described: Result<_, _> =
+                groups.iter().map(|group| brokers.describe(group)).collect();
             let described = Described { groups: described? };
             Ok(cluster.render(&described, |described| {
                 described.groups.iter().map(describe).collect::<Vec<_>>().join("\n")

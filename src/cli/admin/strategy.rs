@@ -64,11 +64,13 @@ fn check(
 }
 
 fn warn(whose: &str, level: i16, values: &Values) {
-    let compat = values.get(COMPAT).and_then(|value| topic_config::compat(value)).unwrap_or(Compat::Kip);
+    let compat =
+        values.get(COMPAT).and_then(|value| topic_config::compat(value)).unwrap_or(Compat::Kip);
     let strategy = values.get(UNCLEAN_RECOVERY).and_then(|value| {
         UncleanRecovery::ACCEPTED.into_iter().find(|(name, _)| name.eq_ignore_ascii_case(value))
     });
-    if let Some(warning) = strategy.and_then(|(_, recovery)| recovery.warning(level, compat, true)) {
+    if let Some(warning) = strategy.and_then(|(_, recovery)| recovery.warning(level, compat, true))
+    {
         say(&format!("warning: {whose}: {warning}"));
     }
 }

@@ -209,7 +209,12 @@ fn compare_surveys(
     }
     let Some(mut report) = report::joined(reports, &options(arguments)) else {
         let [base, new] = [base, new].map(|input| {
-            Vec::from_iter(input.results.iter().map(|(_, result)| result.workload.name.as_str()))
+            input
+                .results
+                .iter()
+                .map(|(_, result)| result.workload.name.as_str())
+                .into_iter()
+                .collect::<Vec<_>>()
         });
         let reason = match base.iter().any(|name| new.contains(name)) {
             true => {

@@ -178,11 +178,12 @@ impl BrokerFile {
             }
             nearest => format!("{pair} (the control: {nearest})"),
         });
-        let pairs =
-            Vec::from_iter(self.tuning.iter().map(|(name, value)| format!("{name}={value}")));
-        for (whom, list) in
-            [("Kafka and its control", &Vec::from_iter(followed)), ("Kafka", &pairs)]
-        {
+        let pairs: Vec<_> =
+            self.tuning.iter().map(|(name, value)| format!("{name}={value}")).into_iter().collect();
+        for (whom, list) in [
+            ("Kafka and its control", &followed.into_iter().collect::<Vec<_>>()),
+            ("Kafka", &pairs),
+        ] {
             if !list.is_empty() {
                 self.notes
                     .push(format!("Applied to {whom}: {}", secrets::masked(&list.join(", "))));
@@ -225,9 +226,11 @@ impl BrokerFile {
             flushing.messages = None;
         }
         let limits = [(flushing.messages, "records"), (interval_ms, "ms")];
-        let limits = Vec::from_iter(
-            limits.iter().filter_map(|(count, unit)| Some(format!("{} {unit}", (*count)?))),
-        );
+        let limits: Vec<_> = limits
+            .iter()
+            .filter_map(|(count, unit)| Some(format!("{} {unit}", (*count)?)))
+            .into_iter()
+            .collect();
         if !limits.is_empty() {
             self.notes.push(format!(
                 "In the page cache, Kafka and its control sync each log every {}",
@@ -285,7 +288,7 @@ mod tests {
         let mut set = BTreeMap::from([(PROPERTIES_KEY.to_owned(), "num.io.threads=16".to_owned())]);
         let notes = unchecked(file).apply(&mut set, &mut need(), false);
         assert_eq!(
-            Vec::from_iter(set.values()),
+            set.values().into_iter().collect::<Vec<_>>(),
             ["num.io.threads=16,num.replica.fetchers=2", "2147483647B"]
         );
         let expected = [
@@ -306,7 +309,10 @@ mod tests {
         let mut file = BrokerFile::read("f", settings(text), &known).unwrap();
         let mut set = BTreeMap::from([(PROPERTIES_KEY.to_owned(), "log.own.mode=b".to_owned())]);
         let unstored = file.take_unstored(&set);
-        assert_eq!(Vec::from_iter(unstored.0.iter().map(|(_, value)| value)), ["4711", "u:4711@h"]);
+        assert_eq!(
+            unstored.0.iter().map(|(_, value)| value).into_iter().collect::<Vec<_>>(),
+            ["4711", "u:4711@h"]
+        );
         let mut need = need();
         let notes = file.apply(&mut set, &mut need, false);
         assert_eq!(set[PROPERTIES_KEY], "log.own.enable=true,log.own.mode=b,log.own.ms=5");

@@ -94,7 +94,8 @@ fn not_among(list: &str, value: &str, is_same: fn(&str, &str) -> bool) -> Option
 /// empty, or a range in Kafka's notation such as `[1,...]` or `[1,...,9] or -1`.
 fn not_whole(valid: &str, value: &str, type_max: i64) -> Option<String> {
     let (range, exception) = valid.split_at(valid.find(" or ").unwrap_or(valid.len()));
-    let (least, most) = bracketed(range).and_then(|bounds| bounds.split_once(",...")).unwrap_or_default();
+    let (least, most) =
+        bracketed(range).and_then(|bounds| bounds.split_once(",...")).unwrap_or_default();
     let least = least.parse::<i64>().ok();
     let most = most.trim_start_matches(',').parse().unwrap_or(type_max);
     let is_within =

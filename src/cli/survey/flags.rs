@@ -313,8 +313,9 @@ pub(in crate::cli) fn size(text: &str) -> Result<u64, String> {
         (true, false) => 1_000,
         (true, true) => 1_024,
     };
-    let bytes =
-        units::size(&scalar(&text.replace('t', "g"))).ok().and_then(|bytes| bytes.checked_mul(factor));
+    let bytes = units::size(&scalar(&text.replace('t', "g")))
+        .ok()
+        .and_then(|bytes| bytes.checked_mul(factor));
     bytes.ok_or_else(|| "must be a size such as 500MB, 64GiB or 1TB".to_owned())
 }
 

@@ -163,7 +163,8 @@ fn print_details_location(folder: &Path) -> Result<(), Failure> {
 
 fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
     let SurveyArguments { directories, budget, rates_from, only, need, tuning, .. } = arguments;
-    let earlier = rates_from.as_ref().map(|path| Record::load(path).map(|record| (path.clone(), record)));
+    let earlier =
+        rates_from.as_ref().map(|path| Record::load(path).map(|record| (path.clone(), record)));
     let options = tuning.options(need, arguments.kafka.system)?;
     let hosts = arguments.hosts.as_deref().map(HostFile::from_file).transpose();
     let hosts = hosts.map_err(|error| Failure::usage(&error))?;

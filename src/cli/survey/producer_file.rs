@@ -56,7 +56,9 @@ const GUARANTEES: [(&str, &str); 2] =
 pub(in crate::cli) fn affects_load(name: &str) -> bool {
     match keys::find(name) {
         Some(key) => !matches!(key.role, Role::Harmless | Role::Connection),
-        None => intended_key(name).is_some() || GUARANTEES.iter().any(|(key, _)| name.ends_with(key)),
+        None => {
+            intended_key(name).is_some() || GUARANTEES.iter().any(|(key, _)| name.ends_with(key))
+        }
     }
 }
 
@@ -125,8 +127,8 @@ impl ProducerFile {
         });
         let mut settings = if is_log { BTreeMap::new() } else { login.settings };
         let is_login_plain = login.application.is_none();
-        let mut plain_keys =
-            BTreeSet::from_iter(settings.keys().filter(|_| is_login_plain).cloned());
+        let mut plain_keys: BTreeSet<_> =
+            settings.keys().filter(|_| is_login_plain).cloned().into_iter().collect();
         for (name, setting) in own.settings {
             if !setting.is_default() || !settings.contains_key(&name) {
                 plain_keys.remove(&name);
@@ -137,7 +139,9 @@ impl ProducerFile {
         let Application { refusal, ignored, source_notes, notes, .. } =
             own.application.unwrap_or_default();
         let mut notes = [source_notes, notes].concat();
-        notes.extend(ignored.iter().map(|setting| format!("{}: not used: {NOT_PASSED_ON}", setting.origin)));
+        notes.extend(
+            ignored.iter().map(|setting| format!("{}: not used: {NOT_PASSED_ON}", setting.origin)),
+        );
         let unapplied = ignored.iter().filter_map(Setting::shown_key).map(str::to_owned).collect();
         ProducerFile {
             settings,
@@ -259,7 +263,8 @@ impl ProducerFile {
                     }
                     Role::Unmodelled => "the test uses the client's default instead".to_owned(),
                     Role::Timeout if !value.parse().is_ok_and(is_long) => {
-                        "the test's producers wait longer; use --p99 to limit the latency".to_owned()
+                        "the test's producers wait longer; use --p99 to limit the latency"
+                            .to_owned()
                     }
                     _ => continue,
                 },
@@ -359,7 +364,9 @@ impl ProducerFile {
         let written = setting.shown_key().unwrap_or(NO_KEY).escape_debug();
         let shown = setting.shown_value().filter(|_| is_public && !name.ends_with(".id"));
         self.unapplied.push(match shown {
-            Some(value) if (1..=SHOWN_VALUE_BYTES_MAX).contains(&value.len()) => format!("{written}={value}"),
+            Some(value) if (1..=SHOWN_VALUE_BYTES_MAX).contains(&value.len()) => {
+                format!("{written}={value}")
+            }
             _ => written.to_string(),
         });
     }
@@ -408,7 +415,8 @@ pub(super) mod tests {
     fn the_file_gives_what_the_flags_leave_open() {
         let text =
             "acks=-1 batch.size=0 queue.buffering.max.ms=0.5 compression.type=LZ4 max.in.flight=9";
-        let (ProducerChoices { acks, linger, codec, producers }, file) = read(text, ProducerChoices::default());
+        let (ProducerChoices { acks, linger, codec, producers }, file) =
+            read(text, ProducerChoices::default());
         assert_eq!(
             (acks, linger, codec),
             (Some("all"), Some(Duration::from_micros(500)), Some(Codec::Lz4))
@@ -418,7 +426,11 @@ pub(super) mod tests {
             (Some(128), Some(9), Some(false))
         );
         assert_eq!(file.notes, [""; 0]);
-        let flags = ProducerChoices { acks: Some("all"), codec: Some(Codec::None), ..ProducerChoices::default() };
+        let flags = ProducerChoices {
+            acks: Some("all"),
+            codec: Some(Codec::None),
+            ..ProducerChoices::default()
+        };
         let (choices, file) = read("acks=0 compression.type=lz4", flags);
         assert_eq!(
             (choices.acks, choices.codec, file.notes.len()),
@@ -529,7 +541,8 @@ pub(super) mod tests {
 
     #[test]
     fn idempotence_allows_up_to_five_requests_in_flight() {
-        let is_off = |text| read(text, ProducerChoices::default()).0.producers.idempotent == Some(false);
+        let is_off =
+            |text| read(text, ProducerChoices::default()).0.producers.idempotent == Some(false);
         assert_eq!(["max.in.flight=5", "max.in.flight=6"].map(is_off), [false, true]);
     }
 }

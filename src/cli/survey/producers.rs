@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::producer_file::{self, BATCH_BYTES, ProducerFile, ProducerChoices, read_acks, read_codec};
-use crate::config::client_files::{self, ClientFile};
+use super::producer_file::{
+    self, BATCH_BYTES, ProducerChoices, ProducerFile, read_acks, read_codec,
+};
 use crate::cli::say;
+use crate::config::client_files::{self, ClientFile};
 use crate::config::setup::producers::{JAVA_BATCH_BYTES, Producers};
 use crate::config::setup::{Setup, USES_DEFAULTS};
 use crate::config::units::{self, Scalar, duration_from_str};
@@ -113,7 +115,8 @@ impl ProducerFlags {
             settings.remove("buffer_bytes");
         }
         let linger = settings::duration(settings, "linger");
-        let mut choices = ProducerChoices { acks: self.acks, linger, codec: self.compression, producers };
+        let mut choices =
+            ProducerChoices { acks: self.acks, linger, codec: self.compression, producers };
 
         let (client, mut file) = self.file(inherited.properties)?;
         choices.producers.are_of_application = file.is_of_application;
@@ -155,7 +158,8 @@ impl ProducerFlags {
         own.choose_producer(self.logged_producer.as_deref())?;
         let others = own.settings.iter().filter(|(key, _)| !producer_file::affects_load(key));
         let path = self.producer_config.as_ref();
-        let unused = path.and_then(|path| client_files::unused(&path.display().to_string(), others));
+        let unused =
+            path.and_then(|path| client_files::unused(&path.display().to_string(), others));
         let client = own.client;
         let mut file = ProducerFile::new(login, own);
         file.notes.extend(unused);

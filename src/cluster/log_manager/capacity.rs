@@ -163,7 +163,9 @@ pub(super) fn remedy(error: &StorageError) -> Option<String> {
     let StorageError::Io { source, .. } = error else { return None };
     match source.raw_os_error()? {
         libc::EMFILE => Some(too_few_files()),
-        libc::ENFILE => Some("the host has reached its limit on open files: raise fs.file-max".to_owned()),
+        libc::ENFILE => {
+            Some("the host has reached its limit on open files: raise fs.file-max".to_owned())
+        }
         libc::ENOSPC | libc::EDQUOT => Some(full_disk().to_owned()),
         _ => None,
     }

@@ -221,7 +221,8 @@ mod tests {
             writers.spawn(async move { (of, bucket.put_new("a/b", &object(of)).await) });
         }
         let ended = writers.join_all().await;
-        let winners: Vec<u8> = ended.iter().filter(|(_, result)| result.is_ok()).map(|outcome| outcome.0).collect();
+        let winners: Vec<u8> =
+            ended.iter().filter(|(_, result)| result.is_ok()).map(|outcome| outcome.0).collect();
         let [winner] = winners[..] else { panic!("{ended:?}") };
         let taken = StoreError::Taken("a/b".to_owned());
         assert!(

@@ -47,7 +47,9 @@ impl BucketFaults {
         let failed = |why: &str| Err(StoreError::Failed(format!("{why} (injected)")));
         match self.of(zone) {
             Some(BucketFault::Down) => failed("the bucket is down"),
-            Some(BucketFault::Errors) if rand::random_bool(0.5) => failed("the request to the bucket failed"),
+            Some(BucketFault::Errors) if rand::random_bool(0.5) => {
+                failed("the request to the bucket failed")
+            }
             Some(BucketFault::Slow(by)) => {
                 sleep(by).await;
                 Ok(())

@@ -112,8 +112,16 @@ mod tests {
             (telling.clone(), service.url(BUCKET), None),
             (telling, "s3://b".to_owned(), Some(ENDPOINT_WITH_SECRET)),
             (by(SECRET), service.url("other"), Some("there is no such bucket")),
-            (by("x"), service.url(BUCKET), Some("the service rejected the request: SignatureDoesNotMatch")),
-            (by(SECRET), format!("s3://b?endpoint={nobody}"), Some("cannot connect to the service")),
+            (
+                by("x"),
+                service.url(BUCKET),
+                Some("the service rejected the request: SignatureDoesNotMatch"),
+            ),
+            (
+                by(SECRET),
+                format!("s3://b?endpoint={nobody}"),
+                Some("cannot connect to the service"),
+            ),
             (
                 unknown,
                 service.url(BUCKET),

@@ -96,7 +96,9 @@ fn has_own_reads(fetch: &FlatFetch) -> bool {
     fetch.params.session_epoch <= 0
         && fetch.params.stream_credit.is_none()
         && (fetch.params.replica.is_none()
-            || partitions.any(|partition| partition.durable_offset.is_none() || partition.partition_max_bytes > 0))
+            || partitions.any(|partition| {
+                partition.durable_offset.is_none() || partition.partition_max_bytes > 0
+            }))
 }
 
 fn record_bytes(fetch: &FlatFetch, config: &BrokerConfig) -> usize {
@@ -104,7 +106,8 @@ fn record_bytes(fetch: &FlatFetch, config: &BrokerConfig) -> usize {
         return 0;
     }
     let (partitions, batch_bytes) = (fetch.topics.partitions(), config.log.message_bytes_max);
-    let listed = partitions.iter().map(|partition| bytes(partition.partition_max_bytes).max(batch_bytes));
+    let listed =
+        partitions.iter().map(|partition| bytes(partition.partition_max_bytes).max(batch_bytes));
     let total = bytes(fetch.params.max_bytes) + batch_bytes;
     listed.sum::<usize>().min(total).min(bytes(FETCH_BYTES_MAX))
 }
@@ -130,11 +133,18 @@ pub(super) fn is_repetitive(request: &Decoded<'_>) -> bool {
 fn is_other_repetitive(request: &Request) -> bool {
     match request {
         Request::DescribeConfigs(body) => repeats(
-            body.resources.iter().map(|resource| (resource.resource_name.as_bytes(), resource.resource_type.into())),
+            body.resources
+                .iter()
+                .map(|resource| (resource.resource_name.as_bytes(), resource.resource_type.into())),
         ),
-        Request::DescribeGroups(body) => repeats(body.groups.iter().map(|group| (group.as_bytes(), 0))),
+        Request::DescribeGroups(body) => {
+            repeats(body.groups.iter().map(|group| (group.as_bytes(), 0)))
+        }
         Request::DeleteRecords(body) => repeats(body.topics.iter().flat_map(|topic| {
-            topic.partitions.iter().map(|partition| (topic.name.as_bytes(), partition.partition_index))
+            topic
+                .partitions
+                .iter()
+                .map(|partition| (topic.name.as_bytes(), partition.partition_index))
         })),
         Request::OffsetFetch(body) => {
             let topics = body.topics.iter().flatten();

@@ -140,7 +140,12 @@ impl Produces {
             let topics = topics.map(|(topic, partitions)| (&names[topic.name.clone()], partitions));
             clients.respond_with(cx.io, request, |out, head| out.produce_response(head, topics));
             self.has_responded = true;
-        } else if pending.response.partitions().iter().all(|partition| partition.error == ErrorCode::None) {
+        } else if pending
+            .response
+            .partitions()
+            .iter()
+            .all(|partition| partition.error == ErrorCode::None)
+        {
             clients.skip_response(cx.io, request);
         } else {
             // Without a response, only closing the connection reports the error.

@@ -111,7 +111,10 @@ mod tests {
             } else {
                 let due = MonotonicTime(now + random.random_range(0..200));
                 timers.set(*slot, due);
-                model.entry(*slot).and_modify(|earliest| *earliest = due.min(*earliest)).or_insert(due);
+                model
+                    .entry(*slot)
+                    .and_modify(|earliest| *earliest = due.min(*earliest))
+                    .or_insert(due);
             }
             let first = model.iter().map(|(slot, due)| (*due, *slot)).min();
             assert_eq!(timers.next(), first.map(|(due, _)| due));

@@ -61,7 +61,8 @@ impl FollowerTrace {
     pub(super) fn durable(&mut self, offset: Offset, at: MonotonicTime) {
         while self.appended.front().is_some_and(|&(end, _)| end <= offset) {
             let next = self.appended.pop_front().map(|(_, stamps)| stamps);
-            self.durable = self.durable.or(next).map(|stamps| FollowerStamps { durable: at, ..stamps });
+            self.durable =
+                self.durable.or(next).map(|stamps| FollowerStamps { durable: at, ..stamps });
         }
     }
 

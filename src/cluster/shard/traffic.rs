@@ -80,7 +80,10 @@ impl<P: ShardEnv> Context<'_, P> {
         let mut entries = vec![
             (
                 "engine",
-                config.named_engine().map_or(config.engine.name(), |engine| engine.name()).to_owned(),
+                config
+                    .named_engine()
+                    .map_or(config.engine.name(), |engine| engine.name())
+                    .to_owned(),
             ),
             ("durability", config.log.durability.name().to_owned()),
             ("commit_route", config.log.commit_route.name().to_owned()),

@@ -243,7 +243,8 @@ impl ShardEnv for SimEnv {
 
     fn mark_clean(&mut self, epoch: BrokerEpoch, _: &[VouchedLog]) -> Result<(), HostError> {
         // The marker cannot cover logs that were never opened.
-        let is_complete = self.stored.iter().all(|stored| stored.logs.open_replicas().are_complete());
+        let is_complete =
+            self.stored.iter().all(|stored| stored.logs.open_replicas().are_complete());
         self.mark = is_complete.then_some(epoch);
         Ok(())
     }

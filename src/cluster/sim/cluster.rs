@@ -37,7 +37,8 @@ impl Cluster {
         match address {
             Address::Controller(voter) => Some(Node::controller(voter)),
             Address::Broker(id) => {
-                let broker = self.brokers.iter().find(|broker| broker.id() == id && broker.is_up())?;
+                let broker =
+                    self.brokers.iter().find(|broker| broker.id() == id && broker.is_up())?;
                 let shard = u8::try_from(random.below(broker.shards().count())).unwrap_or(0);
                 Some(Node { shard, ..broker.node() })
             }
@@ -60,7 +61,10 @@ impl Cluster {
     /// removed replica is left.
     pub fn is_healed(&self) -> bool {
         self.metadata().partitions().all(|(id, partition)| self.is_partition_healed(id, partition))
-            && self.brokers.iter().all(|broker| broker.stored().all(|id| self.is_assigned(id, broker.id())))
+            && self
+                .brokers
+                .iter()
+                .all(|broker| broker.stored().all(|id| self.is_assigned(id, broker.id())))
     }
 
     fn is_assigned(&self, id: TopicPartition, broker: BrokerId) -> bool {
@@ -69,14 +73,17 @@ impl Cluster {
 
     fn is_partition_healed(&self, id: TopicPartition, partition: &PartitionRegistration) -> bool {
         let all = partition.replicas.len();
-        let replicas = self.brokers.iter().filter(|broker| partition.replicas.contains(&broker.id()));
+        let replicas =
+            self.brokers.iter().filter(|broker| partition.replicas.contains(&broker.id()));
         let replicas: Vec<_> = replicas.filter_map(|broker| broker.replica(id)).collect();
         // After an election that lost records, replicas may differ below their log start offsets.
         let starts = replicas.iter().map(|(machine, _)| machine.log_start_offset());
         let start = starts.max().unwrap_or(Offset::ZERO);
         let digest = |disk: &Disk, end| match start {
             Offset::ZERO => disk.digest_at(end),
-            _ => Some(disk.batches(start, end).fold(0, |sum, batch| disk::digest(sum, &batch.bytes))),
+            _ => {
+                Some(disk.batches(start, end).fold(0, |sum, batch| disk::digest(sum, &batch.bytes)))
+            }
         };
         let state = |(machine, log): &(&Partition, &SimLog)| {
             let (end, committed) = (machine.log_end_offset(), machine.high_watermark());
@@ -102,7 +109,8 @@ impl Cluster {
     /// partition.
     pub fn lacking_count(&self) -> i64 {
         let lacking = self.metadata().partitions().map(|(id, partition)| {
-            let replicas = self.brokers.iter().filter(|broker| partition.replicas.contains(&broker.id()));
+            let replicas =
+                self.brokers.iter().filter(|broker| partition.replicas.contains(&broker.id()));
             let ends: Vec<i64> =
                 replicas.map(|broker| broker.disk(id).map_or(0, |disk| disk.end().0)).collect();
             let longest = ends.iter().copied().max().unwrap_or(0);
@@ -135,8 +143,11 @@ impl Cluster {
     /// Describes each partition in the controller's metadata, one per line.
     pub fn describe_partitions(&self) -> Vec<String> {
         let metadata = self.metadata();
-        let active: Vec<BrokerId> =
-            metadata.brokers().filter(|broker| broker.is_active()).map(|broker| broker.id).collect();
+        let active: Vec<BrokerId> = metadata
+            .brokers()
+            .filter(|broker| broker.is_active())
+            .map(|broker| broker.id)
+            .collect();
         let line = |(id, partition): (TopicPartition, &PartitionRegistration)| {
             format!("partition {}: {partition:?}; active {active:?}", id.partition)
         };

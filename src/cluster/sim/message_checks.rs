@@ -123,7 +123,8 @@ fn check_joiners(broker: &Broker, request: &AlterPartitionRequest) -> Result<(),
             // The proposal may have been queued while disconnected, and be outdated by now.
             let is_current = |machine: &&Partition| {
                 let pending = machine.pending_isr();
-                pending.is_some_and(|proposal| proposal.partition_epoch.0 == proposed.partition_epoch)
+                pending
+                    .is_some_and(|proposal| proposal.partition_epoch.0 == proposed.partition_epoch)
             };
             let machine = broker.replica(id).map(|(machine, _)| machine);
             let Some(machine) = machine.filter(is_current) else {

@@ -44,9 +44,15 @@ fn topic_configs(options: &Options) -> Vec<(String, Option<String>)> {
         (topic_config::ISR_WAIT, Some(options.isr_wait.name().to_owned())),
         (topic_config::ISR_EXPAND, Some(options.isr_expand.name().to_owned())),
         (topic_config::HWM_GATE, options.hwm_gate.map(|gate| gate.name().to_owned())),
-        (topic_config::UNCLEAN_RECOVERY, options.unclean_recovery.map(|strategy| strategy.to_string())),
+        (
+            topic_config::UNCLEAN_RECOVERY,
+            options.unclean_recovery.map(|strategy| strategy.to_string()),
+        ),
         (topic_config::REPUBLISH, republish.map(|republish| republish.name().to_owned())),
-        (log_policy::RETENTION_BYTES, options.clients.retention.bytes.map(|bytes| bytes.to_string())),
+        (
+            log_policy::RETENTION_BYTES,
+            options.clients.retention.bytes.map(|bytes| bytes.to_string()),
+        ),
         (log_policy::RETENTION_MS, options.clients.retention.ms.map(|ms| ms.to_string())),
     ];
     let given = values.into_iter().filter(|(_, value)| value.is_some());
@@ -64,7 +70,9 @@ pub fn choose(random: &mut Random, options: &Options, metadata: &ClusterMetadata
         2 => ElectionKind::LongestLogProactive,
         _ => {
             // A designated leader must be a current replica, and reassignments change those.
-            let first = metadata.partitions().filter_map(|(_, partition)| partition.replicas.first().copied());
+            let first = metadata
+                .partitions()
+                .filter_map(|(_, partition)| partition.replicas.first().copied());
             ElectionKind::Designated(first.collect())
         }
     }

@@ -41,7 +41,8 @@ impl Limits {
     /// everything.
     pub(super) fn are_met(self, log: &SimLog) -> bool {
         let mut segments = log.segments();
-        segments.retain(|segment| segment.end_offset > segment.base_offset.max(log.log_start_offset()));
+        segments
+            .retain(|segment| segment.end_offset > segment.base_offset.max(log.log_start_offset()));
         let without_oldest: u64 = segments.iter().skip(1).map(|segment| segment.bytes).sum();
         match (self.ms, self.bytes) {
             (Some(_), _) | (_, Some(0)) => segments.is_empty(),

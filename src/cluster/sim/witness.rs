@@ -167,8 +167,9 @@ impl<'t> Witness<'t> {
                 return Err(violation);
             }
             history.observe(&now);
-            if let Some(partition) =
-                now.partition().filter(|partition| partition.recovering && partition.leader.is_some())
+            if let Some(partition) = now
+                .partition()
+                .filter(|partition| partition.recovering && partition.leader.is_some())
             {
                 self.unclean_epochs.insert((id, partition.leader_epoch));
             }
@@ -247,7 +248,8 @@ impl<'t> Witness<'t> {
                 && self.restarts.insert((broker.id(), id, disk.restarted_at))
             {
                 let expired = disk.batches(disk.start(), disk.restarted_at);
-                self.forgotten_batches.extend(expired.filter_map(|batch| clients::name_of(&batch.bytes)));
+                self.forgotten_batches
+                    .extend(expired.filter_map(|batch| clients::name_of(&batch.bytes)));
             }
             let seen = self.seen_ends.insert((broker.id(), id), disk.end());
             let Some(seen) = seen.filter(|&seen| machine.is_leader() && seen < disk.end()) else {

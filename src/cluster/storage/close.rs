@@ -66,7 +66,8 @@ impl PartitionLog {
         let settled = stored.and_then(|()| self.mark_clean());
         self.health.close();
         settled?;
-        let ends = self.segments.list.iter().map(|segment| (segment.base_offset, segment.end_position));
+        let ends =
+            self.segments.list.iter().map(|segment| (segment.base_offset, segment.end_position));
         stored_files::describe_files(self.directory(), &ends.collect())
     }
 

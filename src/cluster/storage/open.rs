@@ -172,8 +172,10 @@ impl<'a> LogOptions<'a> {
         recovered: &Recovered,
     ) -> Result<(), StorageError> {
         let end = recovered.report.log_end_offset;
-        self.spec.trailer_key = self.spec.trailer_key.map(|new| stored.map_or(new, |trailers| trailers.key));
-        let is_current = |trailers: Trailers| recovered.is_clean && trailers.from.is_some_and(|at| at <= end);
+        self.spec.trailer_key =
+            self.spec.trailer_key.map(|new| stored.map_or(new, |trailers| trailers.key));
+        let is_current =
+            |trailers: Trailers| recovered.is_clean && trailers.from.is_some_and(|at| at <= end);
         let wanted = match self.spec.trailer_key {
             Some(_) if stored.is_some_and(is_current) => stored,
             Some(key) => Some(Trailers { key, from: Some(end) }),

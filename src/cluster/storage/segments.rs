@@ -373,7 +373,10 @@ impl Segments {
     /// Returns the segments that have been written to, and whose seal is not queued yet.
     pub(super) fn unsealed(&self) -> Vec<Offset> {
         let unsealed = self.list.iter().rev().take_while(|segment| segment.sealing == Sealing::No);
-        unsealed.filter(|segment| segment.issued_end > 0).map(|segment| segment.base_offset).collect()
+        unsealed
+            .filter(|segment| segment.issued_end > 0)
+            .map(|segment| segment.base_offset)
+            .collect()
     }
 
     /// Queues the seals of the rolled segments that end at or below `written_offset`.

@@ -23,7 +23,9 @@ impl PartitionLog {
     /// Returns whether the disk has space for [`PartitionLog::make_files`], allowing for other logs
     /// that are being created.
     pub(crate) fn has_space_for_files(&self) -> bool {
-        self.directory().parent().is_none_or(|parent| space::admits_log(parent, self.first_fill_bytes()))
+        self.directory()
+            .parent()
+            .is_none_or(|parent| space::admits_log(parent, self.first_fill_bytes()))
     }
 
     fn first_fill_bytes(&self) -> u64 {

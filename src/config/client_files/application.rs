@@ -85,9 +85,9 @@ pub(super) fn merged(producers: &[&Producer]) -> BTreeMap<String, Setting> {
     }
     for (name, setting) in &mut all {
         if producers.windows(2).any(|pair| pair[0].value(name) != pair[1].value(name)) {
-            setting
-                .doubt
-                .get_or_insert_with(|| "the application's producers have different values for it".to_owned());
+            setting.doubt.get_or_insert_with(|| {
+                "the application's producers have different values for it".to_owned()
+            });
         }
     }
     all
@@ -164,7 +164,7 @@ impl<'a> Layers<'a> {
         }
         let client = Some(Client::Java);
         let mut settings = ranked(client, rest);
-        settings.extend(merged(&Vec::from_iter(producers)));
+        settings.extend(merged(&producers.into_iter().collect::<Vec<_>>()));
         if !settings.contains_key("linger.ms") {
             application.notes.push(format!(
                 "{file}: has no linger.ms, whose default is 5 since Kafka 4; for an older client, {SEE_LOG}"

@@ -33,14 +33,15 @@ const UNREAD: [(&str, &str); 3] = [
 pub(super) fn rename_brokers(all: &mut Entries) {
     let key = format!("{BINDER}.brokers");
     let Some(mut brokers) = find(all, &key).cloned() else { return };
-    let port = find(all, &format!("{BINDER}.default-broker-port")).map_or("9092", |setting| &setting.value);
+    let port = find(all, &format!("{BINDER}.default-broker-port"))
+        .map_or("9092", |setting| &setting.value);
     let servers = brokers.value.split_terminator(',').map(str::trim).map(|server| {
         match server.contains(':') {
             true => server.to_owned(),
             false => format!("{server}:{port:.5}"),
         }
     });
-    brokers.value = Vec::from_iter(servers).join(",");
+    brokers.value = servers.into_iter().collect::<Vec<_>>().join(",");
     all.retain(|(other, _)| !is_same_key(other, &key));
     // The binder treats its default, `localhost:9092`, as unset, so that value gets the lowest
     // precedence.
@@ -93,8 +94,9 @@ pub(super) fn producers(
 
 /// Returns whether `binding` uses a Kafka binder, as opposed to that of another messaging system.
 fn is_on_kafka(layers: &Layers<'_>, binding: &str) -> bool {
-    let value =
-        |key: &str| layers.under(&format!("{STREAM}.{key}")).pop().map(|(_, setting)| setting.value.as_str());
+    let value = |key: &str| {
+        layers.under(&format!("{STREAM}.{key}")).pop().map(|(_, setting)| setting.value.as_str())
+    };
     match value(&format!("bindings.{binding}.binder")).or(value("default-binder")) {
         Some(name) => value(&format!("binders.{name}.type")).unwrap_or(name).contains("kafka"),
         None => {

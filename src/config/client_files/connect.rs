@@ -60,13 +60,18 @@ pub(super) fn read(file: &str, all: &Entries) -> Option<ClientFile> {
         application.refuse(file, &format!("must have at most {PRODUCERS_MAX} connectors"));
         return Some(layers.finish(file, &[], application));
     }
-    let mut of_workers = Vec::from_iter(workers.iter().map(|root| {
-        let support = find(all, &format!("{root}exactly.once.source.support"));
-        let mut producer =
-            of_task(support.is_some_and(|setting| setting.value.eq_ignore_ascii_case("enabled")));
-        layers.add_map(&mut producer, &format!("{root}producer"));
-        producer
-    }));
+    let mut of_workers: Vec<_> = workers
+        .iter()
+        .map(|root| {
+            let support = find(all, &format!("{root}exactly.once.source.support"));
+            let mut producer = of_task(
+                support.is_some_and(|setting| setting.value.eq_ignore_ascii_case("enabled")),
+            );
+            layers.add_map(&mut producer, &format!("{root}producer"));
+            producer
+        })
+        .into_iter()
+        .collect();
     if workers.is_empty() {
         of_workers.push(of_task(false));
         application.notes.push(format!(

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use super::{ClientFile, Setting, documents, dotted, log, plain, spring, with_line_feeds};
 use super::properties::is_connection_key;
+use super::{ClientFile, Setting, documents, dotted, log, plain, spring, with_line_feeds};
 use crate::config::setup::keys;
 
 /// The valid values of librdkafka's `debug` key. A line with any other text after the word `debug`

@@ -15,8 +15,8 @@ use regex_lite::{Captures, Regex};
 
 use super::application::{Application, merged};
 use super::logged_block::{Block, CLIENT_ID, Override};
-use super::{ClientFile, Setting, is_known};
 use super::properties::{as_text, is_connection_key};
+use super::{ClientFile, Setting, is_known};
 use crate::config::files::{self, FILE_BYTES_MAX};
 use crate::config::secrets;
 use crate::config::setup::keys::{Key, Role};

@@ -4,8 +4,8 @@
 //! to Kafka 2.4 a client logs its block first, and only then overrides the defaults that conflict
 //! with idempotence.
 
-use super::application::Producer;
 use super::Setting;
+use super::application::Producer;
 use crate::config::setup::keys::{Key, Role};
 use crate::config::workload::Client;
 

@@ -125,7 +125,8 @@ impl ClientFile {
         match ClientFile::parse(file, text, named) {
             Ok(ClientFile { client, mut settings, application: application @ Some(_) }) => {
                 settings.retain(|key, _| !is_connection_key(key));
-                settings.extend(read.settings.into_iter().filter(|(key, _)| is_connection_key(key)));
+                settings
+                    .extend(read.settings.into_iter().filter(|(key, _)| is_connection_key(key)));
                 read = ClientFile { client, settings, application };
             }
             Err(error) if has_spring_tree => {
@@ -229,7 +230,7 @@ fn ranked(client: Option<Client>, all: Entries) -> BTreeMap<String, Setting> {
 }
 
 fn client_of(all: &[(String, Setting)]) -> Option<Client> {
-    Client::of_keys(&Vec::from_iter(all.iter().map(|(key, _)| plain(key).1)))
+    Client::of_keys(&all.iter().map(|(key, _)| plain(key).1).into_iter().collect::<Vec<_>>())
 }
 
 /// Returns whether a Kafka client knows `key`, with or without a framework's prefix.
@@ -260,5 +261,5 @@ pub(crate) fn dotted(key: &str) -> String {
         }
         spaced.push(if letter.is_ascii_alphanumeric() { letter } else { ' ' });
     }
-    Vec::from_iter(spaced.split_whitespace()).join(".").to_ascii_lowercase()
+    spaced.split_whitespace().into_iter().collect::<Vec<_>>().join(".").to_ascii_lowercase()
 }

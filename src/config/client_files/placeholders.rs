@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::application::Entries;
 use super::Setting;
+use super::application::Entries;
 use crate::config::secrets;
 
 /// The maximum depth of placeholders that refer to other placeholders. The limit also ends circular

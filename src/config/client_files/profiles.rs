@@ -7,8 +7,8 @@ use std::str::SplitWhitespace;
 
 use super::application::{Application, Entries, SEE_LOG, find};
 use super::placeholders::{Environment, Placeholders};
-use super::{Setting, dotted, with_line_feeds, yaml};
 use super::properties::{entries_from, text_of};
+use super::{Setting, dotted, with_line_feeds, yaml};
 
 /// The text that replaces the file and line in the origin of a setting from an environment
 /// variable.
@@ -46,16 +46,16 @@ pub(super) fn active_entries(
     let stem = path.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
     let own_profile = stem.strip_prefix("application-");
     let variables = variables(environment);
-    application
-        .source_notes
-        .extend(variables.iter().map(|(_, setting)| format!("{}: overrides {file}", setting.origin)));
+    application.source_notes.extend(
+        variables.iter().map(|(_, setting)| format!("{}: overrides {file}", setting.origin)),
+    );
 
     let mut all = match own_profile {
         Some(_) => read_beside(path, STEM, application)?,
         None => documents(file, text)?,
     };
     let common = all.iter().filter(|document| condition(document).is_none()).flatten();
-    let common = Entries::from_iter(common.chain(&variables).cloned());
+    let common: Entries = common.chain(&variables).cloned().into_iter().collect();
     let profiles = active(environment, &common, own_profile);
     if stem == STEM || own_profile.is_some() {
         for profile in profiles.iter().flatten() {
@@ -89,7 +89,9 @@ pub(super) fn active_entries(
     let mut entries = applying(all, &profiles);
     if let (Err(why), true) = (&profiles, has_files) {
         let names_cluster = |key: &str| {
-            ["bootstrap.servers", "binder.brokers"].iter().any(|suffix| dotted(key).ends_with(suffix))
+            ["bootstrap.servers", "binder.brokers"]
+                .iter()
+                .any(|suffix| dotted(key).ends_with(suffix))
         };
         for (_, setting) in entries.iter_mut().filter(|(key, _)| names_cluster(key)) {
             setting.doubt = Some(why.clone());
@@ -122,11 +124,17 @@ fn applying(documents: Vec<Entries>, profiles: &Result<Vec<String>, String>) -> 
 /// Returns the environment variables that override Spring's Kafka or profile keys, as entries.
 fn variables(environment: &Environment) -> Entries {
     const PREFIXES: [&str; 3] = ["SPRING_CLOUD_STREAM_", "SPRING_KAFKA_", "SPRING_PROFILES_"];
-    let own = environment.iter().filter(|(name, _)| PREFIXES.iter().any(|prefix| name.starts_with(prefix)));
-    normalised(Entries::from_iter(own.map(|(name, value)| {
-        let setting = Setting::new(ENVIRONMENT, Some(name), value.clone());
-        (name.clone(), Setting { is_assembled: true, ..setting })
-    })))
+    let own = environment
+        .iter()
+        .filter(|(name, _)| PREFIXES.iter().any(|prefix| name.starts_with(prefix)));
+    normalised(
+        own.map(|(name, value)| {
+            let setting = Setting::new(ENVIRONMENT, Some(name), value.clone());
+            (name.clone(), Setting { is_assembled: true, ..setting })
+        })
+        .into_iter()
+        .collect::<Entries>(),
+    )
 }
 
 fn files_beside(file: &Path, stem: &str) -> impl Iterator<Item = PathBuf> {
@@ -166,7 +174,7 @@ fn is_separator(line: &str) -> bool {
 /// Splits a properties file into documents at the lines `#---` and `!---`. Such a line next to a
 /// comment is a part of the comment and separates nothing.
 fn property_documents(file: &str, text: &str) -> Result<Vec<Entries>, String> {
-    let lines = Vec::from_iter(text.lines());
+    let lines: Vec<_> = text.lines().into_iter().collect();
     let is_comment = |line: &&str| line.trim_start().starts_with(['#', '!']) && !is_separator(line);
     let separates = |index: &usize| {
         let (before, line, after) = (&lines[..*index], lines[*index], &lines[index + 1..]);
@@ -218,7 +226,9 @@ fn active(
         let Setting { origin, value, doubt, .. } = placeholders.filled(setting);
         let names = value.split(',').map(str::trim).filter(|name| !name.is_empty());
         match doubt {
-            None if names.clone().all(is_profile) => Ok(Vec::from_iter(names.map(str::to_owned))),
+            None if names.clone().all(is_profile) => {
+                Ok(names.map(str::to_owned).into_iter().collect::<Vec<_>>())
+            }
             _ => Err(format!("the active profile is unknown, since {origin} is unresolved")),
         }
     };

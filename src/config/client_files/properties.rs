@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use super::{Application, ClientFile, is_known, require_known_key, text_or_log};
 use super::providers::Providers;
 use super::setting::Setting;
+use super::{Application, ClientFile, is_known, require_known_key, text_or_log};
 use crate::config::files;
 use crate::config::secrets::{self, NO_KEY};
 use crate::config::workload::Client;
@@ -47,10 +47,14 @@ impl Properties {
     pub(crate) fn of(file: &str, read: ClientFile) -> Result<Properties, String> {
         let is_log = read.is_log();
         let ClientFile { client, mut settings, application } = read;
-        let doubts = BTreeMap::from_iter(settings.iter().filter_map(|(key, setting)| {
-            let doubt = setting.doubt.as_ref().filter(|_| is_connection_key(key))?;
-            Some((key.clone(), format!("{}: not used: {doubt}", setting.origin)))
-        }));
+        let doubts: BTreeMap<_, _> = settings
+            .iter()
+            .filter_map(|(key, setting)| {
+                let doubt = setting.doubt.as_ref().filter(|_| is_connection_key(key))?;
+                Some((key.clone(), format!("{}: not used: {doubt}", setting.origin)))
+            })
+            .into_iter()
+            .collect();
         settings.retain(|key, _| !doubts.contains_key(key));
         let mut properties =
             Properties { file: file.to_owned(), client, settings, doubts, application, is_log };
@@ -95,8 +99,9 @@ impl Properties {
     pub(crate) fn take_options(&mut self, prefix: &str) -> Vec<(String, Setting)> {
         let prefix = format!("{JAAS}{prefix}");
         let rests = self.settings.keys().filter_map(|key| key.strip_prefix(&prefix));
-        let rests = Vec::from_iter(rests.map(str::to_owned));
-        let take = |rest: String| self.take(&format!("{prefix}{rest}")).map(|setting| (rest, setting));
+        let rests: Vec<_> = rests.map(str::to_owned).into_iter().collect();
+        let take =
+            |rest: String| self.take(&format!("{prefix}{rest}")).map(|setting| (rest, setting));
         rests.into_iter().filter_map(take).collect()
     }
 
@@ -136,7 +141,7 @@ pub(crate) fn read_properties(
 ) -> Result<BTreeMap<String, Setting>, String> {
     let name = file.display().to_string();
     let text = text_of(file).map_err(|error| format!("{flag} {name}: {error}"))?;
-    let mut settings = BTreeMap::from_iter(entries(&name, &text)?);
+    let mut settings: BTreeMap<_, _> = entries(&name, &text)?.into_iter().collect();
     resolve_placeholders(name, &mut settings);
     Ok(settings)
 }
@@ -179,10 +184,14 @@ pub(crate) fn unused<'a>(
 ) -> Option<String> {
     let settings = settings.filter(|(_, setting)| !setting.is_default());
     // A stray line of a multi-line secret parses as a key, and must not be printed.
-    let mut keys = Vec::from_iter(settings.map(|(key, setting)| {
-        let is_key = key.contains('.') || ["acks", "listeners", "retries"].contains(&key.as_str());
-        if is_key && setting.shown_key().is_some() { key.as_str() } else { NO_KEY }
-    }));
+    let mut keys: Vec<_> = settings
+        .map(|(key, setting)| {
+            let is_key =
+                key.contains('.') || ["acks", "listeners", "retries"].contains(&key.as_str());
+            if is_key && setting.shown_key().is_some() { key.as_str() } else { NO_KEY }
+        })
+        .into_iter()
+        .collect();
     keys.sort_unstable();
     keys.dedup();
     let more = format!("and {} more", keys.len().saturating_sub(UNUSED_SHOWN));

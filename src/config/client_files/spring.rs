@@ -70,7 +70,8 @@ pub(super) fn read(
     all.retain(|(key, setting)| {
         is_about_kafka(key) || is_known(key) || !placeholders.taken.contains(&*setting.origin)
     });
-    let mut in_files = all.iter().filter(|(_, setting)| !setting.origin.starts_with(profiles::ENVIRONMENT));
+    let mut in_files =
+        all.iter().filter(|(_, setting)| !setting.origin.starts_with(profiles::ENVIRONMENT));
     let has_spring_keys = in_files.any(|(key, _)| is_about_kafka(key));
     if !has_spring_keys && KAFKA_ONLY_KEYS.iter().any(|key| find(&all, key).is_some()) {
         // The application builds its producer itself, from Kafka's own keys.

@@ -17,7 +17,7 @@ fn shown(read: Result<ClientFile, String>) -> String {
             let pairs = known.map(|(key, setting)| {
                 format!("{key}={}", setting.doubt.as_ref().map_or(&*setting.value, |_| "?"))
             });
-            Vec::from_iter(pairs).join(" ").replace(".requests.per.connection", "")
+            pairs.into_iter().collect::<Vec<_>>().join(" ").replace(".requests.per.connection", "")
         }
     }
 }
@@ -65,7 +65,9 @@ fn librdkafka_takes_the_later_of_two_names_and_no_escapes() {
 #[test]
 fn yaml_is_read_far_beyond_real_files_and_refused_beyond_its_limits() {
     let beside = |rest: String| read(&format!("spring:\n  kafka.producer.acks: 1\n{rest}"));
-    let lines = |count: usize, line: fn(usize) -> String| String::from_iter((1..count).map(line));
+    let lines = |count: usize, line: fn(usize) -> String| {
+        (1..count).map(line).into_iter().collect::<String>()
+    };
     let nested = |depth: usize| format!("a: {}{}", "[".repeat(depth), "]".repeat(depth));
     assert_eq!(beside(lines(2_000, |n| format!("k{n}: v\n")) + &nested(90)), "acks=1");
     let members = lines(2_000, |n| format!("k{n}: v, "));
@@ -111,10 +113,14 @@ fn only_an_active_profile_gives_the_cluster() {
              spring.kafka.bootstrap-servers=own\n"
         );
         let yaml = properties.replacen("#---", "---", 1);
-        let yaml = String::from_iter(yaml.lines().map(|line| match line.split_once('=') {
-            Some((key, value)) => format!("{key}: '{value}'\n"),
-            None => format!("{line}\n"),
-        }));
+        let yaml: String = yaml
+            .lines()
+            .map(|line| match line.split_once('=') {
+                Some((key, value)) => format!("{key}: '{value}'\n"),
+                None => format!("{line}\n"),
+            })
+            .into_iter()
+            .collect();
         for (file, text) in [("f", properties), ("f.yml", yaml)] {
             assert_eq!(
                 shown(parse(&[], file, &text)),
@@ -175,7 +181,10 @@ fn a_placeholder_takes_a_variable_a_key_or_its_default() {
 #[test]
 fn a_key_that_a_placeholder_takes_is_not_left_over() {
     let text = "app.batch-size=1KB\nspring.kafka.producer.batch-size=${app.batch-size}";
-    assert_eq!(Vec::from_iter(parse(&[], "f", text).unwrap().settings.keys()), ["batch.size"]);
+    assert_eq!(
+        parse(&[], "f", text).unwrap().settings.keys().into_iter().collect::<Vec<_>>(),
+        ["batch.size"]
+    );
 }
 
 #[test]
@@ -249,12 +258,12 @@ fn every_file_of_connect_gives_the_producer_of_a_task() {
 /// Returns the block that a `client` logs with this `client_id` and `linger_ms`, and otherwise a
 /// producer's defaults.
 fn block(client: &str, client_id: &str, linger_ms: &str) -> String {
-    let mut values = BTreeMap::from_iter(
-        Client::Java
-            .keys()
-            .iter()
-            .map(|key| (key.names[0], if key.default.is_empty() { "null" } else { key.default })),
-    );
+    let mut values: BTreeMap<_, _> = Client::Java
+        .keys()
+        .iter()
+        .map(|key| (key.names[0], if key.default.is_empty() { "null" } else { key.default }))
+        .into_iter()
+        .collect();
     values.extend([
         ("bootstrap.servers", "[a:1, b:2]"),
         ("client.id", client_id),
@@ -268,7 +277,8 @@ fn block(client: &str, client_id: &str, linger_ms: &str) -> String {
         ("sasl.jaas.config", "[hidden]"),
         ("value.serializer", "class a.Serializer"),
     ]);
-    let lines = String::from_iter(values.iter().map(|(key, value)| format!("\t{key} = {value}\n")));
+    let lines: String =
+        values.iter().map(|(key, value)| format!("\t{key} = {value}\n")).into_iter().collect();
     format!("12:00:00 INFO {client}Config values: \n{lines}\n")
 }
 
@@ -286,10 +296,12 @@ fn a_log_gives_its_producer_however_it_was_collected() {
         block("Producer", "producer-2", "40"),
     ];
     let log = events.concat();
-    let by_line =
-        |wrap: fn(&str) -> String| String::from_iter(log.lines().map(|line| wrap(line) + "\n"));
-    let by_event =
-        |wrap: fn(&str) -> String| String::from_iter(events.iter().map(|event| wrap(event) + "\n"));
+    let by_line = |wrap: fn(&str) -> String| {
+        log.lines().map(|line| wrap(line) + "\n").into_iter().collect::<String>()
+    };
+    let by_event = |wrap: fn(&str) -> String| {
+        events.iter().map(|event| wrap(event) + "\n").into_iter().collect::<String>()
+    };
     let expected = "acks=all batch.size=16384 buffer.memory=33554432 compression.type=none \
         enable.idempotence=true linger.ms=40 max.in.flight=5 max.request.size=1048576 \
         retries=2147483647 send.buffer.bytes=131072";

@@ -8,8 +8,8 @@ use regex_lite::Regex;
 use saphyr::{LoadableYamlNode as _, MarkedYaml, Scalar, YamlData};
 use saphyr_parser::{Event, Parser};
 
-use super::application::{Entries, SEE_LOG};
 use super::Setting;
+use super::application::{Entries, SEE_LOG};
 use super::properties::check_key;
 use crate::config::secrets;
 
@@ -26,9 +26,11 @@ static BUILD_TOKEN: LazyLock<Regex> = LazyLock::new(|| {
 });
 
 pub(super) fn is_yaml(file: &str, text: &str) -> bool {
-    let lines = Vec::from_iter(
-        text.lines().filter(|line| !line.trim().is_empty() && !line.trim().starts_with('#')),
-    );
+    let lines: Vec<_> = text
+        .lines()
+        .filter(|line| !line.trim().is_empty() && !line.trim().starts_with('#'))
+        .into_iter()
+        .collect();
     let Some(first) = lines.first() else { return false };
     let is_property =
         |line: &str| line.find(['=', ':']).is_some_and(|at| line[at..].starts_with('='));
@@ -43,10 +45,14 @@ fn has_ending(file: &str) -> bool {
 }
 
 pub(super) fn documents(file: &str, text: &str) -> Result<Vec<Entries>, String> {
-    let text = String::from_iter(text.lines().map(|line| match line.contains(" @") {
-        true => format!("{}\n", BUILD_TOKEN.replace(line, "$1'$2' ")),
-        false => format!("{line}\n"),
-    }));
+    let text: String = text
+        .lines()
+        .map(|line| match line.contains(" @") {
+            true => format!("{}\n", BUILD_TOKEN.replace(line, "$1'$2' ")),
+            false => format!("{line}\n"),
+        })
+        .into_iter()
+        .collect();
     let or_see_log = |problem: String| format!("{problem}; or {SEE_LOG}");
     check_size(file, &text).map_err(or_see_log)?;
     let documents = MarkedYaml::load_from_str(&text).map_err(|error| {
@@ -157,7 +163,7 @@ impl Flat<'_> {
                 {
                     self.add(&format!("{key}[{index}]"), item)?;
                 }
-                Some(Vec::from_iter(items.iter().filter_map(scalar)).join(","))
+                Some(items.iter().filter_map(scalar).into_iter().collect::<Vec<_>>().join(","))
             }
             _ => scalar(node),
         };

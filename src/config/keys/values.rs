@@ -308,7 +308,7 @@ impl Values for Ratio {
 pub fn with<const N: usize>(mut schema: Value, entries: [(&str, Value); N]) -> Value {
     if let Value::Object(schema) = &mut schema {
         let entries = entries.map(|(name, value)| (name.to_owned(), value));
-        schema.extend(Map::from_iter(entries));
+        schema.extend(entries.into_iter().collect::<Map<_, _>>());
     }
     schema
 }

@@ -390,8 +390,10 @@ fn address(value: &Scalar) -> Result<SocketAddr, String> {
 fn reachable(value: &Scalar) -> Result<SocketAddr, String> {
     let address = address(value)?;
     if address.ip().is_unspecified() || address.port() == 0 {
-        return Err("must be an address and a port that others can connect to, such as \"192.0.2.1:9092\""
-            .to_owned());
+        return Err(
+            "must be an address and a port that others can connect to, such as \"192.0.2.1:9092\""
+                .to_owned(),
+        );
     }
     Ok(address)
 }
@@ -401,9 +403,11 @@ fn reachable(value: &Scalar) -> Result<SocketAddr, String> {
 fn advertisable(value: &Scalar) -> Result<SocketAddr, String> {
     let address = address(value)?;
     if address.ip().is_unspecified() {
-        return Err("clients and followers cannot connect to a wildcard address: also set advertised to \
+        return Err(
+            "clients and followers cannot connect to a wildcard address: also set advertised to \
              the address at which they reach this broker, such as advertised = \"192.0.2.1:9092\""
-            .to_owned());
+                .to_owned(),
+        );
     }
     Ok(address)
 }

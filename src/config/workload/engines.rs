@@ -29,7 +29,10 @@ impl Workload {
     }
 
     pub(crate) fn engine_of(&self, cell: &Cell) -> Engine {
-        let groups = self.group.as_ref().map_or(1, |experiment| experiment.varied.groups(experiment.group).len());
+        let groups = self
+            .group
+            .as_ref()
+            .map_or(1, |experiment| experiment.varied.groups(experiment.group).len());
         let (systems, engines) = (self.matrix.systems.len(), self.matrix.engines.len());
         // Within a preset, only the system varies more slowly than the engine.
         let cells_each = groups * self.matrix.cell_count() / (systems * engines);
@@ -55,9 +58,14 @@ mod tests {
                 read(&format!("[matrix]\nengine = ['epoll', 'uring', 'glommio']\n{other}"))
                     .unwrap();
             let engines = |cells: &[Cell]| {
-                Vec::from_iter(cells.iter().map(|cell| workload.engine_of(cell).name()))
+                cells
+                    .iter()
+                    .map(|cell| workload.engine_of(cell).name())
+                    .into_iter()
+                    .collect::<Vec<_>>()
             };
-            let blocks = Vec::from_iter(workload.blocks().iter().map(|block| engines(&block.cells)));
+            let blocks: Vec<_> =
+                workload.blocks().iter().map(|block| engines(&block.cells)).into_iter().collect();
             assert_eq!(blocks, [["epoll"; 2], ["uring"; 2], ["glommio"; 2]]);
         }
         assert!(

@@ -144,7 +144,8 @@ mod tests {
     const FAULT: &str = "[[fault]]\nkind = 'kill'\ntarget = 'leader'\nat = '1s'";
 
     fn read(text: &str, overrides: &str) -> Result<Workload, String> {
-        let overrides = Vec::from_iter(overrides.split_whitespace().map(|text| text.parse().unwrap()));
+        let overrides: Vec<_> =
+            overrides.split_whitespace().map(|text| text.parse().unwrap()).into_iter().collect();
         let input = Input {
             file: "w".into(),
             text: format!("name = 'w'\n{text}"),
@@ -205,9 +206,12 @@ mod tests {
             let cells_and_notes = |set: &str| {
                 let editions =
                     Input::open(name.as_ref()).unwrap().editions(&[set.parse().unwrap()]);
-                Vec::from_iter(
-                    editions.unwrap().iter().map(|edition| (edition.cells().len(), edition.notes.len())),
-                )
+                editions
+                    .unwrap()
+                    .iter()
+                    .map(|edition| (edition.cells().len(), edition.notes.len()))
+                    .into_iter()
+                    .collect::<Vec<_>>()
             };
             assert_eq!(cells_and_notes("acks=1"), [(3, 0), (3, 0)]);
             assert_eq!(cells_and_notes("rate=100/s"), [(6, 0)]);

@@ -134,8 +134,13 @@ mod tests {
         let read = |rest: &str| {
             Workload::from_text(Path::new("n.toml"), &format!("name = 'n'\n{rest}")).unwrap()
         };
-        let settings =
-            |workload: &Workload| (workload.load.in_flight_max, workload.load.level_window.as_secs(), workload.notes.len());
+        let settings = |workload: &Workload| {
+            (
+                workload.load.in_flight_max,
+                workload.load.level_window.as_secs(),
+                workload.notes.len(),
+            )
+        };
         assert_eq!(settings(&read("")), (256, 0, 0));
         let both = "matrix.system = ['ackmark', 'kafka']";
         assert_eq!(settings(&read(both)), (5, 5, 3));

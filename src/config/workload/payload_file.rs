@@ -75,7 +75,8 @@ fn read_directory(directory: &Path) -> Result<Samples, String> {
 }
 
 fn has_ending(path: &Path, endings: &[&str]) -> bool {
-    path.extension().is_some_and(|own| endings.iter().any(|ending| own.eq_ignore_ascii_case(ending)))
+    path.extension()
+        .is_some_and(|own| endings.iter().any(|ending| own.eq_ignore_ascii_case(ending)))
 }
 
 /// Reads the record in the file at `path`. It is unpacked only if its name says gzip, since an
@@ -94,7 +95,8 @@ fn read_record(path: &Path) -> Result<Vec<u8>, String> {
     if is_gzip && value.split(|byte| *byte == b'\n').take(2).filter(is_document).count() == 2 {
         return Err(
             "must hold one record; to use files of several records, join them with `cat` and \
-             name the result".to_owned()
+             name the result"
+                .to_owned(),
         );
     }
     if value.len() > Samples::VALUE_BYTES_MAX {

@@ -12,7 +12,10 @@ impl Workload {
             _ if cell.system == SystemKind::Kafka => Preset::Default,
             [only] => *only,
             several => {
-                let groups = self.group.as_ref().map_or(1, |experiment| experiment.varied.groups(experiment.group).len());
+                let groups = self
+                    .group
+                    .as_ref()
+                    .map_or(1, |experiment| experiment.varied.groups(experiment.group).len());
                 several[cell.index / (groups * self.matrix.cell_count()) % several.len()]
             }
         }
@@ -71,9 +74,11 @@ mod tests {
                 format!("{} {}", workload.preset_of(cell).name(), workload.engine_of(cell).name())
             };
             let blocks = workload.blocks();
-            let names = blocks.iter().map(|block| Vec::from_iter(block.cells.iter().map(name)));
+            let names = blocks
+                .iter()
+                .map(|block| block.cells.iter().map(name).into_iter().collect::<Vec<_>>());
             let expected = ["fast epoll", "fast uring", "default epoll", "default uring"];
-            assert_eq!(Vec::from_iter(names), expected.map(|name| [name; 2]));
+            assert_eq!(names.into_iter().collect::<Vec<_>>(), expected.map(|name| [name; 2]));
             assert!(workload.cells().iter().map(|cell| cell.index).eq(0..8));
         }
     }
@@ -83,9 +88,17 @@ mod tests {
         let settings = |keys: &str| {
             let text = format!("cluster.preset = 'fast'\nmatrix.durability = 'fsync'\n{keys}");
             let workload = read(&text).unwrap();
-            Vec::from_iter(workload.cells().iter().map(|cell| {
-                (cell.cluster.fetch_pipeline, workload.cluster_of(cell).segment_preparation.is_some())
-            }))
+            workload
+                .cells()
+                .iter()
+                .map(|cell| {
+                    (
+                        cell.cluster.fetch_pipeline,
+                        workload.cluster_of(cell).segment_preparation.is_some(),
+                    )
+                })
+                .into_iter()
+                .collect::<Vec<_>>()
         };
         assert_eq!(settings(""), [(Pipelined, true)]);
         assert_eq!(settings("cluster.segment_preparation = 'by-mode'"), [(Pipelined, false)]);

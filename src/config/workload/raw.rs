@@ -24,10 +24,10 @@ use crate::kafka::types::{
 
 use super::fault::{self, RawFault};
 use super::group::{self, GroupExperiment, RawGroup, RawGroupEvent};
-use super::{kafka, unknown_keys};
 use super::{
     Cluster, CommitRouteChoice, LaterLoad, Load, Matrix, Mode, PRESET, Pacing, Retry, Workload,
 };
+use super::{kafka, unknown_keys};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -136,7 +136,8 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
     let group = group(&source, &raw, &load)?;
     let is_of_nodes = |fault: &&Spanned<RawFault>| !group::is_of_members(fault.get_ref());
     let of_nodes = raw.fault.iter().filter(is_of_nodes);
-    let premises = (group.is_some(), matrix.replications.iter().any(|replication| replication.has_store()));
+    let premises =
+        (group.is_some(), matrix.replications.iter().any(|replication| replication.has_store()));
     let faults = fault::faults(&source, of_nodes, (&cluster, &load), premises)?;
     let notes = Vec::new();
     let mut workload = Workload { name, cluster, load, matrix, faults, group, notes };

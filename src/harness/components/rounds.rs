@@ -37,7 +37,10 @@ mod tests {
     #[test]
     fn a_range_that_spans_the_target_is_undecided() {
         let ratios = Ratios::of(&[2.2, 2.3, 1.26], &[2.0, 1.0, 1.0]);
-        assert_eq!(ratios.around(1.26, |ratio| ratio <= 1.2), "1.26 (1.10-2.30, 3 rounds), undecided");
+        assert_eq!(
+            ratios.around(1.26, |ratio| ratio <= 1.2),
+            "1.26 (1.10-2.30, 3 rounds), undecided"
+        );
         for target in [1.0, 2.3] {
             assert_eq!(ratios.around(1.26, |ratio| ratio <= target), "1.26 (1.10-2.30, 3 rounds)");
         }

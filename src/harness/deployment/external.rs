@@ -14,8 +14,8 @@ use crate::kafka::types::{BrokerId, DurabilityMode, ErrorCode, MonotonicTime};
 use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
 use crate::load::client::endpoint::{Endpoint, METADATA_DELAY};
-use crate::load::client::gauges::LoadGauges;
 use crate::load::client::existing_topic::TopicFacts;
+use crate::load::client::gauges::LoadGauges;
 use crate::load::client::run_topics::RunTopics;
 use crate::load::client::topics::{assigned, creatable, validate_topic, would_be_created};
 use crate::load::client::write_limit::WriteLimit;
@@ -103,7 +103,8 @@ impl External {
         name: &str,
         settings: &[(String, String)],
     ) -> Result<External, ClientError> {
-        let asked: Vec<Setting> = settings.iter().filter(|setting| !is_kafka_setting(setting)).cloned().collect();
+        let asked: Vec<Setting> =
+            settings.iter().filter(|setting| !is_kafka_setting(setting)).cloned().collect();
         let bogus = (BOGUS_KEY.to_owned(), "true".to_owned());
         let all = [&asked[..], &[bogus]].concat();
         let codes = would_be_created((bootstrap, access), name, &all, REQUEST_TIMEOUT)?;
@@ -180,12 +181,18 @@ impl External {
         topic: &TopicFacts,
         mut settings: Vec<Setting>,
     ) -> External {
-        settings.retain(|setting| !is_kafka_setting(setting) && !topic.settings.contains_key(&setting.0));
+        settings.retain(|setting| {
+            !is_kafka_setting(setting) && !topic.settings.contains_key(&setting.0)
+        });
         self.load.end_offsets = Some(topic.logs().map(|log| log.end).collect());
         External {
             left_out: settings,
             given_topic: Some(topic.name.as_str().into()),
-            assignment: topic.partitions.iter().map(|partition| partition.replicas.clone()).collect(),
+            assignment: topic
+                .partitions
+                .iter()
+                .map(|partition| partition.replicas.clone())
+                .collect(),
             ..self
         }
     }
@@ -259,7 +266,7 @@ impl External {
     }
 
     pub(crate) fn required_settings(&self) -> Vec<Setting> {
-        Vec::from_iter(self.required_settings.clone())
+        self.required_settings.clone().into_iter().collect()
     }
 
     /// Returns the settings for a new topic: those of the cell's `own` that the cluster accepts,
@@ -348,7 +355,8 @@ fn rejected(
     wanted: &[Setting],
     validate: impl Fn(&[Setting]) -> Result<ErrorCode, ClientError>,
 ) -> Result<Vec<Setting>, ClientError> {
-    let optional: Vec<&Setting> = wanted.iter().filter(|setting| is_kafka_setting(setting)).collect();
+    let optional: Vec<&Setting> =
+        wanted.iter().filter(|setting| is_kafka_setting(setting)).collect();
     let mut subsets: Vec<u32> = (0..1 << optional.len()).collect();
     subsets.cold_sort_by_key(|subset| subset.count_ones());
     for subset in subsets {

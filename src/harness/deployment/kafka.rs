@@ -221,7 +221,8 @@ impl Nodes<'_> {
         // Let `cluster.kafka_properties` override the properties in `SHARED`, since Kafka accepts
         // values for them that the workload's own keys do not.
         shared.retain(|(key, _)| {
-            !(SHARED.iter().any(|shared| shared.0 == *key) && own.iter().any(|property| property.0 == *key))
+            !(SHARED.iter().any(|shared| shared.0 == *key)
+                && own.iter().any(|property| property.0 == *key))
         });
         let lines = own.iter().chain(&node).chain(&shared);
         let text: String = lines.clone().map(|(key, value)| format!("{key}={value}\n")).collect();

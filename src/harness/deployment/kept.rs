@@ -217,7 +217,7 @@ impl LocalCluster {
                 let logs = self.nodes.iter().map(|node| log_of(&node.file).display().to_string());
                 report(&format!(
                     "still waiting for all brokers to serve; Ctrl-C stops all nodes; see {}",
-                    Vec::from_iter(logs).join(", ")
+                    logs.into_iter().collect::<Vec<_>>().join(", ")
                 ));
             }
             thread::sleep(METADATA_POLL_INTERVAL);

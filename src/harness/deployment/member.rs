@@ -170,8 +170,9 @@ impl Member {
         };
         (
             at,
-            response
-                .and_then(|reply| if reply == REPLACE_DISK { Ok(()) } else { Err(io::Error::other(reply)) }),
+            response.and_then(|reply| {
+                if reply == REPLACE_DISK { Ok(()) } else { Err(io::Error::other(reply)) }
+            }),
         )
     }
 

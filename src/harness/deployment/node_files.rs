@@ -56,7 +56,11 @@ pub(super) struct BrokerAddresses {
     pub(super) advertised: Option<SocketAddr>,
 }
 
-pub(super) fn broker_config(plan: &Plan<'_>, id: BrokerId, doors: &BrokerAddresses) -> BrokerConfig {
+pub(super) fn broker_config(
+    plan: &Plan<'_>,
+    id: BrokerId,
+    doors: &BrokerAddresses,
+) -> BrokerConfig {
     let settings = &plan.settings.with_preset(plan.settings.presets()[0], plan.durability);
     BrokerConfig {
         node_id: id,
@@ -152,8 +156,11 @@ mod tests {
                     replica_fetch_backoff = '103ms'\nreplica_lag_time_max = '1004ms'\n";
         let workload = Workload::from_text(Path::new("n.toml"), text).unwrap();
         let plan = Plan::plain(&workload, Path::new("ackmark"), PathBuf::new());
-        let doors =
-            BrokerAddresses { listen: ([127, 0, 0, 1], 0).into(), controllers: Vec::new(), advertised: None };
+        let doors = BrokerAddresses {
+            listen: ([127, 0, 0, 1], 0).into(),
+            controllers: Vec::new(),
+            advertised: None,
+        };
         let config = broker_config(&plan, BrokerId(1), &doors);
         let times = [
             config.heartbeat_interval,

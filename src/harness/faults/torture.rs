@@ -230,7 +230,8 @@ mod tests {
             }
             let losses = workload.faults.iter().filter(|fault| fault.is_page_cache_loss()).count();
             if !mode.is_synced() && losses > 0 {
-                let is_weakened = UNSAFE_WITH_PAGE_CACHE_LOSS.iter().any(|kind| text.contains(kind));
+                let is_weakened =
+                    UNSAFE_WITH_PAGE_CACHE_LOSS.iter().any(|kind| text.contains(kind));
                 assert!(losses == 1 && !is_weakened, "{text}");
                 lossy_count += 1;
             }

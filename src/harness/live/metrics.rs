@@ -39,13 +39,25 @@ fn totals(registry: &mut Registry, state: &State) {
             totals.records_acknowledged,
         ),
         ("failed_records", "Records of measured periods that failed", totals.records_failed),
-        ("finished_cells", "Finished cell measurements, counting each repeat", totals.cells_finished),
-        ("events", "Faults injected or detected, and changes of leaders, ISR and ELR", totals.events),
+        (
+            "finished_cells",
+            "Finished cell measurements, counting each repeat",
+            totals.cells_finished,
+        ),
+        (
+            "events",
+            "Faults injected or detected, and changes of leaders, ISR and ELR",
+            totals.events,
+        ),
     ] {
         registry.register(format!("ackmark_driver_{name}"), help, ConstCounter::new(value));
     }
     let steps = ConstGauge::new(i64::try_from(state.steps).unwrap_or(i64::MAX));
-    registry.register("ackmark_driver_cells", "Planned cell measurements in the run, counting each repeat", steps);
+    registry.register(
+        "ackmark_driver_cells",
+        "Planned cell measurements in the run, counting each repeat",
+        steps,
+    );
 }
 
 fn cell(registry: &mut Registry, state: &State) {
@@ -100,7 +112,9 @@ fn phase_name(phase: Phase) -> &'static str {
 fn partitions(registry: &mut Registry, partitions: &[Partition]) {
     type Of = fn(&Partition) -> Option<i64>;
     let of: [(&str, &str, Of); 5] = [
-        ("leader", "Id of the leading broker; absent if there is no leader", |p| p.leader.map(i64::from)),
+        ("leader", "Id of the leading broker; absent if there is no leader", |p| {
+            p.leader.map(i64::from)
+        }),
         ("leader_epoch", "Leader epoch", |p| Some(i64::from(p.leader_epoch))),
         ("isr", "In-sync replicas", |p| i64::try_from(p.isr.len()).ok()),
         ("elr", "Eligible leader replicas", |p| i64::try_from(p.elr.len()).ok()),

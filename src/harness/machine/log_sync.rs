@@ -153,7 +153,12 @@ mod tests {
 
     fn synced(folders: Vec<PathBuf>) -> LogWriteBack {
         let mut sync = LogSync::start(folders).unwrap();
-        while sync.drives.iter().flat_map(|drive| &drive.workers).any(|worker| !worker.is_finished()) {
+        while sync
+            .drives
+            .iter()
+            .flat_map(|drive| &drive.workers)
+            .any(|worker| !worker.is_finished())
+        {
             std::thread::yield_now();
         }
         sync.poll()

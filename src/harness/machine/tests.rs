@@ -270,7 +270,9 @@ fn a_promise_is_kept_only_where_the_flushes_it_needs_are_seen() {
         let doubt = path.doubt(mode, 100, sent.as_ref());
         match expected {
             None => assert_eq!(doubt, None, "{path:?} {sent:?}"),
-            Some(part) => assert!(doubt.as_ref().is_some_and(|doubt| doubt.contains(part)), "{doubt:?}"),
+            Some(part) => {
+                assert!(doubt.as_ref().is_some_and(|doubt| doubt.contains(part)), "{doubt:?}")
+            }
         }
     }
 }

@@ -158,8 +158,9 @@ impl Measurements {
         let (workload, started) = (origin.workload, origin.started);
         let cell = |planned: &Cell| {
             let repeats = &self.repeats[planned.index];
-            let topics =
-                self.evidence[planned.index].iter().filter_map(|evidence| evidence.topic.as_ref().ok());
+            let topics = self.evidence[planned.index]
+                .iter()
+                .filter_map(|evidence| evidence.topic.as_ref().ok());
             let floor = floors.of(workload, planned).map(|floor| {
                 let crossings = topics.map(|topic| topic.crossings);
                 let has_store = planned.cluster.replication.has_store();
@@ -217,8 +218,11 @@ impl Measurements {
         }
         warnings.extend(Topology::capture().warnings(workload.cluster.pin));
         // Mention pinning only if there are known to be enough cores, since it hurts with too few.
-        let mut placements = self.evidence.iter().flatten().filter_map(|evidence| evidence.placement.as_ref());
-        if !workload.cluster.pin && placements.any(|placement| placement.cores >= placement.cores_needed) {
+        let mut placements =
+            self.evidence.iter().flatten().filter_map(|evidence| evidence.placement.as_ref());
+        if !workload.cluster.pin
+            && placements.any(|placement| placement.cores >= placement.cores_needed)
+        {
             warnings.push(Warning::background("broker threads are not pinned to CPUs"));
         }
         if workload.has_distance() {

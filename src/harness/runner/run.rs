@@ -90,7 +90,9 @@ pub enum RunError {
     #[error(transparent)]
     Rate(#[from] RateError),
     /// Not every broker learned of the idle partitions in time.
-    #[error("idle partitions: not every broker knew all partitions of topic {topic} after {waited:?}")]
+    #[error(
+        "idle partitions: not every broker knew all partitions of topic {topic} after {waited:?}"
+    )]
     Idle {
         /// The first topic that a broker did not know.
         topic: String,
@@ -283,7 +285,11 @@ fn run_in_folder(
     aftermath::note(deleted_bytes);
     if outcome.is_ok() && hosts.is_none() {
         // Cool down before returning, because the next command may measure this disk immediately.
-        aftermath::cool_down_after_deletion(&launch.data_dirs(workload), cool_down_max(workload), stop);
+        aftermath::cool_down_after_deletion(
+            &launch.data_dirs(workload),
+            cool_down_max(workload),
+            stop,
+        );
     }
     // Show the warnings now, since a failed run has no result to carry them.
     leftovers.iter().for_each(|warning| progress.note(warning));

@@ -154,7 +154,8 @@ impl Session {
     }
 
     fn has_wrong_data(&self) -> bool {
-        let is_wrong = |measured: &Measured| measured.check.iter().any(|check| !check.violations.is_empty());
+        let is_wrong =
+            |measured: &Measured| measured.check.iter().any(|check| !check.violations.is_empty());
         self.measurements.repeats.iter().flatten().any(is_wrong)
     }
 
@@ -162,7 +163,10 @@ impl Session {
     /// before that repeat, which is restored.
     fn discard(&mut self, machine: Vec<MachineUse>) {
         let (measurements, repeat) = (&mut self.measurements, self.repeats);
-        measurements.repeats.iter_mut().for_each(|cell| cell.retain(|measured| measured.repeat < repeat));
+        measurements
+            .repeats
+            .iter_mut()
+            .for_each(|cell| cell.retain(|measured| measured.repeat < repeat));
         measurements.storage.iter_mut().for_each(|cell| cell.truncate(repeat));
         measurements.evidence.iter_mut().for_each(|cell| cell.truncate(repeat));
         measurements.readers.iter_mut().for_each(|cell| cell.truncate(repeat));

@@ -138,7 +138,8 @@ mod tests {
             written.push(batch.clone());
             log.push(batch);
             while log.len() - committed > 30 {
-                let records = log[committed].iter().map(|(key, value)| (&key[..], value.as_deref()));
+                let records =
+                    log[committed].iter().map(|(key, value)| (&key[..], value.as_deref()));
                 compaction.committed(Offset(committed as i64), records);
                 committed += 1;
                 let appending = log[committed..].iter().flatten().map(|(key, _)| &key[..]);
@@ -147,7 +148,9 @@ mod tests {
                         assert!(old.len() <= 2);
                         copies += old.len();
                         log.push(
-                            old.iter().map(|(key, value)| (key.to_vec(), Some(value.to_vec()))).collect(),
+                            old.iter()
+                                .map(|(key, value)| (key.to_vec(), Some(value.to_vec())))
+                                .collect(),
                         );
                     }
                     Step::DeleteBefore(offset) => {

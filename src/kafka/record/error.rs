@@ -61,8 +61,10 @@ pub enum BatchError {
         base_offset: i64,
     },
     /// The record count is not positive, or not the last offset delta plus one.
-    #[error("the batch's record count {record_count} does not match its size or its last offset \
-         delta {last_offset_delta}")]
+    #[error(
+        "the batch's record count {record_count} does not match its size or its last offset \
+         delta {last_offset_delta}"
+    )]
     RecordCount {
         /// The batch's record count.
         record_count: i32,

@@ -163,7 +163,8 @@ mod tests {
         let of_zone = |text: &str| {
             let url = BucketUrl::read(text).expect("a good one");
             let run = Path::new("data/run");
-            [url.of_run(run), url.in_run(&run.join("block"))].map(|bucket| bucket.of_zone("a").to_string())
+            [url.of_run(run), url.in_run(&run.join("block"))]
+                .map(|bucket| bucket.of_zone("a").to_string())
         };
         assert_eq!(of_zone("s3://b"), ["s3://b/a/run", "s3://b/a/run/block"]);
         assert_eq!(of_zone("s3://b-{zone}/p"), ["s3://b-a/p/run", "s3://b-a/p/run/block"]);

@@ -61,7 +61,8 @@ mod tests {
     /// partitions also spreads the follower replicas.
     #[test]
     fn all_partitions_and_those_of_each_leader_are_spread_evenly_for_any_counts() {
-        let is_even = |counts: &[u32]| counts.iter().max().unwrap() - counts.iter().min().unwrap() <= 1;
+        let is_even =
+            |counts: &[u32]| counts.iter().max().unwrap() - counts.iter().min().unwrap() <= 1;
         for brokers in 1..=12 {
             for threads in 1..=32 {
                 let (mut all, mut led) = (vec![0; threads], vec![vec![0; threads]; brokers]);

@@ -117,8 +117,11 @@ impl Encoder {
             && let Ok(bytes) = message.compute_size(version)
             && bytes > RESPONSE_BYTES_MAX
         {
-            let source = format!("the response has {bytes} bytes, and at most {RESPONSE_BYTES_MAX} bytes can be \
-                 sent").into();
+            let source = format!(
+                "the response has {bytes} bytes, and at most {RESPONSE_BYTES_MAX} bytes can be \
+                 sent"
+            )
+            .into();
             return Err(WireError::Unencodable { api, direction, version, source });
         }
         message.encode(self.writer.buffer(), version).map_err(|source| WireError::Unencodable {

@@ -49,7 +49,7 @@ fn entry(reader: &mut Reader<'_>) -> Result<QuotaEntry, Problem> {
     })?;
     let values = reader
         .array_of(10, |reader| Ok((reader.string()?.to_string(), f64::from_bits(reader.u64()?))))?;
-    Ok(QuotaEntry { entity: BTreeMap::from_iter(entity), values: BTreeMap::from_iter(values) })
+    Ok(QuotaEntry { entity: entity.into_iter().collect(), values: values.into_iter().collect() })
 }
 
 #[cfg(test)]

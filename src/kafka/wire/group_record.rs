@@ -71,7 +71,9 @@ pub(crate) fn encode_annotated_record(
             key.string(&record.group);
             key.string(&partition.topic);
             key.i32(partition.partition.0);
-            committed.as_ref().map(|offset| write_offset(&mut value, offset, annotation, timestamp_ms))
+            committed
+                .as_ref()
+                .map(|offset| write_offset(&mut value, offset, annotation, timestamp_ms))
         }
         Change::Members(group) => {
             key.i16(GROUP_KEY);

@@ -234,7 +234,9 @@ impl Judge<'_> {
         }
         if let Some(first) = moved.first.filter(|_| self.promise.acknowledged) {
             let records = records(moved);
-            self.add_violation(format!("{records} not at the acknowledged offset, starting at offset {first}"));
+            self.add_violation(format!(
+                "{records} not at the acknowledged offset, starting at offset {first}"
+            ));
         }
     }
 

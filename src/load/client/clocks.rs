@@ -73,12 +73,15 @@ impl DriftTracker {
         history: &ClockHistory,
     ) -> io::Result<DriftTracker> {
         let mut all = read_all(access, bootstrap, timeout).unwrap_or_default();
-        let first = Vec::from_iter(all.iter().map(|(broker, _, sighting)| (*broker, *sighting)));
+        let first: Vec<_> =
+            all.iter().map(|(broker, _, sighting)| (*broker, *sighting)).into_iter().collect();
         all.cold_sort_by_key(|(_, _, sighting)| (sighting.clock.0, sighting.round_trip_ns));
         all.dedup_by_key(|(_, _, sighting)| sighting.clock);
         let clocks = Clocks::new(all.iter().map(|(_, _, sighting)| *sighting));
         let (mut starts, mut threads) = (Vec::new(), Periodic::default());
-        for (_, address, held) in all.into_iter().filter(|reading| reading.2.clock != clock::clock_id()) {
+        for (_, address, held) in
+            all.into_iter().filter(|reading| reading.2.clock != clock::clock_id())
+        {
             let held_since = clock::now();
             starts.push((held.clock, history.add(held_since, held)));
             let mut renewal = Renewal {

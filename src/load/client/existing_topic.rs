@@ -118,7 +118,7 @@ impl TopicFacts {
             name: name.to_owned(),
             permissions,
             is_internal: topic.is_internal,
-            partitions: BTreeMap::from_iter(partitions).into_values().collect(),
+            partitions: partitions.into_iter().collect::<BTreeMap<_, _>>().into_values().collect(),
             ..TopicFacts::default()
         }
     }
@@ -167,7 +167,9 @@ impl TopicClient<'_> {
         retried(|| {
             let metadata = self.bootstrap()?.metadata(Some(vec![self.topic_name()]))?;
             let mut partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
-            let id = partitions.find(|candidate| candidate.partition_index == partition).map(|found| found.leader_id);
+            let id = partitions
+                .find(|candidate| candidate.partition_index == partition)
+                .map(|found| found.leader_id);
             let leader = metadata.brokers.iter().find(|broker| Some(broker.node_id) == id);
             let leader =
                 leader.ok_or_else(|| self.refused(partition, ErrorCode::LeaderNotAvailable))?;
@@ -210,7 +212,11 @@ impl TopicClient<'_> {
         }
     }
 
-    fn read_once(&self, permissions: Permissions, author_of: AuthorOf) -> Result<TopicFacts, ClientError> {
+    fn read_once(
+        &self,
+        permissions: Permissions,
+        author_of: AuthorOf,
+    ) -> Result<TopicFacts, ClientError> {
         let mut facts = self.describe(permissions)?;
         if facts.partitions.is_empty() || facts.is_internal {
             return Ok(facts);
@@ -218,7 +224,7 @@ impl TopicClient<'_> {
         if !permissions.lacks(Operation::DescribeConfigs) {
             self.read_settings(&mut facts)?;
         }
-        let read = in_parallel(Vec::from_iter(&self.found.brokers), |broker| {
+        let read = in_parallel(self.found.brokers.iter().collect::<Vec<_>>(), |broker| {
             self.read_logs(broker, &facts, author_of)
         })?;
         for logs in read {
@@ -235,13 +241,14 @@ impl TopicClient<'_> {
             .with_resource_name(self.topic_name().0)
             .with_configuration_keys(None);
         let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
-        let described =
-            self.bootstrap()?.request(DESCRIBE_CONFIGS_VERSION, request).and_then(|mut response| {
+        let described = self.bootstrap()?.request(DESCRIBE_CONFIGS_VERSION, request).and_then(
+            |mut response| {
                 let result = response.results.pop().unwrap_or_default();
                 let what = format!("describe the settings of topic {}", self.name);
                 accepted(&what, result.error_code, result.error_message.as_deref())?;
                 Ok(result.configs)
-            });
+            },
+        );
         let configs = match described {
             Err(ClientError::Refused { error, .. }) if !errors::is_retriable(error) => Vec::new(),
             // A service that does not reveal topic settings may close the connection instead of
@@ -269,8 +276,10 @@ impl TopicClient<'_> {
         facts: &TopicFacts,
         author_of: AuthorOf,
     ) -> Result<BTreeMap<i32, LogFacts>, ClientError> {
-        let led = (0..).zip(&facts.partitions).filter(|(_, partition)| partition.leader == broker.endpoint.id);
-        let led = Vec::from_iter(led.map(|(index, _)| index));
+        let led = (0..)
+            .zip(&facts.partitions)
+            .filter(|(_, partition)| partition.leader == broker.endpoint.id);
+        let led: Vec<_> = led.map(|(index, _)| index).into_iter().collect();
         let mut logs = BTreeMap::new();
         let Some(&first) = led.first() else { return Ok(logs) };
         let client = &mut broker.endpoint.connect(self.access, TIMEOUT)?;
@@ -402,7 +411,10 @@ impl TopicClient<'_> {
             .with_partitions(partitions.to_vec());
         let request = DescribeLogDirsRequest::default().with_topics(Some(vec![topic]));
         let directories = client.request(DESCRIBE_LOG_DIRS_VERSION, request)?.results;
-        let logs = directories.iter().flat_map(|directory| &directory.topics).flat_map(|topic| &topic.partitions);
+        let logs = directories
+            .iter()
+            .flat_map(|directory| &directory.topics)
+            .flat_map(|topic| &topic.partitions);
         let sizes = logs
             .filter(|log| !log.is_future_key)
             .filter_map(|log| Some((log.partition_index, u64::try_from(log.partition_size).ok()?)));
@@ -462,14 +474,18 @@ mod tests {
 
     #[test]
     fn a_span_is_passed_up_to_its_first_foreign_batch() {
-        let chunks = Vec::from_iter((0..).zip(["ours", "other", "ours"]).map(|(offset, value)| {
-            let mut builder = record::BatchBuilder::default();
-            builder.start(0);
-            builder.push(0, None, value.as_bytes());
-            let mut batch = builder.finish().to_vec();
-            record::stamp(&mut batch, Offset(offset), LeaderEpoch(0));
-            Bytes::from(batch)
-        }));
+        let chunks: Vec<_> = (0..)
+            .zip(["ours", "other", "ours"])
+            .map(|(offset, value)| {
+                let mut builder = record::BatchBuilder::default();
+                builder.start(0);
+                builder.push(0, None, value.as_bytes());
+                let mut batch = builder.finish().to_vec();
+                record::stamp(&mut batch, Offset(offset), LeaderEpoch(0));
+                Bytes::from(batch)
+            })
+            .into_iter()
+            .collect();
         let author_of = |batch: &[u8]| match batch.ends_with(b"ours\0") {
             true => Author::Ackmark,
             false => Author::Application,

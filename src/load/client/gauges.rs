@@ -147,7 +147,8 @@ impl LoadGauges {
     /// Returns the partitions whose latest acknowledgement came from `leader`, each with the offset
     /// after its last acknowledged record.
     pub(crate) fn acknowledged_by(&self, leader: i32) -> Vec<(i32, i64)> {
-        let led = (0..).zip(&self.partitions).filter(|(_, gauges)| gauges.leader.load(Relaxed) == leader);
+        let led =
+            (0..).zip(&self.partitions).filter(|(_, gauges)| gauges.leader.load(Relaxed) == leader);
         let ends = led.map(|(index, gauges)| (index, gauges.acknowledged_end.load(Relaxed)));
         ends.filter(|(_, end)| *end > 0).collect()
     }

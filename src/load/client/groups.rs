@@ -138,7 +138,9 @@ impl Brokers {
         accepted(&format!("offsets of group {name}"), fetched.error_code, None)?;
         let offsets = fetched.topics.iter().map(|topic| {
             let partitions = topic.partitions.iter();
-            let offsets = partitions.map(|partition| (partition.partition_index, partition.committed_offset)).collect();
+            let offsets = partitions
+                .map(|partition| (partition.partition_index, partition.committed_offset))
+                .collect();
             (topic.name.to_string(), offsets)
         });
         Ok(Group {
@@ -163,7 +165,9 @@ impl Brokers {
         let request = DeleteGroupsRequest::default().with_groups_names(vec![group_id(name)]);
         let response = client.request(DELETE_VERSION, request)?;
         let mut results = response.results.iter();
-        results.try_for_each(|result| accepted(&format!("delete group {name}"), result.error_code, None))
+        results.try_for_each(|result| {
+            accepted(&format!("delete group {name}"), result.error_code, None)
+        })
     }
 
     /// Connects to a group's coordinator, retrying while the offsets topic is being created.
@@ -199,7 +203,9 @@ fn member(group: &DescribedGroup, member: &DescribedGroupMember) -> Member {
         .or_else(|| (&*group.protocol_type == "consumer").then_some(EmbeddedProtocol::KafkaRange));
     let assignment = match member.member_assignment.is_empty() {
         true => Some(Default::default()),
-        false => protocol.and_then(|protocol| wire::read_assignment(protocol, &member.member_assignment)),
+        false => {
+            protocol.and_then(|protocol| wire::read_assignment(protocol, &member.member_assignment))
+        }
     };
     let assigned = assignment.map(|assignment| {
         let mut topics: BTreeMap<String, Vec<i32>> = BTreeMap::new();

@@ -17,8 +17,8 @@ use kafka_protocol::messages::{DescribeConfigsRequest, MetadataResponse, TopicNa
 use super::access::Access;
 use super::blocking::{Client, ClientError};
 use super::endpoint::{Endpoint, LogDir, METADATA_DELAY};
-use super::quotas::Quotas;
 use super::permissions::{Operation, Permissions};
+use super::quotas::Quotas;
 use super::routes::{self, Expected};
 use super::topics::{creatable, validate_once};
 use crate::kafka::wire::config_numbers::BROKER;
@@ -131,7 +131,8 @@ impl Inspection {
         if found.topics.is_none() {
             client = Client::bootstrap(access, servers, TIMEOUT)?;
         }
-        let endpoints = Vec::from_iter(found.brokers.iter().map(|broker| &broker.endpoint));
+        let endpoints: Vec<_> =
+            found.brokers.iter().map(|broker| &broker.endpoint).into_iter().collect();
         found.unconfirmed = routes::check(access, &mut client, &endpoints, &known_topics)?;
 
         let (RunTopic::New(name) | RunTopic::Given(name)) = topic;
@@ -156,11 +157,11 @@ impl Inspection {
         let registered =
             first.endpoint.connect(access, TIMEOUT).and_then(|mut client| client.brokers());
         let fenced = registered.iter().flatten().filter(|broker| broker.fenced);
-        let mut known = BTreeSet::from_iter(fenced.map(|broker| broker.id));
+        let mut known: BTreeSet<_> = fenced.map(|broker| broker.id).into_iter().collect();
         known.extend(found.topics.iter().flat_map(|topics| &topics.replicas));
         known.retain(|id| found.brokers.iter().all(|broker| broker.endpoint.id != *id));
         known.retain(|id| found.unreachable.iter().all(|(listed, _)| listed != id));
-        found.fenced = Vec::from_iter(known);
+        found.fenced = known.into_iter().collect::<Vec<_>>();
         Ok(found)
     }
 

@@ -174,7 +174,9 @@ impl Endpoint {
     fn post(&self) -> Result<Vec<u8>, String> {
         let Endpoint { authority, path, tls, credentials, parameters, timing } = self;
         let mut body = "grant_type=client_credentials".to_owned();
-        body.extend(parameters.iter().map(|(name, value)| format!("&{name}={}", form_encoded(value))));
+        body.extend(
+            parameters.iter().map(|(name, value)| format!("&{name}={}", form_encoded(value))),
+        );
         let request = format!(
             "POST {path} HTTP/1.1\r\nHost: {authority}\r\nAuthorization: Basic {}\r\n\
              Accept: application/json\r\nContent-Type: application/x-www-form-urlencoded\r\n\
@@ -195,7 +197,8 @@ impl Endpoint {
             });
         }
         let exchanged = socket.and_then(|socket| {
-            socket.set_read_timeout(Some(timing.read_timeout).filter(|timeout| !timeout.is_zero()))?;
+            socket
+                .set_read_timeout(Some(timing.read_timeout).filter(|timeout| !timeout.is_zero()))?;
             let Some(tls) = tls else { return exchange(socket, &request) };
             let connection = tls.for_host(host).greet(socket.peer_addr()?);
             exchange(StreamOwned::new(connection.map_err(std::io::Error::other)?, socket), &request)
@@ -207,7 +210,8 @@ impl Endpoint {
 /// Returns whether `response` is worth a retry: the endpoint was busy, or closed the connection
 /// without responding.
 fn is_transient(response: &[u8]) -> bool {
-    response.is_empty() || Response::parse(response).is_some_and(|parsed| TRANSIENT_STATUSES.contains(&parsed.code))
+    response.is_empty()
+        || Response::parse(response).is_some_and(|parsed| TRANSIENT_STATUSES.contains(&parsed.code))
 }
 
 fn exchange(mut stream: impl Read + Write, request: &str) -> std::io::Result<Vec<u8>> {

@@ -86,7 +86,11 @@ mod tests {
                 .with_error_code(error)
                 .with_topic_authorized_operations(operations);
             let asked = [Operation::Read, Operation::Write, Operation::Describe];
-            assert_eq!(asked.map(|operation| Permissions::of(&topic).lacks(operation)), expected, "{topic:?}");
+            assert_eq!(
+                asked.map(|operation| Permissions::of(&topic).lacks(operation)),
+                expected,
+                "{topic:?}"
+            );
         }
     }
 }

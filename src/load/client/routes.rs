@@ -59,7 +59,8 @@ impl Expected {
         let mut led = BTreeMap::new();
         for topic in &metadata.topics {
             let Some(name) = &topic.name else { continue };
-            for partition in topic.partitions.iter().filter(|partition| partition.leader_id.0 >= 0) {
+            for partition in topic.partitions.iter().filter(|partition| partition.leader_id.0 >= 0)
+            {
                 let own: &mut Vec<Partition> = led.entry(partition.leader_id.0).or_default();
                 if own.len() < TOPICS_PER_LEADER && own.iter().all(|(topic, _)| topic != name) {
                     own.push((name.clone(), partition.partition_index));
@@ -75,7 +76,8 @@ impl Expected {
     }
 
     pub(crate) fn topics(&self) -> Vec<TopicName> {
-        let mut names = Vec::from_iter(self.led.values().flatten().map(|(topic, _)| topic.clone()));
+        let mut names: Vec<_> =
+            self.led.values().flatten().map(|(topic, _)| topic.clone()).into_iter().collect();
         names.sort_unstable();
         names.dedup();
         names
@@ -199,7 +201,9 @@ impl Peer for Client {
 
     fn list_offset(&mut self, (topic, index): &Partition) -> Result<ErrorCode, ClientError> {
         let listed = self.offsets(topic, iter::once(*index), LogEdge::Latest)?.remove(index);
-        Ok(listed.map_or(ErrorCode::UnknownServerError, |offset| offset.err().unwrap_or(ErrorCode::None)))
+        Ok(listed.map_or(ErrorCode::UnknownServerError, |offset| {
+            offset.err().unwrap_or(ErrorCode::None)
+        }))
     }
 
     fn describe_broker(&mut self, id: i32) -> Result<ErrorCode, ClientError> {
@@ -209,7 +213,9 @@ impl Peer for Client {
             .with_configuration_keys(Some(vec!["broker.id".into()]));
         let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
         let result = self.request(DESCRIBE_CONFIGS_VERSION, request)?.results.pop();
-        Ok(result.map_or(ErrorCode::UnknownServerError, |result| ErrorCode::from_code(result.error_code)))
+        Ok(result.map_or(ErrorCode::UnknownServerError, |result| {
+            ErrorCode::from_code(result.error_code)
+        }))
     }
 }
 

@@ -131,8 +131,8 @@ mod tests {
 
     #[test]
     fn keystores_written_by_keytool_hold_a_usable_identity() {
-        let [jks, p12] =
-            ["jks", "p12"].map(|kind| fs::read(format!("fixtures/keystores/client.{kind}")).unwrap());
+        let [jks, p12] = ["jks", "p12"]
+            .map(|kind| fs::read(format!("fixtures/keystores/client.{kind}")).unwrap());
         for bytes in [&jks, &p12] {
             let store = open(bytes, "changeit").unwrap();
             assert_eq!(store.certificates, open(&jks, "changeit").unwrap().certificates);

@@ -43,10 +43,13 @@ pub(super) fn resolve(file: &mut Properties, tls: Option<&Tls>) -> Result<Login,
     if let Some(Setting { origin, value, .. }) = file.take("sasl.oauthbearer.config") {
         file.add_options(&origin, pairs(value.split_whitespace()));
     }
-    let listed = file.take("sasl.oauthbearer.extensions").map(|setting| setting.value).unwrap_or_default();
+    let listed =
+        file.take("sasl.oauthbearer.extensions").map(|setting| setting.value).unwrap_or_default();
     let mut extensions = pairs(listed.split(','));
     for prefix in ["extension_", "unsecuredLoginExtension_", "oauth.sasl.extension."] {
-        extensions.extend(file.take_options(prefix).into_iter().map(|(key, setting)| (key, setting.value)));
+        extensions.extend(
+            file.take_options(prefix).into_iter().map(|(key, setting)| (key, setting.value)),
+        );
     }
     take_built_in(file);
     let Some(url) = file.take_any(&[URL], &["oauth.token.endpoint.uri"]) else {
@@ -97,7 +100,13 @@ fn take_built_in(file: &mut Properties) {
             && [".method", ".type", ".class"].iter().any(|suffix| key.ends_with(suffix))
             && BUILT_IN.split(' ').any(|known| known.eq_ignore_ascii_case(name))
     };
-    for key in Vec::from_iter(file.remaining().filter(is_built_in).map(|(key, _)| key.to_owned())) {
+    for key in file
+        .remaining()
+        .filter(is_built_in)
+        .map(|(key, _)| key.to_owned())
+        .into_iter()
+        .collect::<Vec<_>>()
+    {
         file.take(&key);
     }
 }
@@ -129,9 +138,11 @@ fn endpoint(file: &mut Properties, address: &str) -> Result<Endpoint, String> {
         ("scope", file.take_any(&["sasl.oauthbearer.scope"], &["scope", "oauth.scope"])),
         ("audience", file.take_any(&[], &["oauth.audience"])),
     ];
-    let parameters = parameters.into_iter().filter_map(|(name, setting)| Some((name, setting?.value)));
-    let is_encoded =
-        file.take("sasl.oauthbearer.header.urlencode").map_or(Ok(false), |setting| setting.flag())?;
+    let parameters =
+        parameters.into_iter().filter_map(|(name, setting)| Some((name, setting?.value)));
+    let is_encoded = file
+        .take("sasl.oauthbearer.header.urlencode")
+        .map_or(Ok(false), |setting| setting.flag())?;
     let timing = timing(file)?;
     // Discard the options for an unsecured token: a token endpoint overrides them, as in Kafka's
     // Java client.
@@ -144,7 +155,9 @@ fn endpoint(file: &mut Properties, address: &str) -> Result<Endpoint, String> {
             file.name()
         )
     })?;
-    let encoded = |setting: Setting| if is_encoded { oauth::form_encoded(&setting.value) } else { setting.value };
+    let encoded = |setting: Setting| {
+        if is_encoded { oauth::form_encoded(&setting.value) } else { setting.value }
+    };
     let (authority, path) = address.split_once('/').unwrap_or((address, ""));
     Ok(Endpoint {
         authority: authority.to_owned(),
@@ -159,7 +172,8 @@ fn endpoint(file: &mut Properties, address: &str) -> Result<Endpoint, String> {
 fn timing(file: &mut Properties) -> Result<Timing, String> {
     let mut duration = |name: &str, default_ms: u64| -> Result<Duration, String> {
         let of_java = file.take(&format!("sasl.login.{name}.ms")).map(|setting| (setting, 1));
-        let of_strimzi = file.take(&format!("{JAAS}oauth.{name}.seconds")).map(|setting| (setting, 1_000));
+        let of_strimzi =
+            file.take(&format!("{JAAS}oauth.{name}.seconds")).map(|setting| (setting, 1_000));
         Ok(Duration::from_millis(match of_java.or(of_strimzi) {
             Some((setting, unit_ms)) => u64::from(setting.number()?) * unit_ms,
             None => default_ms,
@@ -230,14 +244,17 @@ fn unsecured(file: &mut Properties) -> Result<Option<Source>, String> {
     }
     for (claim, Setting { value, .. }) in file.take_options("unsecuredLoginListClaim_") {
         // The first character of a list claim's value is the separator of its items.
-        let items = value.chars().next().into_iter().flat_map(|separator| value.split(separator).skip(1));
+        let items =
+            value.chars().next().into_iter().flat_map(|separator| value.split(separator).skip(1));
         claims.insert(claim, items.collect());
     }
     let mut option = |name: &str| file.take_any(&[], &[name]).map(|setting| setting.value);
     if let Some(principal) = option("principal") {
         claims.insert(option("principalClaimName").unwrap_or("sub".to_owned()), principal.into());
-        let scope = option("scope").map(|scope| Value::from_iter(scope.split(',')));
-        claims.extend(scope.map(|scope| (option("scopeClaimName").unwrap_or("scope".to_owned()), scope)));
+        let scope = option("scope").map(|scope| scope.split(',').into_iter().collect::<Value>());
+        claims.extend(
+            scope.map(|scope| (option("scopeClaimName").unwrap_or("scope".to_owned()), scope)),
+        );
     }
     let lifetime = file.take_any(&[], &["unsecuredLoginLifetimeSeconds", "lifeSeconds"]);
     let lifetime_s = lifetime.map_or(Ok(UNSECURED_LIFETIME_S), |setting| setting.number())?.into();

@@ -30,7 +30,10 @@ impl Resolved {
     /// broker answers ApiVersions even without a login.
     fn check_connection(&self) -> Result<(), String> {
         let client = blocking::Client::bootstrap(&self.access, &self.servers, ANSWER_TIME_MAX);
-        client.and_then(|mut connected| connected.endpoints()).map(drop).map_err(|error| error.to_string())
+        client
+            .and_then(|mut connected| connected.endpoints())
+            .map(drop)
+            .map_err(|error| error.to_string())
     }
 }
 
@@ -58,12 +61,14 @@ pub(super) fn resolve(
         !found.is_empty() && found != wanted && !is_other_cluster && !is_in_doubt
     });
     let Some(plain) = plain else { return own };
-    let Err(problem) = own.as_ref().map_err(String::clone).and_then(Resolved::check_connection) else {
+    let Err(problem) = own.as_ref().map_err(String::clone).and_then(Resolved::check_connection)
+    else {
         return own;
     };
     let protocol = wanted.get("security.protocol").map(|protocol| protocol.to_ascii_uppercase());
     let wants_tls = protocol.is_some_and(|protocol| protocol.ends_with("SSL"));
-    let exposes_login = |access: &Access| wants_tls && access.tls.is_none() && access.login.is_some();
+    let exposes_login =
+        |access: &Access| wants_tls && access.tls.is_none() && access.login.is_some();
     match resolve(plain) {
         Ok(plain) if !exposes_login(&plain.access) && plain.check_connection().is_ok() => {
             say(&format!(

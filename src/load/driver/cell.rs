@@ -395,7 +395,10 @@ impl<'a> CellRun<'a> {
         let warmup_ns = u64::try_from(self.warmup().as_nanos()).unwrap_or(u64::MAX);
         self.producers.abandon(&mut self.recorder, warmup_ns);
         self.trackers.close();
-        self.role.shared.topic.advance(self.trackers.local.iter().map(|tracker| tracker.end_offset()));
+        self.role
+            .shared
+            .topic
+            .advance(self.trackers.local.iter().map(|tracker| tracker.end_offset()));
         self.report_consumed();
         let fetch_errors = self.fetchers.as_ref().map_or(0, Fetchers::error_count);
         self.recorder.fetches_failed(fetch_errors);

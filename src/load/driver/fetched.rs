@@ -35,7 +35,9 @@ pub(super) struct Fetched {
 impl Fetched {
     pub(super) fn new(spec: &CellSpec, topic: &StandingTopic) -> Fetched {
         Fetched {
-            start_offsets: (0..spec.partitions as usize).map(|partition| topic.end_offset(partition).0).collect(),
+            start_offsets: (0..spec.partitions as usize)
+                .map(|partition| topic.end_offset(partition).0)
+                .collect(),
             high_watermarks: vec![None; spec.partitions as usize],
             measured: MonotonicTime::ZERO..MonotonicTime::ZERO,
             committed_in_time: 0,

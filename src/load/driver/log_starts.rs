@@ -38,5 +38,7 @@ pub(super) fn response(frame: BytesMut) -> Vec<(PartitionId, Offset)> {
     let Ok((_, Response::ListOffsets(response))) = response else { return Vec::new() };
     let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
     let found = partitions.filter(|partition| partition.error_code == 0);
-    found.map(|partition| (PartitionId(partition.partition_index), Offset(partition.offset))).collect()
+    found
+        .map(|partition| (PartitionId(partition.partition_index), Offset(partition.offset)))
+        .collect()
 }

@@ -69,7 +69,8 @@ impl Rate {
 
     #[inline]
     fn add(self, time: Exact, interval: Exact) -> Exact {
-        let (ns, remainder) = (time.ns.saturating_add(interval.ns), time.remainder + interval.remainder);
+        let (ns, remainder) =
+            (time.ns.saturating_add(interval.ns), time.remainder + interval.remainder);
         match remainder.checked_sub(self.micro_records_per_s) {
             Some(remainder) => Exact { ns: ns.saturating_add(1), remainder },
             None => Exact { ns, remainder },

@@ -96,7 +96,8 @@ pub(super) fn run(
             monitor.on_report(index, status, progress);
         }
         let joined = handles.into_iter().map(|handle| handle.join());
-        let results = joined.map(|outcome| outcome.unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        let results =
+            joined.map(|outcome| outcome.unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
         Ok::<Vec<_>, DriverError>(results.collect())
     })?;
     // One thread's failure makes the others fail with `Stopped`. The stable sort moves those last,

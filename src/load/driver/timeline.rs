@@ -94,7 +94,10 @@ impl Slicer {
     /// Hands the slices of all seconds before `now` to the coordinating thread. The current slice
     /// is handed over too if an empty one is available to replace it.
     pub(super) fn publish(&mut self, now: MonotonicTime) {
-        let Some(has_spare) = self.exchange.as_ref().map(|exchange| !exchange.empty.is_empty()) else { return };
+        let Some(has_spare) = self.exchange.as_ref().map(|exchange| !exchange.empty.is_empty())
+        else {
+            return;
+        };
         self.at(now);
         if has_spare {
             self.cut();

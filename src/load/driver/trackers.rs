@@ -102,7 +102,9 @@ impl Trackers {
 
     /// Applies the announcements that other threads have queued for this thread's consumer.
     pub(super) fn catch_up(&mut self) {
-        while let Some((partition, produced)) = self.inbox().and_then(|handover| handover.queue.pop()) {
+        while let Some((partition, produced)) =
+            self.inbox().and_then(|handover| handover.queue.pop())
+        {
             self.apply(partition, produced);
         }
     }
@@ -122,8 +124,9 @@ impl Trackers {
 
     /// Returns whether the consumer has received every batch that it must wait for.
     pub(super) fn are_drained(&self, acks: Acks) -> bool {
-        let is_over =
-            |handover: &Handover| handover.writers.load(Ordering::Acquire) == 0 && handover.queue.is_empty();
+        let is_over = |handover: &Handover| {
+            handover.writers.load(Ordering::Acquire) == 0 && handover.queue.is_empty()
+        };
         let is_consumed = |tracker: &Tracker| match acks {
             Acks::None => tracker.has_all_sent(),
             Acks::Leader | Acks::All => tracker.has_all_acknowledged(),

@@ -107,7 +107,8 @@ fn stable(key: &str, value: &str) -> Option<String> {
 /// Returns a device's kernel name without the part that depends on probing order: `nvme` for
 /// `nvme3n1`, and `sd` for `sdb`.
 pub(crate) fn device_kind(name: &str) -> &str {
-    let lettered = ["sd", "vd", "xvd", "hd", "dasd"].into_iter().find(|prefix| name.starts_with(*prefix));
+    let lettered =
+        ["sd", "vd", "xvd", "hd", "dasd"].into_iter().find(|prefix| name.starts_with(*prefix));
     lettered.or_else(|| name.split(|c: char| !c.is_ascii_alphabetic()).next()).unwrap_or(name)
 }
 
@@ -126,7 +127,7 @@ fn stable_options(options: &str) -> String {
         Some((name, _)) if PER_MOUNT_OPTIONS.split(' ').any(|option| option == name) => name,
         _ => option,
     });
-    Vec::from_iter(stable.collect::<BTreeSet<_>>()).join(",")
+    stable.collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join(",")
 }
 
 #[cfg(test)]

@@ -61,8 +61,9 @@ pub(crate) fn buckets(histogram: &LatencyHistogram) -> Buckets {
 }
 
 fn gained(now: &[(u64, u64)], earlier: &[(u64, u64)]) -> Buckets {
-    let before =
-        |value| earlier.binary_search_by_key(&value, |bucket| bucket.0).map_or(0, |at| earlier[at].1);
+    let before = |value| {
+        earlier.binary_search_by_key(&value, |bucket| bucket.0).map_or(0, |at| earlier[at].1)
+    };
     let gains = now.iter().map(|&(value, count)| (value, count.saturating_sub(before(value))));
     gains.filter(|(_, count)| *count > 0).collect()
 }

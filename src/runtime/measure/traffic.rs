@@ -29,7 +29,8 @@ impl Counter {
     }
 
     fn volume(&self) -> Volume {
-        let [messages, bytes] = [&self.messages, &self.bytes].map(|counter| counter.load(Ordering::Relaxed));
+        let [messages, bytes] =
+            [&self.messages, &self.bytes].map(|counter| counter.load(Ordering::Relaxed));
         Volume { messages, bytes }
     }
 }

@@ -121,7 +121,9 @@ impl Capacity {
             [bracket.held, bracket.failed].map(|trial| trial.map(|trial| trial.bytes_per_s));
         let is_at_least = match ended_by {
             End::Settled | End::Lightest => false,
-            End::Undecided => fails_bytes_per_s > holds_bytes_per_s.map(|load| LOWER_BOUND_ONLY_FACTOR * load),
+            End::Undecided => {
+                fails_bytes_per_s > holds_bytes_per_s.map(|load| LOWER_BOUND_ONLY_FACTOR * load)
+            }
             _ => true,
         };
         Capacity {

@@ -42,9 +42,12 @@ impl Plateau {
     pub(super) fn of(trials: &[Trial], limit_ms: Option<f64>, span_min: f64) -> Option<Plateau> {
         let limit_ms = limit_ms?;
         let late = trials.iter().filter(|trial| trial.is_level && !trial.passes);
-        let mut points = Vec::from_iter(late.filter_map(|trial| {
-            Some((trial.bytes_per_s, trial.p99_ms.filter(|ms| *ms > limit_ms)?))
-        }));
+        let mut points: Vec<_> = late
+            .filter_map(|trial| {
+                Some((trial.bytes_per_s, trial.p99_ms.filter(|ms| *ms > limit_ms)?))
+            })
+            .into_iter()
+            .collect();
         points.sort_by(|a, b| a.0.total_cmp(&b.0));
         let &(lightest, first_ms) = points.first()?;
         let is_flat = |(load, ms): &(f64, f64)| {

@@ -95,10 +95,9 @@ impl Search<'_> {
     pub(super) fn next(&self, trials: &[Trial], left: Cost) -> Result<Attempt, End> {
         let bracket = Bracket::of(trials);
         let is_lightest = |trial: &Trial| trial.bytes_per_s <= self.at(0.0).bytes_per_s;
-        if bracket
-            .upper
-            .is_some_and(|trial| is_lightest(trial) && (trial.is_whole || trial.outcome == Outcome::Fails))
-        {
+        if bracket.upper.is_some_and(|trial| {
+            is_lightest(trial) && (trial.is_whole || trial.outcome == Outcome::Fails)
+        }) {
             return Err(End::Lightest);
         }
         if Plateau::of(trials, self.first.p99_ms, WIDE_SPAN).is_some() {
@@ -237,8 +236,10 @@ impl Search<'_> {
             // The fraction of records that stalls make late grows at least as fast as the load, so
             // lower the load in proportion.
             Some(share) if upper.is_whole => {
-                let alike =
-                    trials.iter().filter(|trial| trial.is_whole && trial.outcome == upper.outcome).count();
+                let alike = trials
+                    .iter()
+                    .filter(|trial| trial.is_whole && trial.outcome == upper.outcome)
+                    .count();
                 let step = if upper.outcome == Outcome::Fails { 2.0 } else { UNDECIDED_DESCENT };
                 (share / LATE_FRACTION_MAX).clamp(WHOLE_RUN_STEP_FACTOR, step.powi(alike as i32))
             }
@@ -261,7 +262,10 @@ impl Search<'_> {
         if failed <= SETTLED * held {
             return Err(End::Settled);
         }
-        if bracket.upper.is_some_and(|trial| trial.is_driver_bound && trial.bytes_per_s <= SETTLED * held) {
+        if bracket
+            .upper
+            .is_some_and(|trial| trial.is_driver_bound && trial.bytes_per_s <= SETTLED * held)
+        {
             return Err(End::Driver);
         }
         let (lowest, highest) = undecided(trials, held, failed);
@@ -311,8 +315,8 @@ impl Search<'_> {
 
     /// Shortens `attempt` to what is `left`, but not below `least_s`.
     fn fitted(&self, attempt: Attempt, least_s: f64, left: Cost) -> Result<Attempt, End> {
-        let by_bytes =
-            (left.bytes - UNCOUNTED_FRACTION * self.total.bytes) / (self.written_per_s)(&attempt.need);
+        let by_bytes = (left.bytes - UNCOUNTED_FRACTION * self.total.bytes)
+            / (self.written_per_s)(&attempt.need);
         let load_s = by_bytes.min(left.seconds - OVERHEAD_S);
         let run_s = attempt.run_s.min(load_s - warm_up_s(load_s)).floor();
         if run_s >= least_s.floor() {

@@ -92,8 +92,8 @@ impl Trial {
         let is_level = queues.iter().all(|queue| matches!(queue, Queue::Level | Queue::Unseen));
         let is_throttled =
             run.client_view.as_ref().is_some_and(|view| view.throttled_responses > 0);
-        let is_in_time =
-            lateness.is_none_or(|lateness| lateness.late.share_without_largest() <= LATE_FRACTION_MAX);
+        let is_in_time = lateness
+            .is_none_or(|lateness| lateness.late.share_without_largest() <= LATE_FRACTION_MAX);
         let decision = &run.decision;
         let would_recur = decision.would_recur(evidence, is_whole);
         let is_clean = is_level && is_in_time && !is_throttled && decision.excuse.is_none();

@@ -58,7 +58,8 @@ pub(crate) fn in_words(spots: &[BlindSpot]) -> Option<String> {
                 ));
             }
             BlindSpot::UnreadRecords => {
-                of_records = Some("whether other producers wrote any of the records left unread".to_owned());
+                of_records =
+                    Some("whether other producers wrote any of the records left unread".to_owned());
             }
         }
     }
@@ -115,7 +116,9 @@ mod tests {
     fn only_failures_in_a_row_blind_a_guard_and_each_guard_is_named_once() {
         let spots = BlindSpots::default();
         let mut readings = spots.readings_of(BlindSpot::FreeSpace { broker: 2 });
-        [false, false, true, false, false].into_iter().for_each(|has_seen| readings.count(has_seen));
+        [false, false, true, false, false]
+            .into_iter()
+            .for_each(|has_seen| readings.count(has_seen));
         assert_eq!(in_words(&spots.all()), None);
         readings.count(false);
         spots.add(BlindSpot::FreeSpace { broker: 1 });

@@ -31,8 +31,11 @@ const PARTITIONS_LISTED: usize = 64;
 /// Returns the warnings that every run prints first, the most important at the top.
 pub(crate) fn warnings(target: &Target<'_>, prefix: &str) -> Vec<String> {
     let Target { found, cluster, .. } = target;
-    let mut lines =
-        Vec::from_iter(cluster.health().map(|text| format!("The cluster is degraded: {text}.")));
+    let mut lines: Vec<_> = cluster
+        .health()
+        .map(|text| format!("The cluster is degraded: {text}."))
+        .into_iter()
+        .collect();
     let untold = found
         .brokers
         .iter()
@@ -63,7 +66,7 @@ fn shared_address(found: &Inspection) -> Option<String> {
     let endpoints = || found.brokers.iter().map(|broker| &broker.endpoint);
     endpoints().filter(|broker| found.unconfirmed.contains(&broker.id)).find_map(|broker| {
         let sharing = endpoints().filter(|other| other.address == broker.address);
-        let ids = Vec::from_iter(sharing.map(|other| other.id));
+        let ids: Vec<_> = sharing.map(|other| other.id).into_iter().collect();
         (ids.len() > 1).then(|| {
             format!(
                 "The same address, {}, is advertised by {}. Unless a proxy routes each request, it \
@@ -84,7 +87,7 @@ pub(super) fn run_id_of(topic: &str, prefix: &str) -> Option<Uuid> {
 fn leftovers(topics: &[String], prefix: &str, share: Option<Share>) -> Option<String> {
     let is_of_other_run = |id| !share.is_some_and(|share| share.runs_with(id));
     let is_left = |name: &&str| run_id_of(name, prefix).is_some_and(is_of_other_run);
-    let mut names = Vec::from_iter(topics.iter().map(String::as_str).filter(is_left));
+    let mut names: Vec<_> = topics.iter().map(String::as_str).filter(is_left).into_iter().collect();
     names.sort_unstable();
     let (named, others) = names.split_at(names.len().min(LEFTOVERS_NAMED));
     let more =
@@ -145,7 +148,7 @@ pub(crate) fn details(plan: &Plan, scale: f64) -> Vec<String> {
     };
     let mut lines = vec![format!(
         "{subject}: partitions {}, replication factor {}, min ISR {}.",
-        Vec::from_iter(counts.iter().map(u32::to_string)).join(" or "),
+        counts.iter().map(u32::to_string).into_iter().collect::<Vec<_>>().join(" or "),
         workload.cluster.replication_factor,
         min_isr.map_or("unknown".to_owned(), |count| count.to_string()),
     )];
@@ -154,7 +157,7 @@ pub(crate) fn details(plan: &Plan, scale: f64) -> Vec<String> {
     }
     let mut loaded = (0..counts[0] as usize).zip(external.assignment());
     for (partition, replicas) in loaded.by_ref().take(PARTITIONS_LISTED) {
-        let ids = Vec::from_iter(replicas.iter().map(|id| id.0));
+        let ids: Vec<_> = replicas.iter().map(|id| id.0).into_iter().collect();
         lines.push(format!("Partition {partition}: {}.", broker_names(&ids)));
     }
     if let Some((partition, _)) = loaded.next() {
@@ -189,10 +192,12 @@ pub(crate) fn quotas(target: &Target<'_>, need: &Need, is_dry_run: bool) -> Opti
         return is_dry_run
             .then(|| if user.is_some() { format!("Quotas of {who}: none.") } else { unknown });
     }
-    let list = Vec::from_iter(
-        quotas.iter().map(|(key, quota)| format!("{}={}", key.escape_debug(), quota.value)),
-    )
-    .join(", ");
+    let list = quotas
+        .iter()
+        .map(|(key, quota)| format!("{}={}", key.escape_debug(), quota.value))
+        .into_iter()
+        .collect::<Vec<_>>()
+        .join(", ");
     if quotas.values().any(|quota| quota.is_shared_by_user) {
         Some(format!(
             "Quotas of {who}: {list}. Its other clients share them, and stall if the load uses one up: {advice}."
@@ -212,7 +217,8 @@ pub(super) fn cost(
     given: Option<&TopicFacts>,
 ) -> String {
     let written = load.bytes_per_s * load.seconds;
-    let topic = given.map_or("one new topic".to_owned(), |topic| format!("the topic {}", topic.name));
+    let topic =
+        given.map_or("one new topic".to_owned(), |topic| format!("the topic {}", topic.name));
     let reads = match readers {
         0 => "does not read it back".to_owned(),
         1 => "reads it back once".to_owned(),

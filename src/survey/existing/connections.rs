@@ -108,7 +108,10 @@ impl Clients {
         let threads = self.threads.min(self.producers);
         let fetching = self.consumers.next_multiple_of(threads)
             + self.further_subscriptions * PER_SUBSCRIPTION;
-        self.producers * self.per_producer + fetching + threads * METADATA_PER_THREAD + MONITORING_CONNECTIONS
+        self.producers * self.per_producer
+            + fetching
+            + threads * METADATA_PER_THREAD
+            + MONITORING_CONNECTIONS
     }
 
     /// Returns the free connections that a broker needs for these clients, including the reserve
@@ -199,7 +202,8 @@ fn confirmed_limit(
     remote: &dyn Remote,
 ) -> Result<Option<ConnectionLimit>, ClientError> {
     let mut limits: Vec<ConnectionLimit> = Vec::new();
-    while limits.len() < COUNTS_MAX && limits.iter().filter(|limit| limit.answered > 0).count() < 2 {
+    while limits.len() < COUNTS_MAX && limits.iter().filter(|limit| limit.answered > 0).count() < 2
+    {
         let Some(limit) = remote.count_connections(wanted)? else { return Ok(None) };
         limits.push(limit);
         remote.sleep(RECOUNT_PAUSE);

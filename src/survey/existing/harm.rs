@@ -88,7 +88,9 @@ impl fmt::Display for Sign {
             Sign::FollowersBehind { broker, seconds } => {
                 write!(f, "the followers of broker {broker} fell {seconds:.1} s behind")
             }
-            Sign::Throttled => f.write_str("a quota throttled the load, and other clients may share that quota"),
+            Sign::Throttled => {
+                f.write_str("a quota throttled the load, and other clients may share that quota")
+            }
             Sign::ForeignRecord { partition } => {
                 write!(f, "a record that is not ackmark's arrived in partition {partition}")
             }
@@ -202,7 +204,12 @@ struct BrokerState {
 }
 
 impl Harm {
-    pub(crate) fn on_connect(&mut self, now_s: f64, broker: i32, knock: ConnectOutcome) -> Option<Sign> {
+    pub(crate) fn on_connect(
+        &mut self,
+        now_s: f64,
+        broker: i32,
+        knock: ConnectOutcome,
+    ) -> Option<Sign> {
         let state = self.brokers.entry(broker).or_default();
         state.is_unanswered = knock != ConnectOutcome::Answered;
         match knock {
@@ -294,9 +301,10 @@ mod tests {
 
     #[test]
     fn only_an_answered_connection_clears_one_that_was_shut_out() {
-        for (between, expected) in
-            [(ConnectOutcome::Silent, Some(Sign::ShutOut { broker: 1 })), (ConnectOutcome::Answered, None)]
-        {
+        for (between, expected) in [
+            (ConnectOutcome::Silent, Some(Sign::ShutOut { broker: 1 })),
+            (ConnectOutcome::Answered, None),
+        ] {
             let mut harm = Harm::default();
             assert_eq!(harm.on_connect(1.0, 1, ConnectOutcome::ShutOut), None);
             assert_eq!(harm.on_connect(2.0, 1, between), None);

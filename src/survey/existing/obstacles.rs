@@ -24,7 +24,8 @@ pub(super) fn of_start(share: Share) -> Option<Obstacle> {
 }
 
 pub(super) fn not_ready(share: Share) -> Obstacle {
-    let reason = format!("this process was not ready by {}, and sent nothing", share.start_in_words());
+    let reason =
+        format!("this process was not ready by {}, and sent nothing", share.start_in_words());
     let advice = "repeat all shares with a later --start-at, and check the machines' clocks";
     (Outcome::Inconclusive, reason, advice.to_owned())
 }

@@ -12,9 +12,9 @@ use uuid::Uuid;
 use super::blind::{BlindSpot, BlindSpots};
 use super::connections::ConnectionLimit;
 use super::growth::GrowthWatch;
-use super::space_check::SpaceGuard;
 use super::harm::Sign;
 use super::other_topics::OtherTopics;
+use super::space_check::SpaceGuard;
 use super::target::Plan;
 use super::topic::TopicChoice;
 use super::watcher::{self, WatchedLoad, Watcher, answer_timeout, knock};
@@ -27,8 +27,8 @@ use crate::harness::runner::run::{self, RunError, Settings};
 use crate::harness::runner::subject::{self, Subject, TopicWishes};
 use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
-use crate::load::client::gauges::LoadGauges;
 use crate::load::client::existing_topic::{TopicClient, TopicFacts};
+use crate::load::client::gauges::LoadGauges;
 use crate::load::client::inspection::{Defaults, Inspection, LiveBroker, RunTopic, in_parallel};
 use crate::load::client::permissions::Operation;
 use crate::load::client::run_topics::{Deletion, RunTopics, TopicAdmin, request_deletion};
@@ -292,7 +292,7 @@ impl Remote for RealCluster<'_> {
         let access = &self.access;
         let defaults = &self.found.defaults;
         let shares = self.conduct.share().map_or(1, |share| share.count);
-        let counts = in_parallel(Vec::from_iter(&self.found.brokers), |broker| {
+        let counts = in_parallel(self.found.brokers.iter().collect::<Vec<_>>(), |broker| {
             count_connections(broker, access, wanted as usize, defaults)
         })?;
         let counts: Vec<ConnectionLimit> = counts.into_iter().collect::<Result<_, _>>()?;
@@ -302,7 +302,8 @@ impl Remote for RealCluster<'_> {
 
     fn trouble(&self) -> Option<Sign> {
         let access = &self.access;
-        let endpoints = Vec::from_iter(self.found.brokers.iter().map(|broker| &broker.endpoint));
+        let endpoints: Vec<_> =
+            self.found.brokers.iter().map(|broker| &broker.endpoint).into_iter().collect();
         let silent = in_parallel(endpoints.clone(), |broker| {
             knock(broker, access, TIMEOUT).is_err().then_some(broker.id)
         });
@@ -314,7 +315,8 @@ impl Remote for RealCluster<'_> {
         let timeout = self.others.as_ref().map_or(TIMEOUT, |others| others.timeout);
         let mut client = Client::bootstrap(access, &self.servers(), timeout).ok()?;
         let listed = client.endpoints().ok()?;
-        if let Some(fenced) = endpoints.iter().find(|broker| listed.iter().all(|live| live.id != broker.id))
+        if let Some(fenced) =
+            endpoints.iter().find(|broker| listed.iter().all(|live| live.id != broker.id))
         {
             return Some(Sign::Silent { broker: fenced.id });
         }

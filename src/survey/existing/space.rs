@@ -40,7 +40,7 @@ impl TopicLoad {
                 cell.pacing.rate_per_s()? as f64 * (cell.record_bytes as f64 + FRAMING_BYTES);
             Some(TopicLoad { partitions: cell.partitions, bytes_per_s, seconds })
         });
-        Vec::from_iter(paced).repeat(workload.load.repeats)
+        paced.into_iter().collect::<Vec<_>>().repeat(workload.load.repeats)
     }
 }
 
@@ -62,7 +62,8 @@ impl Retention {
     pub(super) fn of(settings: &BTreeMap<String, String>, defaults: &Defaults) -> Retention {
         let number = |key: &str| settings.get(key)?.trim().parse::<u64>().ok();
         let deletes = settings.get(CLEANUP_KEY).is_none_or(|policy| policy.contains("delete"));
-        let limit = |key| number(key).filter(|_| deletes).map_or(f64::INFINITY, |limit| limit as f64);
+        let limit =
+            |key| number(key).filter(|_| deletes).map_or(f64::INFINITY, |limit| limit as f64);
         let check_ms = defaults.retention_check_ms.unwrap_or(KAFKA_RETENTION_CHECK_MS);
         let delete_ms = number("file.delete.delay.ms").or(defaults.delete_delay_ms);
         let segment_bytes = number(SEGMENT_KEY).or(defaults.segment_bytes);
@@ -117,8 +118,14 @@ impl Volume {
     }
 
     pub(super) fn name(&self) -> String {
-        let brokers =
-            Vec::from_iter(BTreeSet::from_iter(self.directories.iter().map(|(id, _)| *id)));
+        let brokers: Vec<_> = self
+            .directories
+            .iter()
+            .map(|(id, _)| *id)
+            .into_iter()
+            .collect::<BTreeSet<_>>()
+            .into_iter()
+            .collect();
         match brokers[..] {
             [id] => format!("the volume of broker {id} ({})", self.directories[0].1.escape_debug()),
             _ => format!("the volume that {} seem to share", broker_names(&brokers)),
@@ -165,8 +172,11 @@ pub(super) fn plan(
     };
     let mut volumes = Vec::new();
     for group in &groups {
-        let shares =
-            Vec::from_iter(group.chunk_by(|a, b| a.0.endpoint.id == b.0.endpoint.id).map(share));
+        let shares: Vec<_> = group
+            .chunk_by(|a, b| a.0.endpoint.id == b.0.endpoint.id)
+            .map(share)
+            .into_iter()
+            .collect();
         let copies = shares.iter().sum::<f64>().min(replicas as f64);
         if copies > 0.0 {
             volumes.push(Volume {

@@ -38,9 +38,11 @@ struct Allowances {
 
 impl Allowances {
     fn new(volumes: &[Volume], shares: u64, stop: Arc<AtomicBool>) -> Allowances {
-        let volumes = Vec::from_iter(
-            volumes.iter().map(|volume| (volume.clone(), room(volume, volume.free_bytes) / shares)),
-        );
+        let volumes: Vec<_> = volumes
+            .iter()
+            .map(|volume| (volume.clone(), room(volume, volume.free_bytes) / shares))
+            .into_iter()
+            .collect();
         let limit = Arc::new(WriteLimit::new(stop));
         limit.set(least(&volumes));
         Allowances { limit, shares, volumes: Mutex::new(volumes) }

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::connections::{Clients, Room, consumers_for};
-use super::topic_admission::{self, Terms};
 use super::obstacles::{self, Obstacle};
 use super::space::{self, Placement, Retention, SEGMENT_KEY, TopicLoad, Volume, size};
 use super::topic::TopicChoice;
+use super::topic_admission::{self, Terms};
 use super::{DriveError, Question, Remote, briefing, topic};
 use crate::config::workload::{Partitioner, Workload};
 use crate::harness::deployment::external::External;
@@ -22,12 +22,12 @@ use crate::harness::runner::subject::{self, TopicWishes};
 use crate::kafka::types::{ErrorCode, Offset};
 use crate::load::client::blocking::ClientError;
 use crate::load::client::errors;
-use crate::load::client::gauges::LoadGauges;
 use crate::load::client::existing_topic::TopicFacts;
+use crate::load::client::gauges::LoadGauges;
 use crate::load::client::inspection::{Defaults, Inspection};
+use crate::load::client::permissions::Operation;
 use crate::load::client::quotas::{DRIVER_CLIENT_ID, FETCH_BYTES, Quota};
 use crate::load::client::retention_room::RetentionRoom;
-use crate::load::client::permissions::Operation;
 use crate::survey::cluster::Cluster;
 use crate::survey::need::{Need, Outcome};
 use crate::survey::questions::counted;
@@ -201,7 +201,8 @@ impl<'a> Target<'a> {
         let mut verdict = self.choose_clients(question, length, &mut cluster, &usual, obstacle)?;
         let Some((workload, method)) = verdict.load() else { return Ok(Prepared::known(verdict)) };
 
-        let endpoints = Vec::from_iter(self.found.brokers.iter().map(|broker| &broker.endpoint));
+        let endpoints: Vec<_> =
+            self.found.brokers.iter().map(|broker| &broker.endpoint).into_iter().collect();
         let wishes = TopicWishes {
             expiry: Some(if self.found.undeletable.is_some() { EARLY_EXPIRY } else { EXPIRY }),
             assignment: topic::assignment(&endpoints, replicas as usize),
@@ -236,7 +237,8 @@ impl<'a> Target<'a> {
     ) -> Result<Prepared, DriveError> {
         let read = || -> Result<TopicFacts, DriveError> {
             let topic = self.remote.read_topic(name)?;
-            topic_admission::check(&topic, question, self.found).map_err(|problem| refusal(name, problem))?;
+            topic_admission::check(&topic, question, self.found)
+                .map_err(|problem| refusal(name, problem))?;
             topic_admission::check_shares(&topic, self.cluster.share_count())
                 .map_err(|problem| refusal(name, problem))?;
             Ok(topic)
@@ -292,8 +294,8 @@ impl<'a> Target<'a> {
         let mut external = self.remote.reach()?.on_existing_topic(&topic, own_settings(&workload));
         let may_hold_others = topic_admission::may_hold_others(&topic, workload.load.subscriptions);
         // Without consumers, shares cannot tell each other's records from an application's.
-        external.load.is_among_others =
-            topic_admission::is_taken_as_shared(&topic) || (may_hold_others && cluster.share_count() > 1);
+        external.load.is_among_others = topic_admission::is_taken_as_shared(&topic)
+            || (may_hold_others && cluster.share_count() > 1);
         external.load.gauges = Some(Arc::new(self.gauges_for(&topic, terms, may_hold_others)));
         let topic_notes = topic_admission::notes(&topic, terms);
         let plan = self.plan_load(need, &verdict, &cluster, workload, external, Some(topic));
@@ -306,7 +308,8 @@ impl<'a> Target<'a> {
     /// Returns the gauges of a load on `topic`, which hold the limits that its `terms` set.
     fn gauges_for(&self, topic: &TopicFacts, terms: Terms, may_hold_others: bool) -> LoadGauges {
         let (shares, is_exclusive) = (self.cluster.share_count(), terms != Terms::Mixed);
-        let room = topic_admission::room(topic, shares, self.retention_room.take()).filter(|_| !is_exclusive);
+        let room = topic_admission::room(topic, shares, self.retention_room.take())
+            .filter(|_| !is_exclusive);
         // A share cannot see foreign records in the other shares' partitions, so with several
         // shares the limit is always enforced.
         if let Some(room) = room.as_ref().filter(|_| may_hold_others || shares > 1) {
@@ -334,7 +337,8 @@ impl<'a> Target<'a> {
     /// Writes one record without a key to an existing topic whose settings are hidden, and fails if
     /// that shows compaction. This is the first write, so all other checks must come before it.
     pub(super) fn rule_out_compaction(&self, plan: &Plan) -> Result<(), DriveError> {
-        if let Some(topic) = plan.given.as_ref().filter(|topic| topic_admission::may_be_compacted(topic))
+        if let Some(topic) =
+            plan.given.as_ref().filter(|topic| topic_admission::may_be_compacted(topic))
             && !self.has_taken_keyless_record.get()
             && self.remote.halted().is_none()
         {
@@ -591,7 +595,10 @@ impl<'a> Target<'a> {
         let defaults = &self.found.defaults;
         let mut settings = match given {
             Some(topic) => topic.settings.clone(),
-            None => BTreeMap::from_iter(external.topic_settings(&own_settings(workload))),
+            None => external
+                .topic_settings(&own_settings(workload))
+                .into_iter()
+                .collect::<BTreeMap<_, _>>(),
         };
         if !external.knows(HWM_GATE) {
             return Retention::of(&settings, defaults);

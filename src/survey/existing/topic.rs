@@ -87,7 +87,7 @@ pub(super) fn assignment(brokers: &[&Endpoint], replicas: usize) -> Vec<Vec<Brok
     }
     ring.cold_sort_by(|a, b| a.0.total_cmp(&b.0));
     let led_by = |leader: usize| {
-        let mut left = Vec::from_iter(ring.iter().map(|(_, broker)| *broker));
+        let mut left: Vec<_> = ring.iter().map(|(_, broker)| *broker).into_iter().collect();
         left.rotate_left(leader);
         let mut chosen: Vec<&Endpoint> = Vec::new();
         while chosen.len() < replicas {
@@ -97,7 +97,7 @@ pub(super) fn assignment(brokers: &[&Endpoint], replicas: usize) -> Vec<Vec<Brok
             let Some(next) = (0..left.len()).min_by_key(in_rack) else { break };
             chosen.push(left.remove(next));
         }
-        Vec::from_iter(chosen.iter().map(|broker| BrokerId(broker.id)))
+        chosen.iter().map(|broker| BrokerId(broker.id)).into_iter().collect::<Vec<_>>()
     };
     (0..ring.len()).map(led_by).collect()
 }
@@ -151,18 +151,21 @@ mod tests {
                 address: String::new(),
                 rack: Some(rack.into()),
             };
-            let brokers = Vec::from_iter((0..).zip(racks.chars()).map(endpoint));
+            let brokers: Vec<_> = (0..).zip(racks.chars()).map(endpoint).into_iter().collect();
             for replicas in 1..=4 {
-                let lists = assignment(&Vec::from_iter(&brokers), replicas);
+                let lists = assignment(&brokers.iter().collect::<Vec<_>>(), replicas);
                 assert_eq!(
-                    BTreeSet::from_iter(lists.iter().map(|list| list[0])).len(),
+                    lists.iter().map(|list| list[0]).into_iter().collect::<BTreeSet<_>>().len(),
                     racks.len()
                 );
                 for list in &lists {
-                    let used =
-                        BTreeSet::from_iter(list.iter().map(|id| racks.as_bytes()[id.0 as usize]));
-                    assert_eq!(used.len(), replicas.min(BTreeSet::from_iter(racks.bytes()).len()));
-                    assert_eq!(BTreeSet::from_iter(list).len(), replicas);
+                    let used: BTreeSet<_> =
+                        list.iter().map(|id| racks.as_bytes()[id.0 as usize]).into_iter().collect();
+                    assert_eq!(
+                        used.len(),
+                        replicas.min(racks.bytes().into_iter().collect::<BTreeSet<_>>().len())
+                    );
+                    assert_eq!(list.into_iter().collect::<BTreeSet<_>>().len(), replicas);
                     let held = lists.iter().filter(|other| other.contains(&list[0])).count();
                     assert!(held == replicas || !is_even, "{racks}: {lists:?}");
                 }

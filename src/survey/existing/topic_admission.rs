@@ -20,8 +20,8 @@ use crate::kafka::types::ErrorCode;
 use crate::load::client::blocking::ClientError;
 use crate::load::client::existing_topic::{Author, LogFacts, TopicFacts};
 use crate::load::client::inspection::Inspection;
-use crate::load::client::retention_room::RetentionRoom;
 use crate::load::client::permissions::Operation;
+use crate::load::client::retention_room::RetentionRoom;
 use crate::survey::questions::counted;
 
 const BATCH_LIMIT_KEY: &str = "max.message.bytes";
@@ -283,7 +283,7 @@ fn check_search(
 ) -> Result<(), String> {
     let hiding = found.brokers.iter().filter(|broker| broker.log_dirs.is_err());
     let hiding = hiding.map(|broker| broker.endpoint.id).filter(|id| topic.has_replica_on(*id));
-    let hiding = Vec::from_iter(hiding);
+    let hiding: Vec<_> = hiding.into_iter().collect();
     let options = question.options;
     if options.goal.is_none() || options.write_bytes_max.is_some() || hiding.is_empty() {
         return Ok(());
@@ -298,7 +298,13 @@ fn check_search(
 /// Returns the replication factor, taken as the fewest replicas of any partition, because a
 /// partition has more while it is being reassigned.
 pub(super) fn replicas(topic: &TopicFacts) -> u32 {
-    topic.partitions.iter().map(|partition| partition.replicas.len() as u32).min().unwrap_or(0).max(1)
+    topic
+        .partitions
+        .iter()
+        .map(|partition| partition.replicas.len() as u32)
+        .min()
+        .unwrap_or(0)
+        .max(1)
 }
 
 pub(super) fn min_isr(topic: &TopicFacts) -> Option<u32> {
@@ -307,8 +313,10 @@ pub(super) fn min_isr(topic: &TopicFacts) -> Option<u32> {
 
 /// Returns [`Sign::OutOfSync`] if any partition lacks a leader or a full ISR.
 pub(super) fn out_of_sync(topic: &TopicFacts) -> Option<Sign> {
-    let short =
-        topic.partitions.iter().filter(|partition| partition.leader < 0 || partition.in_sync < partition.replicas.len());
+    let short = topic
+        .partitions
+        .iter()
+        .filter(|partition| partition.leader < 0 || partition.in_sync < partition.replicas.len());
     let partitions = short.count();
     (partitions > 0).then_some(Sign::OutOfSync { partitions })
 }

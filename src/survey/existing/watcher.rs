@@ -11,7 +11,7 @@ use kafka_protocol::messages::TopicName;
 
 use super::blind::{BlindSpot, BlindSpots, Readings};
 use super::deletion::DeletionWatch;
-use super::harm::{self, Harm, ConnectOutcome, Sign};
+use super::harm::{self, ConnectOutcome, Harm, Sign};
 use super::old_connection::OldConnection;
 use super::other_topics::{Listings, OtherTopics};
 use crate::load::client::access::Access;
@@ -112,8 +112,8 @@ impl Watcher {
         let mut threads = Periodic::default();
         // Ask the last broker first, because the load already asks the bootstrap broker for its
         // metadata.
-        let endpoints =
-            Vec::from_iter(found.brokers.iter().rev().map(|broker| broker.endpoint.clone()));
+        let endpoints: Vec<_> =
+            found.brokers.iter().rev().map(|broker| broker.endpoint.clone()).into_iter().collect();
         let mut routes = RouteWatch {
             shared: Arc::clone(&shared),
             bootstrap: found.bootstrap.to_string(),

@@ -21,8 +21,8 @@ impl LateBrokers {
     /// Finds the leaders that stand out. Returns `None` if no broker had more late records than a
     /// p99 allows, or if all were alike.
     pub(in crate::survey) fn of(leaders: &[LeaderRecords]) -> Option<LateBrokers> {
-        let mut leaders =
-            Vec::from_iter(leaders.iter().copied().filter(|leader| leader.records > 0));
+        let mut leaders: Vec<_> =
+            leaders.iter().copied().filter(|leader| leader.records > 0).into_iter().collect();
         leaders.sort_by(|a, b| late_share(&[*b]).total_cmp(&late_share(&[*a])));
         let stands_out = |pair: &[LeaderRecords]| {
             late_share(&pair[..1]) > LATE_FRACTION_MAX.max(GAP * late_share(&pair[1..]))

@@ -86,7 +86,8 @@ pub(super) fn is_max_throughput(cell: &Cell) -> bool {
 
 /// Yields the repeats of `cell` that were not excluded as disturbed, each with its index.
 fn counted_repeats(cell: &Cell) -> impl Iterator<Item = (usize, &Repeat)> {
-    let kept = kept(cell.repeats.iter().map(|repeat| &repeat.contamination), is_max_throughput(cell));
+    let kept =
+        kept(cell.repeats.iter().map(|repeat| &repeat.contamination), is_max_throughput(cell));
     cell.repeats.iter().enumerate().filter(move |(index, _)| kept[*index])
 }
 

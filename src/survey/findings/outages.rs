@@ -159,12 +159,15 @@ impl Rejoin {
         });
         let repeats =
             cells.flat_map(|cell| counted_repeats(cell).map(move |(_, repeat)| (cell, repeat)));
-        let mut events =
-            Vec::from_iter(repeats.filter_map(|(cell, repeat)| events(cell, repeat)).flatten());
+        let mut events: Vec<_> = repeats
+            .filter_map(|(cell, repeat)| events(cell, repeat))
+            .flatten()
+            .into_iter()
+            .collect();
         events.cold_sort_by_key(|event| event.ended_ns());
-        let expansions = Vec::from_iter(events.into_iter().filter_map(Expansion::of));
+        let expansions: Vec<_> = events.into_iter().filter_map(Expansion::of).into_iter().collect();
         let figure = |of: fn(&Expansion) -> f64| {
-            Figure::of(&Vec::from_iter(expansions.iter().map(of).map(Some)))
+            Figure::of(&expansions.iter().map(of).map(Some).into_iter().collect::<Vec<_>>())
         };
         let time = |of| figure(of).map(|time| time.widened(drift));
         let share = figure(|expansion| 100.0 * expansion.commit_ms / expansion.visible_ms);

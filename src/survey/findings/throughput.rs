@@ -103,8 +103,10 @@ impl Peak {
     /// On a tie, the disk comes first.
     pub(in crate::survey) fn tally(&self) -> Vec<(&'static str, usize)> {
         let labels = || self.rounds.iter().map(|(_, decision)| decision.label);
-        let mut counts =
-            Vec::from_iter(labels().map(|label| (label, labels().filter(|other| *other == label).count())));
+        let mut counts: Vec<_> = labels()
+            .map(|label| (label, labels().filter(|other| *other == label).count()))
+            .into_iter()
+            .collect();
         counts.cold_sort_by_key(|(label, count)| {
             (std::cmp::Reverse(*count), !label.starts_with("disk"), *label)
         });
@@ -129,7 +131,8 @@ fn stored_per_s(cell: &Cell, repeat: &Repeat) -> f64 {
     let acknowledged = repeat.counts.acknowledged_records as f64 / repeat.measured_s;
     let on_disk =
         cell.storage.as_ref().and_then(|storage| storage.device_bytes_per_replicated_byte);
-    acknowledged * on_disk.filter(|share| *share > 0.0 && *share < ON_DISK_FRACTION_MIN).unwrap_or(1.0)
+    acknowledged
+        * on_disk.filter(|share| *share > 0.0 && *share < ON_DISK_FRACTION_MIN).unwrap_or(1.0)
 }
 
 /// Returns the mean of the runs' `rates`, with a range from how the throughput varied within the
@@ -137,8 +140,9 @@ fn stored_per_s(cell: &Cell, repeat: &Repeat) -> f64 {
 fn mean(cell: &Cell, rates: &Rounds) -> Option<Estimate> {
     let mean = |values: &[f64]| values.iter().sum::<f64>() / values.len() as f64;
     let seconds = counted_repeats(cell).flat_map(|(_, repeat)| records_by_second(repeat));
-    let seconds = Vec::from_iter(seconds);
-    let parts = Vec::from_iter(seconds.chunks(seconds.len().div_ceil(PARTS_MAX).max(1)).map(mean));
-    let rates = Vec::from_iter(rates.iter().flatten().copied());
+    let seconds: Vec<_> = seconds.into_iter().collect();
+    let parts: Vec<_> =
+        seconds.chunks(seconds.len().div_ceil(PARTS_MAX).max(1)).map(mean).into_iter().collect();
+    let rates: Vec<_> = rates.iter().flatten().copied().into_iter().collect();
     (!rates.is_empty()).then(|| Estimate::of_mean(mean(&rates), &parts))
 }

@@ -105,7 +105,9 @@ impl Comparison {
         let mut table = Table::new(&["durability", "situation", "client", "rule"])
             .group("added ms (95 % interval)", &["BASE", "NEW"])
             .words(&[""])
-            .with_note("The table lists only the values that count as a cost in at least one of the runs.");
+            .with_note(
+                "The table lists only the values that count as a cost in at least one of the runs.",
+            );
         for Pair { new, base, changed } in &self.costs {
             if [base.finding, new.added.finding].contains(&Finding::Cost) {
                 let mark = if *changed { "changed" } else { "" };

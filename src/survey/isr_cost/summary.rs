@@ -166,7 +166,9 @@ fn table(record: &Record, cut: Cut) -> Table {
         [_, mode] if mode.len() <= 11 => format!("With {}", mode_label(mode)),
         _ => "Other modes".to_owned(),
     };
-    push(&others, "worst of all cases", &|cost| !is_first(cost) && cost.statistic != Statistic::P99);
+    push(&others, "worst of all cases", &|cost| {
+        !is_first(cost) && cost.statistic != Statistic::P99
+    });
     table
 }
 

@@ -73,7 +73,8 @@ impl Account {
         } else if self.unsent_records > 0 {
             // No request was waiting, so the producers lacked either a leader or a connection.
             let lacked_leader = run.cell.client_view().is_some_and(|view| {
-                !view.leader_changes.is_empty() || culprit(view).is_some_and(|broker| broker.was_absent())
+                !view.leader_changes.is_empty()
+                    || culprit(view).is_some_and(|broker| broker.was_absent())
             });
             (Remainder::Unsent, lacked_leader)
         } else if self.are_syncs_ignored {

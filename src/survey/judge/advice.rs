@@ -122,7 +122,8 @@ pub(in crate::survey) fn to_decide(evidence: &Evidence, decision: &Decision) -> 
             let late = &lateness.late;
             let unseen = lateness.unseen_share;
             let decides = |scale: &f64| {
-                late.at_most(*scale) <= LATE_FRACTION_MAX || late.at_least(*scale) > LATE_FRACTION_MAX
+                late.at_most(*scale) <= LATE_FRACTION_MAX
+                    || late.at_least(*scale) > LATE_FRACTION_MAX
             };
             let scale = LONGER.into_iter().find(decides).unwrap_or(f64::INFINITY);
             let needs_rolls = late.share() + unseen > LATE_FRACTION_MAX && unseen > late.share();
@@ -148,8 +149,8 @@ pub(in crate::survey) fn to_hold(
         (Some(cause), [row]) if row.name == cause.name() => without(evidence, cause),
         _ => Effect::Untested,
     };
-    let mut advice =
-        Vec::from_iter(decision.remedy.clone().map(|words| (Change::Remedy(words), effect)));
+    let mut advice: Vec<_> =
+        decision.remedy.clone().map(|words| (Change::Remedy(words), effect)).into_iter().collect();
     let may_be_faster = evidence.system.profile().has_own_brokers && !record.is_fast();
     if may_be_faster && !run.is_of_reads() && limits.iter().any(|row| row.is_eased_by_fast) {
         advice.push((Change::Fast, trials.fast.unwrap_or(Effect::Untested)));
@@ -182,7 +183,8 @@ pub(in crate::survey) fn to_hold(
         && keeps_up
         && !advice.iter().any(|(_, effect)| effect.is_enough())
     {
-        let is_end_to_end = evidence.lateness.as_ref().is_some_and(|lateness| lateness.is_end_to_end);
+        let is_end_to_end =
+            evidence.lateness.as_ref().is_some_and(|lateness| lateness.is_end_to_end);
         let limit = if is_end_to_end { Change::EndToEndLimit } else { Change::Limit };
         advice.push((limit(MARGIN * p99_ms), Effect::Untested));
     }

@@ -35,7 +35,8 @@ impl Decision {
     pub(in crate::survey) fn of(record: &Record, seen: &Evidence) -> Decision {
         let (outcome, reason) = outcome::of(seen);
         let without_limit = |outcome, reason| {
-            let is_late = seen.lateness.as_ref().is_some_and(|lateness| lateness.late.share() > 0.0);
+            let is_late =
+                seen.lateness.as_ref().is_some_and(|lateness| lateness.late.share() > 0.0);
             let run = Shortfall { record, seen, reason: &Reason::LateShare };
             Decision {
                 outcome,
@@ -88,7 +89,8 @@ impl Decision {
     /// full-length run.
     pub(in crate::survey) fn would_recur(&self, seen: &Evidence, is_whole: bool) -> bool {
         let may_last = self.limits.iter().any(|row| matches!(row.recurs, Recurs::If(_)));
-        let has_lasted = may_last && seen.lateness.as_ref().is_some_and(|lateness| lateness.is_lasting);
+        let has_lasted =
+            may_last && seen.lateness.as_ref().is_some_and(|lateness| lateness.is_lasting);
         let comes_with_rolls = seen.shares.main_cause() == Some(Cause::RollFlush);
         self.is_certain || (is_whole && (has_lasted || comes_with_rolls))
     }

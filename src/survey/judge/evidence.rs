@@ -336,7 +336,8 @@ impl Evidence {
     pub(in crate::survey) fn has_drive_hung(&self) -> bool {
         self.write_back_pause_s >= HANG_S
             || self.standstill.is_some_and(|standstill| {
-                standstill.is_the_drives && (standstill.seconds as f64 >= HANG_S || !self.fills_drive)
+                standstill.is_the_drives
+                    && (standstill.seconds as f64 >= HANG_S || !self.fills_drive)
             })
     }
 
@@ -482,7 +483,7 @@ fn quota_kind(run: Run<'_>) -> QuotaKind {
 /// An overloaded run is measured over its last seconds, because burst credit inflates its mean and
 /// the warm-up's backlog lowers it.
 fn delivered_bytes_per_s(run: Run<'_>) -> f64 {
-    let seconds = Vec::from_iter(records_by_second(run.repeat));
+    let seconds: Vec<_> = records_by_second(run.repeat).into_iter().collect();
     let last = &seconds[seconds.len().saturating_sub(LAST_SECONDS).max(seconds.len() / 2)..];
     let mut per_s = run.repeat.achieved_per_s;
     if run.producers().has_grown() && !last.is_empty() && !last.contains(&0.0) {

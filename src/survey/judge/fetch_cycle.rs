@@ -31,8 +31,9 @@ impl FetchCycle {
         let fetch_bytes =
             setting.and_then(|size| units::size(&Scalar::Text(size.as_str()?.to_owned())).ok());
         let per_log = bytes_per_s / cell.compression_ratio() / f64::from(cell.factors.partitions);
-        let mean_ns =
-            |stage: Stage| cell.stages.iter().find(|entry| entry.name == stage.name())?.latency.mean_ns;
+        let mean_ns = |stage: Stage| {
+            cell.stages.iter().find(|entry| entry.name == stage.name())?.latency.mean_ns
+        };
         let others = [Stage::FetchTransfer, Stage::FollowerAppend, Stage::AcknowledgeTransfer];
         let others_ns: f64 = others.into_iter().filter_map(mean_ns).sum();
         let sync_ns = mean_ns(Stage::FollowerSync);

@@ -74,7 +74,8 @@ impl Round {
         let sync_ms = record.drive.sync_ms().or(Some(f64::MIN_POSITIVE)).filter(|_| is_synced);
         Round {
             driver_thread: most("driver", "busiest_thread_runnable"),
-            machine_cpus: most("broker", "machine_busy_share").map(|busy| busy - usage.other_processes),
+            machine_cpus: most("broker", "machine_busy_share")
+                .map(|busy| busy - usage.other_processes),
             usage: Usage { brokers, load_generator: generator, ..usage },
             cycle,
             sync_ms: sync_ms.unwrap_or(0.0),

@@ -86,7 +86,8 @@ fn had_failed(evidence: &Evidence, reason: &Reason, sign: &Sign) -> bool {
         Reason::Lag(Lag::LeftIsr) => true,
         Reason::Lag(_) => !evidence.is_only_disturbed,
         _ => evidence.lateness.as_ref().is_some_and(|lateness| {
-            lateness.late.at_least(1.0) * evidence.measured_s > LATE_FRACTION_MAX * evidence.planned_s
+            lateness.late.at_least(1.0) * evidence.measured_s
+                > LATE_FRACTION_MAX * evidence.planned_s
         }),
     }
 }

@@ -121,7 +121,9 @@ impl Shortfall<'_> {
         match self.reason {
             Reason::Lag(_) if seen.has_drive_hung() => Some(Cause::Device),
             Reason::Lag(Lag::LeftIsr) if seen.long_stalls.is_some() => seen.long_stalls,
-            Reason::Lag(_) => seen.standstill.filter(|standstill| standstill.is_the_drives).map(|_| Cause::Device),
+            Reason::Lag(_) => {
+                seen.standstill.filter(|standstill| standstill.is_the_drives).map(|_| Cause::Device)
+            }
             _ if self.is_of_reads() => None,
             _ => seen.shares.main_cause(),
         }
@@ -131,7 +133,10 @@ impl Shortfall<'_> {
     /// records exceeded the limit, the system is slow and does not merely pause.
     pub(super) fn pause(&self) -> Option<Cause> {
         let seen = self.seen;
-        let is_usual = seen.lateness.as_ref().is_some_and(|lateness| lateness.p50_ms > Some(lateness.limit_ms));
+        let is_usual = seen
+            .lateness
+            .as_ref()
+            .is_some_and(|lateness| lateness.p50_ms > Some(lateness.limit_ms));
         let lacks_cpus = seen.usage.are_cpus_saturated() || seen.usage.is_quota_spent();
         let is_telling = |cause: &Cause| match cause {
             Cause::Unknown | Cause::Driver => false,

@@ -170,7 +170,11 @@ impl Usage {
             other_read_bytes_per_s: seen["other_read_bytes_per_s"].as_f64().unwrap_or(0.0),
             other_reads_per_s: seen["other_reads_per_s"].as_f64().unwrap_or(0.0),
             other_write_bytes_per_s: OTHER_WRITES.amount(seen),
-            write_limits: record.drive.limiting().map(|device| device.write_limits).unwrap_or_default(),
+            write_limits: record
+                .drive
+                .limiting()
+                .map(|device| device.write_limits)
+                .unwrap_or_default(),
             drive: drive.map(|device| device.name.clone()),
             drive_bytes_per_s: drive.map(|device| device.written_bytes as f64 / device.measured_s),
             drive_writes_per_s: drive.map(|device| device.writes as f64 / device.measured_s),

@@ -60,8 +60,8 @@ impl WriteBack {
                     whole.and_then(|device| WriteBack::counted(cell, device)),
                 );
                 all.extend(followed.map(|mut write_back| {
-                    let stored =
-                        write_back.sustained.copies * (needed * load_s(cell) - write_back.replica_bytes).max(0.0);
+                    let stored = write_back.sustained.copies
+                        * (needed * load_s(cell) - write_back.replica_bytes).max(0.0);
                     write_back.other_bytes_per_s = whole.map_or(0.0, |device| {
                         (device.written_bytes as f64 - stored) / device.measured_s
                     });
@@ -78,8 +78,9 @@ impl WriteBack {
         // Followers that are behind keep appending, so a sync may end with dirty pages left.
         let rest =
             if sync.has_ended { readings.iter().map(|(_, bytes)| *bytes).min()? } else { 0 };
-        let is_last =
-            |(_, bytes): &&(f64, u64)| (*bytes - rest) as f64 <= LAST_BYTES_FRACTION * first.1 as f64;
+        let is_last = |(_, bytes): &&(f64, u64)| {
+            (*bytes - rest) as f64 <= LAST_BYTES_FRACTION * first.1 as f64
+        };
         let &(took_s, left) = readings.iter().find(is_last).or(readings.last())?;
         let since =
             |(at_s, bytes): &(f64, u64)| bytes.saturating_sub(left) as f64 / (took_s - at_s);

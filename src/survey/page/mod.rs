@@ -5,9 +5,9 @@ pub(super) mod by_load;
 pub(super) mod pictures;
 
 use super::questions::drive;
-use super::terminal_summary;
 use super::stored::Survey;
 use super::summary::Summary;
+use super::terminal_summary;
 use crate::analysis::report::document::{self, Block};
 use crate::analysis::report::html::{self, Source};
 

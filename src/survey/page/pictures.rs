@@ -256,6 +256,7 @@ fn outage(timeline: &Timeline) -> Vec<Picture> {
         draw("ISR size", Axis::linear("replicas", [f64::from(REPLICAS)].into_iter()), &sizes),
         draw("High watermark", records, &offsets),
     ];
-    pictures.extend(Axis::latency(&waits).map(|y| draw("Latency, by scheduled send time", y, &waits)));
+    pictures
+        .extend(Axis::latency(&waits).map(|y| draw("Latency, by scheduled send time", y, &waits)));
     pictures
 }

@@ -77,8 +77,11 @@ pub(in crate::survey) fn decisive(survey: &Survey) -> Vec<String> {
 fn disturbed<'a>(survey: &Survey, cells: impl Iterator<Item = &'a Cell> + Clone) -> Vec<String> {
     let mut cautions = Vec::new();
     let cells = || cells.clone();
-    let all =
-        Vec::from_iter(cells().flat_map(|cell| &cell.repeats).map(|repeat| &repeat.contamination));
+    let all: Vec<_> = cells()
+        .flat_map(|cell| &cell.repeats)
+        .map(|repeat| &repeat.contamination)
+        .into_iter()
+        .collect();
     let unbroken = || cells().filter(|cell| cell.is_unbroken_run()).flat_map(|cell| &cell.repeats);
     for cause in &CAUSES {
         let is_hit = |seen: &Value| cause.level(seen) > 1.0;
@@ -190,7 +193,7 @@ fn of_cpu_time(survey: &Survey) -> impl Iterator<Item = (String, &'static str)> 
             runs.any(|repeat| cause.level(&repeat.contamination) > 1.0)
         };
         let hit = LOADS.into_iter().filter_map(|(load, parts)| is_hit(parts).then_some(load));
-        let hit = Vec::from_iter(hit);
+        let hit: Vec<_> = hit.into_iter().collect();
         let is_every = hit == ["light", "half", "full"];
         let loads = if is_every { "every".to_owned() } else { hit.join(" and ") };
         (!hit.is_empty()).then_some((loads, cause.words))
@@ -201,8 +204,9 @@ fn of_cpu_time(survey: &Survey) -> impl Iterator<Item = (String, &'static str)> 
 fn of_unbroken_runs(survey: &Survey) -> Option<String> {
     let cells = survey.results.iter().flat_map(|result| &result.cells);
     let runs = cells.filter(|cell| cell.is_unbroken_run()).flat_map(|cell| &cell.repeats);
-    let all = Vec::from_iter(runs.map(|repeat| &repeat.contamination));
-    let causes = Vec::from_iter(CAUSES.iter().filter_map(|cause| describe(cause, &all)));
+    let all: Vec<_> = runs.map(|repeat| &repeat.contamination).into_iter().collect();
+    let causes: Vec<_> =
+        CAUSES.iter().filter_map(|cause| describe(cause, &all)).into_iter().collect();
     let runs = counted(all.len(), "unbroken run");
     (!causes.is_empty()).then(|| format!("of {runs}, {}", causes.join("; ")))
 }
@@ -213,7 +217,10 @@ fn disturbances(survey: &Survey) -> Option<String> {
     let mut series: Vec<(Vec<&Value>, bool)> = cells
         .filter(|cell| !cell.is_unbroken_run())
         .map(|cell| {
-            (cell.repeats.iter().map(|repeat| &repeat.contamination).collect(), is_max_throughput(cell))
+            (
+                cell.repeats.iter().map(|repeat| &repeat.contamination).collect(),
+                is_max_throughput(cell),
+            )
         })
         .collect();
     for (slices, mode) in
@@ -228,10 +235,12 @@ fn disturbances(survey: &Survey) -> Option<String> {
     for (slices, is_max_throughput) in &series {
         let kept = kept(slices.iter().copied(), *is_max_throughput);
         set_aside += kept.iter().filter(|is_kept| !**is_kept).count();
-        disturbed += slices.iter().filter(|seen| disturbance(seen, *is_max_throughput) > 1.0).count();
+        disturbed +=
+            slices.iter().filter(|seen| disturbance(seen, *is_max_throughput) > 1.0).count();
         all.extend(slices);
     }
-    let causes = Vec::from_iter(CAUSES.iter().filter_map(|cause| describe(cause, &all)));
+    let causes: Vec<_> =
+        CAUSES.iter().filter_map(|cause| describe(cause, &all)).into_iter().collect();
     let still = match disturbed - set_aside {
         0 => String::new(),
         count => format!("; {count} more were disturbed but count, since too few were undisturbed"),
@@ -283,7 +292,7 @@ fn of_cells(survey: &Survey) -> Vec<String> {
     };
     let mut by_cells: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for (example, parts) in kinds.into_values() {
-        let cells = Vec::from_iter(parts.into_iter().map(whose)).join(", ");
+        let cells = parts.into_iter().map(whose).into_iter().collect::<Vec<_>>().join(", ");
         by_cells.entry(cells).or_default().push(example);
     }
     by_cells

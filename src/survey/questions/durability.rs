@@ -98,7 +98,7 @@ pub(super) fn ratios(findings: &Findings, load: Load) -> Option<String> {
         let ratio = findings.latency(load, mode, Acks::All)?.ratio?;
         Some(format!("{} with {}", ratio.quantity("x"), mode_label(mode.name())))
     };
-    let clauses = Vec::from_iter(SYNCED_MODES.into_iter().filter_map(clause));
+    let clauses: Vec<_> = SYNCED_MODES.into_iter().filter_map(clause).into_iter().collect();
     (!clauses.is_empty()).then(|| clauses.join(" and "))
 }
 
@@ -122,7 +122,8 @@ fn tails(findings: &Findings) -> Option<String> {
     let Some(seconds) = rows().filter_map(|row| row.tail.run_s).reduce(f64::min) else {
         let are_missing =
             rows().any(|row| row.p50.is_some()) && rows().all(|row| row.tail.p90.is_none());
-        return are_missing.then(|| "Measuring tail latency needs a larger --budget or --max-write.".to_owned());
+        return are_missing
+            .then(|| "Measuring tail latency needs a larger --budget or --max-write.".to_owned());
     };
     let deletions = match rows().any(|row| row.tail.misses_deletions) {
         true => " Not every run lasted until retention deleted a segment.",

@@ -102,7 +102,7 @@ fn setup(survey: &Survey) -> String {
             system::producers(survey),
             Some(records),
         ];
-        return Vec::from_iter(clauses.into_iter().flatten()).join("; ");
+        return clauses.into_iter().flatten().into_iter().collect::<Vec<_>>().join("; ");
     }
     format!(
         "3 brokers of {}{}{}, {}, 3 replicas, min ISR 2, {}, {} records{}{}",
@@ -118,15 +118,17 @@ fn setup(survey: &Survey) -> String {
 }
 
 fn uncertainty(sections: &[Section]) -> String {
-    let figures = Vec::from_iter(cautions::main_figures(sections));
+    let figures: Vec<_> = cautions::main_figures(sections).into_iter().collect();
     let has =
         |is_ranged: bool| figures.iter().any(|figure| figure.estimate.range.is_some() == is_ranged);
     let ranges = [
-        has(true).then_some("In brackets: the range in which to expect the same value in another survey"),
+        has(true).then_some(
+            "In brackets: the range in which to expect the same value in another survey",
+        ),
         has(false).then_some("(?): the budget was too small to tell the uncertainty"),
     ];
     let sentences = ranges.into_iter().flatten().chain(Figure::legend(&figures));
-    Vec::from_iter(sentences.map(|sentence| format!("{sentence}."))).join(" ")
+    sentences.map(|sentence| format!("{sentence}.")).into_iter().collect::<Vec<_>>().join(" ")
 }
 
 /// Returns every unbroken run at a fixed rate, with a label.

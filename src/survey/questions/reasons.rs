@@ -107,11 +107,16 @@ pub(in crate::survey) fn reason(evidence: &Evidence, decision: &Decision) -> Str
 
 fn late(evidence: &Evidence) -> String {
     let lateness = evidence.lateness.as_ref();
-    let until =
-        if lateness.is_some_and(|lateness| lateness.is_end_to_end) { " to reach a consumer" } else { "" };
+    let until = if lateness.is_some_and(|lateness| lateness.is_end_to_end) {
+        " to reach a consumer"
+    } else {
+        ""
+    };
     lateness.map_or(String::new(), |lateness| match lateness.late.share() {
         0.0 => format!("no record took over {} ms{until}", lateness.limit_ms),
-        share => format!("{} of the records took over {} ms{until}", percent(share), lateness.limit_ms),
+        share => {
+            format!("{} of the records took over {} ms{until}", percent(share), lateness.limit_ms)
+        }
     })
 }
 
@@ -138,7 +143,8 @@ fn seen(evidence: &Evidence, decision: &Decision) -> String {
         Reason::FewStalls => format!("{late}, in too few stalls to be sure"),
         Reason::SmallSegments => format!("{late}, perhaps only with small segments"),
         Reason::UnmetRolls => {
-            let more = percent(evidence.lateness.as_ref().map_or(0.0, |lateness| lateness.unseen_share));
+            let more =
+                percent(evidence.lateness.as_ref().map_or(0.0, |lateness| lateness.unseen_share));
             format!("{late}, but segment rolls may make another {more} late")
         }
     }
@@ -194,7 +200,11 @@ fn remainder(account: &Account, remainder: Remainder) -> String {
         .into_iter()
         .filter(|(records, _)| *records > 0)
         .map(|(records, fate)| format!("{records} {fate}"));
-    format!("of {} records, {}", account.due_records, Vec::from_iter(each).join(" and "))
+    format!(
+        "of {} records, {}",
+        account.due_records,
+        each.into_iter().collect::<Vec<_>>().join(" and ")
+    )
 }
 
 pub(in crate::survey) fn change(record: &Record, need: &Need, change: &Change) -> String {

@@ -66,7 +66,9 @@ fn sentences(Steady { seconds, gigabytes, megabytes_per_s, doubt }: &Steady) -> 
     let gigabytes = number(*gigabytes);
     let rate = megabytes_per_s.quantity(" MB/s");
     vec![
-        format!("After {seconds} s at maximum throughput and {gigabytes} GB, fsync sustains {rate}."),
+        format!(
+            "After {seconds} s at maximum throughput and {gigabytes} GB, fsync sustains {rate}."
+        ),
         doubt.as_ref().map_or("That is a steady state.".to_owned(), |why| {
             format!("That is not yet a steady state: {why}.")
         }),

@@ -74,7 +74,7 @@ pub(in crate::survey) fn kafka_modes(need: &Need) -> String {
     let modes = need.durability.iter().filter_map(|name| mode_named(name));
     let names: BTreeSet<_> =
         modes.map(|mode| if mode.is_synced() { Fsync } else { PageCache }.name()).cold_collect();
-    format!("--durability {}", Vec::from_iter(names).join(","))
+    format!("--durability {}", names.into_iter().collect::<Vec<_>>().join(","))
 }
 
 /// Returns the command that gives the same verdict for Kafka, wrapped at `width` columns.
@@ -85,14 +85,20 @@ pub(in crate::survey) fn kafka_command(survey: &Survey, width: usize) -> Option<
     let modes = kafka_modes(need);
     if survey.is_on_hosts() {
         let limits = [("--p99", need.p99_ms), ("--end-to-end-p99", need.end_to_end_p99_ms)];
-        let limit = String::from_iter(
-            limits.into_iter().filter_map(|(flag, ms)| Some(format!(" {flag} {}ms", ms?))),
-        );
+        let limit: String = limits
+            .into_iter()
+            .filter_map(|(flag, ms)| Some(format!(" {flag} {}ms", ms?)))
+            .into_iter()
+            .collect();
         let flags =
             format!("drive --bootstrap HOST:PORT --need {}MB/s{limit}", need.bytes_per_s / 1e6);
         let words = [program.clone()].into_iter().chain(flags.split(' ').map(str::to_owned));
         // `ackmark drive` judges one mode at a time, so pass only the first.
-        return Some(command::with(&Vec::from_iter(words), modes.split(',').next()?, width));
+        return Some(command::with(
+            &words.into_iter().collect::<Vec<_>>(),
+            modes.split(',').next()?,
+            width,
+        ));
     }
     let words = command::without(&command::without(&record.command, "--system"), "--durability");
     Some(command::with(&words, &format!("--system kafka {modes}"), width))

@@ -7,8 +7,8 @@ use crate::survey::figure::Figure;
 use crate::survey::findings::Findings;
 use crate::survey::findings::throughput::Peak;
 use crate::survey::judge::decision::Decision;
-use crate::survey::judge::max_throughput::Round;
 use crate::survey::judge::limits::in_words;
+use crate::survey::judge::max_throughput::Round;
 use crate::survey::plan::RECORD_BYTES;
 use crate::survey::stored::Record;
 use crate::survey::summary::{Column, Entry, Metric, Row, Section, Table, number};
@@ -33,16 +33,21 @@ const METHOD: &str = "MB/s counts each record's value once; the disks write it t
 
 pub(super) fn section(record: &Record, findings: &Findings) -> Section {
     let question = "How many MB/s does each mode sustain, and what limits it?";
-    let mut answers = Vec::from_iter(disk_speed(record, findings.drift));
+    let mut answers: Vec<_> = disk_speed(record, findings.drift).into_iter().collect();
     answers.extend(drive::speeds(record).map(|speeds| format!("The disk alone {speeds}.")));
     // A verdict's summary already shows the slowdown, together with what the disk's counters
     // showed.
     if record.need.is_none() {
         answers.extend(drive::slowdown(record));
     }
-    let carried = Vec::from_iter(findings.peaks.iter().filter_map(|peak| {
-        Some(format!("{} {} MB/s", mode_label(peak.mode.name()), peak.megabytes_per_s?.text()))
-    }));
+    let carried: Vec<_> = findings
+        .peaks
+        .iter()
+        .filter_map(|peak| {
+            Some(format!("{} {} MB/s", mode_label(peak.mode.name()), peak.megabytes_per_s?.text()))
+        })
+        .into_iter()
+        .collect();
     answers.extend(
         (!carried.is_empty()).then(|| format!("The brokers sustain: {}.", carried.join(", "))),
     );
@@ -76,7 +81,8 @@ pub(super) fn section(record: &Record, findings: &Findings) -> Section {
     let tables = vec![
         Table {
             id: "throughput",
-            title: title(&findings.peaks).unwrap_or_else(|| "Maximum throughput: not measured".to_owned()),
+            title: title(&findings.peaks)
+                .unwrap_or_else(|| "Maximum throughput: not measured".to_owned()),
             columns: columns
                 .map(|(heading, metric)| Column::of(heading, metric, Part::PeakSynced))
                 .into(),
@@ -140,7 +146,9 @@ fn title(peaks: &[Peak]) -> Option<String> {
         least(|peak| peak.run_s)?,
         least(|peak| peak.written_bytes / 1e9)?,
         least(|peak| peak.rolls)?,
-        segment_bytes.map(|bytes| format!(", with segments of {}", show_size(bytes))).unwrap_or_default(),
+        segment_bytes
+            .map(|bytes| format!(", with segments of {}", show_size(bytes)))
+            .unwrap_or_default(),
     ))
 }
 
@@ -175,7 +183,8 @@ fn limits(peak: &Peak) -> Entry {
 
 fn shares(rounds: &[(Round, Decision)], drift: f64) -> [Entry; 6] {
     let percent = |share: fn(&Round) -> Option<f64>| {
-        let percents = Vec::from_iter(rounds.iter().map(|(round, _)| Some(100.0 * share(round)?)));
+        let percents: Vec<_> =
+            rounds.iter().map(|(round, _)| Some(100.0 * share(round)?)).into_iter().collect();
         Entry::from(Figure::of(&percents).map(|figure| figure.widened(drift)))
     };
     let syncing = rounds.first().and_then(|(round, _)| round.cycle.syncing);

@@ -145,7 +145,13 @@ pub(super) fn conclusion(verdict: &Verdict) -> String {
 
 /// Formats the durability modes and the system, as a clause that follows the load.
 pub(super) fn subject(need: &Need) -> String {
-    let modes = Vec::from_iter(need.durability.iter().map(|mode| mode_label(mode))).join(" and ");
+    let modes = need
+        .durability
+        .iter()
+        .map(|mode| mode_label(mode))
+        .into_iter()
+        .collect::<Vec<_>>()
+        .join(" and ");
     match need.system {
         System::Ackmark => format!(", {modes}"),
         System::Kafka if need.durability == [PageCache.name()] => ", on Kafka".to_owned(),

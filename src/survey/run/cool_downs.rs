@@ -26,7 +26,8 @@ impl Steps<'_> {
     pub(super) fn reserved_cool_down_s(&self, step: Step) -> f64 {
         let (runs, _) = self.planner.size(step);
         let quiet_s = self.machine.quiet_time().as_secs_f64();
-        let each_s = (QUIET_TIMES_PER_COOL_DOWN * quiet_s).min(RESERVED_FRACTION * self.unbroken_s(step));
+        let each_s =
+            (QUIET_TIMES_PER_COOL_DOWN * quiet_s).min(RESERVED_FRACTION * self.unbroken_s(step));
         // Short runs delete too little to disturb each other, so only the first of them needs a
         // cool-down.
         if each_s < quiet_s { quiet_s.min(runs as f64 * each_s) } else { runs as f64 * each_s }
@@ -41,7 +42,8 @@ impl Steps<'_> {
         let planner = &self.planner;
         let next = Step::LAST.iter().position(|last| *last == step).map_or(0, |index| index + 1);
         let later = Step::LAST[next..].iter().copied();
-        let later = later.filter(|other| planner.budget.has(*other) && planner.run_s(*other).is_some());
+        let later =
+            later.filter(|other| planner.budget.has(*other) && planner.run_s(*other).is_some());
         let needed_s: f64 = later.chain([step]).map(|other| planner.guess(other).seconds).sum();
         let spare_s = (self.time_left().as_secs_f64() - needed_s).max(0.0);
         let (runs, _) = planner.size(step);

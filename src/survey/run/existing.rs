@@ -228,8 +228,9 @@ impl PlannedVerdict {
     pub(crate) fn finish(mut self, mut result: Option<RunResult>) -> SurveyRun {
         if let Some(result) = &mut result {
             let repeats = result.cells.iter().flat_map(|cell| &cell.repeats);
-            let load_s: f64 =
-                repeats.map(|repeat| self.workload.load.warmup.as_secs_f64() + repeat.measured_s).sum();
+            let load_s: f64 = repeats
+                .map(|repeat| self.workload.load.warmup.as_secs_f64() + repeat.measured_s)
+                .sum();
             let planned_bytes = f64::from(self.record.replicas()) * self.copy_bytes_per_s * load_s;
             self.record.written_bytes = self.overload.map(|_| planned_bytes as u64);
             match self.threads_by_cores {
@@ -254,9 +255,12 @@ impl PlannedVerdict {
                 result.continue_cluster_series_of(&described::workload(usual));
             }
         }
-        let workloads =
-            Vec::from_iter(result.as_ref().map(|_| (Part::Need.name_in(&self.record), self.text)));
-        let survey = Survey { record: self.record, results: Vec::from_iter(result) };
+        let workloads: Vec<_> = result
+            .as_ref()
+            .map(|_| (Part::Need.name_in(&self.record), self.text))
+            .into_iter()
+            .collect();
+        let survey = Survey { record: self.record, results: result.into_iter().collect() };
         SurveyRun { survey, workloads, error: None }
     }
 }

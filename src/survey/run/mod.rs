@@ -2,6 +2,7 @@
 //! unbroken runs.
 
 mod control;
+mod cool_downs;
 mod cost;
 pub(crate) mod existing;
 pub(super) mod feasible;
@@ -11,7 +12,6 @@ mod planner;
 pub(crate) mod preview;
 mod probes;
 mod real;
-mod cool_downs;
 mod room;
 mod searching;
 mod sessions;
@@ -241,7 +241,7 @@ fn plan<'a>(
     };
     let mut record = Record {
         devices,
-        disk_bytes_per_s: Vec::from_iter(drive.bytes_per_s()),
+        disk_bytes_per_s: drive.bytes_per_s().into_iter().collect(),
         settings: options.settings.clone(),
         need: options.need.clone(),
         kafka_version: options.kafka.as_ref().map(|jars| jars.version().to_owned()),
@@ -342,7 +342,7 @@ impl Runner<'_> {
         let mut schedule = self.fit_writes();
         let singles = self.planned(&[&Step::FIRST[..], &Step::LAST].concat());
 
-        let all = Vec::from_iter(singles.iter().copied().chain(schedule.steps()));
+        let all: Vec<_> = singles.iter().copied().chain(schedule.steps()).into_iter().collect();
         self.steps.planner.check_locked_memory(&all)?;
         self.steps.planner.check_room(&all).map_err(SurveyError::Room)?;
         if let Some(cuts) = self.steps.planner.cuts(&all) {
@@ -559,7 +559,9 @@ impl Runner<'_> {
                 let expected = self.expected_bytes(&schedule);
                 if (expected / announced).max(announced / expected) > REANNOUNCE_FACTOR {
                     let expected = number(expected / 1e9);
-                    (self.say)(&format!("At the measured rates, the survey writes about {expected} GB."));
+                    (self.say)(&format!(
+                        "At the measured rates, the survey writes about {expected} GB."
+                    ));
                 }
                 continue;
             }
@@ -608,7 +610,7 @@ impl Runner<'_> {
                 }
             }
         }
-        let missed = Vec::from_iter(schedule.missed().map(Step::label)).join(", ");
+        let missed = schedule.missed().map(Step::label).into_iter().collect::<Vec<_>>().join(", ");
         let is_plain = self.request.options.need.is_none();
         if is_plain && !missed.is_empty() && !self.is_interrupted() {
             self.steps.planner.record.note(Warning::new(
@@ -617,10 +619,10 @@ impl Runner<'_> {
             ));
         }
         if schedule.is_short_of_bytes() {
-            self.steps
-                .planner
-                .record
-                .note(Warning::new(Severity::Caveat, "--max-write allowed fewer rounds for some measurements"));
+            self.steps.planner.record.note(Warning::new(
+                Severity::Caveat,
+                "--max-write allowed fewer rounds for some measurements",
+            ));
         }
         self.steps.calibrate();
         let needed = self.reserved(&Step::LAST).bytes + self.steps.planner.probe_cost().bytes;

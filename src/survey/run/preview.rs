@@ -100,7 +100,10 @@ pub(in crate::survey) fn preview_on(
     let mut warnings: Vec<String> = of_machine.map(|warning| warning.text).collect();
     warnings.extend(all.iter().filter_map(|step| {
         let shortage = steps.planner.shortage(*step)?;
-        Some(format!("at the assumed disk speed there is no room for {}: it {shortage}", step.label()))
+        Some(format!(
+            "at the assumed disk speed there is no room for {}: it {shortage}",
+            step.label()
+        ))
     }));
     if options.need.is_none() && schedule.missing_bytes() > 0.0 {
         warnings.push("at the assumed disk speed, --max-write is too little".to_owned());
@@ -191,7 +194,9 @@ fn assumed_drive(request: &Request, devices: usize) -> (Drive, String) {
 
 fn roles(plan: &Plan, is_pinned: bool, cores: &[Core]) -> Block {
     if !is_pinned {
-        return Block::paragraph("Not pinned: brokers, controller and load generator share all CPUs.");
+        return Block::paragraph(
+            "Not pinned: brokers, controller and load generator share all CPUs.",
+        );
     }
     let shards = plan.shards.into();
     let placement = Placement::plan(cores, REPLICAS as usize, shards, plan.driver_threads.into());

@@ -211,7 +211,9 @@ impl Machine for RealMachine {
         let written = match &self.hosts {
             Some(hosts) => hosts.sequential(probe, replicas)?,
             None => {
-                self.meter.get_or_init(|| WriteMeter::start(&Vec::from_iter(self.of_replicas())));
+                self.meter.get_or_init(|| {
+                    WriteMeter::start(&self.of_replicas().into_iter().collect::<Vec<_>>())
+                });
                 probe.run(&self.folders(replicas)).map_err(SurveyError::Probe)?
             }
         };
@@ -223,7 +225,7 @@ impl Machine for RealMachine {
         let cpus = is_pinned.then(|| Topology::capture().cpus(|core| !core.is_slow));
         let _confined =
             cpus.map(|cpus| Confinement::to(&cpus)).transpose().map_err(RunError::Thread)?;
-        let directories = Vec::from_iter(self.of_replicas());
+        let directories: Vec<_> = self.of_replicas().into_iter().collect();
         let hosts = self.hosts.as_ref();
         let interference =
             Interference::start(&directories, hosts.map(|shared| &shared.hosts), true, false)
@@ -263,7 +265,7 @@ impl Machine for RealMachine {
 
     fn cool_down(&self, allowed: Duration, stop: &AtomicBool) {
         let local = self.paths.iter().map(PathBuf::as_path).filter(|_| self.hosts.is_none());
-        aftermath::rest(&Vec::from_iter(local), allowed, stop);
+        aftermath::rest(&local.into_iter().collect::<Vec<_>>(), allowed, stop);
     }
 
     fn quiet_time(&self) -> Duration {

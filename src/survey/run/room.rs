@@ -110,7 +110,8 @@ impl Planner<'_> {
     pub(super) fn check_room(&self, all: &[Step]) -> Result<(), Shortage> {
         let is_plain = self.record.need.is_none();
         let steps = all.iter().copied().filter(|step| is_plain || *step == Step::Need);
-        let workloads = Vec::from_iter(steps.clone().flat_map(|step| self.sized(step)));
+        let workloads: Vec<_> =
+            steps.clone().flat_map(|step| self.sized(step)).into_iter().collect();
         self.check_memory(&workloads)?;
         let least = if is_plain { FULL_SPEED_BYTES_MIN } else { 0 };
         let known = steps.filter(|step| !step.needs_rates());
@@ -137,8 +138,9 @@ impl Planner<'_> {
     /// Returns a warning if the buffers or segments of `all` steps were shrunk to fit, which their
     /// results would not show.
     pub(super) fn cuts(&self, all: &[Step]) -> Option<Warning> {
-        let under =
-            |site: &Site| Vec::from_iter(all.iter().flat_map(|step| self.workloads(*step, site)));
+        let under = |site: &Site| {
+            all.iter().flat_map(|step| self.workloads(*step, site)).into_iter().collect::<Vec<_>>()
+        };
         let own = under(&self.site);
         let ample = under(&Site { memory_bytes: u64::MAX, ..self.site.clone() });
         let pool = |(_, workload): &(Part, Rc<Workload>)| workload.cluster.memory_bytes_max;
@@ -193,7 +195,8 @@ impl Planner<'_> {
     /// Returns the free space that the fullest disk needs if all replicas together take `bytes`.
     fn on_fullest_drive(&self, bytes: u64) -> u64 {
         let copies = (REPLICAS as usize).div_ceil(self.record.devices);
-        (FILE_SYSTEM_MARGIN * bytes as f64 * copies as f64 / f64::from(REPLICAS) + FIXED_BYTES as f64) as u64
+        (FILE_SYSTEM_MARGIN * bytes as f64 * copies as f64 / f64::from(REPLICAS)
+            + FIXED_BYTES as f64) as u64
     }
 }
 
@@ -284,8 +287,11 @@ mod tests {
         ] {
             planned(room, 3e8, |steps, all| {
                 steps.planner.check_room(all).unwrap();
-                let short =
-                    Vec::from_iter(all.iter().filter_map(|step| steps.planner.shortage(*step)));
+                let short: Vec<_> = all
+                    .iter()
+                    .filter_map(|step| steps.planner.shortage(*step))
+                    .into_iter()
+                    .collect();
                 assert!(short.is_empty(), "{room:?}: {short:?}");
                 assert_eq!(
                     steps.planner.cuts(all).map_or(0, |cuts| cuts.text.matches(" of ").count()),

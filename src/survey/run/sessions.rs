@@ -121,7 +121,7 @@ fn written_back_per_s(
 pub(super) fn slowed_after_bytes(open: &Open, repeat: usize) -> Option<f64> {
     let runs =
         open.session.cells().into_iter().filter_map(|(cell, done)| Some((cell, done.get(repeat)?)));
-    let mut runs = Vec::from_iter(runs);
+    let mut runs: Vec<_> = runs.into_iter().collect();
     runs.cold_sort_by_key(|(_, run)| run.measured_from_ns);
     let mut total = 0.0;
     runs.into_iter().find_map(|(cell, run)| {
@@ -129,11 +129,14 @@ pub(super) fn slowed_after_bytes(open: &Open, repeat: usize) -> Option<f64> {
         let record_bytes = f64::from(REPLICAS) * cell.record_bytes as f64;
         let mut written_bytes = total - record_bytes * run.counts.acknowledged_records as f64;
         let seconds = run.intervals.iter().filter(|second| second.second < run.measured_s as u64);
-        let samples = Vec::from_iter(seconds.map(|second| {
-            let bytes_per_s = record_bytes * second.records as f64;
-            written_bytes += bytes_per_s;
-            Sample { written_bytes, bytes_per_s }
-        }));
+        let samples: Vec<_> = seconds
+            .map(|second| {
+                let bytes_per_s = record_bytes * second.records as f64;
+                written_bytes += bytes_per_s;
+                Sample { written_bytes, bytes_per_s }
+            })
+            .into_iter()
+            .collect();
         Some(drive::slowdown(&samples)?.between_bytes.0)
     })
 }

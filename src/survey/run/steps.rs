@@ -313,7 +313,8 @@ impl<'a> Steps<'a> {
                 {
                     cutoff.stall_max = need.roll_stall_max();
                 }
-                let warm_up_bytes_max = Some(WARM_UP_BYTES_FRACTION * self.planner.budget.total.bytes);
+                let warm_up_bytes_max =
+                    Some(WARM_UP_BYTES_FRACTION * self.planner.budget.total.bytes);
                 let method = Method {
                     late_limit: part.late_limit(&self.planner.record),
                     p99_limit: crate::survey::tail::p99_limit(&self.planner.record),

@@ -97,9 +97,10 @@ fn first_difference(path: &str, one: &Value, other: &Value) -> Option<String> {
 fn attendance(shares: &[StoredShare]) -> Option<Finding> {
     let count = shares.first()?.share.count;
     let with = |is_wrong: fn(usize) -> bool, state: &str| {
-        let copies = |index: u32| shares.iter().filter(|stored| stored.share.index == index).count();
+        let copies =
+            |index: u32| shares.iter().filter(|stored| stored.share.index == index).count();
         let wrong = (0..count).filter(|index| is_wrong(copies(*index)));
-        match &Vec::from_iter(wrong.map(|index| index.to_string()))[..] {
+        match &wrong.map(|index| index.to_string()).into_iter().collect::<Vec<_>>()[..] {
             [] => None,
             [only] => Some(format!("share {only} of {count} is {state}")),
             several => Some(format!("shares {} of {count} are {state}", several.join(", "))),
@@ -136,8 +137,11 @@ fn unfinished(stored: &StoredShare) -> Option<Finding> {
 /// Objects if the controller's clock shows that the shares started too far apart. Only the
 /// difference that the readings prove counts.
 fn skew(shares: &[StoredShare]) -> Option<Finding> {
-    let offsets =
-        || shares.iter().filter_map(|stored| Some((stored.cluster.start_offset_ms?, stored.share.index)));
+    let offsets = || {
+        shares
+            .iter()
+            .filter_map(|stored| Some((stored.cluster.start_offset_ms?, stored.share.index)))
+    };
     let (early_ms, early) = offsets().map(|([_, most], index)| (most, index)).min()?;
     let (late_ms, late) = offsets().map(|([least, _], index)| (least, index)).max()?;
     let skew_ms = late_ms.saturating_sub(early_ms);

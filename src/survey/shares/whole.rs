@@ -75,7 +75,9 @@ impl StoredShare {
         ShareFigures {
             index: self.share.index,
             outcome: self.verdict.outcome,
-            acknowledged: self.repeat().map(|repeat| (repeat.achieved_per_s, repeat.acknowledged.clone())),
+            acknowledged: self
+                .repeat()
+                .map(|repeat| (repeat.achieved_per_s, repeat.acknowledged.clone())),
             is_clock_known: self.cluster.start_offset_ms.is_some(),
             queues: evidence
                 .map(|seen| [seen.producers, seen.followers, seen.consumers])
@@ -90,7 +92,8 @@ pub(crate) fn join(shares: &[StoredShare]) -> Result<Survey, HistogramError> {
     let has_one_topic = first.cluster.given_topic.is_some();
     let topics = if has_one_topic { 1 } else { first.share.count };
     let partitions = first.survey.record.partitions().saturating_mul(topics);
-    let notes = BTreeSet::from_iter(shares.iter().flat_map(|share| &share.survey.record.notes));
+    let notes: BTreeSet<_> =
+        shares.iter().flat_map(|share| &share.survey.record.notes).into_iter().collect();
     let record = Record {
         started_at: first.share.start_in_words(),
         need: Some(Need { partitions: Some(partitions), ..first.whole_need.clone() }),
@@ -107,7 +110,8 @@ pub(crate) fn join(shares: &[StoredShare]) -> Result<Survey, HistogramError> {
     if record.foregone.is_some() {
         return Ok(Survey { record, results: Vec::new() });
     }
-    let runs = Vec::from_iter(shares.iter().filter_map(|share| share.survey.result(Part::Need)));
+    let runs: Vec<_> =
+        shares.iter().filter_map(|share| share.survey.result(Part::Need)).into_iter().collect();
     let mut result = concurrent::merge(&runs, has_one_topic)?;
     result.cells[0].factors.partitions = partitions;
     result.cells[0].repeats[0].contamination = worst_contamination(shares);
@@ -120,8 +124,9 @@ fn cluster(shares: &[StoredShare]) -> Cluster {
     let measured_s = |share: &StoredShare| share.repeat().map_or(0.0, |repeat| repeat.measured_s);
     let stopped = shares.iter().filter(|share| share.cluster.stop.is_some());
     let first_stopped = stopped.min_by(|a, b| measured_s(a).total_cmp(&measured_s(b)));
-    let with_few_consumers = all().find(|cluster| cluster.fetch_connections < cluster.fetch_connections_wanted);
-    let mut figures = Vec::from_iter(shares.iter().map(StoredShare::figures));
+    let with_few_consumers =
+        all().find(|cluster| cluster.fetch_connections < cluster.fetch_connections_wanted);
+    let mut figures: Vec<_> = shares.iter().map(StoredShare::figures).into_iter().collect();
     figures.cold_sort_by_key(|share| share.index);
     if roll_call::began_together(shares) {
         figures.iter_mut().for_each(|share| share.is_clock_known = true);
@@ -135,9 +140,13 @@ fn cluster(shares: &[StoredShare]) -> Cluster {
         shares: figures,
         stop: first_stopped.and_then(|share| share.cluster.stop.clone()),
         round_trip_ms: all().filter_map(|cluster| cluster.round_trip_ms).reduce(f64::max),
-        connection_limit: all().filter_map(|cluster| cluster.connection_limit).min_by_key(|limit| limit.answered),
+        connection_limit: all()
+            .filter_map(|cluster| cluster.connection_limit)
+            .min_by_key(|limit| limit.answered),
         producers_max: all()
-            .filter_map(|cluster| Some(cluster.producers_max?.saturating_mul(cluster.share_count())))
+            .filter_map(|cluster| {
+                Some(cluster.producers_max?.saturating_mul(cluster.share_count()))
+            })
             .min(),
         lacks_read: all().any(|cluster| cluster.lacks_read),
         under_replicated_partitions: all()
@@ -151,7 +160,7 @@ fn cluster(shares: &[StoredShare]) -> Cluster {
 }
 
 fn union<'a, T: Copy + Ord + 'a>(lists: impl Iterator<Item = &'a Vec<T>>) -> Vec<T> {
-    Vec::from_iter(BTreeSet::from_iter(lists.flatten().copied()))
+    lists.flatten().copied().into_iter().collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 fn worst_contamination(shares: &[StoredShare]) -> Value {

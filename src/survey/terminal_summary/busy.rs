@@ -12,7 +12,8 @@ const DRIVE_FRACTION_SHOWN: f64 = 0.15;
 
 pub(super) fn lines(survey: &Survey, usage: &Usage) -> Vec<Line> {
     let record = &survey.record;
-    let subject = if record.shares().is_empty() { "load generator" } else { "busiest load generator" };
+    let subject =
+        if record.shares().is_empty() { "load generator" } else { "busiest load generator" };
     let generator = usage
         .load_generator
         .map(|share| format!("the {subject} used {} of one CPU", percent(share * usage.cpus)));
@@ -50,7 +51,8 @@ fn cpus(usage: &Usage) -> Option<String> {
     let others = [("others", rest), ("steal", usage.stolen)];
     let shown =
         own.into_iter().chain(others.into_iter().filter(|(_, share)| *share >= CPU_FRACTION_SHOWN));
-    let parts = Vec::from_iter(shown.map(|(name, share)| format!("{name} {:.0} %", 100.0 * share)));
+    let parts: Vec<_> =
+        shown.map(|(name, share)| format!("{name} {:.0} %", 100.0 * share)).into_iter().collect();
     let remark = match usage.cpu_quota {
         Some(quota) if quota < usage.cpus => {
             let used = percent((usage.used_cpus() / quota).min(1.0));

@@ -33,7 +33,9 @@ pub(super) fn answer(
         Block::Paragraph(format!("At {} MB/s, {result}.", megabytes(trial.bytes_per_s)))
     }));
 
-    top.extend(capacity.plateau.iter().map(|found| Block::Paragraph(plateau(found, held.is_some()))));
+    top.extend(
+        capacity.plateau.iter().map(|found| Block::Paragraph(plateau(found, held.is_some()))),
+    );
     let tested = lines::tested(survey, need, need.durability.first().map_or("", String::as_str));
     let mut lines = vec![(
         "Tested",
@@ -51,7 +53,12 @@ pub(super) fn answer(
                 lines::limit_at(&words, &format!("{load} MB/s"))
             })),
         ));
-        lines.extend(trial.explanation.iter().flat_map(|explanation| busy::lines(survey, &explanation.usage)));
+        lines.extend(
+            trial
+                .explanation
+                .iter()
+                .flat_map(|explanation| busy::lines(survey, &explanation.usage)),
+        );
     }
     let view = short.and_then(|trial| trial.client_view.as_ref());
     lines.extend(lines::problems(survey, need, run, view, explanation));
@@ -73,11 +80,16 @@ pub(super) fn answer(
     ]);
     let remedy = explanation.and_then(|explanation| explanation.remedy.as_deref()).map(lines::step);
     let looser = capacity.plateau.as_ref().map(|plateau| {
-        format!("if you can accept more latency, repeat with --p99\u{a0}{}ms", plateau.looser_limit_ms())
+        format!(
+            "if you can accept more latency, repeat with --p99\u{a0}{}ms",
+            plateau.looser_limit_ms()
+        )
     });
-    let mut steps = Vec::from_iter(
-        [to_go_on(capacity), remedy, looser, lines::for_kafka(survey, need)].into_iter().flatten(),
-    );
+    let mut steps: Vec<_> = [to_go_on(capacity), remedy, looser, lines::for_kafka(survey, need)]
+        .into_iter()
+        .flatten()
+        .into_iter()
+        .collect();
     steps.dedup();
     steps.truncate(2);
     lines.push((
@@ -107,8 +119,11 @@ fn holding(need: &Need, trial: &Trial) -> String {
 
 fn plateau(plateau: &Plateau, has_held: bool) -> String {
     let Plateau { bytes_per_s: (lightest, heaviest), p99_ms: (low, high), looser } = plateau;
-    let lead =
-        if has_held { "Only a very light load meets this limit" } else { "A lighter load hardly helps" };
+    let lead = if has_held {
+        "Only a very light load meets this limit"
+    } else {
+        "A lighter load hardly helps"
+    };
     let allowed = looser.as_ref().and_then(|looser| {
         Some(format!(
             " With a limit of {} ms, {} MB/s held.",
@@ -134,7 +149,8 @@ fn once(capacity: &Capacity) -> Option<String> {
         capacity.unconfirmed.iter().map(|trial| (trial, "The search ended before a second run"));
     let (trial, sequel) =
         passing.chain(open).min_by(|a, b| a.0.bytes_per_s.total_cmp(&b.0.bytes_per_s))?;
-    let result = trial.explanation.as_ref().map_or(&trial.reason, |explanation| &explanation.result);
+    let result =
+        trial.explanation.as_ref().map_or(&trial.reason, |explanation| &explanation.result);
     Some(format!("at {} MB/s, {result}. {sequel}", megabytes(trial.bytes_per_s)))
 }
 

@@ -141,7 +141,9 @@ pub(super) fn problems(
     let record = &survey.record;
     let found = record.cluster.as_ref();
     let view = failing.or(run.and_then(|run| run.client_view.as_ref()));
-    let is_named = |row: Limit| limit.is_some_and(|explanation| explanation.limit.as_deref() == Some(row.name));
+    let is_named = |row: Limit| {
+        limit.is_some_and(|explanation| explanation.limit.as_deref() == Some(row.name))
+    };
     let broker = if is_named(BROKER) { None } else { found.and(view).and_then(culprit) };
     let quota = if is_named(FETCH_QUOTA) { None } else { view.and_then(cluster::quota) };
     let fewer = found
@@ -228,7 +230,8 @@ pub(super) fn untested(survey: &Survey, run: &UnbrokenRun) -> String {
     parts.extend(record.cluster.as_ref().and_then(|cluster| cluster.unreached_in_words()));
     if record.shares().len() > 1 && record.shares().iter().any(|share| !share.is_clock_known) {
         parts.push(
-            "whether the shares' clocks agreed, since the controller's clock could not be read".to_owned(),
+            "whether the shares' clocks agreed, since the controller's clock could not be read"
+                .to_owned(),
         );
     }
     if run.evidence.followers == Queue::Unseen && record.replicas() > 1 {

@@ -167,24 +167,30 @@ fn next_steps(survey: &Survey, need: &Need, mode: &ModeVerdict) -> Vec<String> {
     }
     let is_slow_when_idle = mode.run.as_ref().is_some_and(|run| run.evidence.is_slow_when_idle());
     let may_search = !is_slow_when_idle && survey.record.stop().is_none();
-    let mut ranked = Vec::from_iter(mode.changes.iter().filter_map(|(change, effect)| {
-        let words = reasons::change(&survey.record, need, change);
-        Some(match (change, effect) {
-            (Change::Fast, Effect::Tried(Outcome::Holds, run_s)) => {
-                (0, format!("use {FAST}, which are as durable and held for {run_s:.0} s"))
-            }
-            (Change::Remedy(_), _) if effect.falls_short() => {
-                (1, format!("{}; that removes the largest of several causes", lines::step(&words)))
-            }
-            (Change::Remedy(_), _) => (1, lines::step(&words)),
-            (_, Effect::Tried(Outcome::Holds, run_s)) => {
-                (2, format!("lower the load: {words} held for {run_s:.0} s"))
-            }
-            (_, Effect::Enough) => (2, format!("lower the load, and confirm it with {words}")),
-            (Change::Need(_), _) if !effect.falls_short() && may_search => (3, search(1.0)),
-            _ => return None,
+    let mut ranked: Vec<_> = mode
+        .changes
+        .iter()
+        .filter_map(|(change, effect)| {
+            let words = reasons::change(&survey.record, need, change);
+            Some(match (change, effect) {
+                (Change::Fast, Effect::Tried(Outcome::Holds, run_s)) => {
+                    (0, format!("use {FAST}, which are as durable and held for {run_s:.0} s"))
+                }
+                (Change::Remedy(_), _) if effect.falls_short() => (
+                    1,
+                    format!("{}; that removes the largest of several causes", lines::step(&words)),
+                ),
+                (Change::Remedy(_), _) => (1, lines::step(&words)),
+                (_, Effect::Tried(Outcome::Holds, run_s)) => {
+                    (2, format!("lower the load: {words} held for {run_s:.0} s"))
+                }
+                (_, Effect::Enough) => (2, format!("lower the load, and confirm it with {words}")),
+                (Change::Need(_), _) if !effect.falls_short() && may_search => (3, search(1.0)),
+                _ => return None,
+            })
         })
-    }));
+        .into_iter()
+        .collect();
     ranked.cold_sort_by_key(|(rank, _)| *rank);
     if ranked.is_empty() {
         return vec![search(1.0)];

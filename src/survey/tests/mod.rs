@@ -273,8 +273,13 @@ fn throughput_is_measured_first_unless_the_rates_are_known() {
 #[test]
 fn disturbed_slices_are_set_aside_unless_too_few_would_be_left() {
     let keep = |stolen: &[f64], is_max_throughput| {
-        let seen = Vec::from_iter(stolen.iter().map(|percent| json!({"steal_percent": percent})));
-        Vec::from_iter(kept(seen.iter(), is_max_throughput).into_iter().map(u8::from))
+        let seen: Vec<_> =
+            stolen.iter().map(|percent| json!({"steal_percent": percent})).into_iter().collect();
+        kept(seen.iter(), is_max_throughput)
+            .into_iter()
+            .map(u8::from)
+            .into_iter()
+            .collect::<Vec<_>>()
     };
     assert_eq!(keep(&[0.0, 40.0, 9.0, 2.0, 11.0], false), [1, 0, 1, 1, 0]);
     assert_eq!(keep(&[20.0, 40.0, 30.0, 2.0, 50.0], false), [1, 0, 1, 1, 0]);
@@ -309,7 +314,8 @@ fn few_rounds_give_no_range_and_more_narrow_it() {
     let stalled = Estimate::of(&[1.0, 1.02, 0.98, 1.01, 300.0].map(Some)).expect("values");
     assert!(stalled.range.is_some_and(|(low, high)| low > 0.9 && high > 299.0), "{stalled:?}");
     let span = |values: &[f64], rounds| {
-        let rounds = Vec::from_iter(values.iter().copied().map(Some).cycle().take(rounds));
+        let rounds: Vec<_> =
+            values.iter().copied().map(Some).cycle().take(rounds).into_iter().collect();
         Estimate::of(&rounds)
             .and_then(|estimate| estimate.range)
             .map(|(low, high)| high / low)
@@ -341,7 +347,10 @@ fn survey(part: Part, change: impl FnOnce(&mut Vec<Cell>)) -> Survey {
 
 fn printed_summary(survey: &Survey) -> String {
     let printed = terminal_summary::render(survey, &questions::answer(survey));
-    assert!(printed.lines().count() < 25 && printed.lines().all(|line| line.len() <= 80), "{printed}");
+    assert!(
+        printed.lines().count() < 25 && printed.lines().all(|line| line.len() <= 80),
+        "{printed}"
+    );
     printed
 }
 
@@ -352,7 +361,7 @@ fn details_of(survey: &Survey) -> String {
 
 /// Returns the words of `text` with single spaces between them.
 fn unwrapped(text: &str) -> String {
-    Vec::from_iter(text.split_whitespace()).join(" ")
+    text.split_whitespace().into_iter().collect::<Vec<_>>().join(" ")
 }
 
 fn assert_golden(name: &str, printed: &str) {
@@ -362,7 +371,8 @@ fn assert_golden(name: &str, printed: &str) {
 
 /// Asserts that each of `phrases` is in the summary or in the details below it.
 fn assert_says(survey: &Survey, phrases: &[&str]) {
-    let printed = printed_summary(survey) + &terminal_summary::details(survey, &questions::answer(survey));
+    let printed =
+        printed_summary(survey) + &terminal_summary::details(survey, &questions::answer(survey));
     let words = unwrapped(&printed);
     for phrase in phrases {
         assert!(words.contains(phrase), "{phrase}\n{printed}");
@@ -507,10 +517,7 @@ fn the_summary_names_what_disturbed_and_leaves_those_slices_out() {
     let hot =
         DeviceUse { name: "nvme0n1".to_owned(), throttled: Some(true), ..DeviceUse::default() };
     survey.results[0].cells[1].devices.push(hot);
-    assert_says(
-        &survey,
-        &["28 of 48 slices were excluded", "in 28 (mostly `make`)", "overheated"],
-    );
+    assert_says(&survey, &["28 of 48 slices were excluded", "in 28 (mostly `make`)", "overheated"]);
     let figures = |printed: &str| printed.split("\nWarning").next().map(str::to_owned);
     let printed = printed_summary(&survey);
     assert!(printed.contains("`make`") && printed.contains("overheated"), "{printed}");
@@ -558,7 +565,8 @@ fn what_ended_a_survey_is_in_the_summary_however_full_that_is() {
 fn drift_widens_latencies_but_not_ratios() {
     // Compare the same fast and slow slices, once alternating and once in two halves.
     let spans = |is_slow: fn(usize) -> bool| {
-        let survey = sliced_into(40, |index, repeat| slow_down(repeat, 10 + 2 * u64::from(is_slow(index))));
+        let survey =
+            sliced_into(40, |index, repeat| slow_down(repeat, 10 + 2 * u64::from(is_slow(index))));
         let summary = questions::answer(&survey);
         ["p50_ms", "p50_ratio"].map(|id| {
             let table =

@@ -47,7 +47,7 @@ fn assert_same_figures(then: &Value, now: &Value, count: usize) {
     };
     let describe =
         |(name, stored): (&String, _)| format!("{name}: {stored}, now {:?}", now.get(name));
-    let changed = Vec::from_iter(then.iter().filter(differs).map(describe));
+    let changed: Vec<_> = then.iter().filter(differs).map(describe).into_iter().collect();
     assert!(changed.is_empty(), "{}", changed.join("\n"));
 }
 
@@ -126,7 +126,8 @@ fn assert_same_outcomes(then: &Value, now: &Value) {
     assert_fields_kept(&then["need"], &now["need"], "need");
     assert_eq!(now["outcome"].as_str().unwrap(), then["outcome"]);
     for mode in list(&then["modes"]) {
-        let same = list(&now["modes"]).iter().find(|other| other["durability"] == mode["durability"]);
+        let same =
+            list(&now["modes"]).iter().find(|other| other["durability"] == mode["durability"]);
         assert_eq!(same.unwrap()["outcome"], mode["outcome"], "{}", mode["durability"]);
     }
 }

@@ -45,8 +45,11 @@ fn paced_runs_have_the_users_segments_however_short_they_are() {
 #[test]
 fn rolls_that_were_not_met_count_by_what_they_flush_and_how_often() {
     let calm = |mode, partitions, megabytes| sized(verdict(mode, 0, 1), partitions, 64, megabytes);
-    let phrases =
-        ["none occurred in the run; may block writes for up to 3584 ms every 197 s", "another 1.8 % late", "--budget 10m"];
+    let phrases = [
+        "none occurred in the run; may block writes for up to 3584 ms every 197 s",
+        "another 1.8 % late",
+        "--budget 10m",
+    ];
     assert_is(&calm("page-cache", 30, 100.0), Outcome::Inconclusive, &phrases);
     assert_is(&calm("page-cache", 30, 1_000.0), Outcome::Holds, &["358 ms every 197 s"]);
     assert_is(&calm("page-cache", 300, 100.0), Outcome::Holds, &["3584 ms every 1966 s"]);
@@ -65,7 +68,8 @@ fn the_stall_at_a_shrunken_roll_is_scaled_to_the_true_size() {
         survey
     };
     assert_is(&rolling(64, 20), Outcome::Holds, &[]);
-    let phrases = ["scaled down to 4MiB; may block writes for up to 400 ms every 20 s", "6 GB free"];
+    let phrases =
+        ["scaled down to 4MiB; may block writes for up to 400 ms every 20 s", "6 GB free"];
     assert_is(&rolling(4, 1), Outcome::Inconclusive, &phrases);
 }
 
@@ -83,5 +87,9 @@ fn a_run_that_ends_just_before_a_roll_counts_that_roll_too() {
 fn rolls_that_began_too_late_to_show_their_cost_were_partly_met() {
     let mut survey = sized(verdict("page-cache", 0, 1), 30, 64, 100.0);
     roll_every(&mut survey, 119);
-    assert_is(&survey, Outcome::Inconclusive, &["only partly measured; may block writes for up to 3584 ms"]);
+    assert_is(
+        &survey,
+        Outcome::Inconclusive,
+        &["only partly measured; may block writes for up to 3584 ms"],
+    );
 }

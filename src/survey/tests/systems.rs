@@ -135,7 +135,10 @@ fn an_existing_cluster_gets_one_bounded_topic_within_the_cap_on_writes() {
             (workload.cluster.replication_factor, workload.cluster.min_isr),
             (replicas, min_isr)
         );
-        assert_eq!(Vec::from_iter(workload.cells().iter().map(|cell| cell.partitions)), [brokers]);
+        assert_eq!(
+            workload.cells().iter().map(|cell| cell.partitions).into_iter().collect::<Vec<_>>(),
+            [brokers]
+        );
         assert!(workload.faults.is_empty() && workload.cluster.retention_bytes.is_some());
     }
     assert!(load(3, 100_000_000).is_none());
@@ -282,7 +285,12 @@ fn full_windows_are_the_producers_limit_if_the_load_did_not_slow_the_brokers() {
         (Some(2), 1.0, Outcome::Fails, ["The cluster fails", "slow responses"]),
         (None, 1.0, Outcome::Fails, ["The cluster fails", "slow responses"]),
         // 80 producers would not fill their in-flight windows unless the brokers had slowed down.
-        (Some(80), 7.0, Outcome::Fails, ["The cluster fails", "40 ms on average, and 7.0 ms at best"]),
+        (
+            Some(80),
+            7.0,
+            Outcome::Fails,
+            ["The cluster fails", "40 ms on average, and 7.0 ms at best"],
+        ),
         // Even one request alone is over the limit.
         (None, 35.0, Outcome::Fails, ["The cluster fails", "slow responses"]),
     ] {

@@ -158,7 +158,7 @@ impl<'a> File<'a> {
             PageCache if self.flush.is_some() => "page-cache-flush",
             _ => mode.name(),
         };
-        self.vary("durability", Vec::from_iter(self.modes.iter().map(mode_name)));
+        self.vary("durability", self.modes.iter().map(mode_name).into_iter().collect::<Vec<_>>());
         self.vary("partitions", self.partitions.clone());
         self.vary("record_bytes", [record.record_bytes()]);
 
@@ -236,7 +236,7 @@ impl<'a> File<'a> {
     }
 
     fn vary<T: Into<Value>>(&mut self, key: &str, values: impl IntoIterator<Item = T>) {
-        self.matrix.insert(key.to_owned(), Vec::from_iter(values).into());
+        self.matrix.insert(key.to_owned(), values.into_iter().collect::<Vec<_>>().into());
     }
 
     /// Sets the `wanted` segment size and retention, or smaller ones that keep the logs of one cell
@@ -314,7 +314,11 @@ impl<'a> File<'a> {
         }
         self.retains_segments(record, site.free_bytes / 4 / site.modes.len() as u64);
         let scale = RECORD_BYTES / f64::from(record.record_bytes());
-        self.max_throughput(plan, modes, cap_per_s.map(|rate| (f64::from(rate) * scale).ceil() as u64));
+        self.max_throughput(
+            plan,
+            modes,
+            cap_per_s.map(|rate| (f64::from(rate) * scale).ceil() as u64),
+        );
     }
 
     fn max_throughput(&mut self, plan: &Plan, modes: &[DurabilityMode], cap_per_s: Option<u64>) {

@@ -280,7 +280,7 @@ fn a_verdict_runs_the_producers_of_the_users_file_with_their_sample_records() {
     );
     fs::write(folder.path().join("p"), properties).unwrap();
     let lines = (100..999).map(|id| format!("{id}{}\n", ",none".repeat(100)));
-    fs::write(folder.path().join("samples"), String::from_iter(lines)).unwrap();
+    fs::write(folder.path().join("samples"), lines.into_iter().collect::<String>()).unwrap();
     let output = Command::new(env!("CARGO_BIN_EXE_ackmark"))
         .args(
             "drive --need 100.6KB/s --budget 17s --command-config p --payload-file samples"
@@ -291,8 +291,11 @@ fn a_verdict_runs_the_producers_of_the_users_file_with_their_sample_records() {
         .output()
         .unwrap();
     assert_eq!(output.status.code(), Some(0), "{output:?}");
-    let screen =
-        Vec::from_iter(String::from_utf8_lossy(&output.stdout).split_whitespace()).join(" ");
+    let screen = String::from_utf8_lossy(&output.stdout)
+        .split_whitespace()
+        .into_iter()
+        .collect::<Vec<_>>()
+        .join(" ");
     for words in ["acks=1", "4 producers", "lz4 (ratio", "Not used client.id"] {
         assert!(screen.contains(words), "{screen}");
     }

@@ -31,7 +31,8 @@ fn the_workload_example_measures_and_stores_a_result() {
 
     let folder = out.lines().last().unwrap().strip_prefix("stored in ").unwrap();
     let result = load_result(folder).unwrap();
-    let modes = Vec::from_iter(result.cells.iter().map(|cell| &cell.factors.durability));
+    let modes: Vec<_> =
+        result.cells.iter().map(|cell| &cell.factors.durability).into_iter().collect();
     assert_eq!(modes, ["page-cache", "fsync"]);
     assert_eq!(out.matches(": p50 ").count(), 2, "{out}");
     assert!(out.contains("the nodes were ackmark "), "{out}");

@@ -65,5 +65,5 @@ fn the_brokers_of_each_cell_run_with_its_preset() {
         (cell.factors.preset(), pipeline, preparation == "fallocate")
     });
     let expected = [(None, Some("classic"), true), (Some("fast"), Some("pipelined"), false)];
-    assert_eq!(Vec::from_iter(reported), expected);
+    assert_eq!(reported.into_iter().collect::<Vec<_>>(), expected);
 }

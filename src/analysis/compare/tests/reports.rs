@@ -449,7 +449,10 @@ fn single_values_replace_an_interval_that_says_nothing() {
 
 fn failed_figures(report: Report) -> Vec<String> {
     let figures = gate::judge(report, LIMITS).figures.into_iter();
-    figures.filter(|judged| judged.decision == Decision::Regression).map(|judged| judged.figure).collect()
+    figures
+        .filter(|judged| judged.decision == Decision::Regression)
+        .map(|judged| judged.figure)
+        .collect()
 }
 
 #[test]

@@ -40,7 +40,7 @@ fn no_ratio_is_printed_for_a_saturated_unsettled_or_single_run() {
         change(&mut result);
         let (line, bar) = (row(&result, "ack p50"), systems::bars(&result, 1).remove(0));
         let expected = format!("no ratio: {reason}");
-        let words = Vec::from_iter(line.split_whitespace()).join(" ");
+        let words = line.split_whitespace().into_iter().collect::<Vec<_>>().join(" ");
         assert!(words.ends_with(&format!("us - {expected}")), "{line}");
         assert_eq!((bar.is_met, bar.measured), (false, format!("ack p99: {expected}")));
     };
@@ -48,14 +48,20 @@ fn no_ratio_is_printed_for_a_saturated_unsettled_or_single_run() {
     check("Kafka saturated", |result| mark(&mut result.cells[1], "mode"));
     check("Kafka saturated", |result| result.cells[1].rate.achieved_per_s /= 2.0);
     check("ackmark saturated", |result| mark(&mut result.cells[0], "rate"));
-    check("both saturated", |result| result.cells.iter_mut().for_each(|cell| mark(cell, "followers")));
+    check("both saturated", |result| {
+        result.cells.iter_mut().for_each(|cell| mark(cell, "followers"))
+    });
     check("load generator saturated", |result| mark(&mut result.cells[0], "driver"));
-    check("Kafka unsettled", |result| set_levels(&mut result.cells[1], &[7.0, 2.0, 2.0, 2.0, 2.0], 2_000));
+    check("Kafka unsettled", |result| {
+        set_levels(&mut result.cells[1], &[7.0, 2.0, 2.0, 2.0, 2.0], 2_000)
+    });
     check("Kafka not warmed up", |result| {
         result.workload.load.insert("level_window".to_owned(), json!("0s"));
     });
     check("Kafka not warmed up", |result| {
-        result.warnings.push("kafka: after 16 windows of load its p50 was still not level".to_owned());
+        result
+            .warnings
+            .push("kafka: after 16 windows of load its p50 was still not level".to_owned());
     });
     check("Kafka not warmed up", |result| {
         result.warnings.push("kafka: its JIT compiler was still busy, 97 % of the time".to_owned());

@@ -68,8 +68,9 @@ fn another_cluster_size_or_encryption_is_another_environment() {
         (released("c:1"), false),
         (local.clone(), false),
     ] {
-        let kinds = Vec::from_iter(obstacles(&base, &new).iter().map(|obstacle| obstacle.kind));
-        let expected = Vec::from_iter((!is_same).then_some(Kind::Environment));
+        let kinds: Vec<_> =
+            obstacles(&base, &new).iter().map(|obstacle| obstacle.kind).into_iter().collect();
+        let expected: Vec<_> = (!is_same).then_some(Kind::Environment).into_iter().collect();
         assert_eq!(kinds, expected, "{} {:?}", new.environment["cluster"], new.warnings);
     }
 }

@@ -73,7 +73,12 @@ fn an_excused_slowdown_is_inconclusive_and_a_larger_one_fails_with_the_change_na
     for (threads, factor, expected, words) in [
         (2, 1.0, Pass, "Result: PASS"),
         (2, 1.9, Inconclusive, "(another number of threads); record a new baseline"),
-        (2, 2.1, Regression, "(another number of threads), but that excuses a value of no more than"),
+        (
+            2,
+            2.1,
+            Regression,
+            "(another number of threads), but that excuses a value of no more than",
+        ),
         (1, 1.5, Regression, "Result: REGRESSION"),
     ] {
         let mut new = result(&STEADY.map(|level| factor * level));

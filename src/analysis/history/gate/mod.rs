@@ -127,21 +127,32 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
     let is_measured = |earlier: &Run, cell: &EntryCell| {
         run.entry.cells.iter().any(|own| are_twins(earlier, own, cell))
     };
-    let hosts = environment::hosts(&Vec::from_iter(history.iter().chain([run])));
+    let hosts = environment::hosts(&history.iter().chain([run]).into_iter().collect::<Vec<_>>());
     let host = |run: &Run| hosts.get(run.entry.machine.as_str()).copied();
     let is_here = |earlier: &Run| {
         earlier.entry.machine == run.entry.machine
             || host(run).is_some() && host(earlier) == host(run)
             || allows(Kind::Environment)
     };
-    let comparable = Vec::from_iter(history.iter().filter(|earlier| {
-        is_here(earlier) && earlier.entry.cells.iter().any(|cell| is_measured(earlier, cell))
-    }));
+    let comparable: Vec<_> = history
+        .iter()
+        .filter(|earlier| {
+            is_here(earlier) && earlier.entry.cells.iter().any(|cell| is_measured(earlier, cell))
+        })
+        .into_iter()
+        .collect();
     let (mut planned, mut notes) = (Vec::new(), Vec::new());
     for cell in &run.entry.cells {
-        let earlier = Vec::from_iter(comparable.iter().filter_map(|run| {
-            Some((*run, run.entry.cells.iter().find(|candidate| are_twins(run, candidate, cell))?))
-        }));
+        let earlier: Vec<_> = comparable
+            .iter()
+            .filter_map(|run| {
+                Some((
+                    *run,
+                    run.entry.cells.iter().find(|candidate| are_twins(run, candidate, cell))?,
+                ))
+            })
+            .into_iter()
+            .collect();
         let Some((_, latest)) = earlier.last() else {
             notes.push(format!("{}: no earlier run on {}", cell.name, run.place()));
             continue;
@@ -153,8 +164,11 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         }
         planned.push((cell, gated(latest, options), earlier));
     }
-    let count =
-        planned.iter().flat_map(|(_, gated, _)| gated).filter(|metric| !metric.shares_noise).count();
+    let count = planned
+        .iter()
+        .flat_map(|(_, gated, _)| gated)
+        .filter(|metric| !metric.shares_noise)
+        .count();
     let significance = SIGNIFICANCE / count.max(1) as f64;
     let mut figures: Vec<Row> = Vec::new();
     for (cell, gated, earlier) in &planned {
@@ -173,7 +187,7 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         // one.
         let has_failed = figures.iter().any(|row| row.judged.decision == Decision::Regression);
         let from = comparable.len().saturating_sub(if has_failed { WINDOW } else { 1 });
-        let recent = Vec::from_iter(comparable[from..].iter().copied().chain([run]));
+        let recent: Vec<_> = comparable[from..].iter().copied().chain([run]).into_iter().collect();
         notes.extend(environment::changes(&recent).into_iter().map(|(at, what)| {
             format!(
                 "change of environment: {what}, on {}",
@@ -188,7 +202,10 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
             mismatch::between(latest, run)
         )),
         None => history.last().map(|latest| {
-            format!("the history has only runs of other machines or clusters, most recently {}", latest.place())
+            format!(
+                "the history has only runs of other machines or clusters, most recently {}",
+                latest.place()
+            )
         }),
     };
     notes.extend(warning.clone());
@@ -219,7 +236,8 @@ fn gated(cell: &EntryCell, options: &Options<'_>) -> Vec<GatedMetric> {
         shares_noise: matches!(metric, Metric::Latency(Endpoint::Consumed, _))
             && has(&Endpoint::Acknowledged),
     });
-    let of_outages = cell.figures.iter().filter(|figure| outages::split_name(&figure.name).is_some());
+    let of_outages =
+        cell.figures.iter().filter(|figure| outages::split_name(&figure.name).is_some());
     let of_outages = of_outages.map(|figure| GatedMetric {
         name: figure.name.clone(),
         limit: options.limits.max_regression,

@@ -155,7 +155,8 @@ fn each_kind_of_history_gets_exactly_its_steps() {
         let is_right = |_: &usize| {
             let (levels, steps) = shape.draw(&mut random);
             let runs = levels.iter().zip(noise.draw(&mut random));
-            let values = Vec::from_iter(runs.map(|(level, noise)| 1e6 * level * noise.exp()));
+            let values: Vec<_> =
+                runs.map(|(level, noise)| 1e6 * level * noise.exp()).into_iter().collect();
             let found = analyse(&values, 0.03);
             let positions = found.steps.iter().map(|(change, _)| change.at);
             found.steps.len() == steps.len()
@@ -177,7 +178,7 @@ fn the_range_of_a_faint_step_contains_its_position() {
         let mut noise = noise(0.05, 0.0, &mut random);
         let value = |run: usize| noise().exp() * if run < 60 { 1.0 } else { 1.1 };
         if let [(_, (earliest, latest))] =
-            analyse(&Vec::from_iter((0..RUNS).map(value)), 0.03).steps[..]
+            analyse(&(0..RUNS).map(value).into_iter().collect::<Vec<_>>(), 0.03).steps[..]
         {
             covered += usize::from((earliest..=latest).contains(&60));
             wide += usize::from(earliest < latest);
@@ -193,7 +194,7 @@ fn a_step_from_quiet_wandering_into_noise_is_found() {
         let mut logs = Noise::Normal(0.01, 0.8).draw(&mut random);
         let noisy = Noise::Normal(0.2, 0.0).draw(&mut random);
         logs.extend(noisy[..30].iter().map(|log| log + 1.8_f64.ln()));
-        let found = analyse(&Vec::from_iter(logs.into_iter().map(f64::exp)), 0.03);
+        let found = analyse(&logs.into_iter().map(f64::exp).into_iter().collect::<Vec<_>>(), 0.03);
         found.steps.iter().any(|(change, _)| change.at.abs_diff(RUNS) <= TOLERANCE)
     };
     let found = (0..HISTORIES).filter(is_found).count();
@@ -205,20 +206,27 @@ fn an_episode_is_found_in_a_long_history() {
     let mut random = ChaCha8Rng::seed_from_u64(3);
     let mut noise = noise(0.03, 0.0, &mut random);
     let value = |run| noise().exp() * if (1_201..1_208).contains(&run) { 2.0 } else { 1.0 };
-    let found = analyse(&Vec::from_iter((0..2_000).map(value)), 0.03);
-    assert_eq!(Vec::from_iter(found.steps.iter().map(|(change, _)| change.at)), [1_201, 1_208]);
+    let found = analyse(&(0..2_000).map(value).into_iter().collect::<Vec<_>>(), 0.03);
+    assert_eq!(
+        found.steps.iter().map(|(change, _)| change.at).into_iter().collect::<Vec<_>>(),
+        [1_201, 1_208]
+    );
 }
 
 /// Returns whether each run fails a regression gate that judges this metric as one of ten.
 fn failures(costs: &[f64]) -> Vec<bool> {
-    let commits = Vec::from_iter((0..costs.len()).map(|run| run.to_string()));
+    let commits: Vec<_> = (0..costs.len()).map(|run| run.to_string()).into_iter().collect();
     let rules =
         Rules { is_tail: false, allowed: 1.1_f64.ln(), assumed_noise: 0.05, significance: 0.001 };
     let mut level = MetricGate::new(rules);
     let mut failed = Vec::new();
     for (&cost, commit) in costs.iter().zip(&commits) {
         let sample = Sample { cost, error: None, steal_percent: None, commit };
-        failed.push(level.assess(&sample).is_some_and(|assessment| assessment.decision == Decision::Regression));
+        failed.push(
+            level
+                .assess(&sample)
+                .is_some_and(|assessment| assessment.decision == Decision::Regression),
+        );
         level.add(sample, false);
     }
     failed
@@ -283,10 +291,14 @@ fn neither_spikes_nor_a_slow_past_excuse_a_lasting_step() {
         _ => 2.0,
     });
     let mut random = ChaCha8Rng::seed_from_u64(7);
-    for (levels, from) in [(Vec::from_iter(spiky), 60), (Vec::from_iter(lost_speed_up), 106)] {
+    for (levels, from) in [
+        (spiky.into_iter().collect::<Vec<_>>(), 60),
+        (lost_speed_up.into_iter().collect::<Vec<_>>(), 106),
+    ] {
         for _ in 0..10 {
             let runs = levels.iter().zip(Noise::Normal(0.04, 0.0).draw(&mut random));
-            let costs = Vec::from_iter(runs.map(|(level, noise)| f64::ln(*level) + noise));
+            let costs: Vec<_> =
+                runs.map(|(level, noise)| f64::ln(*level) + noise).into_iter().collect();
             assert!(!failures(&costs)[from..].contains(&false), "{costs:?}");
         }
     }

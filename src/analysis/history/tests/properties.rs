@@ -19,7 +19,8 @@ fn sample(cost: f64, random: &mut ChaCha8Rng) -> Sample<'static> {
 fn after_any_history(random: &mut ChaCha8Rng) -> (MetricGate<'static>, f64, f64) {
     let allowed = random.random_range(0.03..0.3);
     let significance = 0.01 / random.random_range(1.0..40.0);
-    let mut gate = MetricGate::new(Rules { is_tail: false, allowed, assumed_noise: 0.05, significance });
+    let mut gate =
+        MetricGate::new(Rules { is_tail: false, allowed, assumed_noise: 0.05, significance });
     for _ in 0..random.random_range(1..6) {
         let [level, drift, noise, gap] = [0.7, 0.01, 0.4, 1.5].map(|most: f64| {
             if random.random_bool(0.5) { random.random_range(-most..most) } else { 0.0 }
@@ -58,9 +59,14 @@ fn a_slower_run_never_gets_a_better_outcome() {
         let random = &mut ChaCha8Rng::seed_from_u64(seed);
         let (gate, level, _) = after_any_history(random);
         let run = sample(level, random);
-        let mut outcomes = Vec::from_iter((-50..250).map(|step| {
-            gate.assess(&Sample { cost: level + 0.01 * f64::from(step), ..run }).unwrap().decision
-        }));
+        let mut outcomes: Vec<_> = (-50..250)
+            .map(|step| {
+                gate.assess(&Sample { cost: level + 0.01 * f64::from(step), ..run })
+                    .unwrap()
+                    .decision
+            })
+            .into_iter()
+            .collect();
         outcomes.dedup();
         let mut in_order = vec![Pass, Inconclusive, Regression];
         in_order.retain(|decision| outcomes.contains(decision));
@@ -83,5 +89,5 @@ fn better_runs_replace_a_short_and_noisy_level() {
         level.add(sample, false);
         decision == Some(Regression)
     });
-    assert_eq!(Vec::from_iter(failed), [620]);
+    assert_eq!(failed.into_iter().collect::<Vec<_>>(), [620]);
 }

@@ -51,7 +51,10 @@ fn a_run_beyond_the_bound_fails_until_one_is_within_it_or_accepted() {
         let mut history = with_one_thread(runs);
         assert_eq!(sized_jobs(&mut history, 2, &[210.0; 3]), [Regression; 3], "{runs}");
         let text = judged(&history, &sized(runs + 3, 2, 210.0)).text(Detail::FailedMetrics);
-        assert!(text.contains("(another number of threads), but that excuses a value of no more"), "{text}");
+        assert!(
+            text.contains("(another number of threads), but that excuses a value of no more"),
+            "{text}"
+        );
         assert!(!sized_jobs(&mut history.clone(), 2, &[150.0; 12]).contains(&Regression), "{runs}");
         history.push(Run { accepted: true, ..sized(runs + 3, 2, 210.0) });
         assert!(!sized_jobs(&mut history, 2, &[210.0; 12]).contains(&Regression), "{runs}");

@@ -52,13 +52,14 @@ fn block(block: &Block, level: usize) -> String {
             let item = |(label, text): &(String, String)| {
                 format!("<div><dt>{}</dt><dd>{}</dd></div>", escaped(label), escaped(text))
             };
-            element("dl", &[], &String::from_iter(items.iter().map(item)))
+            element("dl", &[], &items.iter().map(item).into_iter().collect::<String>())
         }
         Block::List(items) => list("", items),
         Block::Warnings(items) => list("notes", items),
         Block::Verbatim(text) => element("pre", &[("tabindex", "0")], &escaped(text)),
         Block::Links(links) => {
-            let links = String::from_iter(links.iter().map(|(id, text)| link(id, &escaped(text))));
+            let links: String =
+                links.iter().map(|(id, text)| link(id, &escaped(text))).into_iter().collect();
             element("nav", &[], &links)
         }
         Block::Legend(keys) => legend(keys),
@@ -83,7 +84,7 @@ fn section(section: &Section, level: usize) -> String {
 }
 
 fn list(class: &str, items: &[String]) -> String {
-    let items = String::from_iter(items.iter().map(|item| plain("li", "", item)));
+    let items: String = items.iter().map(|item| plain("li", "", item)).into_iter().collect();
     element("ul", &[("class", class)], &items)
 }
 
@@ -99,7 +100,7 @@ fn picture(picture: &Picture) -> String {
 fn legend(keys: &[(String, String)]) -> String {
     let keys =
         keys.iter().map(|(class, name)| element("span", &[], &(key(class) + &escaped(name))));
-    element("p", &[("class", "legend")], &String::from_iter(keys))
+    element("p", &[("class", "legend")], &keys.into_iter().collect::<String>())
 }
 
 /// Renders a legend symbol: a sample of the line or the dots that are drawn with `class`.
@@ -121,7 +122,7 @@ fn table(table: &Table) -> String {
         let cells =
             row.entries.iter().zip(&table.columns).map(|(entry, column)| cell(entry, column.kind));
         let at = if row.at == shared { "" } else { row.at.as_str() };
-        rows += &element("tr", &[("data-at", at)], &String::from_iter(cells));
+        rows += &element("tr", &[("data-at", at)], &cells.into_iter().collect::<String>());
     }
     let grid =
         element("table", &[("data-at", shared)], &(head(table) + &element("tbody", &[], &rows)));
@@ -140,14 +141,14 @@ fn head(table: &Table) -> String {
         let groups = table.columns.chunk_by(|a, b| a.group == b.group).map(|columns| {
             element("th", &[("colspan", &columns.len().to_string())], &escaped(&columns[0].group))
         });
-        rows += &element("tr", &[("class", "groups")], &String::from_iter(groups));
+        rows += &element("tr", &[("class", "groups")], &groups.into_iter().collect::<String>());
     }
     if table.columns.iter().any(|column| !column.heading.is_empty()) {
         let headings = table.columns.iter().map(|column| {
             let class = if column.kind == Kind::Number { "" } else { "t" };
             element("th", &[("class", class)], &escaped(&column.heading).replace('\n', "<br>"))
         });
-        rows += &element("tr", &[], &String::from_iter(headings));
+        rows += &element("tr", &[], &headings.into_iter().collect::<String>());
     }
     if rows.is_empty() { rows } else { element("thead", &[], &rows) }
 }
@@ -209,7 +210,8 @@ fn plain(name: &str, class: &str, text: &str) -> String {
 /// Renders an element around `markup`. Attributes with an empty value are left out.
 fn element(name: &str, attributes: &[(&str, &str)], markup: &str) -> String {
     let given = attributes.iter().filter(|(_, value)| !value.is_empty());
-    let given = String::from_iter(given.map(|(key, value)| format!(" {key}=\"{}\"", escaped(value))));
+    let given: String =
+        given.map(|(key, value)| format!(" {key}=\"{}\"", escaped(value))).into_iter().collect();
     format!("<{name}{given}>{markup}</{name}>")
 }
 

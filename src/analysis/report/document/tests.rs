@@ -16,7 +16,7 @@ fn column_groups_stand_above_their_columns() {
         "page cache     0.28  0.35  0.96  1.5",
         "fsync          0.72  0.94   7.3",
     ];
-    assert_eq!(Vec::from_iter(text(&latencies(), 36).lines()), expected);
+    assert_eq!(text(&latencies(), 36).lines().into_iter().collect::<Vec<_>>(), expected);
     assert!(page("", &latencies()).contains("<th colspan=\"2\">busy</th>"));
 }
 
@@ -58,12 +58,18 @@ fn a_section_with_nothing_to_say_is_left_out() {
 fn no_text_becomes_markup() {
     let markup = "\"><script>";
     let own = || markup.to_owned();
-    let mut table = Table::new(&[markup]).group(markup, &[markup]).titled(markup).with_note(markup).with_id(markup);
+    let mut table = Table::new(&[markup])
+        .group(markup, &[markup])
+        .titled(markup)
+        .with_note(markup)
+        .with_id(markup);
     let label = Entry { aside: own(), hint: own(), link: own(), swatch: own(), ..markup.into() };
     table.push_at(own(), vec![label, Entry::stored(own(), markup, markup)]);
     let lists = vec![Block::Labelled(vec![(own(), own())]), Block::Warnings(vec![own()])];
-    let blocks =
-        [Block::section(markup, vec![table.into(), Block::note(markup)]), Block::folded(markup, lists)];
+    let blocks = [
+        Block::section(markup, vec![table.into(), Block::note(markup)]),
+        Block::folded(markup, lists),
+    ];
     let page = page(markup, &blocks);
     assert!(!page.contains("<script") && !page.contains("\"&gt;"), "{page}");
 }

@@ -28,7 +28,8 @@ pub(crate) fn text(blocks: &[Block], width: usize) -> String {
 }
 
 fn parts(blocks: &[Block], indent: &str, width: usize) -> Vec<String> {
-    let parts = blocks.iter().filter(|item| !item.is_empty()).map(|item| block(item, indent, width));
+    let parts =
+        blocks.iter().filter(|item| !item.is_empty()).map(|item| block(item, indent, width));
     parts.filter(|part| !part.is_empty()).collect()
 }
 
@@ -52,7 +53,9 @@ fn block(block: &Block, indent: &str, width: usize) -> String {
         Block::Warnings(items) => list('!', items),
         Block::Verbatim(text) => format!("{text}\n"),
         Block::Table(inner) => {
-            hanging("", &inner.title, width) + &table(inner, width) + &hanging("", &inner.note, width)
+            hanging("", &inner.title, width)
+                + &table(inner, width)
+                + &hanging("", &inner.note, width)
         }
         Block::Picture(_) | Block::Links(_) | Block::Legend(_) | Block::Html(_) => String::new(),
     }
@@ -169,8 +172,10 @@ fn strips(table: &Table, width: usize) -> Vec<Strip<'_>> {
         group[0].width += length(&group[0].column.group).saturating_sub(span(group));
     }
     let excess = span(&strips).saturating_sub(width);
-    let wrappable = Vec::from_iter(strips.iter_mut().filter(|strip| strip.column.kind != Kind::Number));
-    let saved = |limit| wrappable.iter().map(|strip| strip.width.saturating_sub(limit)).sum::<usize>();
+    let wrappable: Vec<_> =
+        strips.iter_mut().filter(|strip| strip.column.kind != Kind::Number).into_iter().collect();
+    let saved =
+        |limit| wrappable.iter().map(|strip| strip.width.saturating_sub(limit)).sum::<usize>();
     if excess > 0 {
         let limit = (WRAPPED_WIDTH_MIN..width).rfind(|limit| saved(*limit) >= excess);
         for strip in wrappable {
@@ -185,13 +190,18 @@ fn grid(table: &Table, strips: &[Strip<'_>], width: usize) -> String {
     let mut text = String::new();
     if strips.iter().any(|strip| !strip.column.group.is_empty()) {
         let groups = strips.chunk_by(|a, b| a.shares_group_with(b));
-        text += &line(groups.map(|members| format!("{:>1$}", members[0].column.group, span(members))).collect());
+        text += &line(
+            groups
+                .map(|members| format!("{:>1$}", members[0].column.group, span(members)))
+                .collect(),
+        );
     }
     for row in 0..strips.first().map_or(0, |strip| strip.texts.len()) {
         if let Some(heading) = row.checked_sub(1).and_then(|row| table.heading_above(row)) {
             text += &format!("\n{}", hanging("", heading, width));
         }
-        let cells = Vec::from_iter(strips.iter().map(|strip| wrap(&strip.texts[row], strip.width)));
+        let cells: Vec<_> =
+            strips.iter().map(|strip| wrap(&strip.texts[row], strip.width)).into_iter().collect();
         for index in 0..cells.iter().map(Vec::len).max().unwrap_or(0) {
             let padded = strips.iter().zip(&cells).map(|(strip, lines)| {
                 let (text, width) = (lines.get(index).map_or("", String::as_str), strip.width);

@@ -95,9 +95,10 @@ fn facts(cell: &Cell) -> Vec<(String, String)> {
         .filter_map(|seen| Some(format!("{} {}", seen.factor, seen.observed.as_ref()?)));
     let unobserved =
         cell.observed.iter().filter(|seen| seen.observed.is_none()).map(|seen| seen.factor.clone());
-    for (label, list) in
-        [("observed", Vec::from_iter(observed)), ("not observed", Vec::from_iter(unobserved))]
-    {
+    for (label, list) in [
+        ("observed", observed.into_iter().collect::<Vec<_>>()),
+        ("not observed", unobserved.into_iter().collect::<Vec<_>>()),
+    ] {
         facts.extend((!list.is_empty()).then(|| (label.to_owned(), list.join("; "))));
     }
     facts
@@ -114,7 +115,8 @@ fn distributions(cell: &Cell) -> Block {
         ("failed", "failed", &latency.failed),
     ];
     let percentiles = latency.acknowledged.percentiles_ns.keys().map(String::as_str);
-    let mut percentiles = Vec::from_iter(percentiles.filter(|name| *name != OMITTED_PERCENTILE));
+    let mut percentiles: Vec<_> =
+        percentiles.filter(|name| *name != OMITTED_PERCENTILE).into_iter().collect();
     percentiles.cold_sort_by(|a, b| depth(a).total_cmp(&depth(b)));
     let names = [vec!["samples", "mean"], percentiles, vec!["max"]].concat();
     let mut table = Table::new(&["latency"]).numbers(&names);
@@ -132,10 +134,14 @@ fn repeats(cell: &Cell) -> Block {
         let label = repeat.repeat.to_string().into();
         let mut row = entries::statistics(label, &repeat.acknowledged, &names, "acknowledged");
         row.push(entries::rate(Some(repeat.achieved_per_s), "achieved_per_s"));
-        row.push(match repeat.contamination.get("steal_percent").and_then(|steal| steal.as_f64()) {
-            Some(steal) => Entry::stored(format!("{steal:.1} %"), "contamination/steal_percent", steal),
-            None => "unknown".into(),
-        });
+        row.push(
+            match repeat.contamination.get("steal_percent").and_then(|steal| steal.as_f64()) {
+                Some(steal) => {
+                    Entry::stored(format!("{steal:.1} %"), "contamination/steal_percent", steal)
+                }
+                None => "unknown".into(),
+            },
+        );
         table.push_at(format!("{}/repeats/{index}", pointer(cell)), row);
     }
     table.titled("Repeats").into()

@@ -41,7 +41,9 @@ fn picture(
     let points_max = (POINTS_OF_ALL_MAX / cells.max(1)).clamp(12, POINTS_MAX);
     let step = (x.high as usize).div_ceil(points_max);
     let of = |metric: &'static str| {
-        cell.timeline.iter().filter(move |series| series.metric == metric && series.values.len() > 1)
+        cell.timeline
+            .iter()
+            .filter(move |series| series.metric == metric && series.values.len() > 1)
     };
     // Each point is the mean of `step` seconds.
     let points = |series: &TimeSeries| -> Vec<(f64, f64)> {

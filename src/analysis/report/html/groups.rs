@@ -101,8 +101,9 @@ pub fn of(cells: &[Cell]) -> Vec<Group<'_>> {
         |factor: &Factor| varies(factor) && (!by_durability || factor.key == DURABILITY);
     let series: Vec<&Factor> = factors().filter(|factor| in_series(factor)).collect();
     // Labels omit the factors that all cells share, except acks and durability.
-    let in_label =
-        |factor: &&Factor| !in_series(factor) && (varies(factor) || ALWAYS_NAMED.contains(&factor.key));
+    let in_label = |factor: &&Factor| {
+        !in_series(factor) && (varies(factor) || ALWAYS_NAMED.contains(&factor.key))
+    };
     let label: Vec<&Factor> = factors().filter(in_label).collect();
 
     let mut groups: Vec<Group<'_>> = Vec::new();

@@ -23,7 +23,8 @@ const RUNGS: [(&str, u8); 6] = [
 /// The rung of the modes that flush the device before they acknowledge.
 const SYNCED: u8 = 3;
 
-const TITLE: &str = "Durability ladder: the latency that each guarantee adds to the next weaker one";
+const TITLE: &str =
+    "Durability ladder: the latency that each guarantee adds to the next weaker one";
 
 const LEGEND: &str = "Modes are grouped by durability guarantee and compared with the fastest mode \
     of the next weaker group. Grey: that mode's p50. ≈: single repeats of the two modes overlap, so \

@@ -34,15 +34,21 @@ pub fn section(group: &Group<'_>, sweeps: &[Sweep]) -> Option<Block> {
     if rates.len() < 2 {
         return None;
     }
-    let knees = Vec::from_iter(series.iter().map(|line| Some(sweep_of(line, sweeps)?.knee?.cell)));
+    let knees: Vec<_> =
+        series.iter().map(|line| Some(sweep_of(line, sweeps)?.knee?.cell)).into_iter().collect();
     let picture = |name: &str, of: fn(&Point) -> Option<u64>| {
         Some(Block::from(Picture {
             title: name.to_owned(),
             chart: chart(group, name, of, &series, &knees, &rates)?,
-            legend: group.series.iter().map(|line| (line.class.clone(), line.name.clone())).collect(),
+            legend: group
+                .series
+                .iter()
+                .map(|line| (line.class.clone(), line.name.clone()))
+                .collect(),
         }))
     };
-    let pictures = picture("p50", |point| point.p50).into_iter().chain(picture("p99", |point| point.p99));
+    let pictures =
+        picture("p50", |point| point.p50).into_iter().chain(picture("p99", |point| point.p99));
     Some(Block::section("Latency against offered rate", vec![Block::Gallery(pictures.collect())]))
 }
 

@@ -55,16 +55,21 @@ const FOOTER: &str = "Made by ackmark from result files alone. Numbers carry the
 
 /// Renders the HTML report of all `sources`.
 pub fn render(sources: &[Source<'_>]) -> String {
-    let names = Vec::from_iter(sources.iter().map(|source| source.result.workload.name.as_str()));
+    let names: Vec<_> =
+        sources.iter().map(|source| source.result.workload.name.as_str()).into_iter().collect();
     let link = |(index, source): (usize, &Source<'_>)| {
         (format!("r{index}"), format!("{}, {}", names[index], started_at(source.result)))
     };
     let links = sources.iter().enumerate().filter(|_| sources.len() > 1).map(link);
     let mut blocks = vec![Block::Links(links.collect())];
     if sources.len() > 1 {
-        blocks.push(outages::section(&Vec::from_iter(sources.iter().map(|source| source.result))));
+        blocks.push(outages::section(
+            &sources.iter().map(|source| source.result).into_iter().collect::<Vec<_>>(),
+        ));
     }
-    blocks.extend(sources.iter().enumerate().map(|(index, source)| Block::Html(article(index, source))));
+    blocks.extend(
+        sources.iter().enumerate().map(|(index, source)| Block::Html(article(index, source))),
+    );
     blocks.push(Block::note(FOOTER));
     document::page_of_articles(&format!("ackmark: {}", names.join(", ")), &blocks)
 }
@@ -79,7 +84,9 @@ pub(crate) fn article(index: usize, source: &Source<'_>) -> String {
         Block::note(format!("{} · {}", started_at(result), origin::host(result))),
         Block::note(source.name),
         overview::status(result),
-        Block::Links(sections.iter().map(|section| (section.id.clone(), section.title.clone())).collect()),
+        Block::Links(
+            sections.iter().map(|section| (section.id.clone(), section.title.clone())).collect(),
+        ),
     ];
     blocks.extend(sections.into_iter().map(Block::Section));
     document::article(&run, source.name, &result.workload.name, &blocks)
@@ -115,7 +122,7 @@ fn sections(run: &str, result: &RunResult) -> Vec<Section> {
     add("growth", "Growth", vec![growth::pictures(result)]);
     let scale = curves::scale(&result.cells);
     for (number, group) in groups.iter().enumerate() {
-        let mut blocks = Vec::from_iter(load::section(group, &result.sweeps));
+        let mut blocks: Vec<_> = load::section(group, &result.sweeps).into_iter().collect();
         blocks.extend(slices(run, group, scale.as_ref()));
         add(&format!("g{number}"), &group.label, blocks);
     }

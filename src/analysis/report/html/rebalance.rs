@@ -40,7 +40,11 @@ pub fn owners(cell: &Cell) -> Option<Block> {
         lines,
         marks: marks(group, &x),
     };
-    let mut legend = Vec::from_iter(members.iter().map(|member| (colour(*member), format!("member {member}"))));
+    let mut legend: Vec<_> = members
+        .iter()
+        .map(|member| (colour(*member), format!("member {member}")))
+        .into_iter()
+        .collect();
     legend.push(("pause".to_owned(), "pause".to_owned()));
     let picture = Picture { title: "Who read which partition".to_owned(), chart, legend };
     Some(Block::group(vec![picture.into(), Block::Note(caption(repeat, group, shown.len()))]))

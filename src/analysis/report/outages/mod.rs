@@ -58,7 +58,7 @@ struct Row<'a> {
 /// Returns the section on the outages of all `results`: their tables and, in HTML, a timeline of
 /// each event. It is empty if there were no outages.
 pub(crate) fn section(results: &[&RunResult]) -> Block {
-    let groups = Vec::from_iter(results.iter().copied().flat_map(groups));
+    let groups: Vec<_> = results.iter().copied().flat_map(groups).into_iter().collect();
     let differences = Block::from(differences::table(&groups));
     let title = if differences.is_empty() { "" } else { TOTALS };
     let mut blocks = vec![differences, table(&groups).titled(title).into()];
@@ -125,7 +125,8 @@ fn rules(result: &RunResult, factors: &Factors) -> String {
 /// factor that varies in `result`.
 fn conditions(result: &RunResult, cell: &Cell) -> Vec<String> {
     let (factors, workload) = (&cell.factors, &result.workload);
-    let setting = |key: &str| workload.cluster.get(key).and_then(|value| value.as_str()).unwrap_or("0s");
+    let setting =
+        |key: &str| workload.cluster.get(key).and_then(|value| value.as_str()).unwrap_or("0s");
     let time = |value: &str, name: &str| (value != "0s").then(|| format!("{name} {value}"));
     let voters = workload.cluster.get("controllers").and_then(|value| value.as_u64());
     let compat = workload.election.get("compat").and_then(|value| value.as_str());
@@ -144,12 +145,14 @@ fn conditions(result: &RunResult, cell: &Cell) -> Vec<String> {
         time(setting("controller_rtt"), "controller RTT"),
         compat.filter(|name| *name != "kip").map(|name| format!("{name} rules")),
     ];
-    let others = keys::factors().filter(|factor| !SHOWN.contains(&factor.key)).filter_map(|factor| {
-        let own = factor.words(factors);
-        let mut peers = result.cells.iter().filter(|peer| peer.factors.system == factors.system);
-        let varies = peers.any(|peer| factor.words(&peer.factors) != own);
-        own.filter(|_| varies)
-    });
+    let others =
+        keys::factors().filter(|factor| !SHOWN.contains(&factor.key)).filter_map(|factor| {
+            let own = factor.words(factors);
+            let mut peers =
+                result.cells.iter().filter(|peer| peer.factors.system == factors.system);
+            let varies = peers.any(|peer| factor.words(&peer.factors) != own);
+            own.filter(|_| varies)
+        });
     always.into_iter().flatten().chain(others).collect()
 }
 
@@ -210,7 +213,8 @@ fn table(groups: &[Group<'_>]) -> Table {
                 entries.push(refused.map(numbers::count).into());
             }
             let outages = if has_all { &acks_all } else { &acks_1 };
-            let part = |index: usize| time(outages, &|outage| Some(outage.causes?.parts_ns()[index]));
+            let part =
+                |index: usize| time(outages, &|outage| Some(outage.causes?.parts_ns()[index]));
             table.push(entries.into_iter().chain((0..CAUSES.len()).map(part)));
         }
     }
@@ -231,9 +235,12 @@ fn clients(outages: &[&Outage]) -> [Entry; 3] {
     let entries = [
         held(Side::Writes),
         held(Side::Reads),
-        time(outages, &|outage| outage.writes.iter().chain(&outage.reads).map(|hold_up| hold_up.worst_ns).max()),
+        time(outages, &|outage| {
+            outage.writes.iter().chain(&outage.reads).map(|hold_up| hold_up.worst_ns).max()
+        }),
     ];
-    let is_open = 2 * outages.iter().filter(|outage| !outage.recovered).count() >= outages.len().max(1);
+    let is_open =
+        2 * outages.iter().filter(|outage| !outage.recovered).count() >= outages.len().max(1);
     let bound = if is_open { ">=" } else { "" };
     let mark = if are_all_paused(outages) { "*" } else { "" };
     entries.map(|entry| Entry { text: format!("{bound}{}{mark}", entry.text), ..entry })
@@ -243,7 +250,11 @@ fn clients(outages: &[&Outage]) -> [Entry; 3] {
 /// The entry is missing unless most outages have the value. The lower median is used, so that a
 /// chart can show that very outage.
 fn time(outages: &[&Outage], figure_ns: &dyn Fn(&Outage) -> Option<u64>) -> Entry {
-    let values = Vec::from_iter(outages.iter().filter_map(|outage| Some(figure_ns(outage)? as f64 / 1e6)));
+    let values: Vec<_> = outages
+        .iter()
+        .filter_map(|outage| Some(figure_ns(outage)? as f64 / 1e6))
+        .into_iter()
+        .collect();
     let Some(middle) = lower_median(values.clone()).filter(|_| 2 * values.len() > outages.len())
     else {
         return Entry::missing();
@@ -292,7 +303,8 @@ mod tests {
             .map(cell)
             .into();
         let blocks = [section(&[&result])];
-        let words = Vec::from_iter(text(&blocks, WIDTH).split_whitespace()).join(" ");
+        let words =
+            text(&blocks, WIDTH).split_whitespace().into_iter().collect::<Vec<_>>().join(" ");
         for phrase in [
             "One follower stops, back after 400 ms (median of 3): ",
             "producer linger 5ms",

@@ -68,7 +68,7 @@ fn untouched(row: &EventRow<'_>, rows: &[EventRow<'_>]) -> Vec<Bar> {
     let ratio = wait_us as f64 / quiet_us.max(1) as f64;
     let own = by_repeat(row, |row| p99(&row.waits_us(&["untouched"])));
     let quiet = by_repeat(row, |row| {
-        let mut quiet = Vec::from_iter(without(row.costs[0].0));
+        let mut quiet: Vec<_> = without(row.costs[0].0).into_iter().collect();
         quiet.sort_unstable();
         p99(&quiet)
     });
@@ -96,7 +96,7 @@ fn transferred(cell: &Cell) -> Option<Bar> {
         let pauses = pauses.filter(|felt| felt.class == "transferred");
         Some(1e3 * lower_median(pauses.map(|felt| felt.pause_us as f64))? / floor.floor_ns as f64)
     };
-    let ratios = Vec::from_iter(repeats(cell).filter_map(of_repeat));
+    let ratios: Vec<_> = repeats(cell).filter_map(of_repeat).into_iter().collect();
     let measured = format!("{ratio:.2}x of {}", numbers::latency(floor.floor_ns));
     Some(TARGETS.group.transferred.judge(&cell.name, Measured::Repeats(ratio, &ratios), measured))
 }

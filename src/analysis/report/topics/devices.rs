@@ -37,7 +37,10 @@ pub(super) fn section(result: &RunResult) -> Block {
             table.push(labels.into_iter().chain(figures(device).map(Entry::from)));
         }
     }
-    Block::section("device activity during the measured period, other processes included", vec![table.into()])
+    Block::section(
+        "device activity during the measured period, other processes included",
+        vec![table.into()],
+    )
 }
 
 /// Lists the path and the probe results of each data directory. A single directory is listed only
@@ -45,7 +48,8 @@ pub(super) fn section(result: &RunResult) -> Block {
 pub(super) fn directories(result: &RunResult) -> Block {
     let all = result.environment["data_directories"].as_array().map_or(&[][..], Vec::as_slice);
     let describe = |directory: &Value| {
-        let nodes: Vec<&str> = directory["nodes"].as_array()?.iter().filter_map(Value::as_str).collect();
+        let nodes: Vec<&str> =
+            directory["nodes"].as_array()?.iter().filter_map(Value::as_str).collect();
         let [device, kind] = [&directory["device"]["name"], &directory["filesystem"]["kind"]]
             .map(|value| value.as_str().unwrap_or(UNKNOWN));
         let mut parts = vec![nodes.join(", "), format!("{kind}, device {device}")];

@@ -80,7 +80,8 @@ fn per_cell(result: &RunResult, text: &dyn Fn(&Cell) -> Option<String>) -> Vec<(
 /// Returns the texts as [`per_cell`] does, but gives a text that all cells share only once.
 fn merged(result: &RunResult, text: &dyn Fn(&Cell) -> Option<String>) -> Vec<(String, String)> {
     let texts = per_cell(result, text);
-    let is_shared = texts.len() == result.cells.len() && texts.iter().all(|named| named.1 == texts[0].1);
+    let is_shared =
+        texts.len() == result.cells.len() && texts.iter().all(|named| named.1 == texts[0].1);
     if is_shared && texts.len() > 1 {
         vec![("all cells".into(), texts[0].1.clone())]
     } else {

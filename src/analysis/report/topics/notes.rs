@@ -47,8 +47,9 @@ pub(super) fn observed(result: &RunResult) -> Block {
         ]
         .into_iter()
         .filter_map(|(factor, default)| {
-            cell.observation(factor)
-                .filter(|seen| seen.asked != default && seen.observed.is_some() && !seen.is_marked())
+            cell.observation(factor).filter(|seen| {
+                seen.asked != default && seen.observed.is_some() && !seen.is_marked()
+            })
         })
         .map(|observation| observation.detail.as_str())
         .collect();
@@ -124,7 +125,10 @@ pub(super) fn links(result: &RunResult) -> Block {
     let shown = links.iter().map(|link| {
         let [round_trip, off] = [link.round_trip_ns, link.uncertainty_ns].map(numbers::latency);
         match link.from_broker {
-            None => format!("load generator to broker {} {round_trip} (its clock +/-{off})", link.broker),
+            None => format!(
+                "load generator to broker {} {round_trip} (its clock +/-{off})",
+                link.broker
+            ),
             Some(from) => format!("broker {from} to {} {round_trip}", link.broker),
         }
     });
@@ -135,10 +139,12 @@ pub(super) fn links(result: &RunResult) -> Block {
 /// formulas.
 pub(super) fn floors(result: &RunResult) -> Block {
     let mut lines = per_cell(result, &|cell| {
-        cell.floor.as_ref().map(|floor| format!("{} = {}", floor.formula, numbers::latency(floor.floor_ns)))
+        cell.floor
+            .as_ref()
+            .map(|floor| format!("{} = {}", floor.formula, numbers::latency(floor.floor_ns)))
     });
     let floors = result.cells.iter().filter_map(|cell| cell.floor.as_ref());
-    let used = Vec::from_iter(floors.flat_map(|floor| floor_symbols(&floor.formula)));
+    let used: Vec<_> = floors.flat_map(|floor| floor_symbols(&floor.formula)).into_iter().collect();
     let legend = FLOOR_SYMBOLS.map(|(symbol, meaning)| (symbol.to_owned(), meaning.to_owned()));
     lines.extend(legend.into_iter().filter(|(symbol, _)| used.contains(symbol)));
     let note = "x floor: ack p50 (from the actual send) divided by this lower bound, measured in \

@@ -17,8 +17,11 @@ fn facts(cell: &Cell) -> Vec<(String, String)> {
     let Some(readers) = &cell.readers else { return Vec::new() };
     let mut facts = Vec::new();
     if !readers.subscriptions.is_empty() {
-        let all =
-            Vec::from_iter([&cell.latency.consumed].into_iter().chain(&readers.subscriptions));
+        let all: Vec<_> = [&cell.latency.consumed]
+            .into_iter()
+            .chain(&readers.subscriptions)
+            .into_iter()
+            .collect();
         let ranges = format!("end-to-end {}, {}", range(&all, "p50"), range(&all, "p99"));
         facts.push((format!("{} subscriptions", all.len()), ranges));
     }
@@ -26,9 +29,13 @@ fn facts(cell: &Cell) -> Vec<(String, String)> {
     let producers = |when: &str, latency: &Option<CatchUpLatency>| {
         latency.as_ref().map(|latency| (format!("ack latency {when}"), impact(latency)))
     };
-    facts.extend(readers.drains.iter().map(|drained| (label("drain", drained.repeat), drain(drained))));
+    facts.extend(
+        readers.drains.iter().map(|drained| (label("drain", drained.repeat), drain(drained))),
+    );
     facts.extend(producers("while draining", &readers.drain_latency));
-    facts.extend(readers.rebuilds.iter().map(|rebuilt| (label("rebuild", rebuilt.repeat), rebuild(rebuilt))));
+    facts.extend(
+        readers.rebuilds.iter().map(|rebuilt| (label("rebuild", rebuilt.repeat), rebuild(rebuilt))),
+    );
     facts.extend(producers("while rebuilding", &readers.rebuild_latency));
     facts
 }

@@ -70,6 +70,7 @@ pub(super) fn written(result: &RunResult) -> Block {
 /// Yields the name and the storage data of each cell for which the brokers or the device counted
 /// anything.
 fn cells(result: &RunResult) -> impl Iterator<Item = (String, &Storage)> {
-    let all = result.cells.iter().filter_map(|cell| Some((cell.name.clone(), cell.storage.as_ref()?)));
+    let all =
+        result.cells.iter().filter_map(|cell| Some((cell.name.clone(), cell.storage.as_ref()?)));
     all.filter(|(_, storage)| !storage.counts.is_empty() || storage.device_bytes.is_some())
 }

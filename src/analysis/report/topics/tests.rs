@@ -53,8 +53,8 @@ fn peak_memory_keeps_systems_apart() {
             node.process["peak_memory_bytes"] = (900 << 20).into();
         }
     });
-    let peaks =
-        std::collections::BTreeMap::from_iter(crate::analysis::report::memory::peaks(&result));
+    let peaks: std::collections::BTreeMap<_, _> =
+        crate::analysis::report::memory::peaks(&result).into_iter().collect();
     assert_eq!(peaks["kafka broker-1"], "900 MiB");
     assert_ne!(peaks["ackmark broker-1"], "900 MiB");
 }
@@ -69,7 +69,7 @@ fn the_floor_legend_explains_only_the_symbols_in_use() {
             .lines()
             .skip(2)
             .filter_map(|line| line.strip_prefix("  ")?.split_whitespace().next());
-        Vec::from_iter(symbols).join(" ")
+        symbols.into_iter().collect::<Vec<_>>().join(" ")
     };
     assert_eq!(symbols("R + D(brokers)"), "R D(n)");
     assert_eq!(symbols("R + R(followers) + 2W + I/2 + P + G"), "R R(n) W I P G");

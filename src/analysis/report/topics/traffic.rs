@@ -24,7 +24,8 @@ const CROSSING: [Purpose; 5] =
 /// Returns the section on cross-zone traffic, which is empty if the brokers have no zones.
 pub(super) fn section(result: &RunResult) -> Block {
     let rows = traffic::cells(result).map(|cell| (cell, figures(cell))).collect();
-    let note = "The ratio is the replication bytes that crossed zones, divided by all produce bytes.";
+    let note =
+        "The ratio is the replication bytes that crossed zones, divided by all produce bytes.";
     let table = by_cell(result, &COLUMNS, rows).with_note(note);
     Block::section("bytes that crossed zones, warm-up included", vec![table.into()])
 }

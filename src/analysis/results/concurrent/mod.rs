@@ -24,7 +24,7 @@ pub(crate) fn merge(runs: &[&RunResult], has_one_topic: bool) -> Result<RunResul
     let cpus = |run: &RunResult| run.cells[0].client_view().and_then(|view| view.driver_cpus);
     let busiest =
         runs.iter().fold(runs[0], |most, run| if cpus(run) > cpus(most) { run } else { most });
-    let cells = Vec::from_iter(runs.iter().map(|run| &run.cells[0]));
+    let cells: Vec<_> = runs.iter().map(|run| &run.cells[0]).into_iter().collect();
     let mut whole = RunResult {
         cells: vec![cell(&cells, has_one_topic)?],
         warnings: distinct(runs.iter().flat_map(|run| &run.warnings)),
@@ -39,7 +39,8 @@ pub(crate) fn merge(runs: &[&RunResult], has_one_topic: bool) -> Result<RunResul
 }
 
 fn cell(cells: &[&Cell], has_one_topic: bool) -> Result<Cell, HistogramError> {
-    let merged = |of: fn(&CellLatency) -> &Latency| latency(cells.iter().map(|cell| of(&cell.latency)));
+    let merged =
+        |of: fn(&CellLatency) -> &Latency| latency(cells.iter().map(|cell| of(&cell.latency)));
     let latency = CellLatency {
         acknowledged: merged(|all| &all.acknowledged)?,
         committed: merged(|all| &all.committed)?,
@@ -48,10 +49,11 @@ fn cell(cells: &[&Cell], has_one_topic: bool) -> Result<Cell, HistogramError> {
         schedule_lag: merged(|all| &all.schedule_lag)?,
         failed: merged(|all| &all.failed)?,
     };
-    let repeat = repeat(&Vec::from_iter(cells.iter().map(|cell| &cell.repeats[0])))?;
+    let repeat =
+        repeat(&cells.iter().map(|cell| &cell.repeats[0]).into_iter().collect::<Vec<_>>())?;
     let total = |of: fn(&Rate) -> f64| cells.iter().map(|cell| of(&cell.rate)).sum();
     let windows = cells.iter().filter_map(|cell| cell.steady_state.as_ref()?.windows.first());
-    let windows = vec![window(&Vec::from_iter(windows), has_one_topic)?];
+    let windows = vec![window(&windows.into_iter().collect::<Vec<_>>(), has_one_topic)?];
     Ok(Cell {
         status: repeat.status,
         status_reason: repeat.status_reason.clone(),
@@ -98,9 +100,10 @@ fn repeat(repeats: &[&Repeat]) -> Result<Repeat, HistogramError> {
 /// Merges latency distributions. The event count, the overflow count and the exact extremes are
 /// stored beside the histograms, so they are merged separately.
 fn latency<'a>(parts: impl Iterator<Item = &'a Latency>) -> Result<Latency, HistogramError> {
-    let parts = Vec::from_iter(parts);
+    let parts: Vec<_> = parts.into_iter().collect();
     let total = |of: fn(&Latency) -> u64| parts.iter().map(|part| of(part)).sum();
-    let merged = histogram(parts.iter().filter_map(|part| part.histogram_v2_deflate_base64.as_ref()))?;
+    let merged =
+        histogram(parts.iter().filter_map(|part| part.histogram_v2_deflate_base64.as_ref()))?;
     let count: u64 = total(|part| part.count);
     let sums_ns = parts.iter().filter_map(|part| Some(part.mean_ns? * part.count as f64));
     Ok(Latency {
@@ -130,7 +133,10 @@ fn window(windows: &[&SteadyWindow], has_one_topic: bool) -> Result<SteadyWindow
     let all = || windows.iter().copied();
     let mut whole = SteadyWindow {
         warmup_s: all().map(|window| window.warmup_s).fold(0.0, f64::max),
-        client_view: views::merge(all().filter_map(|window| window.client_view.as_ref()), has_one_topic),
+        client_view: views::merge(
+            all().filter_map(|window| window.client_view.as_ref()),
+            has_one_topic,
+        ),
         consumed_intervals: series::seconds(all().flat_map(|window| &window.consumed_intervals)),
         stall_threshold_ns: all().filter_map(|window| window.stall_threshold_ns).min(),
         stall_count: all().map(|window| window.stall_count).sum(),
@@ -142,7 +148,8 @@ fn window(windows: &[&SteadyWindow], has_one_topic: bool) -> Result<SteadyWindow
         *whole.unlisted_late_records.entry(cause.clone()).or_default() += records;
     }
     if let Some(pauses) = all().map(|window| window.pauses.as_ref()).collect::<Option<Vec<_>>>() {
-        let unpaused = histogram(pauses.iter().map(|part| &part.unpaused_histogram_v2_deflate_base64))?;
+        let unpaused =
+            histogram(pauses.iter().map(|part| &part.unpaused_histogram_v2_deflate_base64))?;
         whole.pauses = Some(Pauses {
             watched_ns: pauses.iter().map(|part| part.watched_ns).sum(),
             paused_ns: pauses.iter().map(|part| part.paused_ns).sum(),
@@ -165,5 +172,5 @@ fn worst_observations(cells: &[&Cell]) -> Vec<Observation> {
 }
 
 fn distinct<'a>(warnings: impl Iterator<Item = &'a String>) -> Vec<String> {
-    BTreeSet::from_iter(warnings).into_iter().cloned().collect()
+    warnings.into_iter().collect::<BTreeSet<_>>().into_iter().cloned().collect()
 }

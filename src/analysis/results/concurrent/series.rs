@@ -10,12 +10,13 @@ use crate::kafka::types::cold::ColdSort;
 /// Merges the intervals of the same second. Each second gets the median of the runs' medians, and
 /// the highest of their p99s and maxima.
 pub(super) fn seconds<'a>(all: impl Iterator<Item = &'a Interval>) -> Vec<Interval> {
-    let mut all = Vec::from_iter(all.copied());
+    let mut all: Vec<_> = all.copied().into_iter().collect();
     all.cold_sort_by_key(|interval| interval.second);
     let merged = |same: &[Interval]| Interval {
         second: same[0].second,
         records: same.iter().map(|interval| interval.records).sum(),
-        p50_ns: median(same.iter().filter_map(|interval| Some(interval.p50_ns? as f64))).map(|ns| ns as u64),
+        p50_ns: median(same.iter().filter_map(|interval| Some(interval.p50_ns? as f64)))
+            .map(|ns| ns as u64),
         p99_ns: same.iter().filter_map(|interval| interval.p99_ns).max(),
         max_ns: same.iter().filter_map(|interval| interval.max_ns).max(),
     };

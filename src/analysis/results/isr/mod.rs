@@ -201,7 +201,8 @@ fn fenced(measured_from_ns: u64, faults: &[schema::Event], told: &[IsrEvent]) ->
         if told.iter().any(|other| proposed(other, event.partition, since_ns)) {
             return None;
         }
-        let parting = faults.iter().filter(|fault| DISCONNECTING_FAULTS.contains(&fault.kind.as_str()));
+        let parting =
+            faults.iter().filter(|fault| DISCONNECTING_FAULTS.contains(&fault.kind.as_str()));
         let lasting = parting.filter(|fault| lasts_at(fault, since_ns));
         lasting.map(|fault| instant(fault.at_us)).max().map(|begun_ns| since_ns - begun_ns)
     };

@@ -45,7 +45,8 @@ fn a_doubt_withdraws_the_promise_of_synced_cells_and_of_no_others() {
     }
     let sound = Measured { power_loss_doubt: None, ..doubtful };
     let one = std::slice::from_ref(&sound);
-    let mut cells: Vec<_> = planned.iter().map(|one_cell| cell(&workload, one_cell, one, None)).collect();
+    let mut cells: Vec<_> =
+        planned.iter().map(|one_cell| cell(&workload, one_cell, one, None)).collect();
     assert_eq!(power_loss_doubts(&mut cells, None), None);
     assert!(cells.iter().any(|cell| cell.guarantee.contains("survives power loss")));
     assert!(power_loss_doubts(&mut cells, Some("no device")).is_some(), "the run's own doubt");

@@ -39,9 +39,10 @@ pub(super) fn broker_setting(context: &Context<'_>) -> Observation {
     let values: Option<BTreeSet<&str>> =
         brokers.iter().map(|status| status.get(context.key).map(String::as_str)).collect();
     match values.filter(|values| !values.is_empty()) {
-        Some(values) => {
-            context.compared(Vec::from_iter(values).join(" and "), "reported by the brokers")
-        }
+        Some(values) => context.compared(
+            values.into_iter().collect::<Vec<_>>().join(" and "),
+            "reported by the brokers",
+        ),
         None => context.unobserved("a broker did not respond, or is too old to report it"),
     }
 }
@@ -133,7 +134,8 @@ pub(super) fn replication(context: &Context<'_>) -> Observation {
     if traffic.is_empty() {
         return context.unobserved("a broker restarted, so its use of the store was not counted");
     }
-    let flows = |purpose: Purpose| traffic.iter().filter(move |flow| flow.purpose == purpose.name());
+    let flows =
+        |purpose: Purpose| traffic.iter().filter(move |flow| flow.purpose == purpose.name());
     let puts: u64 = flows(Purpose::Put).map(|flow| flow.messages).sum();
     let read_bytes: u64 = flows(Purpose::Get).map(|flow| flow.bytes).sum();
     let error = store.last_error.as_ref().map(|error| format!(" ({error})")).unwrap_or_default();

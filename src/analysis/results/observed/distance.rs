@@ -22,7 +22,8 @@ pub(super) fn round_trip(context: &Context<'_>) -> Observation {
         (Some(_), true) => return context.compared(context.asked, "no delay is injected"),
         (None, true) => return context.unobserved("does not apply: the network is real"),
         (None, false) => {
-            let detail = "round trips can be emulated only for nodes that the run starts on this machine";
+            let detail =
+                "round trips can be emulated only for nodes that the run starts on this machine";
             return context.found(Verdict::Invalid, "0s", detail);
         }
     };

@@ -179,9 +179,13 @@ pub(super) fn rate(context: &Context<'_>) -> Observation {
 pub(super) fn quota(context: &Context<'_>) -> Observation {
     let load = &context.evidence.load;
     let sides = [("produce", load.producer.throttle), ("fetch", load.consumer.throttle)];
-    let throttled = sides.iter().filter(|(_, throttle)| throttle.responses > 0).map(|(api, throttle)| {
-        format!("{} {api} responses were throttled, by up to {} ms", throttle.responses, throttle.longest_ms)
-    });
+    let throttled =
+        sides.iter().filter(|(_, throttle)| throttle.responses > 0).map(|(api, throttle)| {
+            format!(
+                "{} {api} responses were throttled, by up to {} ms",
+                throttle.responses, throttle.longest_ms
+            )
+        });
     match throttled.collect::<Vec<_>>().join("; ") {
         none if none.is_empty() => context.compared(context.asked, "throttle_time_ms was always 0"),
         detail => context.judged(false, "throttling", detail),
@@ -205,7 +209,7 @@ pub(super) fn consumer(context: &Context<'_>) -> Observation {
     let cause = if counts.consumed_records + lost >= expected {
         format!("the cluster lost {lost} acknowledged records")
     } else if !consumer.problems.is_empty() {
-        Vec::from_iter(consumer.problems.iter().cloned()).join("; ")
+        consumer.problems.iter().cloned().into_iter().collect::<Vec<_>>().join("; ")
     } else if consumer.throttle.responses > 0 {
         "fetches were throttled by a quota".to_owned()
     } else if consumer.committed_per_s.is_none() {
@@ -292,7 +296,11 @@ pub(super) fn driver(context: &Context<'_>) -> Observation {
             "the load generator is the limit: a thread was always busy or waiting for a CPU",
         )
     } else if was_free && is_late {
-        context.judged(false, observed, "the load generator is the limit: it sent late although its window had room")
+        context.judged(
+            false,
+            observed,
+            "the load generator is the limit: it sent late although its window had room",
+        )
     } else {
         context.judged(true, observed, "measured by the load generator")
     }

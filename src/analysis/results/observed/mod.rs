@@ -143,7 +143,11 @@ impl Cell {
 
     /// Returns the factors because of which reports mark the cell.
     pub(crate) fn marks(&self) -> Vec<&str> {
-        self.observed.iter().filter(|seen| seen.is_marked()).map(|seen| seen.factor.as_str()).collect()
+        self.observed
+            .iter()
+            .filter(|seen| seen.is_marked())
+            .map(|seen| seen.factor.as_str())
+            .collect()
     }
 
     /// Returns whether all requested connections were used. Older releases recorded no observation
@@ -220,7 +224,9 @@ pub(crate) fn apply(
     }
     cell.observed = observations(workload, cell, repeats, evidence);
     let is_explained = ["quota", "driver"].iter().any(|cause| cell.differs_in(cause));
-    if is_explained || cell.observation("rate").is_some_and(|seen| seen.verdict == Verdict::Confirmed) {
+    if is_explained
+        || cell.observation("rate").is_some_and(|seen| seen.verdict == Verdict::Confirmed)
+    {
         cell.warnings.retain(|warning| warning != OVERLOADED);
     }
     let is_overloaded = cell.warnings.iter().any(|warning| warning == OVERLOADED);
@@ -264,13 +270,16 @@ fn observations(
 ) -> Vec<Observation> {
     let worst = |(key, asked): (&'static str, String)| {
         let rule = table::rule(key)?;
-        let complete = repeats.iter().zip(evidence).filter(|(repeat, _)| repeat.cut_short.is_none());
+        let complete =
+            repeats.iter().zip(evidence).filter(|(repeat, _)| repeat.cut_short.is_none());
         let found = complete.map(|(measured, evidence)| {
             rule.apply(&Context { key, asked: &asked, workload, cell, measured, evidence })
         });
-        let mut found = Vec::from_iter(found);
+        let mut found: Vec<_> = found.into_iter().collect();
         found.cold_sort_by_key(|observation| observation.verdict);
-        if let Some((_, share)) = TRANSIENT.iter().find(|entry| is_sliced(workload) && entry.0 == key) {
+        if let Some((_, share)) =
+            TRANSIENT.iter().find(|entry| is_sliced(workload) && entry.0 == key)
+        {
             let marked = found.iter().filter(|seen| seen.verdict == Verdict::Differs).count();
             if (marked as f64) < share * found.len() as f64 {
                 found.retain(|seen| seen.verdict != Verdict::Differs);

@@ -92,7 +92,11 @@ pub(super) const RULES: &[Rule] = &[
     Rule("pin", Source::Measured(cluster::pin), Needs::Nothing),
     Rule("threads", Source::Measured(load::threads), Needs::Nothing),
     Rule("producers", Source::Reason("`connections` counts their sockets"), Needs::Nothing),
-    Rule("client", Source::Reason("the load generator follows that client's rules"), Needs::Nothing),
+    Rule(
+        "client",
+        Source::Reason("the load generator follows that client's rules"),
+        Needs::Nothing,
+    ),
     Rule(RECORD_WINDOW, Source::Reason("a rule of librdkafka with idempotence"), Needs::Nothing),
     Rule("compression", Source::Reason("`sent_batch_bytes` shows its effect"), Needs::Nothing),
     Rule(REUSED_BODIES, Source::Measured(load::reused_bodies), Needs::Nothing),
@@ -159,8 +163,13 @@ pub(super) fn asked(workload: &Workload, factors: &Factors) -> Vec<(&'static str
 /// Returns the cell's `fetch_depth`, if its leaders are configured to stream to their followers.
 fn fetch_depth(workload: &Workload, factors: &Factors) -> Option<usize> {
     let preset = Preset::ALL.into_iter().find(|(name, _)| Some(*name) == factors.preset());
-    let mode = workload.matrix.durabilities.iter().find(|durability| durability.name() == factors.durability)?;
-    let cluster = workload.cluster.with_preset(preset.map_or(Preset::Default, |named| named.1), *mode);
+    let mode = workload
+        .matrix
+        .durabilities
+        .iter()
+        .find(|durability| durability.name() == factors.durability)?;
+    let cluster =
+        workload.cluster.with_preset(preset.map_or(Preset::Default, |named| named.1), *mode);
     let depth = cluster.later_settings().fetch_depth;
     let streams = factors.fetch_pipeline == "pipelined" && factors.replication == "direct";
     (streams && depth > 1).then_some(depth)
@@ -182,10 +191,20 @@ fn linger_scope(workload: &Workload, factors: &Factors) -> Option<&'static str> 
 fn preset_settings(context: &Context<'_>) -> Option<String> {
     let Context { workload, cell, asked, .. } = *context;
     let (_, preset) = Preset::ALL.into_iter().find(|(name, _)| *name == asked)?;
-    let mode =
-        workload.matrix.durabilities.iter().find(|durability| durability.name() == cell.factors.durability)?;
+    let mode = workload
+        .matrix
+        .durabilities
+        .iter()
+        .find(|durability| durability.name() == cell.factors.durability)?;
     let changed = workload.cluster.clone().apply_preset(preset, *mode);
-    Some(Vec::from_iter(changed.iter().map(|(key, value)| format!("{key}={value}"))).join(", "))
+    Some(
+        changed
+            .iter()
+            .map(|(key, value)| format!("{key}={value}"))
+            .into_iter()
+            .collect::<Vec<_>>()
+            .join(", "),
+    )
 }
 
 impl Rule {
@@ -216,7 +235,8 @@ impl Needs {
     fn missing(self, context: &Context<'_>) -> Option<&'static str> {
         let Context { workload, cell, .. } = context;
         let isr_changed = cell.isr.as_ref().is_some_and(|isr| !isr.partitions.is_empty());
-        let has_store = workload.matrix.replications.iter().any(|replication| replication.has_store());
+        let has_store =
+            workload.matrix.replications.iter().any(|replication| replication.has_store());
         match self {
             Needs::Followers if workload.cluster.replication_factor == 1 => {
                 Some("there are no followers")

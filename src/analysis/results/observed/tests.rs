@@ -37,7 +37,8 @@ fn observed_in(
     };
     let settings: BTreeMap<_, _> =
         table::asked(&workload, &factors).into_iter().map(setting).collect();
-    let mut repeats = Vec::from_iter((0..count).map(|index| repeat(index, 1_000, 100_000)));
+    let mut repeats: Vec<_> =
+        (0..count).map(|index| repeat(index, 1_000, 100_000)).into_iter().collect();
     for measured in &mut repeats {
         measured.counts.consumed_records = 1_000;
         measured.schedule_lag.record_ns(10_000);
@@ -230,7 +231,12 @@ fn each_departure_is_marked_with_its_cause() {
             "5 needed and 3 available (CPUs: broker-1 0-1,3;",
         ),
         ("[matrix]\nisr_wait = [\"controller\", \"none\"]", |_, _| {}, "isr_wait", "compare noise"),
-        ("", |_, evidence| evidence.topic.as_mut().unwrap().in_sync = 2, "replication_factor", "smallest ISR"),
+        (
+            "",
+            |_, evidence| evidence.topic.as_mut().unwrap().in_sync = 2,
+            "replication_factor",
+            "smallest ISR",
+        ),
         ("", |_, evidence| evidence.load.producer.window_full = 900, "mode", "paced by responses"),
         ("", |_, evidence| evidence.load.threads.busy = Some(0.97), "driver", "load.threads"),
         ("", |_, evidence| evidence.driver_cpus = Some(0.97), "driver", "saturated"),
@@ -308,7 +314,10 @@ fn a_consumer_that_gets_nothing_always_has_a_cause() {
         (|consumer| consumer.throttle.record(5), "fetches were throttled"),
         (|consumer| consumer.committed_per_s = None, "no fetch was answered"),
         (|consumer| consumer.committed_records = 9, "had not caught up"),
-        (|consumer| (consumer.fetched_records, consumer.has_own_records) = (9, false), "not those that were sent"),
+        (
+            |consumer| (consumer.fetched_records, consumer.has_own_records) = (9, false),
+            "not those that were sent",
+        ),
         (|_| {}, "high watermark"),
     ];
     for (change, words) in cases {

@@ -48,13 +48,16 @@ pub(super) fn of(
     };
     let overlaps =
         |event: &&&IsrEvent| event.began_ns() < held.end && event.ended_ns() > held.start;
-    let last = events.iter().filter(blocks).filter(overlaps).max_by_key(|event| event.ended_ns())?;
+    let last =
+        events.iter().filter(blocks).filter(overlaps).max_by_key(|event| event.ended_ns())?;
     let resumed_ns = last.ended_ns().min(held.end);
     let own = events.iter().filter(|event| event.partition == last.partition);
-    let own = Vec::from_iter(own.filter(|event| event.began_ns() <= resumed_ns).copied());
-    let mut proposals = Vec::from_iter(own.iter().copied().filter_map(Proposal::of));
+    let own: Vec<_> =
+        own.filter(|event| event.began_ns() <= resumed_ns).copied().into_iter().collect();
+    let mut proposals: Vec<_> = own.iter().copied().filter_map(Proposal::of).into_iter().collect();
     proposals.cold_sort_by_key(|proposal| proposal.submitted_ns);
-    let shrunk_ns = proposals.iter().rfind(|proposal| proposal.is_shrink).map(|proposal| proposal.submitted_ns);
+    let shrunk_ns =
+        proposals.iter().rfind(|proposal| proposal.is_shrink).map(|proposal| proposal.submitted_ns);
     let fenced = own.iter().find(|event| matches!(event.kind, IsrEventKind::UnderMinIsr { .. }));
     let detected_ns = shrunk_ns.or(fenced.map(|event| event.began_ns())).unwrap_or(return_ns);
 
@@ -73,7 +76,9 @@ pub(super) fn of(
         causes.away_ns = until(return_ns);
     }
     // Nobody waited for an expansion that was committed after the partition had resumed.
-    for proposal in proposals.iter().filter(|proposal| proposal.is_shrink || proposal.settled_ns <= resumed_ns) {
+    for proposal in
+        proposals.iter().filter(|proposal| proposal.is_shrink || proposal.settled_ns <= resumed_ns)
+    {
         causes.catch_up_ns += until(proposal.submitted_ns);
         causes.queue_ns += until(proposal.sent_ns.min(proposal.settled_ns));
         causes.commit_ns += until(proposal.settled_ns);

@@ -141,7 +141,8 @@ pub(crate) fn apply(
     let mut has_recovered = true;
     for window in cell.steady_state.iter_mut().flat_map(|state| &mut state.windows) {
         let pauses = std::mem::take(&mut window.long_pauses);
-        let own = repeats.iter().zip(evidence).find(|(measured, _)| measured.repeat == window.repeat);
+        let own =
+            repeats.iter().zip(evidence).find(|(measured, _)| measured.repeat == window.repeat);
         let Some((measured, evidence)) = own else { continue };
         window.outages = repeat::outages(faults, acks, measured, &evidence.load.waits, &pauses);
         has_recovered &= window.outages.iter().all(|outage| outage.recovered);

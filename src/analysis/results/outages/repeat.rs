@@ -42,14 +42,18 @@ pub(super) fn outages(
     let Some(zero_ns) = measured.measured_from_ns.filter(|_| !injected.is_empty()) else {
         return Vec::new();
     };
-    let acknowledged = measured.spans.acknowledged.iter().map(|span| span.dues.oldest().0..span.until.0);
-    let mut events = Vec::from_iter(&measured.isr_events);
+    let acknowledged =
+        measured.spans.acknowledged.iter().map(|span| span.dues.oldest().0..span.until.0);
+    let mut events: Vec<_> = measured.isr_events.iter().collect();
     events.cold_sort_by_key(|event| event.began_ns());
     let gaps = [0].into_iter().chain(injected.iter().map(|fault| fault.over_ns)).zip(&injected);
-    let calm = Vec::from_iter(gaps.map(|(since_ns, next): (u64, &Injected)| {
-        let until_ns = zero_ns + next.first_ns.start;
-        until_ns - CALM_NS.min((next.first_ns.start - since_ns) / 2)..until_ns
-    }));
+    let calm: Vec<_> = gaps
+        .map(|(since_ns, next): (u64, &Injected)| {
+            let until_ns = zero_ns + next.first_ns.start;
+            until_ns - CALM_NS.min((next.first_ns.start - since_ns) / 2)..until_ns
+        })
+        .into_iter()
+        .collect();
     let fault_ns = injected.iter().map(|fault| length(&fault.first_ns)).min().unwrap_or(0);
     let repeat = Repeat {
         acks,
@@ -75,8 +79,10 @@ impl Repeat<'_> {
             [injected.first_ns.start, injected.first_ns.end, injected.over_ns]
                 .map(|offset_ns| self.zero_ns + offset_ns);
         let limit_ns = self.limit_ns(injected);
-        let begun = &self.events[..self.events.partition_point(|event| event.began_ns() < limit_ns)];
-        let events = Vec::from_iter(begun.iter().filter(|event| event.ended_ns() >= from_ns).copied());
+        let begun =
+            &self.events[..self.events.partition_point(|event| event.began_ns() < limit_ns)];
+        let events: Vec<_> =
+            begun.iter().filter(|event| event.ended_ns() >= from_ns).copied().into_iter().collect();
         // The outage ends with the last ISR event. Including the time until the next fault would
         // add unrelated stalls, the more the longer that time is. Events that end after the next
         // fault began are ignored, because that fault's stall may begin just before it.
@@ -92,9 +98,9 @@ impl Repeat<'_> {
         // follower at once, and needs time to readmit them.
         let end_ns = held.iter().flatten().map(|held| held.end).fold(span.end, u64::max);
         let exposed = from_ns.saturating_sub(CALM_NS)..end_ns;
-        let has_new_leader = events
-            .iter()
-            .any(|event| matches!(event.kind, IsrEventKind::Led { known_ns, .. } if known_ns >= from_ns));
+        let has_new_leader = events.iter().any(
+            |event| matches!(event.kind, IsrEventKind::Led { known_ns, .. } if known_ns >= from_ns),
+        );
         let divided = if self.acks == Acks::All { &held[0] } else { &held[1] };
         let divided = divided.as_ref().filter(|_| !has_new_leader);
         let refused = self.refused.iter().filter(|(at_ns, _)| (from_ns..limit_ns).contains(at_ns));
@@ -102,7 +108,8 @@ impl Repeat<'_> {
             event: injected.event.clone() + if has_new_leader { " and leaders change" } else { "" },
             at_us: injected.first_ns.start / 1_000,
             fault_ns: length(&injected.first_ns),
-            recovered: held.iter().flatten().all(|period| period.end < limit_ns) && have_rejoined(&events),
+            recovered: held.iter().flatten().all(|period| period.end < limit_ns)
+                && have_rejoined(&events),
             writes,
             reads,
             refused_records: refused.map(|(_, records)| records).sum(),

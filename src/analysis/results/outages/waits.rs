@@ -64,7 +64,9 @@ impl Waits {
     pub(super) fn held(&self, outage: &Range<u64>, limit_ns: u64) -> Option<Range<u64>> {
         let first = self.periods.partition_point(|period| period.end <= outage.start);
         let periods = self.periods[first..].iter().take_while(|period| period.start < outage.end);
-        periods.map(|period| period.start.max(outage.start)..period.end.min(limit_ns)).max_by_key(length)
+        periods
+            .map(|period| period.start.max(outage.start)..period.end.min(limit_ns))
+            .max_by_key(length)
     }
 
     /// Returns the end of the period in which late records were waiting at `at_ns`, if any were.

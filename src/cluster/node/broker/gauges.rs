@@ -134,11 +134,19 @@ fn render(shards: &[Arc<Gauges>], exchanged: &ZoneTraffic) -> Result<String, fmt
     let gauges: [(&str, &str, Of); 5] = [
         ("replicas", "Replicas on this broker", |g| &g.replicas),
         ("leaders", "Partitions that this broker leads", |g| &g.leaders),
-        ("under_min_isr", "Partitions that this broker leads whose ISR is below min ISR", |g| &g.under_min_isr),
-        ("isr_changes_pending", "Partitions that this broker leads with a pending ISR change", |g| {
-            &g.isr_pending
+        ("under_min_isr", "Partitions that this broker leads whose ISR is below min ISR", |g| {
+            &g.under_min_isr
         }),
-        ("hwm_stalled", "Partitions that this broker leads whose high watermark is stalled by min ISR", |g| &g.stalled),
+        (
+            "isr_changes_pending",
+            "Partitions that this broker leads with a pending ISR change",
+            |g| &g.isr_pending,
+        ),
+        (
+            "hwm_stalled",
+            "Partitions that this broker leads whose high watermark is stalled by min ISR",
+            |g| &g.stalled,
+        ),
     ];
     for (name, help, of) in gauges {
         let gauge = ConstGauge::new(i64::try_from(sum(of)).unwrap_or(i64::MAX));

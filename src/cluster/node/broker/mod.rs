@@ -33,7 +33,7 @@ use uuid::Uuid;
 use self::disk_monitor::DiskMonitor;
 use self::events::{EventSink, EventWriter};
 use self::fault_control::Switches;
-use self::gauges::{ZoneTraffic, Gauges, Publisher};
+use self::gauges::{Gauges, Publisher, ZoneTraffic};
 use self::heartbeats::HeartbeatRepeater;
 use self::mailbox::Mailbox;
 use self::process::Process;

@@ -16,7 +16,10 @@ pub(super) fn lines(metadata: &ClusterMetadata, records: &[Record]) -> Vec<Strin
     for record in records {
         match record {
             Record::RegisterBroker(record) => {
-                lines.push(format!("broker {} registered with epoch {}", record.broker, record.epoch));
+                lines.push(format!(
+                    "broker {} registered with epoch {}",
+                    record.broker, record.epoch
+                ));
             }
             Record::BrokerRegistrationChange(change) => {
                 let state = match change.fenced {
@@ -74,7 +77,11 @@ pub(super) fn warnings(controller: &Controller, records: &[Record]) -> Vec<Strin
         let others = if count > 1 { format!(" and {} more", count - 1) } else { String::new() };
         Some(format!("{topic}-{}{others}: unclean election, records may be lost", id.partition))
     });
-    resources.iter().filter_map(|resource| strategy_warning(controller, resource)).chain(elections).collect()
+    resources
+        .iter()
+        .filter_map(|resource| strategy_warning(controller, resource))
+        .chain(elections)
+        .collect()
 }
 
 fn strategy_warning(controller: &Controller, resource: &ConfigResource) -> Option<String> {

@@ -155,7 +155,11 @@ impl Metrics {
             ("event_queue_length", "Requests waiting for the controller", now.queue_length as i64),
             ("metadata_leader_epoch", "Term of the metadata log's leader", i64::from(now.term)),
             ("metadata_log_end_offset", "End offset of this voter's metadata log", now.log_end),
-            ("metadata_committed_offset", "Offset up to which this voter has applied the metadata log", now.committed),
+            (
+                "metadata_committed_offset",
+                "Offset up to which this voter has applied the metadata log",
+                now.committed,
+            ),
         ] {
             registry.register(format!("ackmark_controller_{name}"), help, ConstGauge::new(value));
         }

@@ -63,7 +63,7 @@ impl<'a> Rebuild<'a> {
         }
         let Rebuild { config, path, metadata } = self;
         let voters = config.voters.iter().map(|(id, _)| *id).chain([config.node_id]);
-        seed_snapshot(&config.data_dir, &Vec::from_iter(voters), &metadata)?;
+        seed_snapshot(&config.data_dir, &voters.into_iter().collect::<Vec<_>>(), &metadata)?;
         at(&path, "remove", fs::remove_file(&path))?;
         logging::info(format_args!(
             "metadata log: rebuilt from {} up to offset {}",
@@ -160,7 +160,8 @@ impl<'a> Rebuild<'a> {
 
 fn warn_of(brokers: &[BrokerId], what: &str) {
     if !brokers.is_empty() {
-        let ids = Vec::from_iter(brokers.iter().map(BrokerId::to_string)).join(", ");
+        let ids =
+            brokers.iter().map(BrokerId::to_string).into_iter().collect::<Vec<_>>().join(", ");
         logging::warn(format_args!("metadata log: {what}: {ids}; {MANUAL}"));
     }
 }

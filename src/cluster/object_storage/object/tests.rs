@@ -65,7 +65,8 @@ fn refused(key: &str, object: &[u8]) -> Vec<String> {
 fn vectors() -> Vec<Value> {
     let vectors: Vec<Value> = serde_json::from_str(VECTORS).expect("JSON");
     // Events are not objects.
-    let is_object = |vector: &Value| vector["scope"] == "bytes" && vector["given"].get("event").is_none();
+    let is_object =
+        |vector: &Value| vector["scope"] == "bytes" && vector["given"].get("event").is_none();
     vectors.into_iter().filter(is_object).collect()
 }
 
@@ -89,7 +90,7 @@ fn vectors_of_objects_hold() {
             assert_eq!(bytes, unhex(hex));
             assert_eq!(json!(bytes.len()), *length);
             let lie = places.iter().map(|place| json!([place.position, place.length]));
-            assert_eq!(Value::from_iter(lie), *expected);
+            assert_eq!(lie.into_iter().collect::<Value>(), *expected);
             let listed = slices.iter().zip(places).map(|(slice, place)| Listed {
                 partition: slice.partition,
                 publisher_epoch: slice.publisher_epoch,

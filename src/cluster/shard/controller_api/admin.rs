@@ -78,7 +78,8 @@ pub(super) fn ambiguous_deletion(request: &DeleteTopicsRequest) -> Option<Delete
             .with_error_message(Some("every topic must have either a name or an id".into()))
     });
     let results: Vec<_> = results.collect();
-    let is_refused = results.iter().any(|result| result.error_code == ErrorCode::InvalidRequest.code());
+    let is_refused =
+        results.iter().any(|result| result.error_code == ErrorCode::InvalidRequest.code());
     is_refused.then(|| DeleteTopicsResponse::default().with_responses(results))
 }
 

@@ -37,7 +37,8 @@ pub(super) fn wanted<L: Log>(replicas: &mut Replicas<L>, leader: BrokerId) -> Op
         let take_request = |replica: &mut Replica<L>| {
             // A stale entry in an earlier leader's list must not consume the request that is meant
             // for the current leader.
-            replica.machine.leader() == Some(leader) && std::mem::take(&mut replica.wants_leader_offsets)
+            replica.machine.leader() == Some(leader)
+                && std::mem::take(&mut replica.wants_leader_offsets)
         };
         if replicas.get_mut(slot).is_some_and(take_request) {
             break slot;

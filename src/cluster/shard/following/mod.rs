@@ -86,7 +86,9 @@ impl Following {
     /// The leader at the other end of a connection.
     pub(super) fn leader_of(&self, connection: ConnectionId) -> Option<BrokerId> {
         let mut fetchers = self.by_leader.iter();
-        fetchers.find(|(_, fetcher)| fetcher.connection() == Some(connection)).map(|(leader, _)| *leader)
+        fetchers
+            .find(|(_, fetcher)| fetcher.connection() == Some(connection))
+            .map(|(leader, _)| *leader)
     }
 
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
@@ -237,7 +239,8 @@ impl Fetcher {
         let limits = FetchLimits::ACKNOWLEDGEMENT;
         while let Some(slot) = replicas.followed.of(leader).acknowledging.pop() {
             if let Some(replica) = replicas.get_mut(slot)
-                && let Some(fetch) = replica.next_acknowledgement.take_if(|fetch| fetch.leader == leader)
+                && let Some(fetch) =
+                    replica.next_acknowledgement.take_if(|fetch| fetch.leader == leader)
                 && matches!(self.link, Link::Up(_))
             {
                 self.writer.add(cx.shard, replica, &fetch, &limits);

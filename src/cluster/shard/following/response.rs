@@ -28,7 +28,8 @@ const BUCKET_RETRY: Duration = Duration::from_secs(1);
 impl Following {
     /// Marks `connection` as established if it leads to a leader, and returns whether it does.
     pub(in crate::cluster::shard) fn connected(&mut self, connection: ConnectionId) -> bool {
-        let fetcher = self.by_leader.values_mut().find(|fetcher| fetcher.connection() == Some(connection));
+        let fetcher =
+            self.by_leader.values_mut().find(|fetcher| fetcher.connection() == Some(connection));
         let Some(fetcher) = fetcher else { return false };
         fetcher.link = Link::Up(connection);
         true
@@ -42,7 +43,8 @@ impl Following {
         replicas: &mut Replicas<P::Log>,
         connection: ConnectionId,
     ) -> bool {
-        let fetcher = self.by_leader.values_mut().find(|fetcher| fetcher.connection() == Some(connection));
+        let fetcher =
+            self.by_leader.values_mut().find(|fetcher| fetcher.connection() == Some(connection));
         let Some(fetcher) = fetcher else { return false };
         fetcher.link = Link::Down { retry_at: cx.shard.now.plus(RECONNECT_BACKOFF) };
         let lookups = fetcher.in_flight.drain(..).filter_map(|request| match request {

@@ -96,7 +96,8 @@ impl Fetcher {
         }
         while let Some(slot) = replicas.followed.of(leader).acknowledging.pop() {
             if let Some(replica) = replicas.get_mut(slot)
-                && let Some(fetch) = replica.next_acknowledgement.take_if(|fetch| fetch.leader == leader)
+                && let Some(fetch) =
+                    replica.next_acknowledgement.take_if(|fetch| fetch.leader == leader)
                 && stream.acknowledge(replica.id, fetch) == Update::Acknowledge
             {
                 self.writer.add(cx.shard, replica, &fetch, &acknowledging);
@@ -150,7 +151,11 @@ impl Following {
                 let Some(fetch) = stream.fetch_of(id, applied) else { continue };
                 let data = PartitionData { response, records: records.as_slice(), received };
                 let continued = self.batches.step(cx, replicas, id, &fetch, &data);
-                stream.advance(id, continued, replicas.find(id).and_then(|replica| replica.next_fetch));
+                stream.advance(
+                    id,
+                    continued,
+                    replicas.find(id).and_then(|replica| replica.next_fetch),
+                );
             }
         }
         self.response.clear();

@@ -106,7 +106,8 @@ impl Groups {
         }
         for id in all {
             let replica = replicas.slot(id).and_then(|slot| replicas.get(slot));
-            let machine = replica.map(|replica| &replica.machine).filter(|machine| machine.is_leader());
+            let machine =
+                replica.map(|replica| &replica.machine).filter(|machine| machine.is_leader());
             let led = machine.and_then(|machine| {
                 Some((machine.leader_epoch()?, Load::of(machine, cx.io.now())))
             });

@@ -136,7 +136,9 @@ pub(in crate::cluster::shard) fn join(
         session_timeout: millis(request.session_timeout_ms),
         rebalance_timeout: millis(rebalance_timeout_ms),
         protocol_type: request.protocol_type.to_string(),
-        protocols: protocols.map(|protocol| (protocol.name.to_string(), protocol.metadata)).collect(),
+        protocols: protocols
+            .map(|protocol| (protocol.name.to_string(), protocol.metadata))
+            .collect(),
         returns_with_id: version >= RETURNS_WITH_ID_FROM,
         may_skip_assignment: version >= SKIPS_ASSIGNMENT_FROM,
     });
@@ -180,7 +182,9 @@ pub(in crate::cluster::shard) fn leave(
     let several = request.members.iter();
     let leaving = match version < SEVERAL_LEAVE_FROM {
         true => vec![identity(&request.member_id, None)],
-        false => several.map(|member| identity(&member.member_id, member.group_instance_id.as_ref())).collect(),
+        false => several
+            .map(|member| identity(&member.member_id, member.group_instance_id.as_ref()))
+            .collect(),
     };
     let response = Response::LeaveGroup(Default::default());
     split(shard, version, response, [(request.group_id, Request::Leave(leaving))])
@@ -231,7 +235,8 @@ pub(in crate::cluster::shard) fn fetch(
 ) -> SplitRequest {
     if version < SEVERAL_FETCH_FROM {
         let topics: Option<Vec<GroupPartition>> = request.topics.map(|topics| {
-            let named = topics.iter().flat_map(|topic| named(&topic.name, &topic.partition_indexes));
+            let named =
+                topics.iter().flat_map(|topic| named(&topic.name, &topic.partition_indexes));
             named.collect()
         });
         let response =
@@ -240,7 +245,8 @@ pub(in crate::cluster::shard) fn fetch(
     }
     let requests = request.groups.iter().map(|group| {
         let topics = group.topics.as_ref().map(|topics| {
-            let named = topics.iter().flat_map(|topic| named(&topic.name, &topic.partition_indexes));
+            let named =
+                topics.iter().flat_map(|topic| named(&topic.name, &topic.partition_indexes));
             named.collect()
         });
         let is_member = group.member_id.is_some() || group.member_epoch >= 0;
@@ -261,7 +267,10 @@ pub(in crate::cluster::shard) fn delete_offsets(
     request: OffsetDeleteRequest,
 ) -> SplitRequest {
     let partitions = request.topics.iter().flat_map(|topic| {
-        topic.partitions.iter().map(|partition| partition_named(&topic.name, partition.partition_index))
+        topic
+            .partitions
+            .iter()
+            .map(|partition| partition_named(&topic.name, partition.partition_index))
     });
     let delete = Request::DeleteOffsets(partitions.collect());
     let details =

@@ -126,7 +126,9 @@ fn find(shard: &Shard, key_type: i8, key: &StrBytes) -> Coordinator {
     let partition = partition(&shard.metadata, key);
     let leader = partition.and_then(|id| shard.metadata.partition(id)?.leader);
     let broker = leader.and_then(|leader| shard.metadata.broker(leader));
-    let Some((broker, endpoint)) = broker.and_then(|broker| Some((broker, broker.endpoints.first()?))) else {
+    let Some((broker, endpoint)) =
+        broker.and_then(|broker| Some((broker, broker.endpoints.first()?)))
+    else {
         let why = "the group's partition of the offsets topic has no leader yet";
         return refused(ErrorCode::CoordinatorNotAvailable, why);
     };

@@ -280,7 +280,11 @@ impl Leading {
     /// Tracks the min-ISR gate, which holds the high watermark while the ISR is below min ISR. When
     /// the gate closes, a new stall begins, and the event of any stall that was in progress is
     /// returned.
-    fn follow_min_isr_gate(&mut self, now: MonotonicTime, machine: &Partition) -> Option<IsrEventKind> {
+    fn follow_min_isr_gate(
+        &mut self,
+        now: MonotonicTime,
+        machine: &Partition,
+    ) -> Option<IsrEventKind> {
         let decision = machine.high_watermark_decision();
         let is_closed = matches!(decision, Some(HighWatermark::Hold(Held::UnderMinIsr { .. })));
         let was_closed = self.hold.reason == Some(StallReason::UnderMinIsr);

@@ -284,7 +284,7 @@ fn a_refused_proposal_that_is_made_again_is_a_change_of_its_own() {
         _ => None,
     });
     let expected = [(ns(20), IsrOutcome::Dropped), (ns(30), IsrOutcome::Committed)];
-    assert_eq!(Vec::from_iter(changes), expected);
+    assert_eq!(changes.into_iter().collect::<Vec<_>>(), expected);
 }
 
 #[test]
@@ -309,7 +309,10 @@ fn a_shrink_is_one_stall_although_records_pass_before_its_response() {
             }
             _ => None,
         });
-        assert_eq!(Vec::from_iter(stalls), [(StallReason::LaggingMember, ns(60), ns(until_ms))]);
+        assert_eq!(
+            stalls.into_iter().collect::<Vec<_>>(),
+            [(StallReason::LaggingMember, ns(60), ns(until_ms))]
+        );
     }
 }
 

@@ -55,7 +55,8 @@ impl<L: Log> RemoteWal<L> {
         let copies = &mut self.uploads.catalogue.copies;
         let Some(copy) = copies.next_copy() else { return };
         let (read, reached) = (Vec::new(), copy.offsets.start);
-        let start = replicas.find(copy.partition).map_or(reached, |replica| replica.log.log_start_offset());
+        let start =
+            replicas.find(copy.partition).map_or(reached, |replica| replica.log.log_start_offset());
         if reached < start {
             // Retention has deleted the start of the range.
             return copies.ended(&copy, start);
@@ -119,7 +120,8 @@ impl<L: Log> RemoteWal<L> {
         let operation = replicas.next_read();
         let Copying { copy, read, reached, .. } = &mut copying;
         let replica = led(replicas, copy.partition);
-        let replica = replica.filter(|replica| replica.machine.leader_epoch() == Some(copy.leader_epoch));
+        let replica =
+            replica.filter(|replica| replica.machine.leader_epoch() == Some(copy.leader_epoch));
         while let Some(replica) = replica
             && *reached < copy.offsets.end
         {

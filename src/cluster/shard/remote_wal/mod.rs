@@ -258,7 +258,8 @@ impl<L: Log> RemoteWal<L> {
                 None => Role::Nothing,
             }
         };
-        let is_over = |id, epoch| shard.metadata.broker(id).is_some_and(|broker| broker.epoch > epoch);
+        let is_over =
+            |id, epoch| shard.metadata.broker(id).is_some_and(|broker| broker.epoch > epoch);
         let notices = self.uploads.catalogue.look(now, role, is_over);
         if announces {
             self.object_events.add(notices);

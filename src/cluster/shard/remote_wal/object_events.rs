@@ -105,7 +105,9 @@ impl ObjectEvents {
             let age_ms = i64::try_from(now.since(stored.since).as_millis()).unwrap_or(i64::MAX);
             let first_append_ms = event_ms.saturating_sub(age_ms);
             let added = added(cx.shard, (broker, epoch), stored);
-            events.extend(added.map(|object| Event::Add(Added { event_ms, first_append_ms, ..object })));
+            events.extend(
+                added.map(|object| Event::Add(Added { event_ms, first_append_ms, ..object })),
+            );
         }
         events.extend(notices(&self.notices, broker, event_ms));
         if events.is_empty() {
@@ -156,12 +158,16 @@ impl ObjectEvents {
         is_committed: bool,
         uploads: &mut Uploads<Bytes, Location>,
     ) {
-        if is_committed && self.in_flight.as_ref().is_some_and(|announcement| !announcement.left.is_empty()) {
+        if is_committed
+            && self.in_flight.as_ref().is_some_and(|announcement| !announcement.left.is_empty())
+        {
             return self.append(cx, uploads);
         }
         let (in_flight, now) = (self.in_flight.take(), cx.io.now());
         match is_committed {
-            true => drop(self.notices.drain(..in_flight.map_or(0, |announcement| announcement.notices))),
+            true => {
+                drop(self.notices.drain(..in_flight.map_or(0, |announcement| announcement.notices)))
+            }
             false => self.retry_at = Some(now.plus(RETRY_PAUSE)),
         }
         uploads.told(now, is_committed);

@@ -62,7 +62,8 @@ impl Search {
                 }
             }
             Moment::Newest => {
-                self.found = timestamps(batch, &header, self.low).min_by_key(|record| Reverse(record.1));
+                self.found =
+                    timestamps(batch, &header, self.low).min_by_key(|record| Reverse(record.1));
                 self.high = self.low;
             }
         }

@@ -89,9 +89,9 @@ impl<L: Log> Replicas<L> {
                 }
                 PartitionResponse::LogInfo(info)
             }
-            PartitionRequest::StoredBytes(id) => {
-                PartitionResponse::StoredBytes(self.find(id).map(|replica| replica.log.stored_bytes()))
-            }
+            PartitionRequest::StoredBytes(id) => PartitionResponse::StoredBytes(
+                self.find(id).map(|replica| replica.log.stored_bytes()),
+            ),
             PartitionRequest::Group(..) | PartitionRequest::Groups(_) => {
                 return cx.shard.fail_invariant("a group request reached a replica");
             }

@@ -232,7 +232,8 @@ impl<L: Log> Replicas<L> {
     }
 
     fn follow(&mut self, slot: Slot, leader: Option<BrokerId>) {
-        let Some(replica) = self.slots.get_mut(slot).filter(|replica| replica.follows != leader) else {
+        let Some(replica) = self.slots.get_mut(slot).filter(|replica| replica.follows != leader)
+        else {
             return;
         };
         let before = std::mem::replace(&mut replica.follows, leader);

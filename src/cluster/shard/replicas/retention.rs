@@ -45,7 +45,11 @@ struct Deletion {
 
 impl Retention {
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
-        self.deletions.iter().map(|deletion| deletion.deadline).chain(self.schedule.deadline()).min()
+        self.deletions
+            .iter()
+            .map(|deletion| deletion.deadline)
+            .chain(self.schedule.deadline())
+            .min()
     }
 
     /// Returns the size in bytes of the largest batch that a producer may append: the lower of the

@@ -140,7 +140,8 @@ impl<L: Log> Replicas<L> {
         request: RequestId,
     ) -> bool {
         let read = self.serving.active.get(&request).filter(|_| self.get(slot).is_some());
-        let Some((fetch, deadline)) = read.map(|read| (read.fetch.fetch, read.fetch.deadline)) else {
+        let Some((fetch, deadline)) = read.map(|read| (read.fetch.fetch, read.fetch.deadline))
+        else {
             self.finish_fetch(cx, request.into());
             return false;
         };
@@ -203,7 +204,8 @@ impl<L: Log> Replicas<L> {
             // after the blocking write.
             return self.locate_and_serve(cx, slot, request, answer);
         }
-        let is_awaited = || self.slots.get(slot).is_some_and(|replica| replica.machine.awaits_followers());
+        let is_awaited =
+            || self.slots.get(slot).is_some_and(|replica| replica.machine.awaits_followers());
         let priority = match overtakes_write || is_follower && is_awaited() {
             true => Priority::BeforeWrites,
             false => Priority::AfterWrites,

@@ -61,7 +61,9 @@ impl<L: Log> Replicas<L> {
         input: Input,
         input_data: &InputData<'_>,
     ) {
-        let Some(replica) = self.slots.get_mut(slot).filter(|replica| !replica.is_deleted) else { return };
+        let Some(replica) = self.slots.get_mut(slot).filter(|replica| !replica.is_deleted) else {
+            return;
+        };
         let may_change_isr = may_change_isr(&input);
         replica.machine.step(cx.shard.now, input, &mut self.outputs);
         self.finish_step(cx, slot, input_data, may_change_isr);
@@ -79,7 +81,9 @@ impl<L: Log> Replicas<L> {
         records: Option<&Bytes>,
         received: MonotonicTime,
     ) {
-        let Some(replica) = self.slots.get_mut(slot).filter(|replica| !replica.is_deleted) else { return };
+        let Some(replica) = self.slots.get_mut(slot).filter(|replica| !replica.is_deleted) else {
+            return;
+        };
         replica.machine.step_fetched(cx.shard.now, fetched, &mut self.outputs);
         self.finish_step(cx, slot, &InputData::Fetched { batches, records, received }, false);
     }
@@ -91,7 +95,9 @@ impl<L: Log> Replicas<L> {
         cx: &mut Context<'_, P>,
         slot: Slot,
     ) {
-        let Some(replica) = self.slots.get_mut(slot).filter(|replica| !replica.is_deleted) else { return };
+        let Some(replica) = self.slots.get_mut(slot).filter(|replica| !replica.is_deleted) else {
+            return;
+        };
         let Replica { machine, log, .. } = replica;
         if let Some(start) = log.stored_start_offset()
             && machine.step_stored(start, log.has_pending_cut(), &mut self.outputs)

@@ -144,7 +144,9 @@ impl Roles {
         // Logs of topics that the snapshot lacks get deleted, so it must come from the same history.
         let own = shard.config.node_id;
         let registration = |metadata: &ClusterMetadata| {
-            metadata.broker(own).map(|broker| (broker.incarnation, broker.epoch, broker.registration_offset))
+            metadata
+                .broker(own)
+                .map(|broker| (broker.incarnation, broker.epoch, broker.registration_offset))
         };
         if self.has_roles && registration(&snapshot) != registration(&shard.metadata) {
             return Err(HostError::MetadataPurged);
@@ -267,8 +269,8 @@ fn set_unknown_logs_aside<P: ShardEnv>(
     let stored = cx.env.stored_logs(&is_own)?;
     for &id in &stored {
         let partition = cx.shard.metadata.partition(id);
-        let is_assigned =
-            partition.is_some_and(|partition| partition.replicas.contains(&cx.shard.config.node_id));
+        let is_assigned = partition
+            .is_some_and(|partition| partition.replicas.contains(&cx.shard.config.node_id));
         let is_removed = removals.get(&id).is_some_and(|&at| at >= cx.env.last_replica_added_at());
         if !is_assigned && !is_removed && !deleted.contains(&id.topic) {
             cx.env.set_stored_log_aside(id)?;

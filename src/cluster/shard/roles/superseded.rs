@@ -13,7 +13,9 @@ use crate::kafka::types::TopicPartition;
 
 fn fate(shard: &Shard, id: TopicPartition) -> SupersededLog {
     let partition = shard.metadata.partition(id);
-    partition.map_or(SupersededLog::Yields, |partition| SupersededLog::of(partition, shard.config.node_id))
+    partition.map_or(SupersededLog::Yields, |partition| {
+        SupersededLog::of(partition, shard.config.node_id)
+    })
 }
 
 /// Sets aside the stored logs that must already yield, and marks the others as superseded.

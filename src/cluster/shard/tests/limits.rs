@@ -57,7 +57,10 @@ fn batches_above_the_partition_limit_count_in_full_from_memory_and_from_disk() {
         leader.host.env.on_disk_below.set(on_disk);
         let mut fetch = request(REPLICA, session, &[(0, 0), (1, 0), (2, 0), (3, 0)]);
         (fetch.max_bytes, fetch.max_wait_ms) = (10, 0);
-        fetch.topics[0].partitions.iter_mut().for_each(|partition| partition.partition_max_bytes = 1);
+        fetch.topics[0]
+            .partitions
+            .iter_mut()
+            .for_each(|partition| partition.partition_max_bytes = 1);
         leader.frame(REPLICA, &encode(&fetch));
         for operation in std::mem::take(&mut leader.io.reads) {
             leader.on(Event::Read { operation, result: Ok(BytesMut::new()) });

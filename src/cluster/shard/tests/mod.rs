@@ -704,7 +704,8 @@ fn a_fetch_just_ahead_of_its_topic_s_metadata_gets_unknown_topic_id() {
     leader.host.on_message(&mut leader.io, Message::Metadata(Arc::new(records)));
     leader.wait(WAIT);
     let answers = leader.answers(REPLICA);
-    let topic = answers[0].topics.iter().find(|topic| topic.topic.id == new.topic).expect("the topic");
+    let topic =
+        answers[0].topics.iter().find(|topic| topic.topic.id == new.topic).expect("the topic");
     assert_eq!(topic.partitions[0].error, ErrorCode::UnknownTopicId);
 }
 

@@ -53,7 +53,10 @@ impl Leader {
     fn streamed(&mut self) -> Vec<usize> {
         let batches = |response: &FetchResponse| {
             let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
-            partitions.flat_map(|partition| &partition.records).map(|chunk| record::batches(chunk).count()).sum()
+            partitions
+                .flat_map(|partition| &partition.records)
+                .map(|chunk| record::batches(chunk).count())
+                .sum()
         };
         self.answers(REPLICA).iter().map(batches).collect()
     }
@@ -126,7 +129,11 @@ fn a_forgotten_or_failed_partition_is_streamed_only_once_listed_again() {
     leader.produce(0);
     leader.produce(0);
     let responses = leader.answers(REPLICA);
-    let errors = Vec::from_iter(responses.iter().map(|response| response.topics[0].partitions[0].error));
+    let errors: Vec<_> = responses
+        .iter()
+        .map(|response| response.topics[0].partitions[0].error)
+        .into_iter()
+        .collect();
     assert_eq!(errors, [ErrorCode::OffsetOutOfRange]);
     leader.update_stream(AMPLE, &[listing(1)], &[]);
     assert_eq!(leader.streamed(), [2]);

@@ -119,9 +119,9 @@ impl Idempotent {
 impl Clients {
     /// Returns the partition and the number of each batch that an idempotent producer gave up on.
     pub fn given_up(&self) -> impl Iterator<Item = (TopicPartition, u64)> {
-        self.producers
-            .iter()
-            .flat_map(|producer| producer.given_up.iter().map(|number| (producer.partition, *number)))
+        self.producers.iter().flat_map(|producer| {
+            producer.given_up.iter().map(|number| (producer.partition, *number))
+        })
     }
 
     /// Makes an idempotent producer resend a batch, or send a new one if `may_begin`.

@@ -447,7 +447,8 @@ impl Clients {
         };
         // Requests name the topic, so a broker with stale metadata would apply them to the deleted
         // topic of that name.
-        let mut shards = up.iter().filter(|broker| broker.id() == leader).flat_map(|broker| broker.shards());
+        let mut shards =
+            up.iter().filter(|broker| broker.id() == leader).flat_map(|broker| broker.shards());
         let is_current = partition.topic == TOPIC
             || shards.all(|host| host.metadata().partition(partition).is_some());
         is_current.then_some((leader, epoch))

@@ -296,9 +296,10 @@ impl Controllers {
         let batch = |news| wire::encode_metadata_batch(news, from, LeaderEpoch(0), 0);
         let records = match is_active {
             true if diverging.is_some() => Ok(Vec::new()),
-            true => {
-                self.snapshot.fetch(from).unwrap_or_else(|| Ok(Vec::from_iter(news.map(batch))))
-            }
+            true => self
+                .snapshot
+                .fetch(from)
+                .unwrap_or_else(|| Ok(news.map(batch).into_iter().collect::<Vec<_>>())),
             false => Err(ErrorCode::NotLeaderOrFollower),
         };
         let partition = FetchPartitionResponse {

@@ -128,7 +128,8 @@ impl<'a> Present<'a> {
 
     /// Returns the effective min ISR at the controller.
     pub fn min_isr(&self) -> usize {
-        self.partition().map_or(usize::MAX, |partition| partition.replicas.len().min(self.config.min_isr))
+        self.partition()
+            .map_or(usize::MAX, |partition| partition.replicas.len().min(self.config.min_isr))
     }
 
     /// Returns the lowest min ISR in use, by the controller or by a leader with stale metadata.
@@ -164,8 +165,9 @@ impl<'a> View<'a> {
     /// Returns the replica that leads, or is about to lead, in the newest leader epoch so far.
     /// Returns `None` while that replica is down.
     pub fn newest_leader(&self) -> Option<&'a ReplicaView<'a>> {
-        let is_heard =
-            |replica: &&ReplicaView<'_>| !self.past.crash_is_unheard(replica.broker, self.now.metadata);
+        let is_heard = |replica: &&ReplicaView<'_>| {
+            !self.past.crash_is_unheard(replica.broker, self.now.metadata)
+        };
         let unclean = self.now.unclean_leader().filter(is_heard);
         let newest = self.past.reigns.keys().copied().max();
         let leaders = self.now.leaders().filter(|(_, machine, _)| machine.leader_epoch >= newest);

@@ -17,7 +17,9 @@ fn assert_reached(scenario: &str, steer: fn(&mut Options)) {
         options.derive_promises();
         let mut trace = Trace::default();
         let mut world = World::new(options, None, random, None, &mut trace);
-        world.run().unwrap_or_else(|violation| panic!("seed {seed}: {}: {}", violation.invariant, violation.what));
+        world.run().unwrap_or_else(|violation| {
+            panic!("seed {seed}: {}: {}", violation.invariant, violation.what)
+        });
         world.stats().count(scenario) > 0
     };
     let seed = (0..SEEDS_NEEDED).find(reaches).unwrap_or_else(|| panic!("no {scenario}"));

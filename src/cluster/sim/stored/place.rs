@@ -108,8 +108,11 @@ impl StoredPlace {
     /// Injects [`Defect::EarlyYield`], if the run has that defect.
     pub(crate) fn yield_early_if_defective(&mut self, metadata: &ClusterMetadata, own: BrokerId) {
         if self.is_yielding && self.shared.defect == Some(Defect::EarlyYield) {
-            let is_sole_candidate =
-                |id| metadata.partition(id).is_some_and(|partition| partition.candidates().all(|candidate| candidate == own));
+            let is_sole_candidate = |id| {
+                metadata.partition(id).is_some_and(|partition| {
+                    partition.candidates().all(|candidate| candidate == own)
+                })
+            };
             self.yield_logs(&is_sole_candidate).expect("the drive has space");
         }
         self.is_yielding = false;

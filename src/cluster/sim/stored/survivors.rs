@@ -36,7 +36,8 @@ impl Recovered {
         let mut given = disk.batches(self.start, self.end);
         self.start <= disk.log_start
             && disk.digest_at(self.end).is_some()
-            && given.all(|batch| rest.strip_prefix(&batch.bytes[..]).map(|tail| rest = tail).is_some())
+            && given
+                .all(|batch| rest.strip_prefix(&batch.bytes[..]).map(|tail| rest = tail).is_some())
             && rest.is_empty()
     }
 }

@@ -129,7 +129,8 @@ impl World<'_> {
 
     pub(super) fn fill_disk(&mut self, index: usize) {
         let broker = &self.cluster.brokers[index];
-        if let Some(machine) = broker.machine.as_ref().filter(|machine| !machine.drive().is_full()) {
+        if let Some(machine) = broker.machine.as_ref().filter(|machine| !machine.drive().is_full())
+        {
             let id = broker.id();
             self.trace.event(self.agenda.now(), || format!("the disk of broker {id} is full"));
             machine.drive().set_full(true);
@@ -152,7 +153,8 @@ impl World<'_> {
         let broker = &self.cluster.brokers[index];
         let what = || format!("broker {}: {error}", broker.id());
         let is_full = broker.machine.as_ref().is_some_and(|machine| machine.drive().is_full());
-        let lacks_space = ["StorageFull", "No space left"].iter().any(|phrase| error.contains(phrase));
+        let lacks_space =
+            ["StorageFull", "No space left"].iter().any(|phrase| error.contains(phrase));
         let since = broker.space_freed_at.map(|at| self.agenda.now().since(at));
         match lacks_space {
             true if is_full || since.is_some_and(|since| since <= REPORT_WITHIN) => Ok(()),

@@ -63,7 +63,7 @@ impl World<'_> {
         }
         self.trace.event(self.agenda.now(), || format!("brokers {late:?} are late"));
         self.held_down = late;
-        let mut kept = Vec::from_iter(&committed);
+        let mut kept: Vec<_> = committed.iter().collect();
         self.start_and_watch(&mut kept)?;
         while !self.held_down.is_empty() {
             let id = self.held_down.swap_remove(self.random.faults.below(self.held_down.len()));
@@ -85,7 +85,7 @@ impl World<'_> {
     }
 
     fn shuffled_brokers(&mut self) -> Vec<BrokerId> {
-        let mut ids = Vec::from_iter(self.cluster.brokers.iter().map(Broker::id));
+        let mut ids: Vec<_> = self.cluster.brokers.iter().map(Broker::id).into_iter().collect();
         for last in (1..ids.len()).rev() {
             ids.swap(last, self.random.faults.below(last + 1));
         }
@@ -117,7 +117,8 @@ impl World<'_> {
     fn write_for_a_while(&mut self) -> Outcome {
         for _ in 0..TICKS_BETWEEN_STOPS {
             for id in self.witness.partitions() {
-                if let Some(leader) = self.cluster.metadata().partition(id).and_then(|partition| partition.leader)
+                if let Some(leader) =
+                    self.cluster.metadata().partition(id).and_then(|partition| partition.leader)
                 {
                     self.with_clients(|clients, io, _, _| {
                         clients.write(io, id, (Acks::All, 1), leader)

@@ -131,8 +131,10 @@ impl World<'_> {
         // Do not cancel if that would drop an eligible replica: the protocol does not protect
         // against it.
         let may_cancel = self.cluster.metadata().partition(id).is_some_and(|partition| {
-            let mut eligible = partition.isr.iter().chain(&partition.elr).chain(&partition.last_known_elr);
-            !partition.adding.is_empty() && !eligible.any(|member| partition.adding.contains(member))
+            let mut eligible =
+                partition.isr.iter().chain(&partition.elr).chain(&partition.last_known_elr);
+            !partition.adding.is_empty()
+                && !eligible.any(|member| partition.adding.contains(member))
         });
         let cancels = may_cancel && self.random.faults.chance(500);
         let count = 1 + self.random.faults.below(self.cluster.brokers.len());

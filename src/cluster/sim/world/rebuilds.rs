@@ -102,10 +102,10 @@ impl World<'_> {
     /// brokers are running.
     pub(super) fn rebuilds_without(&mut self, silent: &[BrokerId]) -> Result<bool, Violation> {
         let heard = self.cluster.brokers.iter().filter(|broker| !silent.contains(&broker.id()));
-        let copies =
-            Vec::from_iter(heard.filter_map(|broker| {
-                Some((broker.id(), broker.machine.as_ref()?.metadata_copy()?))
-            }));
+        let copies: Vec<_> = heard
+            .filter_map(|broker| Some((broker.id(), broker.machine.as_ref()?.metadata_copy()?)))
+            .into_iter()
+            .collect();
         if copies.is_empty() {
             return Ok(false);
         }

@@ -61,8 +61,13 @@ impl World<'_> {
 
     fn are_logs_bounded(&self) -> bool {
         self.witness.partitions().into_iter().all(|id| {
-            let assigned = self.cluster.metadata().partition(id).map_or(&[][..], |partition| &partition.replicas);
-            let brokers = self.cluster.brokers.iter().filter(|broker| assigned.contains(&broker.id()));
+            let assigned = self
+                .cluster
+                .metadata()
+                .partition(id)
+                .map_or(&[][..], |partition| &partition.replicas);
+            let brokers =
+                self.cluster.brokers.iter().filter(|broker| assigned.contains(&broker.id()));
             let mut replicas = brokers.filter_map(|broker| broker.replica(id));
             replicas.all(|(_, log)| self.options.clients.retention.are_met(log))
         })
@@ -131,7 +136,8 @@ impl World<'_> {
         for _ in 0..WRITE_ATTEMPTS {
             let goal = self.clients.acknowledged + ids.len() as u64;
             for &id in &ids {
-                let leader = self.cluster.metadata().partition(id).and_then(|partition| partition.leader);
+                let leader =
+                    self.cluster.metadata().partition(id).and_then(|partition| partition.leader);
                 if let Some(leader) = leader {
                     self.with_clients(|clients, io, _, _| {
                         clients.write(io, id, (Acks::All, 1), leader);

@@ -214,8 +214,9 @@ impl Buckets {
         for slice in head.into_iter().flat_map(|head| head.slices) {
             let Listed { partition: id, publisher_epoch, end_offset: end, .. } = slice;
             let machine = leader.and_then(|leader| leader.replica(id)).map(|(machine, _)| machine);
-            let leads =
-                |machine: &Partition| machine.is_leader() && machine.leader_epoch() == Some(publisher_epoch);
+            let leads = |machine: &Partition| {
+                machine.is_leader() && machine.leader_epoch() == Some(publisher_epoch)
+            };
             // A newer leader may have voided the object before this one learns that it was deposed.
             let partition = cluster.metadata().partition(id);
             let partition = partition.filter(|partition| partition.leader_epoch == publisher_epoch);

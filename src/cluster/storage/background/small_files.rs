@@ -56,8 +56,9 @@ impl SmallFiles {
         path: &Path,
         bytes: &[u8],
     ) -> Result<(), StorageError> {
-        let is_long =
-            |path: &Path| fs::metadata(path).is_ok_and(|metadata| metadata.len() > SECTOR_BYTES as u64);
+        let is_long = |path: &Path| {
+            fs::metadata(path).is_ok_and(|metadata| metadata.len() > SECTOR_BYTES as u64)
+        };
         match self.exchange {
             Some(exchange) if bytes.len() <= SECTOR_BYTES && !is_long(path) => {
                 self.replace_by_spare(path, bytes, |_| Ok(()), exchange)

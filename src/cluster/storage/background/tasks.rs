@@ -299,7 +299,8 @@ impl LogFiles {
     ) -> io::Result<()> {
         let spec = SegmentSpec { capacity_bytes, ..self.spec };
         if !self.allowances.contains_key(&segment) {
-            self.allowances.extend(spec.reserve_extent(file)?.map(|allowance| (segment, allowance)));
+            self.allowances
+                .extend(spec.reserve_extent(file)?.map(|allowance| (segment, allowance)));
         }
         spec.allocate(file, bytes)
     }
@@ -347,7 +348,10 @@ impl LogFiles {
     }
 
     fn sync_segments(&self, segments: &[Offset]) -> Result<(), StorageError> {
-        segments.iter().map(|segment| self.path(*segment)).try_for_each(|path| sync(&open(&path)?, &path))
+        segments
+            .iter()
+            .map(|segment| self.path(*segment))
+            .try_for_each(|path| sync(&open(&path)?, &path))
     }
 
     fn write(&mut self, segment: Offset, position: u64, data: &[u8]) -> Result<(), StorageError> {
@@ -383,7 +387,8 @@ impl LogFiles {
     /// Syncs the segment that was written last and any new names, unless the log is on
     /// `shared_device`. Earlier segments were synced by their seals.
     fn sync_written(&mut self, shared_device: Option<u64>) -> Result<(), StorageError> {
-        let is_on = |device| fs::metadata(&self.directory).is_ok_and(|metadata| metadata.dev() == device);
+        let is_on =
+            |device| fs::metadata(&self.directory).is_ok_and(|metadata| metadata.dev() == device);
         if shared_device.is_some_and(is_on) {
             self.writing = None;
             return Ok(());
@@ -497,7 +502,8 @@ impl LogFiles {
     /// Stores the log start without a sync. Expired segments are dropped without being sealed, and
     /// only their producer state is stored.
     fn store_unsynced_start(&mut self, start: LogStart) -> Result<(), StorageError> {
-        let expired = self.deferred.partition_point(|seal| Some(seal.segment) < start.first_segment);
+        let expired =
+            self.deferred.partition_point(|seal| Some(seal.segment) < start.first_segment);
         if let Some(last) = self.deferred.drain(..expired).next_back() {
             let path = self.directory.join(producer_state::FILE);
             // No sync is needed, because recovery ignores a producer state file that a power loss
@@ -519,7 +525,8 @@ impl LogFiles {
             Some(_) => self.store_unsynced_start(start)?,
             None => self.store_start(start, unsealed)?,
         }
-        self.lacks_first_segment |= start.first_segment.is_some_and(|segment| !self.path(segment).exists());
+        self.lacks_first_segment |=
+            start.first_segment.is_some_and(|segment| !self.path(segment).exists());
         let known = self.spares.len();
         for &segment in expired {
             self.retire(&self.path(segment))?;

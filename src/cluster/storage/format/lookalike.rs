@@ -88,7 +88,9 @@ impl Placement {
     fn is_header(self, bytes: &[u8]) -> bool {
         let offsets = self.segment.0 + 1..=self.base_offset.0;
         bytes[MAGIC_AT] == MAGIC
-            && bytes.first_chunk().is_some_and(|offset| offsets.contains(&i64::from_be_bytes(*offset)))
+            && bytes
+                .first_chunk()
+                .is_some_and(|offset| offsets.contains(&i64::from_be_bytes(*offset)))
             && record::declared_bytes(bytes) >= HEADER_BYTES as i64
             && (bytes.len() < HEADER_BYTES || has_counts(bytes))
     }

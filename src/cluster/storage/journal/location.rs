@@ -210,6 +210,7 @@ fn absolute(path: &Path) -> Result<PathBuf, StorageError> {
 
 /// Returns whether `a` and `b` both exist and are the same file.
 fn is_same(a: &Path, b: &Path) -> bool {
-    let identity = |path: &Path| fs::metadata(path).ok().map(|metadata| (metadata.dev(), metadata.ino()));
+    let identity =
+        |path: &Path| fs::metadata(path).ok().map(|metadata| (metadata.dev(), metadata.ino()));
     identity(a).is_some_and(|first| Some(first) == identity(b))
 }

@@ -318,7 +318,9 @@ impl Tail {
     ) -> impl Iterator<Item = (&[u8], Offset)> {
         self.chunks_from(from).flat_map(move |chunk| {
             let batches = chunk.batches_from(from).iter();
-            batches.map(|batch| (chunk.memory.bytes(batch.start as usize..batch.end()), batch.end_offset))
+            batches.map(|batch| {
+                (chunk.memory.bytes(batch.start as usize..batch.end()), batch.end_offset)
+            })
         })
     }
 

@@ -117,8 +117,8 @@ impl Deletions {
             self.urgent.push(deletion);
             return true;
         }
-        let is_hurried =
-            !self.is_renaming_urgent && self.renaming.iter().any(|deletion| deletion.directory == directory);
+        let is_hurried = !self.is_renaming_urgent
+            && self.renaming.iter().any(|deletion| deletion.directory == directory);
         self.is_renaming_urgent |= is_hurried;
         is_hurried
     }
@@ -138,7 +138,9 @@ impl Deletions {
         if let Some(paths) = self.renamer.take_result().transpose()? {
             self.removals += paths.len();
             paths.into_iter().for_each(|path| self.remover.push(path));
-            self.renamed.extend(self.renaming.drain(..).map(|deletion| (deletion.directory, deletion.sequence)));
+            self.renamed.extend(
+                self.renaming.drain(..).map(|deletion| (deletion.directory, deletion.sequence)),
+            );
             self.is_renaming_urgent = false;
         }
         while self.remover.take_result().transpose()?.is_some() {

@@ -207,7 +207,9 @@ impl ShardStorage {
             pool: Some(Arc::clone(&self.pool)),
             is_journaled: self.journal.is_some() && config.durability == self.mode,
         };
-        if let Some(deletions) = self.deletions.as_mut().filter(|deletions| deletions.contains(directory)) {
+        if let Some(deletions) =
+            self.deletions.as_mut().filter(|deletions| deletions.contains(directory))
+        {
             let mut log = options.without_files();
             log.writes.set_group_commit(self.config.group_commit);
             log.segments.background.awaits_directory = true;
@@ -274,8 +276,10 @@ impl ShardStorage {
             return Ok(None);
         }
         if log.segments.background.awaits_directory {
-            log.segments.background.awaits_directory =
-                self.deletions.as_ref().is_some_and(|deletions| deletions.contains(log.directory()));
+            log.segments.background.awaits_directory = self
+                .deletions
+                .as_ref()
+                .is_some_and(|deletions| deletions.contains(log.directory()));
         }
         let Some(journal) = self.journal.as_mut().filter(|_| log.journaled.is_some()) else {
             return log.start_writes(io, next_operation);
@@ -319,7 +323,9 @@ impl ShardStorage {
         };
         let done = self.awaiting.partition_point(|(sequence, _)| *sequence < durable.sequence);
         ready.extend(self.awaiting.drain(..done).map(|(_, id)| id));
-        self.deletions.as_mut().map_or(Ok(()), |deletions| deletions.advance(durable.sequence, ready))?;
+        self.deletions
+            .as_mut()
+            .map_or(Ok(()), |deletions| deletions.advance(durable.sequence, ready))?;
         let progress = Progress {
             stored: journal.checkpoint(),
             durable,

@@ -241,12 +241,14 @@ fn reorder(states: &[Listing], random: &mut ChaCha8Rng) -> Listing {
     let mut listing = states[0].clone();
     for (before, after) in states.iter().zip(&states[1..]) {
         for (name, inode) in in_stable_order(before) {
-            let is_unlinked = !after.contains_key(name) && !after.values().any(|linked| *linked == inode);
+            let is_unlinked =
+                !after.contains_key(name) && !after.values().any(|linked| *linked == inode);
             if is_unlinked && random.random() {
                 listing.retain(|_, linked| *linked != inode);
             }
         }
-        let spares = Listing::from_iter(after.keys().filter_map(|name| exchanged(before, after, name)));
+        let spares: Listing =
+            after.keys().filter_map(|name| exchanged(before, after, name)).into_iter().collect();
         for (name, inode) in in_stable_order(after) {
             if before.get(name) != Some(&inode) && !spares.contains_key(name) && random.random() {
                 listing.retain(|_, linked| *linked != inode);

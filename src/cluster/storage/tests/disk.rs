@@ -52,8 +52,9 @@ impl Disk {
     /// each file in order, so an earlier write that this one's sync must cover is executed instead.
     pub(super) fn complete(&mut self, at: usize) -> (OperationId, io::Result<()>) {
         let earlier = (self.pending[at].file, Route::Helper, Sync::None);
-        let first =
-            self.pending[..at].iter().position(|write| (write.file, write.route, write.sync) == earlier);
+        let first = self.pending[..at]
+            .iter()
+            .position(|write| (write.file, write.route, write.sync) == earlier);
         let write = self.pending.remove(first.unwrap_or(at));
         (write.operation, self.execute(&write))
     }

@@ -75,7 +75,9 @@ fn a_preparation_that_failed_before_the_roll_is_repeated() {
         let mut written = fill(&mut rig, 1);
         disk.is_full.set(true);
         written.extend(fill(&mut rig, 2));
-        assert!(rig.replicas[0].log.segments.order.as_ref().is_some_and(|order| !order.is_pending()));
+        assert!(
+            rig.replicas[0].log.segments.order.as_ref().is_some_and(|order| !order.is_pending())
+        );
         disk.is_full.set(false);
         written.extend(fill(&mut rig, 1));
         assert_eq!(rig.replicas[0].log.segments.list.len(), 2);

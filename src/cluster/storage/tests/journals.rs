@@ -92,7 +92,10 @@ fn a_missing_journal_is_reported_unless_it_was_closed() {
         fs::remove_dir_all(root.path().join("journal")).unwrap();
         let damages = Rig::start(root.path(), &settings).damages;
         assert_eq!(damages.len(), reports, "{damages:?}");
-        assert!(damages.iter().all(|damage| damage.contains("journal/shard-0.journal: ")), "{damages:?}");
+        assert!(
+            damages.iter().all(|damage| damage.contains("journal/shard-0.journal: ")),
+            "{damages:?}"
+        );
         assert_eq!(Rig::start(root.path(), &settings).damages, [""; 0]);
     }
 }

@@ -100,10 +100,13 @@ impl History {
         let (start, end) = (log.log_start_offset().0, log.log_end_offset().0);
         let (versions, lost) = (&self.logs[index], Version::default());
         let mut candidates = versions.iter().rev().chain((!keeps_durable).then_some(&lost));
-        let Some(found) = candidates.find(|version| version.explains(start, end, &content, keeps_durable))
+        let Some(found) =
+            candidates.find(|version| version.explains(start, end, &content, keeps_durable))
         else {
-            let known: Vec<_> =
-                versions.iter().map(|version| (version.start, version.durable, version.end())).collect();
+            let known: Vec<_> = versions
+                .iter()
+                .map(|version| (version.start, version.durable, version.end()))
+                .collect();
             panic!("log {index} has {start}..{end}; start, durable and end were {known:?}");
         };
         let batches = found.batches[..found.index(end)].to_vec();
@@ -113,7 +116,9 @@ impl History {
             let KnownProducer::Known(known) = log.contents().producers.get(ProducerId(1)) else {
                 panic!("the producer of log {index} is forgotten");
             };
-            assert!(known.batches().last().is_none_or(|batch| batch.base_offset == header.base_offset));
+            assert!(
+                known.batches().last().is_none_or(|batch| batch.base_offset == header.base_offset)
+            );
         }
         Version { base: found.base, batches, start, durable: end, fork: end }
     }
@@ -161,7 +166,8 @@ impl History {
                     // Vary the bytes, so that a misplaced piece is noticed.
                     value = (0..3 * value.len()).map(|at| value[0] ^ (at % 251) as u8).collect();
                 }
-                let values = Vec::from_iter(value.chunks(value.len().div_ceil(parts)));
+                let values: Vec<_> =
+                    value.chunks(value.len().div_ceil(parts)).into_iter().collect();
                 now.batches.extend(rig.append_all(index, LeaderEpoch(self.epoch), &values));
                 return Some(index);
             }
@@ -214,7 +220,9 @@ impl History {
         for (versions, replica) in self.logs.iter_mut().zip(&rig.replicas) {
             let durable = replica.log.durable_offset().0;
             if durable > versions.last().unwrap().durable {
-                versions.drain(..versions.iter().rposition(|version| version.fork < durable).unwrap_or(0));
+                versions.drain(
+                    ..versions.iter().rposition(|version| version.fork < durable).unwrap_or(0),
+                );
                 versions.iter_mut().for_each(|version| version.durable = durable);
             }
         }

@@ -189,7 +189,8 @@ fn stale_batches_behind_a_rolled_segment_do_not_end_the_log() {
         let _ = fs::remove_file(recycled.with_extension("index"));
 
         let directory = recycled.parent().unwrap();
-        let stored = StoredBatches::open(directory).unwrap().map(|batch| batch.unwrap().bytes.to_vec());
+        let stored =
+            StoredBatches::open(directory).unwrap().map(|batch| batch.unwrap().bytes.to_vec());
         assert_eq!(stored.collect::<Vec<_>>(), written);
         assert_eq!(Rig::start(root.path(), &settings).read(0).unwrap(), written.concat());
     }

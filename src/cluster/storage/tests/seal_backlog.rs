@@ -89,7 +89,9 @@ fn a_wait_is_reported_from_its_roll_until_the_seals_have_run() {
         let report =
             StorageCounters::global().report(waiting, LogLayout::Segments, Preparation::Fallocate);
         let began_then = |wait: &LogWait| (before.0..=waiting.0).contains(&wait.from_ns);
-        assert!(report.waits.iter().any(|wait| wait.awaited == Awaited::Segment && began_then(wait)));
+        assert!(
+            report.waits.iter().any(|wait| wait.awaited == Awaited::Segment && began_then(wait))
+        );
     });
 }
 

@@ -371,7 +371,10 @@ impl Writes {
         engine: &mut Engine<'_>,
         segments: &mut Segments,
     ) -> Result<Option<OperationId>, StorageError> {
-        match segments.starting_at(self.flushing.segment).and_then(|segment| segment.registered_file()) {
+        match segments
+            .starting_at(self.flushing.segment)
+            .and_then(|segment| segment.registered_file())
+        {
             Some(file) => self.submit_sync(engine, segments, file),
             None => Ok(None),
         }

@@ -72,7 +72,8 @@ pub(crate) fn problem(
     if bounces(&events[..index]).count() >= 2 {
         return Some("may be given at most twice, once for each rolling bounce".to_owned());
     }
-    let end = |event: &GroupEvent| event.lasts.and(steps(&[*event], members).pop()).map(|step| step.at);
+    let end =
+        |event: &GroupEvent| event.lasts.and(steps(&[*event], members).pop()).map(|step| step.at);
     let until = end(bounce)?;
     if until >= duration {
         let [until, duration] = [until, duration].map(show_duration);

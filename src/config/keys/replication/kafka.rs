@@ -13,8 +13,9 @@ impl Values for Properties {
     type Value = Vec<(String, String)>;
 
     fn read(&self, written: &Scalar) -> Result<Self::Value, String> {
-        let is_word =
-            |text: &str| !text.is_empty() && text.chars().all(|c| c.is_ascii_graphic() && c != '\\');
+        let is_word = |text: &str| {
+            !text.is_empty() && text.chars().all(|c| c.is_ascii_graphic() && c != '\\')
+        };
         let mut properties = std::collections::BTreeMap::new();
         for pair in units::text(written)?.split_terminator(',') {
             let (name, value) = pair.split_once('=').unwrap_or_default();
@@ -44,5 +45,10 @@ impl Values for Properties {
 }
 
 fn listed(properties: &[(String, String)]) -> String {
-    Vec::from_iter(properties.iter().map(|(name, value)| format!("{name}={value}"))).join(",")
+    properties
+        .iter()
+        .map(|(name, value)| format!("{name}={value}"))
+        .into_iter()
+        .collect::<Vec<_>>()
+        .join(",")
 }

@@ -38,16 +38,23 @@ impl Kind for Replication {
     fn tables() -> Vec<TableRows> {
         let mut varied = Matrix::rows();
         varied.extend(LaterMatrix::rows());
-        let cluster = Vec::from_iter(Cluster::rows().into_iter().chain(LaterSettings::rows()));
-        for row in varied.iter_mut().filter(|row| cluster.iter().any(|other| other.name == row.name)) {
+        let cluster: Vec<_> =
+            Cluster::rows().into_iter().chain(LaterSettings::rows()).into_iter().collect();
+        for row in
+            varied.iter_mut().filter(|row| cluster.iter().any(|other| other.name == row.name))
+        {
             row.default_shown = format!("`{}.{}`", Cluster::NAME, row.name);
         }
-        let load = Vec::from_iter(Load::rows().into_iter().chain(LaterLoad::rows()));
+        let load: Vec<_> = Load::rows().into_iter().chain(LaterLoad::rows()).into_iter().collect();
         let table = |name, about, rows: Vec<Row>| TableRows { name, about, rows };
         vec![
             table(Cluster::NAME, "The cluster each cell runs on.", cluster),
             table(Load::NAME, "The load that the load generator puts on the cluster.", load),
-            table(Matrix::NAME, "The settings that are varied. Each combination of their values is one cell.", varied),
+            table(
+                Matrix::NAME,
+                "The settings that are varied. Each combination of their values is one cell.",
+                varied,
+            ),
             table(
                 FlushTable::NAME,
                 "The sync thresholds of the durability mode page-cache-flush.",

@@ -64,14 +64,17 @@ impl Samples {
     }
 
     fn hashed(mut self) -> Samples {
-        let mut hashes = Vec::from_iter((0..self.count()).map(|index| {
-            let value = self.value(index);
-            let hash = digest(&SHA256, value)
-                .as_ref()
-                .first_chunk()
-                .map_or(0, |bytes| u64::from_be_bytes(*bytes));
-            (hash, value.len())
-        }));
+        let mut hashes: Vec<_> = (0..self.count())
+            .map(|index| {
+                let value = self.value(index);
+                let hash = digest(&SHA256, value)
+                    .as_ref()
+                    .first_chunk()
+                    .map_or(0, |bytes| u64::from_be_bytes(*bytes));
+                (hash, value.len())
+            })
+            .into_iter()
+            .collect();
         self.digest = hashes.iter().fold(0_u64, |sum, (hash, _)| sum.wrapping_add(*hash));
         hashes.sort_unstable();
         hashes.dedup();

@@ -112,7 +112,8 @@ impl Zones {
 
     /// Returns the zone of all `count` controllers; `None` unless they share one.
     pub fn of_controllers(&self, count: usize) -> Option<&str> {
-        let is_one_zone = self.load.is_none() && self.names.iter().all(|name| *name == self.names[0]);
+        let is_one_zone =
+            self.load.is_none() && self.names.iter().all(|name| *name == self.names[0]);
         let first = self.first().filter(|_| count == 1 || is_one_zone);
         first.map(|first| if self.controller_rtt().is_zero() { first } else { "controllers" })
     }

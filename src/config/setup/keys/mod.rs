@@ -84,12 +84,16 @@ mod tests {
     fn the_reference_lists_every_key() {
         let mut page = "# Producer keys\n\nThis page lists what a verdict does with each key of \
             [a producer's configuration](producers.md). The client's default follows each key in \
-            parentheses. The page is generated from `src/config/setup/keys`.\n".to_owned();
+            parentheses. The page is generated from `src/config/setup/keys`.\n"
+            .to_owned();
         for (_, client) in Client::ALL {
             page += &format!("\n## {}\n", client.label());
             for (role, lead) in [
                 (Role::Applied, "Applied to the load"),
-                (Role::Unmodelled, "Not applied; the summary lists any that differ from the default"),
+                (
+                    Role::Unmodelled,
+                    "Not applied; the summary lists any that differ from the default",
+                ),
                 (Role::Timeout, "Not applied; the summary lists any that are set below 30 s"),
                 (Role::Harmless, "Ignored, because they do not affect the load"),
                 (
@@ -105,7 +109,10 @@ mod tests {
                         (default, _) => format!("`{names}` ({default})"),
                     }
                 });
-                page += &format!("\n**{lead}:** {}.\n", Vec::from_iter(keys).join(", "));
+                page += &format!(
+                    "\n**{lead}:** {}.\n",
+                    keys.into_iter().collect::<Vec<_>>().join(", ")
+                );
             }
         }
         expect_test::expect_file![concat!(

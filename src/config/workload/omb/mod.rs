@@ -289,8 +289,11 @@ mod tests {
     #[test]
     fn workloads_mean_what_is_recorded() {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/workloads/omb");
-        let files = std::fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("a file"));
-        let files = files.map(|entry| entry.path()).filter(|path| path.extension() == Some("yaml".as_ref()));
+        let files =
+            std::fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("a file"));
+        let files = files
+            .map(|entry| entry.path())
+            .filter(|path| path.extension() == Some("yaml".as_ref()));
         let files: Vec<_> = files.collect();
         assert!(files.len() > 5);
         for file in files {

@@ -77,7 +77,9 @@ impl<'a> Yaml<'a> {
             let Some((_, place)) = self.values.get(*block) else { continue };
             let text = self.value(block, None, units::text)?.replace("\\\n", "");
             let lines = text.lines().map(str::trim).filter(|line| !line.starts_with(['#', '!']));
-            for (key, rest) in lines.filter_map(|line| Some(line.split_at(line.find(['=', ':', ' '])?))) {
+            for (key, rest) in
+                lines.filter_map(|line| Some(line.split_at(line.find(['=', ':', ' '])?)))
+            {
                 let is_known = keys::find(key).is_some() || TOPIC_KEYS.contains(&key);
                 let key =
                     if is_known || secrets::is_setting(key, rest) { key } else { secrets::NO_KEY };

@@ -21,11 +21,16 @@ pub fn json_schema() -> Value {
     });
     let faults_about = "Faults to inject during each cell's measured period.";
     let group_events_about = "Membership changes of the consumer group.";
-    let mut properties = Map::from_iter([
-        ("name".to_owned(), described(name, "The workload's name, which also names its result folder.")),
+    let mut properties: Map<_, _> = [
+        (
+            "name".to_owned(),
+            described(name, "The workload's name, which also names its result folder."),
+        ),
         ("fault".to_owned(), described(faults(), faults_about)),
         ("group_event".to_owned(), described(group_events(), group_events_about)),
-    ]);
+    ]
+    .into_iter()
+    .collect();
     for table in keys::tables() {
         properties.insert(table.name.to_owned(), described(table::schema(table.rows), table.about));
     }
@@ -55,8 +60,16 @@ fn faults() -> Value {
     let keys = [
         ("kind", "The kind of fault.", json!({ "type": "string", "enum": kinds })),
         ("target", target, json!({ "type": "string" })),
-        ("at", "The time of the first occurrence, from the start of the measured period.", time().schema()),
-        ("every", "The interval between occurrences, which must be longer than the key for.", above_zero()),
+        (
+            "at",
+            "The time of the first occurrence, from the start of the measured period.",
+            time().schema(),
+        ),
+        (
+            "every",
+            "The interval between occurrences, which must be longer than the key for.",
+            above_zero(),
+        ),
         ("for", "How long each occurrence lasts; by default, until the load ends.", above_zero()),
         ("by", "The added latency, for delay, slow-sync and bucket-slow.", above_zero()),
         ("to", to, json!({ "type": "integer", "minimum": 0, "maximum": 64 })),
@@ -69,15 +82,27 @@ fn group_events() -> Value {
     let roles = MemberRole::ALL.map(|(name, _)| name);
     let keys = [
         ("kind", "The kind of membership change.", json!({ "type": "string", "enum": kinds })),
-        ("target", "The member that is affected; not for join and rolling events.", json!({ "enum": roles })),
+        (
+            "target",
+            "The member that is affected; not for join and rolling events.",
+            json!({ "enum": roles }),
+        ),
         (
             "count",
             "The number of members that are affected.",
             json!({ "type": "integer", "minimum": 1, "maximum": 1000 }),
         ),
-        ("at", "The time of the first change, from the start of the measured period.", time().schema()),
-        ("every", "The interval between the changes of successive members; by default, all change at \
-             once.", time().schema()),
+        (
+            "at",
+            "The time of the first change, from the start of the measured period.",
+            time().schema(),
+        ),
+        (
+            "every",
+            "The interval between the changes of successive members; by default, all change at \
+             once.",
+            time().schema(),
+        ),
         ("for", "How long each member is away or paused.", time_above_zero().schema()),
     ];
     several(keys.into(), &["kind", "at"])

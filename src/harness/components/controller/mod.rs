@@ -277,7 +277,8 @@ fn starts(nodes: &Nodes<'_>, found: &mut BenchController) -> Result<Ratios> {
     let data_dir = nodes.folder.join("seeded");
     fs::create_dir(&data_dir).map_err(floor("create a folder"))?;
     let snapshot = seed(&data_dir, CLUSTER_ID, BrokerId(100), SNAPSHOT_PARTITIONS)?;
-    found.snapshot_bytes = fs::metadata(&snapshot).map_err(floor("read the snapshot's size"))?.len();
+    found.snapshot_bytes =
+        fs::metadata(&snapshot).map_err(floor("read the snapshot's size"))?.len();
     let (mut reads, mut starts) = (Vec::new(), Vec::new());
     for side in (0..STARTUP_ROUNDS).flat_map(|round| interleaved(round, 2)) {
         if side == 0 {

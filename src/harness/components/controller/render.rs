@@ -47,7 +47,11 @@ pub(crate) fn render_with_ranges(bench: &BenchController, ranges: &Ranges) -> St
         ),
     ] {
         let ratio = rounds.around(ratio, |ratio| ratio <= ratio_max);
-        trips.push([name, &tenths(took_us), &format!("ratio to the sum of both (at most {ratio_max}): {ratio}")]);
+        trips.push([
+            name,
+            &tenths(took_us),
+            &format!("ratio to the sum of both (at most {ratio_max}): {ratio}"),
+        ]);
     }
 
     let mut batches = table(format!(

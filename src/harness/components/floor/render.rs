@@ -30,7 +30,9 @@ fn row(cell: &BenchCell, ranges: &Ranges) -> Vec<String> {
     row.extend(columns(&cell.uring));
     row.extend(columns(&cell.fio));
     row.push(ranges.iops.around(cell.iops_ratio, |ratio| ratio >= IOPS_RATIO_MIN));
-    row.push(shown(cell.p99_ratio.map(|p99| ranges.p99.around(p99, |ratio| ratio <= P99_RATIO_MAX))));
+    row.push(shown(
+        cell.p99_ratio.map(|p99| ranges.p99.around(p99, |ratio| ratio <= P99_RATIO_MAX)),
+    ));
     if let Some(glommio) = &cell.glommio {
         row.extend(columns(glommio));
         row.push(format!("{:.2}", glommio.iops / cell.fio.iops));

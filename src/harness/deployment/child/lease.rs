@@ -67,7 +67,8 @@ fn open(folder: &Path, create: bool) -> io::Result<File> {
 /// Whether `file` is still the lock file of `folder`. It is not if the folder was removed, and
 /// perhaps created again, after `file` was opened.
 fn is_current(file: &File, folder: &Path) -> bool {
-    let inodes = [file.metadata(), fs::metadata(folder.join(FILE))].map(|metadata| Some(metadata.ok()?.ino()));
+    let inodes = [file.metadata(), fs::metadata(folder.join(FILE))]
+        .map(|metadata| Some(metadata.ok()?.ino()));
     inodes[0].is_some() && inodes[0] == inodes[1]
 }
 

@@ -43,7 +43,7 @@ mod tests {
     #[test]
     fn free_addresses_differ() {
         let found = free_addresses(Ipv4Addr::LOCALHOST, 8).unwrap();
-        assert_eq!(BTreeSet::from_iter(&found).len(), 8, "{found:?}");
+        assert_eq!(found.iter().collect::<BTreeSet<_>>().len(), 8, "{found:?}");
     }
 
     #[test]

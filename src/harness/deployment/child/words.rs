@@ -63,7 +63,8 @@ impl StderrTail {
     /// As [`StderrTail::so_far`], but first waits for the rest of an exited child's output.
     pub(super) fn at_the_end(&self) -> String {
         let heard = self.shared.held();
-        let over = self.shared.has_ended.wait_timeout_while(heard, END_TIMEOUT, |heard| !heard.is_over);
+        let over =
+            self.shared.has_ended.wait_timeout_while(heard, END_TIMEOUT, |heard| !heard.is_over);
         let (heard, _) = over.unwrap_or_else(PoisonError::into_inner);
         last_lines(&heard.text)
     }

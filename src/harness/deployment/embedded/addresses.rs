@@ -37,7 +37,9 @@ impl Cluster {
         let seats = plan.broker_listen_addresses().map_err(ClusterError::Port)?;
         let mut advertised = Vec::new();
         for (id, listen) in (1..).map(BrokerId).zip(&seats) {
-            advertised.push(self.shared_relay_address(id).map_err(ClusterError::Relay)?.unwrap_or(*listen));
+            advertised.push(
+                self.shared_relay_address(id).map_err(ClusterError::Relay)?.unwrap_or(*listen),
+            );
         }
         if let Some(distance) = &mut self.distance {
             distance.set_brokers(advertised);
@@ -87,7 +89,11 @@ impl Cluster {
 
     /// Returns the addresses for the configuration of broker `id`: those at which it reaches the
     /// controllers, and the one that it advertises. With a relay, opens relay ports for them.
-    pub(super) fn doors(&mut self, id: BrokerId, listen: SocketAddr) -> io::Result<BrokerAddresses> {
+    pub(super) fn doors(
+        &mut self,
+        id: BrokerId,
+        listen: SocketAddr,
+    ) -> io::Result<BrokerAddresses> {
         let advertised = self.shared_relay_address(id)?;
         let Some(relay) = &mut self.relay else {
             let controllers = self.controllers.iter().filter_map(Member::address).collect();

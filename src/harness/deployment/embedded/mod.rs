@@ -158,7 +158,8 @@ impl Cluster {
         }
         let seats = cluster.place_distant_brokers(plan)?;
         cluster.start_controllers(plan)?;
-        let seats = seats.map_or_else(|| plan.broker_listen_addresses(), Ok).map_err(ClusterError::Port)?;
+        let seats =
+            seats.map_or_else(|| plan.broker_listen_addresses(), Ok).map_err(ClusterError::Port)?;
         for (id, listen) in (1..).map(BrokerId).zip(seats) {
             if let Some(size_bytes) = plan.loop_disk_bytes {
                 let image = cluster.data_dir(id).with_extension("image");
@@ -193,7 +194,8 @@ impl Cluster {
             reserve_addresses(BROKER_ADDRESS, plan.settings.brokers).map_err(ClusterError::Port)?;
         self.place_kafka(&seats)?;
         let controller_id = BrokerId(defaults::CONTROLLER_NODE_ID);
-        let controller_relay_address = self.shared_relay_address(controller_id).map_err(ClusterError::Relay)?;
+        let controller_relay_address =
+            self.shared_relay_address(controller_id).map_err(ClusterError::Relay)?;
         let (folder, settings) = (&plan.folder, plan.settings);
         let nodes = kafka::Nodes { jars, folder, settings, controller, controller_relay_address };
         nodes.write_shared()?;
@@ -244,7 +246,8 @@ impl Cluster {
     fn start_controllers(&mut self, plan: &Plan<'_>) -> Result<(), ClusterError> {
         let count = plan.settings.controllers;
         let ids = (defaults::CONTROLLER_NODE_ID..).map(BrokerId);
-        let seats: Vec<_> = ids.zip(plan.controller_listen_addresses().map_err(ClusterError::Port)?).collect();
+        let seats: Vec<_> =
+            ids.zip(plan.controller_listen_addresses().map_err(ClusterError::Port)?).collect();
         for (place, &(id, listen)) in seats.iter().enumerate().rev() {
             let (name, voters) = match count {
                 1 => ("controller".to_owned(), Vec::new()),
@@ -253,7 +256,8 @@ impl Cluster {
                     (format!("controller-{id}"), voters)
                 }
             };
-            let addresses = Vec::from_iter(voters.iter().map(|(_, address)| *address));
+            let addresses: Vec<_> =
+                voters.iter().map(|(_, address)| *address).into_iter().collect();
             let delays = self.link_delays(Site::Controller(place), &addresses);
             let config = ControllerConfig {
                 node_id: id,
@@ -309,7 +313,8 @@ impl Cluster {
     /// The directory that holds a broker's partitions.
     pub fn data_dir(&self, broker: BrokerId) -> PathBuf {
         let name = PathBuf::from(format!("broker-{broker}"));
-        self.folder.join(self.data_dirs.iter().find(|data_dir| data_dir.ends_with(&name)).unwrap_or(&name))
+        self.folder
+            .join(self.data_dirs.iter().find(|data_dir| data_dir.ends_with(&name)).unwrap_or(&name))
     }
 
     /// Returns the broker's loop disk, if it was given one so that the loss of its page cache can

@@ -90,7 +90,9 @@ impl<'a> Plan<'a> {
     }
 
     /// Chooses and returns the brokers' listen addresses.
-    pub(in crate::harness::deployment) fn broker_listen_addresses(&self) -> io::Result<Vec<SocketAddr>> {
+    pub(in crate::harness::deployment) fn broker_listen_addresses(
+        &self,
+    ) -> io::Result<Vec<SocketAddr>> {
         let count = self.settings.brokers;
         match self.hosts {
             Some(hosts) => Ok(hosts.broker_listen_addresses(count)),
@@ -99,7 +101,9 @@ impl<'a> Plan<'a> {
     }
 
     /// Chooses and returns the controllers' listen addresses.
-    pub(in crate::harness::deployment) fn controller_listen_addresses(&self) -> io::Result<Vec<SocketAddr>> {
+    pub(in crate::harness::deployment) fn controller_listen_addresses(
+        &self,
+    ) -> io::Result<Vec<SocketAddr>> {
         let count = self.settings.controllers;
         match self.hosts {
             Some(hosts) => Ok(hosts.controller_listen_addresses(count)),

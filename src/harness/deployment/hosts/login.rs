@@ -64,7 +64,12 @@ impl Login {
     /// The shell-quoted paths of `name` in each distinct folder.
     fn in_each(&self, name: &str) -> String {
         let folders: BTreeSet<_> = self.folders.iter().cold_collect();
-        Vec::from_iter(folders.iter().map(|folder| quoted(&folder.join(name)))).join(" ")
+        folders
+            .iter()
+            .map(|folder| quoted(&folder.join(name)))
+            .into_iter()
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 
     /// Creates the run's folders on the host and copies `executable` there, unless they exist, and
@@ -79,7 +84,8 @@ impl Login {
         let bytes = file.metadata().map_err(failed)?.len();
         let (folders, nodes, copy) = (self.in_each(""), self.in_each(NODES), self.program());
         let removal = removal(&folders, MOUNTS);
-        let directories = Vec::from_iter(self.host.directories().iter().map(|directory| quoted(directory)));
+        let directories: Vec<_> =
+            self.host.directories().iter().map(|directory| quoted(directory)).into_iter().collect();
         let outside = log_dirs::script_requiring_outside(&directories.join(" "));
         let script = format!(
             "{outside}; umask 077; \
@@ -108,7 +114,13 @@ impl Login {
     }
 
     pub(in crate::harness::deployment) fn monitor(&self) -> Launch {
-        let folders = Vec::from_iter(self.folders.iter().map(|folder| quoted(folder))).join(" ");
+        let folders = self
+            .folders
+            .iter()
+            .map(|folder| quoted(folder))
+            .into_iter()
+            .collect::<Vec<_>>()
+            .join(" ");
         self.launch("its monitor", &format!("monitor {folders}"), "", "/dev/null".into())
     }
 
@@ -245,7 +257,9 @@ mod tests {
         let command = under_sh(&banner::enclosed(&script));
         for shell in ["sh", "bash", "zsh", "fish", "tcsh"] {
             match Command::new(shell).args(["-c", &command]).output() {
-                Ok(output) => assert_eq!(banner::strip(&output.stdout), Some(name.as_bytes()), "{shell}"),
+                Ok(output) => {
+                    assert_eq!(banner::strip(&output.stdout), Some(name.as_bytes()), "{shell}")
+                }
                 Err(error) => assert_ne!(shell, "sh", "{error}"),
             }
         }

@@ -101,7 +101,8 @@ impl Shared {
     }
 
     fn clear(&self) -> Vec<String> {
-        let closing = Vec::from_iter(self.machines.iter().map(|machine| machine.remote.close()));
+        let closing: Vec<_> =
+            self.machines.iter().map(|machine| machine.remote.close()).into_iter().collect();
         closing.iter().filter_map(|removal| Some(removal.recv().ok()?.err()?.to_string())).collect()
     }
 }
@@ -192,12 +193,22 @@ impl Hosts {
         }
         let mut ports = self.shared.ports();
         ports.reserved.retain(|offset| offset.strong_count() > 0);
-        let taken = Vec::from_iter(ports.reserved.iter().filter_map(|offset| Some(*offset.upgrade()?)));
+        let taken: Vec<_> = ports
+            .reserved
+            .iter()
+            .filter_map(|offset| Some(*offset.upgrade()?))
+            .into_iter()
+            .collect();
         let mut offsets =
             (0..CONTROLLER_PORT_OFFSET).step_by(settings.brokers.max(settings.controllers));
-        let port_offset = Arc::new(offsets.find(|offset| !taken.contains(offset)).ok_or_else(|| {
-            HostError::new(&self.machines()[0].host().ssh, "start a cluster", "no ports are left")
-        })?);
+        let port_offset =
+            Arc::new(offsets.find(|offset| !taken.contains(offset)).ok_or_else(|| {
+                HostError::new(
+                    &self.machines()[0].host().ssh,
+                    "start a cluster",
+                    "no ports are left",
+                )
+            })?);
         ports.reserved.push(Arc::downgrade(&port_offset));
         drop(ports);
         let reserved = Hosts { shared: Arc::clone(&self.shared), port_offset };
@@ -303,7 +314,8 @@ impl Hosts {
                 let script = format!("{} links {bootstrap}", login.program());
                 let measure = move || login.run(doing, &script, Stdio::null());
                 let started = threads::start_in(scope, "links", measure);
-                running.push(started.map_err(|error| HostError::new(&login.host.ssh, doing, error))?);
+                running
+                    .push(started.map_err(|error| HostError::new(&login.host.ssh, doing, error))?);
             }
             let mut links = Vec::new();
             for ((id, machine), thread) in (1..).zip(self.machines()).zip(running) {

@@ -29,7 +29,7 @@ impl Hosts {
             Node { slot, address: *address, greeting }
         };
         let slots = layout::slots(settings, self.machines().len());
-        let nodes = Vec::from_iter(slots.into_iter().zip(&addresses).map(node));
+        let nodes: Vec<_> = slots.into_iter().zip(&addresses).map(node).into_iter().collect();
         let check = || {
             let checked = self.listen(&nodes).and_then(|()| self.connect(&nodes));
             self.each::<()>(&HostRequest::CloseListeners);
@@ -37,7 +37,8 @@ impl Hosts {
         };
         // An agent's listeners close if its ssh connection is lost. A failure then says nothing
         // about the network, so the check is repeated once.
-        let losses = || self.machines().iter().map(|machine| machine.remote.losses()).sum::<usize>();
+        let losses =
+            || self.machines().iter().map(|machine| machine.remote.losses()).sum::<usize>();
         let before = losses();
         check().or_else(|error| if losses() > before { check() } else { Err(error) })?;
         self.shared.ports().reached.extend(addresses);

@@ -155,7 +155,9 @@ impl Agent {
     fn respond(&mut self, request: HostRequest) -> io::Result<Value> {
         Ok(match request {
             HostRequest::Ping => Value::Null,
-            HostRequest::Devices(request) => self.devices.handle(&request).map_err(io::Error::other)?,
+            HostRequest::Devices(request) => {
+                self.devices.handle(&request).map_err(io::Error::other)?
+            }
             HostRequest::Facts => json!(HostFacts::capture(self.directory(0)?)),
             HostRequest::Space { folder } => json!(Space::of(self.directory(folder)?)),
             HostRequest::NoDirect { folder } => {
@@ -249,10 +251,14 @@ impl Agent {
     /// Returns the sorted paths of the node folders whose names begin with `prefix`. No path is
     /// repeated, even if a data directory is listed twice.
     fn entries(&self, prefix: &str) -> Vec<PathBuf> {
-        let all = self.folders.iter().filter_map(|folder| fs::read_dir(folder.join(NODES)).ok()).flatten();
+        let all = self
+            .folders
+            .iter()
+            .filter_map(|folder| fs::read_dir(folder.join(NODES)).ok())
+            .flatten();
         let chosen =
             all.flatten().filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix));
-        let mut paths = Vec::from_iter(chosen.map(|entry| entry.path()));
+        let mut paths: Vec<_> = chosen.map(|entry| entry.path()).into_iter().collect();
         paths.sort();
         paths.dedup();
         paths
@@ -265,7 +271,9 @@ impl Agent {
         let node = |entry: fs::DirEntry| {
             let pid = entry.file_name().to_str()?.parse().ok()?;
             let command = fs::read_to_string(entry.path().join("cmdline")).ok()?;
-            let file = Path::new(command.split('\0').skip_while(|argument| *argument != "--config").nth(1)?);
+            let file = Path::new(
+                command.split('\0').skip_while(|argument| *argument != "--config").nth(1)?,
+            );
             folders.iter().find(|folder| file.starts_with(folder))?;
             Some((file.file_stem()?.to_str()?.to_owned(), pid))
         };

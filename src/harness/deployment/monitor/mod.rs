@@ -49,7 +49,8 @@ impl Connection {
 /// connection is lost instead, waits until no other connection has a lease on the run's `folders`,
 /// and removes them.
 pub(crate) fn serve(folders: &[PathBuf]) -> io::Result<()> {
-    let leases: Vec<Lease> = folders.iter().map(|folder| Lease::take(folder)).collect::<Result<_, _>>()?;
+    let leases: Vec<Lease> =
+        folders.iter().map(|folder| Lease::take(folder)).collect::<Result<_, _>>()?;
     let mut agent = Agent::new(folders.to_vec());
     let Err(error) = respond(&mut agent) else { return Ok(()) };
     // Announce the exit, because the connection may still be open and the harness may be waiting

@@ -215,7 +215,8 @@ impl Owner {
 
     fn start_agent(&self) -> Result<Child, HostError> {
         let failed = |why: String| HostError::new(&self.login.host.ssh, "be monitored", why);
-        let mut child = Child::start(self.login.monitor()).map_err(|error| failed(error.to_string()))?;
+        let mut child =
+            Child::start(self.login.monitor()).map_err(|error| failed(error.to_string()))?;
         let ping = json!(HostRequest::Ping).to_string();
         child.call(&ping, TIMEOUT).map_err(|error| failed(error.to_string()))?;
         Ok(child)

@@ -58,7 +58,8 @@ pub(crate) fn note(bytes: u64) {
 /// Returns the total size of the readable files below `folder`, in bytes.
 pub(crate) fn file_bytes(folder: &Path) -> u64 {
     let mut bytes = 0;
-    let _ = for_each_file(folder, &mut |file| file.metadata().map(|metadata| bytes += metadata.len()));
+    let _ =
+        for_each_file(folder, &mut |file| file.metadata().map(|metadata| bytes += metadata.len()));
     bytes
 }
 
@@ -112,7 +113,11 @@ pub(crate) fn rest(directories: &[&Path], allowed: Duration, stop: &AtomicBool) 
     }
     let began = Instant::now();
     // Skip a directory that cannot be written. The next load reports that error.
-    let files = Vec::from_iter(directories.iter().filter_map(|directory| unnamed_file(directory).ok()));
+    let files: Vec<_> = directories
+        .iter()
+        .filter_map(|directory| unnamed_file(directory).ok())
+        .into_iter()
+        .collect();
     let mut writes = Writes::default();
     while began.elapsed() < allowed && !stop.load(Ordering::Relaxed) {
         thread::sleep(WRITE_INTERVAL);
@@ -131,7 +136,11 @@ pub(crate) fn rest(directories: &[&Path], allowed: Duration, stop: &AtomicBool) 
 
 /// Cools down like [`rest`] after an unsynced deletion. Syncs the file systems first, because the
 /// discards begin only with that sync.
-pub(crate) fn cool_down_after_deletion(directories: &[&Path], allowed: Duration, stop: &AtomicBool) {
+pub(crate) fn cool_down_after_deletion(
+    directories: &[&Path],
+    allowed: Duration,
+    stop: &AtomicBool,
+) {
     if freed_at().is_some() && allowed >= quiet_time(false) && !stop.load(Ordering::Relaxed) {
         directories.iter().for_each(|directory| _ = write_back(directory));
         rest(directories, allowed, stop);

@@ -189,8 +189,11 @@ fn wait_until_readable<const N: usize>(
     sockets: [&TcpStream; N],
     timeout: Option<Duration>,
 ) -> io::Result<[bool; N]> {
-    let mut polls =
-        sockets.map(|socket| libc::pollfd { fd: socket.as_raw_fd(), events: libc::POLLIN, revents: 0 });
+    let mut polls = sockets.map(|socket| libc::pollfd {
+        fd: socket.as_raw_fd(),
+        events: libc::POLLIN,
+        revents: 0,
+    });
     let timeout = timeout.map(|timeout| libc::timespec {
         tv_sec: timeout.as_secs() as libc::time_t,
         tv_nsec: timeout.subsec_nanos().into(),

@@ -49,7 +49,8 @@ impl BareLoad {
     /// files are not removed.
     pub(crate) fn run(&self, folders: &[PathBuf]) -> io::Result<Vec<ReplicaWrites>> {
         let all = folders.iter().flat_map(|folder| (0..self.shards).map(move |_| folder));
-        let files: Vec<PatternFile> = all.map(|folder| self.create(folder)).collect::<Result<_, _>>()?;
+        let files: Vec<PatternFile> =
+            all.map(|folder| self.create(folder)).collect::<Result<_, _>>()?;
         let start = clock::now().plus(THREAD_START_TIME);
         let commits = thread::scope(|scope| {
             let write = |file| {
@@ -64,7 +65,10 @@ impl BareLoad {
                 .map(|outcome| outcome.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
                 .collect::<io::Result<Vec<_>>>()
         })?;
-        Ok(commits.chunks(self.shards as usize).map(|shards| ReplicaWrites(shards.to_vec())).collect())
+        Ok(commits
+            .chunks(self.shards as usize)
+            .map(|shards| ReplicaWrites(shards.to_vec()))
+            .collect())
     }
 
     /// Computes the records' latencies from the writes of all `replicas`. The replicas may have run
@@ -72,8 +76,9 @@ impl BareLoad {
     pub(crate) fn latency(&self, replicas: &[ReplicaWrites]) -> LatencyHistogram {
         let mut latency = LatencyHistogram::new();
         for shard in 0..self.shards as usize {
-            let writers = replicas.iter().filter_map(|replica| replica.0.get(shard).map(Vec::as_slice));
-            self.record(&Vec::from_iter(writers), &mut latency);
+            let writers =
+                replicas.iter().filter_map(|replica| replica.0.get(shard).map(Vec::as_slice));
+            self.record(&writers.into_iter().collect::<Vec<_>>(), &mut latency);
         }
         latency
     }
@@ -193,7 +198,8 @@ mod tests {
         let at = |ms: u64| ms * 1_000_000;
         let replicas = [vec![(2, at(2)), (4, at(9))], vec![(3, at(5)), (4, at(6))]];
         let latency = LOAD.latency(&replicas.map(|commits| ReplicaWrites(vec![commits])));
-        let ms = Vec::from_iter(latency.buckets().iter().map(|(ns, _)| ns / 1_000_000));
+        let ms: Vec<_> =
+            latency.buckets().iter().map(|(ns, _)| ns / 1_000_000).into_iter().collect();
         assert_eq!(ms, [4, 6, 7]);
     }
 
@@ -203,7 +209,8 @@ mod tests {
         let load = BareLoad { mode: DurabilityMode::PageCache, shards: 2, ..LOAD };
         let latency = load.latency(&load.run(&vec![root.path().to_owned(); 3]).expect("room"));
         let files = std::fs::read_dir(root.path()).expect("files").flatten();
-        let sizes = Vec::from_iter(files.map(|file| file.metadata().expect("a file").len()));
+        let sizes: Vec<_> =
+            files.map(|file| file.metadata().expect("a file").len()).into_iter().collect();
         assert_eq!((latency.count(), sizes), (22, vec![1_100; 6]));
     }
 }

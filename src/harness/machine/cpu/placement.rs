@@ -37,10 +37,11 @@ impl Placement {
         }
         let preferences: [fn(&Core) -> bool; 2] =
             [|core| core.is_isolated && !core.is_slow, |core| !core.is_slow];
-        let mut pools = preferences
-            .into_iter()
-            .map(|wanted| Vec::from_iter(cores.iter().filter(|core| wanted(core)).cloned()));
-        let pool = pools.find(|pool| pool.len() >= brokers * shards).unwrap_or_else(|| cores.to_vec());
+        let mut pools = preferences.into_iter().map(|wanted| {
+            cores.iter().filter(|core| wanted(core)).cloned().into_iter().collect::<Vec<_>>()
+        });
+        let pool =
+            pools.find(|pool| pool.len() >= brokers * shards).unwrap_or_else(|| cores.to_vec());
         // The load generator times every request, so reserve its cores before giving spare ones to
         // the brokers.
         let fast = cores.iter().filter(|core| !core.is_slow).count().max(pool.len());
@@ -112,7 +113,7 @@ fn first_threads(cores: &[Core]) -> Vec<usize> {
 }
 
 fn all_threads(cores: &[Core]) -> Vec<usize> {
-    let mut cpus = Vec::from_iter(cores.iter().flat_map(|core| &core.cpus).copied());
+    let mut cpus: Vec<_> = cores.iter().flat_map(|core| &core.cpus).copied().into_iter().collect();
     cpus.sort_unstable();
     cpus
 }

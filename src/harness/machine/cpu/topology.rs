@@ -76,7 +76,8 @@ impl Topology {
             core.cpus.push(cpu);
             core.is_isolated |= isolated.contains(&cpu);
             core.is_slow = atoms.contains(&cpu)
-                || capacity(cpu).is_some_and(|capacity| 100 * capacity < EFFICIENCY_CAPACITY_PERCENT * largest);
+                || capacity(cpu)
+                    .is_some_and(|capacity| 100 * capacity < EFFICIENCY_CAPACITY_PERCENT * largest);
         }
         let idle_states = cpus.first().map(|&cpu| idle_states(&folder(cpu))).unwrap_or_default();
         Topology { cores: cores.into_values().collect(), isolated, idle_states }
@@ -134,7 +135,8 @@ impl Topology {
             warnings.push(format!("efficiency cores are in use: {whose} may run on CPUs {slow}"));
         }
         let deep = self.idle_states.iter().filter(|state| state.exit_latency_us >= DEEP_IDLE_US);
-        if let Some(IdleState { name, exit_latency_us }) = deep.max_by_key(|state| state.exit_latency_us)
+        if let Some(IdleState { name, exit_latency_us }) =
+            deep.max_by_key(|state| state.exit_latency_us)
         {
             warnings.push(format!(
                 "idle states add latency at light load: a CPU takes up to {exit_latency_us} us to \

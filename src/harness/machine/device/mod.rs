@@ -314,7 +314,7 @@ fn device_by_mount(directory: &Path) -> Option<PathBuf> {
 /// lacks the fact.
 fn distinct(drives: &BTreeSet<PathBuf>, fact: impl Fn(&Path) -> Option<String>) -> Option<String> {
     let values: BTreeSet<String> = drives.iter().map(|drive| fact(drive)).collect::<Option<_>>()?;
-    (!values.is_empty()).then(|| Vec::from_iter(values).join(", "))
+    (!values.is_empty()).then(|| values.into_iter().collect::<Vec<_>>().join(", "))
 }
 
 /// Returns the name of a disk's kernel driver. For an NVMe namespace, the `device` link leads to
@@ -331,6 +331,7 @@ fn driver(drive: &Path) -> Option<String> {
 /// Whether a SCSI disk is attached to a paravirtual adapter. Every SCSI disk has the driver `sd`,
 /// so this checks the drivers of its ancestors in sysfs.
 fn has_paravirtual_adapter(drive: &Path) -> bool {
-    let mut drivers = drive.ancestors().filter_map(|ancestor| std::fs::read_link(ancestor.join("driver")).ok());
+    let mut drivers =
+        drive.ancestors().filter_map(|ancestor| std::fs::read_link(ancestor.join("driver")).ok());
     drivers.any(|driver| PARAVIRTUAL_DRIVERS.contains(&file_name(&driver).as_str()))
 }

@@ -129,7 +129,11 @@ impl Sensors {
     pub(crate) fn read(&self, with_health: bool) -> Option<Reading> {
         // Check `iostats` only on the physical disks, because device-mapper on Linux 6.1 counts
         // even when its flag is off.
-        if self.drives.iter().any(|drive| text::read_flag(drive.join("queue/iostats")) == Some(false)) {
+        if self
+            .drives
+            .iter()
+            .any(|drive| text::read_flag(drive.join("queue/iostats")) == Some(false))
+        {
             return None;
         }
         let (paths, drives) = (stats(&self.paths)?, stats(&self.drives)?);
@@ -162,7 +166,8 @@ impl Sensors {
 fn stats(devices: &[PathBuf]) -> Option<Vec<Vec<u64>>> {
     let read = |device: &PathBuf| {
         let stat = text::read(device.join("stat"))?;
-        let fields: Vec<u64> = stat.split_whitespace().map_while(|field| field.parse().ok()).collect();
+        let fields: Vec<u64> =
+            stat.split_whitespace().map_while(|field| field.parse().ok()).collect();
         (fields.len() > QUEUED_MS).then_some(fields)
     };
     devices.iter().map(read).collect()

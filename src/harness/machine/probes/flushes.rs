@@ -92,7 +92,9 @@ impl SyncPath {
         }
         let counted = sent.and_then(|sent| Some((sent, sent.flushes?)));
         let Some((sent, flushes)) = counted else {
-            return Some(format!("no flush can be counted: {name} does not report flush statistics"));
+            return Some(format!(
+                "no flush can be counted: {name} does not report flush statistics"
+            ));
         };
         // The kernel counts a FUA write as a write, and not as a flush.
         let forced = mode == DurabilityMode::DirectDsync && device.force_unit_access == Some(true);
@@ -100,9 +102,8 @@ impl SyncPath {
             true => (flushes + sent.writes, "flushes and writes"),
             false => (flushes, "flushes"),
         };
-        (seen < needed).then(|| {
-            format!("{name} was sent {seen} {what}, but the syncs need at least {needed}")
-        })
+        (seen < needed)
+            .then(|| format!("{name} was sent {seen} {what}, but the syncs need at least {needed}"))
     }
 }
 
@@ -110,7 +111,9 @@ impl FilesystemFacts {
     /// The mount option that turns flushes off, if one does.
     pub fn no_barrier(&self) -> Option<&str> {
         let options = self.mount.as_ref()?.options.split(',');
-        options.into_iter().find(|option| matches!(*option, "nobarrier" | "barrier=0" | "barrier=none"))
+        options
+            .into_iter()
+            .find(|option| matches!(*option, "nobarrier" | "barrier=0" | "barrier=none"))
     }
 }
 

@@ -183,7 +183,8 @@ fn fill_with_zeros(file: &File, length: u64) -> io::Result<()> {
     let zeros = vec![0; FILL_BYTES];
     let mut position = 0;
     while position < length {
-        let count = usize::try_from(length - position).map_or(FILL_BYTES, |remaining| remaining.min(FILL_BYTES));
+        let count = usize::try_from(length - position)
+            .map_or(FILL_BYTES, |remaining| remaining.min(FILL_BYTES));
         file.write_all_at(&zeros[..count], position)?;
         position += count as u64;
     }

@@ -79,8 +79,10 @@ impl Sequential {
     /// Creates a writer's file in `folder`, and returns it with the most bytes that the writer may
     /// write.
     fn create(&self, folder: &Path) -> io::Result<(PatternFile, u64)> {
-        let free = system_calls::file_system_status(folder).map_or(u64::MAX, |status| status.free_bytes);
-        let [room, share] = [free / 32, self.bytes_max].map(|bytes| bytes / self.writers_per_replica);
+        let free =
+            system_calls::file_system_status(folder).map_or(u64::MAX, |status| status.free_bytes);
+        let [room, share] =
+            [free / 32, self.bytes_max].map(|bytes| bytes / self.writers_per_replica);
         let file_bytes =
             room.min(share).clamp(1, FILE_BYTES_MAX).next_multiple_of(self.write_bytes);
         let file = PatternFile::create(Pattern {
@@ -131,6 +133,9 @@ mod tests {
             bytes_max: 9 * 4096,
         };
         let written = probe.run(&vec![root.path().to_owned(); 3]).expect("room");
-        assert_eq!(Vec::from_iter(written.iter().map(|replica| replica.bytes)), [8 * 4096; 3]);
+        assert_eq!(
+            written.iter().map(|replica| replica.bytes).into_iter().collect::<Vec<_>>(),
+            [8 * 4096; 3]
+        );
     }
 }

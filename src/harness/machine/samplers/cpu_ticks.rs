@@ -27,10 +27,14 @@ impl CpuTicks {
     }
 
     fn parse(stat: &str, own: &[usize]) -> CpuTicks {
-        let all = Vec::from_iter(stat.lines().filter_map(|line| {
-            let (cpu, ticks) = line.strip_prefix("cpu")?.split_once(' ')?;
-            Some((cpu.parse::<usize>().ok()?, numbers::<7>(ticks)))
-        }));
+        let all: Vec<_> = stat
+            .lines()
+            .filter_map(|line| {
+                let (cpu, ticks) = line.strip_prefix("cpu")?.split_once(' ')?;
+                Some((cpu.parse::<usize>().ok()?, numbers::<7>(ticks)))
+            })
+            .into_iter()
+            .collect();
         // LXCFS lists only a container's own CPUs, and numbers them from 0.
         let are_all_own = own.is_empty() || all.len() <= own.len();
         let mut sum = CpuTicks::default();

@@ -80,8 +80,9 @@ mod tests {
     #[test]
     fn waiting_for_a_cpu_counts_and_new_threads_do_not() {
         let demand = |threads: &[(&str, &str)]| {
-            let parsed =
-                threads.iter().filter_map(|(id, schedstat)| Some(((*id).to_owned(), Times::parse(schedstat)?)));
+            let parsed = threads
+                .iter()
+                .filter_map(|(id, schedstat)| Some(((*id).to_owned(), Times::parse(schedstat)?)));
             Demand(parsed.collect())
         };
         let before = demand(&[("1", "10 10 1"), ("2", "10 0 1")]);

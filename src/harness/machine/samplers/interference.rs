@@ -90,9 +90,9 @@ impl RunProcesses {
     fn include(&self, pid: u32, name: &str) -> bool {
         // A zombie has no executable link, and is assumed to be one of the run's nodes.
         let is_copy = || {
-            fs::read_link(format!("/proc/{pid}/exe"))
-                .ok()
-                .is_none_or(|file| file.parent().is_some_and(|folder| folder.ends_with(&self.folder)))
+            fs::read_link(format!("/proc/{pid}/exe")).ok().is_none_or(|file| {
+                file.parent().is_some_and(|folder| folder.ends_with(&self.folder))
+            })
         };
         self.driver == Some(pid) || name.starts_with("ssh") || (name == "ackmark" && is_copy())
     }
@@ -112,7 +112,8 @@ impl Observation {
         is_max_throughput: bool,
     ) -> io::Result<Observation> {
         let period = if is_max_throughput { MAX_THROUGHPUT_TIMER_PERIOD } else { TIMER_PERIOD };
-        let directories = Vec::from_iter(directories.iter().map(|directory| directory.as_ref()));
+        let directories: Vec<_> =
+            directories.iter().map(|directory| directory.as_ref()).into_iter().collect();
         Ok(Observation {
             before: HostSample::sample(),
             watch: Some(Watch::start(&directories, run, period)?),
@@ -207,7 +208,8 @@ impl Watch {
         contamination["timer_late_us"] = json!(late.as_micros() as u64);
         contamination["other_cpu_percent"] =
             json!((100.0 * cpus / f64::from(after.ticks.cpus.max(1))).round());
-        contamination["other_cpu_process"] = json!(after.largest(&self.before, |process| process.ticks));
+        contamination["other_cpu_process"] =
+            json!(after.largest(&self.before, |process| process.ticks));
         contamination["other_write_bytes_per_s"] = json!(written.round());
         contamination["other_write_process"] =
             json!(after.largest(&self.before, |process| process.written_bytes));
@@ -259,7 +261,8 @@ impl Snapshot {
     /// minus all busy ticks of the machine's other CPUs. The other is the user time of the run's
     /// CPUs, minus the run's own ticks.
     fn other_ticks(&self, earlier: &Snapshot) -> u64 {
-        let [own, visible] = [true, false].map(|is_own| self.increase(earlier, is_own, |process| process.ticks));
+        let [own, visible] =
+            [true, false].map(|is_own| self.increase(earlier, is_own, |process| process.ticks));
         let elsewhere = self.ticks.elsewhere.saturating_sub(earlier.ticks.elsewhere);
         let beyond_ours = self.ticks.user.saturating_sub(earlier.ticks.user + own);
         visible.saturating_sub(elsewhere).max(beyond_ours)
@@ -270,15 +273,16 @@ impl Snapshot {
     fn other_reads(&self, earlier: &Snapshot) -> [f64; 2] {
         let bytes = self.volumes.read_bytes.saturating_sub(earlier.volumes.read_bytes);
         let requests = self.volumes.reads.saturating_sub(earlier.volumes.reads);
-        let others = bytes.saturating_sub(self.increase(earlier, true, |process| process.read_bytes)) as f64;
+        let others =
+            bytes.saturating_sub(self.increase(earlier, true, |process| process.read_bytes)) as f64;
         [others, requests as f64 * others / bytes.max(1) as f64]
     }
 
     /// Estimates the bytes that other processes wrote to the run's disks since `earlier`. A visible
     /// process's writes count unless they may have gone to another disk or may still be dirty.
     fn other_bytes(&self, earlier: &Snapshot) -> u64 {
-        let [own, visible] =
-            [true, false].map(|is_own| self.increase(earlier, is_own, |process| process.written_bytes));
+        let [own, visible] = [true, false]
+            .map(|is_own| self.increase(earlier, is_own, |process| process.written_bytes));
         let elsewhere = self.elsewhere_bytes.saturating_sub(earlier.elsewhere_bytes)
             + self.dirty_bytes.saturating_sub(earlier.dirty_bytes);
         let witnessed = visible.saturating_sub(elsewhere);
@@ -293,7 +297,10 @@ impl Snapshot {
     fn largest(&self, earlier: &Snapshot, of: fn(&Process) -> u64) -> Option<&str> {
         let others = self.processes.iter().filter(|(_, process)| !process.is_own);
         let used = others.map(|(pid, process)| {
-            (of(process).saturating_sub(earlier.processes.get(pid).map_or(0, of)), process.name.as_str())
+            (
+                of(process).saturating_sub(earlier.processes.get(pid).map_or(0, of)),
+                process.name.as_str(),
+            )
         });
         used.max().filter(|(used, _)| *used > 0).map(|(_, name)| name)
     }

@@ -172,10 +172,9 @@ pub(crate) fn audit(
             let has_full_isr = |(_, replica): &(_, Replica)| {
                 replica.end.max(start.unwrap_or(Offset::ZERO)) >= *high_watermark
             };
-            let is_settled = found
-                .as_ref()
-                .is_ok_and(|replicas| replicas.divergence.is_none() && replicas.held.iter().all(has_full_isr))
-                && start.is_some() == has_retention
+            let is_settled = found.as_ref().is_ok_and(|replicas| {
+                replicas.divergence.is_none() && replicas.held.iter().all(has_full_isr)
+            }) && start.is_some() == has_retention
                 && start == log_start();
             if is_settled || Instant::now() > deadline {
                 break (found?, start);
@@ -264,7 +263,8 @@ fn read(
     }
     let firsts = held.iter().filter_map(|(_, replica)| Some(replica.found.iter().next()?.offset));
     let start = log_start.map_or(Offset::ZERO, |start| firsts.fold(start, Offset::max));
-    let is_below = |batch: &Result<Batch, _>| batch.as_ref().is_ok_and(|batch| batch.end_offset <= start);
+    let is_below =
+        |batch: &Result<Batch, _>| batch.as_ref().is_ok_and(|batch| batch.end_offset <= start);
     let mut batches: Vec<_> = batches.into_iter().map(|all| all.skip_while(is_below)).collect();
     let found = first_divergence_from(&mut batches, start, high_watermark)?;
     let divergence = found.map(|found| (found.offset, brokers[found.replica]));

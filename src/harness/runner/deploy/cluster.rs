@@ -144,8 +144,9 @@ impl<'a> Run<'a> {
 
     fn take_standing(&mut self, block: &Block) -> Option<RunningCluster> {
         let standing = &mut self.slices.as_mut()?.standing;
-        let is_it =
-            |running: &RunningCluster| running.block.cells.iter().any(|cell| cell.index == block.cells[0].index);
+        let is_it = |running: &RunningCluster| {
+            running.block.cells.iter().any(|cell| cell.index == block.cells[0].index)
+        };
         Some(standing.swap_remove(standing.iter().position(is_it)?))
     }
 
@@ -175,7 +176,8 @@ impl<'a> Run<'a> {
         let cluster = rested.map_or_else(|| Cluster::start_beside(plan, driver_threads), Ok)?;
         if block.system == SystemKind::Kafka {
             let brokers = cluster.brokers().iter();
-            self.deleted_logs.data_dirs = brokers.map(|broker| cluster.data_dir(broker.id)).collect();
+            self.deleted_logs.data_dirs =
+                brokers.map(|broker| cluster.data_dir(broker.id)).collect();
         }
         let standing = RunningCluster {
             folder: cluster.folder().to_owned(),
@@ -207,8 +209,9 @@ impl<'a> Run<'a> {
                 complaints.iter().find(|complaint| ChildError::tells_of_kill(complaint)).cloned();
         }
         if let Some(hosts) = &running.hosts {
-            complaints
-                .extend(hosts.fetch_events(&running.folder, self.settings.workload.cluster.brokers));
+            complaints.extend(
+                hosts.fetch_events(&running.folder, self.settings.workload.cluster.brokers),
+            );
         }
         let hung_disk = match running.block.system {
             SystemKind::Ackmark => hung_disks::in_logs(&running.folder),

@@ -17,8 +17,9 @@ pub(crate) fn of(bootstrap: SocketAddr, access: &Access) -> Result<Value, Client
     let bootstrap = bootstrap.to_string();
     let metadata =
         Client::connect_as(access, &bootstrap, REQUEST_TIMEOUT)?.metadata(Some(Vec::new()))?;
-    let brokers = metadata.brokers.iter().map(|broker| format!("{}:{}", broker.host.as_str(), broker.port));
-    let mut brokers = Vec::from_iter(brokers);
+    let brokers =
+        metadata.brokers.iter().map(|broker| format!("{}:{}", broker.host.as_str(), broker.port));
+    let mut brokers: Vec<_> = brokers.into_iter().collect();
     brokers.sort_unstable();
     let id = metadata.cluster_id.as_ref().map(|id| id.as_str());
     Ok(json!({ "bootstrap": bootstrap, "id": id, "brokers": brokers, "tls": access.tls.is_some() }))

@@ -28,7 +28,8 @@ impl RunObjects {
     /// A bucket cannot be used.
     pub(crate) fn of(workload: &Workload, folder: &Path) -> Result<Option<RunObjects>, StoreError> {
         let cluster = &workload.cluster;
-        let has_store = workload.matrix.replications.iter().any(|replication| replication.has_store());
+        let has_store =
+            workload.matrix.replications.iter().any(|replication| replication.has_store());
         let Some(url) = cluster.buckets.as_ref().filter(|_| has_store) else { return Ok(None) };
         let ids = (1..=cluster.brokers).map(|id| BrokerId(id as i32));
         let has_tier = workload.matrix.republishes.contains(&Republish::Optimized);

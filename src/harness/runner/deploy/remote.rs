@@ -58,7 +58,11 @@ impl SharedHosts {
     /// kernel and so are really one machine.
     pub(crate) fn overlap(&self) -> bool {
         let hosts = self.hosts.machines().iter().take(self.replicas);
-        let kernels = Vec::from_iter(hosts.map(|machine| machine.facts.kernel.as_str()).chain([kernel_id()]));
+        let kernels: Vec<_> = hosts
+            .map(|machine| machine.facts.kernel.as_str())
+            .chain([kernel_id()])
+            .into_iter()
+            .collect();
         (0..kernels.len()).any(|at| kernels[..at].contains(&kernels[at]))
     }
 
@@ -101,7 +105,7 @@ impl SharedHosts {
     }
 
     pub(crate) fn bare(&self, load: BareLoad) -> Result<Vec<ReplicaWrites>, RunError> {
-        let replicas = Vec::from_iter(0..self.replicas);
+        let replicas: Vec<_> = (0..self.replicas).into_iter().collect();
         Ok(self.at_once(&replicas, |folders| HostRequest::Bare { folders, load })?)
     }
 
@@ -115,12 +119,14 @@ impl SharedHosts {
     ) -> Result<Vec<T>, HostError> {
         let send = |machine: &Machine| {
             let is_own = |replica: &usize| std::ptr::eq(self.hosts.place(*replica).0, machine);
-            let own = Vec::from_iter(replicas.iter().copied().filter(is_own));
+            let own: Vec<_> = replicas.iter().copied().filter(is_own).into_iter().collect();
             let folders = own.iter().map(|replica| self.hosts.place(*replica).1).collect();
             (!own.is_empty()).then(|| (own, machine.remote.send(&request(folders))))
         };
         let mut responses = BTreeMap::new();
-        for (own, pending) in Vec::from_iter(self.hosts.machines().iter().filter_map(send)) {
+        for (own, pending) in
+            self.hosts.machines().iter().filter_map(send).into_iter().collect::<Vec<_>>()
+        {
             let each: Vec<T> = pending.wait_for("write to its data directory")?;
             responses.extend(own.into_iter().zip(each));
         }
@@ -164,8 +170,11 @@ pub(crate) fn describe(
     let nodes = |index: usize| {
         [cluster.brokers, cluster.controllers].map(|all| (index..all).step_by(count).count())
     };
-    let used =
-        hosts.machines().iter().enumerate().map(|(at, machine)| (machine, nodes(at).iter().sum::<usize>()));
+    let used = hosts
+        .machines()
+        .iter()
+        .enumerate()
+        .map(|(at, machine)| (machine, nodes(at).iter().sum::<usize>()));
     let used: Vec<(&Machine, usize)> = used.filter(|(_, nodes)| *nodes > 0).collect();
 
     let mut environment = used[0].0.facts.environment.clone();
@@ -184,14 +193,20 @@ pub(crate) fn describe(
     let mut warnings = host_warnings(&used, cluster.pin);
     let own = Topology::capture();
     kept.retain(|warning| !own.warnings(cluster.pin).contains(warning));
-    warnings.extend(own.warnings(false).into_iter().map(|warning| warning.on(LOAD_GENERATOR_MACHINE)));
+    warnings
+        .extend(own.warnings(false).into_iter().map(|warning| warning.on(LOAD_GENERATOR_MACHINE)));
     for fact in driver.warnings(1).into_iter().filter(|fact| *fact != Warning::DebugBuild) {
         kept.retain(|warning| *warning != fact.typed());
         if matches!(fact, Warning::CpuQuota { .. } | Warning::Governor { .. }) {
             warnings.push(fact.typed().on(LOAD_GENERATOR_MACHINE));
         }
     }
-    let names = Vec::from_iter(used.iter().map(|(machine, _)| machine.host().ssh.as_str())).join(", ");
+    let names = used
+        .iter()
+        .map(|(machine, _)| machine.host().ssh.as_str())
+        .into_iter()
+        .collect::<Vec<_>>()
+        .join(", ");
     let nodes_ran_on = format!(
         "the nodes ran on {names}: floors were not measured, and a controller's decisions are timed \
          by its wall clock"
@@ -207,7 +222,11 @@ fn host_warnings(used: &[(&Machine, usize)], is_pinned: bool) -> Vec<warning::Wa
     let mut hosts_of: BTreeMap<warning::Warning, Vec<&str>> = BTreeMap::new();
     for (machine, _) in used {
         let facts = &machine.facts;
-        let sharing = Vec::from_iter(used.iter().filter(|(other, _)| other.facts.kernel == facts.kernel));
+        let sharing: Vec<_> = used
+            .iter()
+            .filter(|(other, _)| other.facts.kernel == facts.kernel)
+            .into_iter()
+            .collect();
         let has_driver = facts.kernel == kernel_id();
         let process_count =
             sharing.iter().map(|(_, nodes)| nodes).sum::<usize>() + usize::from(has_driver);

@@ -238,7 +238,8 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         }
         spec.topic_configs.retain(|(key, _)| self.system.knows(key));
         let cluster = self.system.seen();
-        spec.topic_configs.extend(cluster.and_then(|cluster| cluster.durability_settings(durability)));
+        spec.topic_configs
+            .extend(cluster.and_then(|cluster| cluster.durability_settings(durability)));
         let settings = &self.run.settings.workload.cluster;
         let is_set = settings.kafka_properties.iter().any(|(name, _)| name == SEGMENT_PROPERTY);
         if self.method().stays_warm && !is_set {
@@ -305,10 +306,14 @@ impl<'a, 'b> BlockRun<'a, 'b> {
             Err(RunError::Driver(DriverError::Stopped)) => return Ok(None),
             Err(error) => return Err(error),
         };
-        if let Some(slices) = self.run.slices.as_mut().filter(|slices| slices.method.cutoff.is_some()) {
+        if let Some(slices) =
+            self.run.slices.as_mut().filter(|slices| slices.method.cutoff.is_some())
+        {
             let loaded =
                 outcome.measured_from..outcome.measured_from.plus(spec.duration.min(outcome.wall));
-            slices.write_backs.extend(written_back.as_ref().map(|period| period.end.since(loaded.end)));
+            slices
+                .write_backs
+                .extend(written_back.as_ref().map(|period| period.end.since(loaded.end)));
             let machine = &mut self.run.measurements.machine[planned.index];
             machine.add_limits(&recording, repeat, &loaded, written_back.as_ref());
         }
@@ -423,8 +428,13 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         let hosts = self.run.deployment.hosts()?;
         let request = HostRequest::Affinities { prefix: prefix(self.system.seen()?.folder()) };
         let each: Option<Vec<Affinities>> = hosts.each(&request).into_iter().collect();
-        let names = Vec::from_iter(hosts.machines().iter().map(|machine| machine.host().address.to_string()));
-        let each = Vec::from_iter(names.iter().map(String::as_str).zip(each?));
+        let names: Vec<_> = hosts
+            .machines()
+            .iter()
+            .map(|machine| machine.host().address.to_string())
+            .into_iter()
+            .collect();
+        let each: Vec<_> = names.iter().map(String::as_str).zip(each?).into_iter().collect();
         remote_placement(&each, planned.cluster.shards, self.run.settings.workload.cluster.pin)
     }
 
@@ -451,13 +461,15 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         let workload = &self.run.settings.workload;
         let republishes = !workload.faults.is_empty()
             && workload.matrix.republishes.iter().any(|republish| republish.needs_topic());
-        let cluster =
-            self.system.seen().filter(|cluster| republishes || cluster.system() == SystemKind::Kafka);
+        let cluster = self
+            .system
+            .seen()
+            .filter(|cluster| republishes || cluster.system() == SystemKind::Kafka);
         let Some(cluster) = cluster else { return };
         let delete = |address: SocketAddr| {
             let client = Client::connect(&address.to_string(), DELETE_TIMEOUT);
-            let results =
-                client.and_then(|mut client| Ok(client.delete_topics(&[topic.to_owned()])?.responses));
+            let results = client
+                .and_then(|mut client| Ok(client.delete_topics(&[topic.to_owned()])?.responses));
             results.is_ok_and(|results| results.iter().all(|result| result.error_code == 0))
         };
         let mut addresses = cluster.brokers().iter().filter_map(Member::address);

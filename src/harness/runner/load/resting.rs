@@ -61,7 +61,10 @@ impl Run<'_> {
             }
         };
         let quiet = aftermath::quiet_time(hosts.is_some());
-        let allowed = self.slices.as_ref().map_or(cool_down_max(workload), |slices| slices.rests.allowed(quiet));
+        let allowed = self
+            .slices
+            .as_ref()
+            .map_or(cool_down_max(workload), |slices| slices.rests.allowed(quiet));
         let rested = aftermath::rest(&directories, allowed, self.stop);
         if let Some(slices) = &mut self.slices {
             slices.rests.spend(rested.min(allowed));

@@ -234,7 +234,8 @@ impl BlockRun<'_, '_> {
             false => *cell,
         };
         let mut spec = cell::spec(&self.run.settings.workload, cell, self.repeat)?;
-        self.topic = self.run.slices.as_ref().and_then(|slices| slices.topics.get(&cell.index).cloned());
+        self.topic =
+            self.run.slices.as_ref().and_then(|slices| slices.topics.get(&cell.index).cloned());
         self.cutoff = self.method().cutoff.map(|cutoff| cutoff.under(cell.durability));
         if self.topic.is_some() {
             spec.topic = standing_topic(cell);

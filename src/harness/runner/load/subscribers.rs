@@ -56,7 +56,10 @@ impl<'a> Subscribers<'a> {
             end: OnceLock::new(),
         };
         let brokers = system.seen().into_iter().flat_map(|cluster| {
-            cluster.brokers().iter().filter_map(|broker| Some((broker.pid()?, cluster.data_dir(broker.id))))
+            cluster
+                .brokers()
+                .iter()
+                .filter_map(|broker| Some((broker.pid()?, cluster.data_dir(broker.id))))
         });
         Subscribers { load, shared, brokers: brokers.collect() }
     }
@@ -175,7 +178,11 @@ impl<'a> Subscribers<'a> {
 
 fn with_counts(drain: Drain, received: &[Received]) -> Drain {
     Drain {
-        backlog_bytes: received.iter().map(|subscriber| subscriber.backlog_bytes).max().unwrap_or(0),
+        backlog_bytes: received
+            .iter()
+            .map(|subscriber| subscriber.backlog_bytes)
+            .max()
+            .unwrap_or(0),
         drained_bytes: received.iter().map(|subscriber| subscriber.drained_bytes).sum(),
         consumed_records: received.iter().map(|subscriber| subscriber.latency.count()).sum(),
         expired_records: received.iter().map(|subscriber| subscriber.expired_records).sum(),

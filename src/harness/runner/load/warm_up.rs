@@ -248,7 +248,8 @@ mod tests {
                     acks = [1, 'all']\nrate = ['50%', '100/s']\n";
         let workload = Workload::from_text(Path::new("w.toml"), text).unwrap();
         let paths = code_paths(&workload.cells());
-        let kinds = Vec::from_iter(paths.iter().map(|cell| (cell.durability.is_synced(), cell.acks)));
+        let kinds: Vec<_> =
+            paths.iter().map(|cell| (cell.durability.is_synced(), cell.acks)).into_iter().collect();
         assert_eq!(kinds.len(), 4);
         for is_synced in [false, true] {
             assert!(kinds.contains(&(is_synced, Acks::Leader)), "{kinds:?}");

@@ -121,7 +121,9 @@ impl CpuUse {
     /// Adds the CPU measurements of the process `name` to `process`, its JSON entry in a result.
     pub(crate) fn add_to(&self, name: &str, process: &mut Value) {
         let all = self.by_kernel();
-        let Some((kernel, _, own)) = all.iter().find(|(_, _, samples)| samples.cpus(name).is_some()) else {
+        let Some((kernel, _, own)) =
+            all.iter().find(|(_, _, samples)| samples.cpus(name).is_some())
+        else {
             return;
         };
         process["measured_cpus"] = own.cpus(name).into();
@@ -152,10 +154,10 @@ impl CpuUse {
     /// machine.
     fn by_kernel(&self) -> Vec<(&str, f64, &CpuUse)> {
         let machines = self.hosts.iter().flat_map(Hosts::machines).zip(&self.remote);
-        let remote =
-            machines.map(|(machine, samples)| (machine.facts.kernel.as_str(), machine.facts.cpus, samples));
+        let remote = machines
+            .map(|(machine, samples)| (machine.facts.kernel.as_str(), machine.facts.cpus, samples));
         let cpus = std::thread::available_parallelism().map_or(1.0, |count| count.get() as f64);
-        let mut all = Vec::from_iter(remote);
+        let mut all: Vec<_> = remote.into_iter().collect();
         all.push((kernel_id(), cpus, self));
         all
     }

@@ -144,14 +144,29 @@ fn describe_topic(system: &System, name: &str) -> Result<TopicEvidence, String> 
     let topic = topic.ok_or("the Metadata response lacks the topic")?;
     check("Metadata", topic.error_code)?;
     let replicas = topic.partitions.iter().map(|partition| {
-        (BrokerId(partition.leader_id.0), Vec::from_iter(partition.isr_nodes.iter().map(|id| BrokerId(id.0))))
+        (
+            BrokerId(partition.leader_id.0),
+            partition.isr_nodes.iter().map(|id| BrokerId(id.0)).into_iter().collect::<Vec<_>>(),
+        )
     });
     let distance = system.seen().and_then(Cluster::distance);
     Ok(TopicEvidence {
-        crossings: distance.map(|distance| crossings(&distance.zones, replicas)).unwrap_or_default(),
+        crossings: distance
+            .map(|distance| crossings(&distance.zones, replicas))
+            .unwrap_or_default(),
         partitions: topic.partitions.len(),
-        replicas: topic.partitions.iter().map(|partition| partition.replica_nodes.len()).min().unwrap_or(0),
-        in_sync: topic.partitions.iter().map(|partition| partition.isr_nodes.len()).min().unwrap_or(0),
+        replicas: topic
+            .partitions
+            .iter()
+            .map(|partition| partition.replica_nodes.len())
+            .min()
+            .unwrap_or(0),
+        in_sync: topic
+            .partitions
+            .iter()
+            .map(|partition| partition.isr_nodes.len())
+            .min()
+            .unwrap_or(0),
     })
 }
 
@@ -166,7 +181,9 @@ fn topic_configs(system: &System, name: &str) -> Result<BTreeMap<String, String>
     let result = result.ok_or("the DescribeConfigs response lacks the topic")?;
     check("DescribeConfigs", result.error_code)?;
     let configs = result.configs.into_iter();
-    Ok(configs.filter_map(|config| Some((config.name.to_string(), config.value?.to_string()))).collect())
+    Ok(configs
+        .filter_map(|config| Some((config.name.to_string(), config.value?.to_string())))
+        .collect())
 }
 
 fn placement(cluster: &Cluster, shards: usize) -> Option<PlacementEvidence> {
@@ -200,7 +217,9 @@ pub(crate) fn remote_placement(
     let (is_short, shares_cores, cores, cores_needed) = hosts.iter().map(of_host).max()?;
     let mut cpus = BTreeMap::new();
     for (address, host) in hosts {
-        cpus.extend(host.cpus.iter().map(|(name, allowed)| (format!("{name}@{address}"), allowed.clone())));
+        cpus.extend(
+            host.cpus.iter().map(|(name, allowed)| (format!("{name}@{address}"), allowed.clone())),
+        );
     }
     Some(PlacementEvidence { cpus, shares_cores: shares_cores || is_short, cores, cores_needed })
 }

@@ -53,7 +53,7 @@ impl<'a> Interference<'a> {
                 let run = is_full.then(|| run(hosts, &machine.facts.kernel));
                 machine.remote.send(&HostRequest::Observe(run))
             });
-            for pending in Vec::from_iter(requests) {
+            for pending in requests.into_iter().collect::<Vec<_>>() {
                 // Ignore errors. A host that fails appears as null in the result.
                 let _ = pending.wait::<()>();
             }
@@ -61,9 +61,11 @@ impl<'a> Interference<'a> {
         let here = match hosts {
             _ if !is_full => Observation::totals(),
             None => Observation::full(directories, None, is_max_throughput)?,
-            Some(hosts) => {
-                Observation::full(&directories[..0], Some(run(hosts, kernel_id())), is_max_throughput)?
-            }
+            Some(hosts) => Observation::full(
+                &directories[..0],
+                Some(run(hosts, kernel_id())),
+                is_max_throughput,
+            )?,
         };
         Ok(Interference { here, hosts })
     }
@@ -77,8 +79,8 @@ impl<'a> Interference<'a> {
         // disks.
         driver[IO_PRESSURE] = Value::Null;
         let names = hosts.machines().iter().map(|machine| machine.host().address.to_string());
-        let remote =
-            names.zip(pending.into_iter().map(|response| response.wait::<Value>().unwrap_or_default()));
+        let remote = names
+            .zip(pending.into_iter().map(|response| response.wait::<Value>().unwrap_or_default()));
         worst(remote.chain([(DRIVER.to_owned(), driver)]).collect())
     }
 }

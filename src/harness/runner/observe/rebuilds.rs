@@ -48,7 +48,9 @@ impl Rebuilds {
             let is_in_sync = || {
                 let partitions = cluster.ask_all(topic).unwrap_or_default().partitions;
                 !partitions.is_empty()
-                    && partitions.iter().all(|partition| partition.isr.contains(&id) == partition.replicas.contains(&id))
+                    && partitions.iter().all(|partition| {
+                        partition.isr.contains(&id) == partition.replicas.contains(&id)
+                    })
             };
             // The ISRs still list the killed process until the broker is fenced or registers again.
             // Wait until the broker holds records, which proves that it has registered.
@@ -88,6 +90,7 @@ fn stored_bytes(broker: SocketAddr, topic: &str) -> Option<u64> {
     let mut client = Client::connect(&broker.to_string(), TIMEOUT).ok()?;
     let response = client.request_in(DESCRIBE_LOG_DIRS_VERSION, request).ok()?;
     let topics = response.results.iter().flat_map(|directory| &directory.topics);
-    let partitions = topics.filter(|logs| logs.name.0.as_str() == topic).flat_map(|logs| &logs.partitions);
+    let partitions =
+        topics.filter(|logs| logs.name.0.as_str() == topic).flat_map(|logs| &logs.partitions);
     partitions.map(|partition| u64::try_from(partition.partition_size).ok()).sum()
 }

@@ -52,7 +52,8 @@ impl BlockRun<'_, '_> {
             .data_dir()
             .filter(|_| !self.run.abandons_logs(cell.durability))
             .and_then(|data_dir| device_counters(data_dir, others.map(AsRef::as_ref)));
-        let device_bytes = devices.as_ref().map(|all| all.iter().map(|device| device.written_bytes).sum());
+        let device_bytes =
+            devices.as_ref().map(|all| all.iter().map(|device| device.written_bytes).sum());
         let device_flushes = devices.and_then(|all| all.iter().map(|device| device.flushes).sum());
         StorageSample { reports, device_bytes, device_flushes }
     }
@@ -129,7 +130,7 @@ impl BlockRun<'_, '_> {
             self.run.measurements.warnings.push(warning.about(&format!("cell {}", cell.index)));
         }
         let distinct = |of: fn(&StorageReport) -> &str| {
-            Vec::from_iter(reports().map(of).collect::<BTreeSet<_>>()).join("+")
+            reports().map(of).collect::<BTreeSet<_>>().into_iter().collect::<Vec<_>>().join("+")
         };
         let repeat = self.repeat;
         let mark = |((second, kind), count): ((u64, &str), u64)| StorageMark {

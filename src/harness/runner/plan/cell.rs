@@ -141,7 +141,8 @@ pub(crate) fn topic_configs(workload: &Workload, cell: &Cell) -> Vec<(String, St
     let elects_uncleanly = strategy == UncleanRecovery::Proactive;
     let republish = (REPUBLISH, cell.republish.name().to_owned());
     let local_retention = workload.cluster.later_settings().local_retention;
-    let local_retention = local_retention.map(|time| (LOCAL_RETENTION, time.as_millis().to_string()));
+    let local_retention =
+        local_retention.map(|time| (LOCAL_RETENTION, time.as_millis().to_string()));
     let has_store = cell.cluster.replication.has_store();
     let of_store = [Some(republish), local_retention].into_iter().flatten().filter(|_| has_store);
     [
@@ -336,7 +337,9 @@ mod tests {
             let workload = Workload::from_text(Path::new("n.toml"), &text);
             let workload = workload.map_err(|error| error.to_string())?;
             let mut configs = topic_configs(&workload, &workload.cells()[0]).into_iter();
-            Ok::<_, String>(configs.find(|(key, _)| key == "local.retention.ms").map(|setting| setting.1))
+            Ok::<_, String>(
+                configs.find(|(key, _)| key == "local.retention.ms").map(|setting| setting.1),
+            )
         };
         assert_eq!(setting("remote-wal-topic", "'1.5s'"), Ok(Some("1500".to_owned())));
         assert_eq!(setting("remote-wal-topic", "0"), Ok(Some("0".to_owned())));

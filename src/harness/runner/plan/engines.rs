@@ -41,7 +41,8 @@ pub(crate) fn resolve(
     if takes_epoll {
         workload.set_engines(&[Engine::Epoll]);
     }
-    let users = match (workload.engines().any(|engine| engine == Engine::Epoll), uring::is_denied()) {
+    let users = match (workload.engines().any(|engine| engine == Engine::Epoll), uring::is_denied())
+    {
         (false, false) => return None,
         (false, true) => "the load generator uses it",
         (true, false) => "brokers use it, with helper threads for asynchronous writes",

@@ -37,7 +37,7 @@ pub(crate) fn require(
             Some((directory.to_owned(), Space::of(directory)?))
         }
     };
-    let spaces = Vec::from_iter((0..workload.cluster.brokers).filter_map(of_broker));
+    let spaces: Vec<_> = (0..workload.cluster.brokers).filter_map(of_broker).into_iter().collect();
     require_shares(&spaces, workload.cluster.replication_factor, bytes)
 }
 
@@ -87,7 +87,9 @@ pub(crate) fn with_retention(
         && !workload.matrix.replications.iter().any(|replication| replication.has_store())
         && let Err(short) = require((launch, hosts), workload, bytes_at_most(workload, cpus))
     {
-        let fits = |workload: &Workload| require((launch, hosts), workload, workload.required_bytes()).is_ok();
+        let fits = |workload: &Workload| {
+            require((launch, hosts), workload, workload.required_bytes()).is_ok()
+        };
         workload.fit_retention(BUDGET_BYTES.min(short.free_bytes / 2), fits);
         let has_room = fits(workload);
         if !has_room {

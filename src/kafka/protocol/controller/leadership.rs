@@ -44,7 +44,9 @@ impl Controller {
     fn check_manager(&self, id: TopicPartition, wish: &RequestedElection) -> Result<(), Refusal> {
         let by_manager = match wish {
             RequestedElection::Recover(_) | RequestedElection::Elect(Election::Chosen(_)) => true,
-            RequestedElection::Elect(Election::Preferred | Election::Unclean | Election::Online) => false,
+            RequestedElection::Elect(
+                Election::Preferred | Election::Unclean | Election::Online,
+            ) => false,
         };
         let rules = self.cluster.election_rules(id);
         if !by_manager || rules.is_some_and(|rules| rules.recovery_manager) {
@@ -58,8 +60,9 @@ impl Controller {
         } else {
             "it is turned off".to_owned()
         };
-        let message =
-            format!("a longest-log or designated election needs the unclean recovery manager: {reason}");
+        let message = format!(
+            "a longest-log or designated election needs the unclean recovery manager: {reason}"
+        );
         Err(Refusal::new(ErrorCode::InvalidRequest, message))
     }
 
@@ -139,7 +142,8 @@ impl Controller {
         }
         let rules = self.cluster.topic_rules(id.topic);
         let may_lose = rules.is_some_and(|rules| rules.config.unclean_election);
-        let online = targets.replicas.iter().filter(|&&broker| self.cluster.is_online(partition, broker));
+        let online =
+            targets.replicas.iter().filter(|&&broker| self.cluster.is_online(partition, broker));
         match online.min_by_key(|broker| !elr.contains(broker)).copied() {
             Some(leader) if may_lose => {
                 Ok(Targets { election: Election::Chosen(leader), ..targets })

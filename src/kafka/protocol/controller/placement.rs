@@ -184,12 +184,20 @@ mod tests {
         {
             let placed = placed(racks, factor);
             for replicas in &placed {
-                let used =
-                    BTreeSet::from_iter(replicas.iter().map(|id| racks.as_bytes()[id.0 as usize]));
+                let used: BTreeSet<_> =
+                    replicas.iter().map(|id| racks.as_bytes()[id.0 as usize]).into_iter().collect();
                 assert_eq!(used.len(), spanned, "{racks}: {replicas:?}");
-                assert_eq!(BTreeSet::from_iter(replicas).len(), factor as usize);
+                assert_eq!(replicas.into_iter().collect::<BTreeSet<_>>().len(), factor as usize);
             }
-            assert_eq!(BTreeSet::from_iter(placed.iter().map(|replicas| replicas[0])).len(), racks.len());
+            assert_eq!(
+                placed
+                    .iter()
+                    .map(|replicas| replicas[0])
+                    .into_iter()
+                    .collect::<BTreeSet<_>>()
+                    .len(),
+                racks.len()
+            );
         }
     }
 

@@ -30,7 +30,8 @@ impl Controller {
             let outcome = if mentions[&topic.name] > 1 {
                 Err(refuse(ErrorCode::InvalidRequest, "the request names this topic twice"))
             } else if partitions > REQUEST_PARTITIONS_MAX {
-                let message = format!("one request may create at most {REQUEST_PARTITIONS_MAX} partitions");
+                let message =
+                    format!("one request may create at most {REQUEST_PARTITIONS_MAX} partitions");
                 Err(Refusal::new(ErrorCode::PolicyViolation, message))
             } else {
                 self.create_topic(&topic, request.validate_only)

@@ -107,7 +107,10 @@ impl FetchStream {
     /// replaced or forgotten. `applied` is the number of requests that the leader had applied when
     /// it responded.
     pub(crate) fn fetch_of(&self, id: TopicPartition, applied: u64) -> Option<FollowerFetch> {
-        self.partitions.get(&id).filter(|streamed| streamed.listed_by <= applied).map(|streamed| streamed.fetch)
+        self.partitions
+            .get(&id)
+            .filter(|streamed| streamed.listed_by <= applied)
+            .map(|streamed| streamed.fetch)
     }
 
     /// Advances a partition after a response. The leader will next read at `continued`, and the
@@ -134,7 +137,12 @@ impl FetchStream {
 
     /// Ends the stream when its connection closes. Returns the fetches that will get no response.
     pub(crate) fn end(self) -> Vec<(TopicPartition, FollowerFetch)> {
-        let mut fetches = Vec::from_iter(self.partitions.iter().map(|(id, streamed)| (*id, streamed.fetch)));
+        let mut fetches: Vec<_> = self
+            .partitions
+            .iter()
+            .map(|(id, streamed)| (*id, streamed.fetch))
+            .into_iter()
+            .collect();
         fetches.sort_unstable_by_key(|&(id, _)| id);
         fetches
     }

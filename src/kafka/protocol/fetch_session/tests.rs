@@ -143,7 +143,8 @@ fn partitions_with_records_move_to_the_back() {
     session.complete_read(id(2), 2, marks(0), ReadOutcome::Nothing);
     session.complete_read(id(1), 1, marks(0), ReadOutcome::Nothing);
     session.answer();
-    let order: Vec<i32> = start_reads(&mut session, 10).into_iter().map(|(index, ..)| index).collect();
+    let order: Vec<i32> =
+        start_reads(&mut session, 10).into_iter().map(|(index, ..)| index).collect();
     assert_eq!(order, [2, 1, 0]);
 }
 

@@ -15,7 +15,11 @@ pub(crate) struct Topics(pub(super) BTreeMap<Arc<str>, (TopicId, usize)>);
 impl Topics {
     pub(crate) fn of(metadata: &ClusterMetadata) -> Topics {
         let topics = metadata.topics();
-        Topics(topics.map(|topic| (topic.name.as_str().into(), (topic.id, topic.partitions.len()))).collect())
+        Topics(
+            topics
+                .map(|topic| (topic.name.as_str().into(), (topic.id, topic.partitions.len())))
+                .collect(),
+        )
     }
 
     pub(crate) fn is_current(&self, metadata: &ClusterMetadata) -> bool {

@@ -55,12 +55,16 @@ impl ClusterMetadata {
             let values = match fixed.iter().find(|(name, _)| *name == key) {
                 Some(&(_, value)) => vec![(ConfigSource::Default, Some(value))],
                 None => vec![
-                    (ConfigSource::Topic, topic.as_ref().and_then(|resource| self.config(resource, key))),
+                    (
+                        ConfigSource::Topic,
+                        topic.as_ref().and_then(|resource| self.config(resource, key)),
+                    ),
                     (ConfigSource::Cluster, self.config(&ConfigResource::Cluster, key)),
                     (ConfigSource::Default, default),
                 ],
             };
-            let set = values.into_iter().filter_map(|(source, value)| Some((source, value?.to_owned())));
+            let set =
+                values.into_iter().filter_map(|(source, value)| Some((source, value?.to_owned())));
             DescribedConfig { key, values: set.collect() }
         });
         described.into()

@@ -166,7 +166,7 @@ mod tests {
             snapshot.take_all(log.to_records()).unwrap();
             let continued =
                 (0..6).filter(|&at| snapshot.divergence(logs[at].lineage().mark()).is_none());
-            assert_eq!(Vec::from_iter(continued), past);
+            assert_eq!(continued.into_iter().collect::<Vec<_>>(), past);
         }
     }
 }

@@ -260,7 +260,8 @@ impl Follower {
                 // Retry soon: the leader will learn of the new topic within milliseconds, and a
                 // producer is waiting.
                 ErrorCode::UnknownTopicId => {
-                    let soon = now.plus(local.settings.fetch_backoff / UNKNOWN_TOPIC_BACKOFF_DIVISOR);
+                    let soon =
+                        now.plus(local.settings.fetch_backoff / UNKNOWN_TOPIC_BACKOFF_DIVISOR);
                     self.fetch_next(local, soon, out);
                 }
                 _ => self.fetch_next(local, retry_at, out),

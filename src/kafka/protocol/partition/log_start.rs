@@ -59,7 +59,10 @@ impl Partition {
     /// or not.
     pub(crate) fn low_watermark(&self) -> Result<Offset, ErrorCode> {
         let followers = &self.leading().ok_or(ErrorCode::NotLeaderOrFollower)?.followers;
-        let live = followers.iter().filter(|follower| follower.peer.is_some_and(|peer| !peer.fenced));
-        Ok(live.map(|follower| follower.log_start_offset).fold(self.local.stored_start(), Offset::min))
+        let live =
+            followers.iter().filter(|follower| follower.peer.is_some_and(|peer| !peer.fenced));
+        Ok(live
+            .map(|follower| follower.log_start_offset)
+            .fold(self.local.stored_start(), Offset::min))
     }
 }

@@ -358,8 +358,9 @@ impl FollowerFetch {
     /// Returns whether both fetches ask the same leader, in the same epoch, to continue the same
     /// log.
     pub fn has_position_of(&self, other: &FollowerFetch) -> bool {
-        let position =
-            |fetch: &FollowerFetch| (fetch.leader, fetch.leader_epoch, fetch.offset, fetch.last_fetched_epoch);
+        let position = |fetch: &FollowerFetch| {
+            (fetch.leader, fetch.leader_epoch, fetch.offset, fetch.last_fetched_epoch)
+        };
         position(self) == position(other)
     }
 }

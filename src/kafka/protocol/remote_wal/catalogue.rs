@@ -323,7 +323,9 @@ impl<T> Catalogue<T> {
             self.copies.store_again(id, leader_epoch, after_loss(republish, &outlook));
             return None;
         }
-        for entry in self.partitions.get(&id).into_iter().flat_map(|partition| partition.index.entries()) {
+        for entry in
+            self.partitions.get(&id).into_iter().flat_map(|partition| partition.index.entries())
+        {
             let Some(other) = entry.zone.as_deref().filter(|other| Some(*other) != zone) else {
                 continue;
             };

@@ -94,7 +94,9 @@ impl Copies {
 
     /// Returns whether some of the partition's planned republishing is left.
     pub(super) fn is_republishing(&self, partition: TopicPartition) -> bool {
-        self.wanted.get(&partition).is_some_and(|wanted| !is_empty(&wanted.again) || !is_empty(&wanted.later))
+        self.wanted
+            .get(&partition)
+            .is_some_and(|wanted| !is_empty(&wanted.again) || !is_empty(&wanted.later))
     }
 
     pub(super) fn is_planned(&self, partition: TopicPartition, epoch: LeaderEpoch) -> bool {
@@ -169,7 +171,9 @@ impl Copies {
     pub fn ended(&mut self, copy: &Copy, reached: Offset) {
         self.is_under_way = false;
         let wanted = self.wanted.get_mut(&copy.partition);
-        let Some(wanted) = wanted.filter(|wanted| wanted.leader_epoch == copy.leader_epoch) else { return };
+        let Some(wanted) = wanted.filter(|wanted| wanted.leader_epoch == copy.leader_epoch) else {
+            return;
+        };
         let Range { start, end } = copy.offsets;
         let has_moved = reached > start;
         let left = if has_moved { reached..end } else { end..end };

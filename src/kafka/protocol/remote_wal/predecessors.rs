@@ -49,7 +49,8 @@ impl Predecessors {
     /// bucket is lost. The first call starts a check, and `None` is returned until the check is
     /// done.
     pub(super) fn is_lost(&mut self, id: TopicPartition, own_zone: Option<&str>) -> Option<bool> {
-        let elsewhere = |predecessor: &&mut Predecessor| Some(predecessor.zone.as_str()) != own_zone;
+        let elsewhere =
+            |predecessor: &&mut Predecessor| Some(predecessor.zone.as_str()) != own_zone;
         let Some(predecessor) = self.partitions.get_mut(&id).filter(elsewhere) else {
             return Some(false);
         };

@@ -226,7 +226,8 @@ impl<D, T> Uploads<D, T> {
             return None;
         }
         let object = self.ready.pop_front()?;
-        let bytes = object.slices.iter().flat_map(|(_, batches)| batches).map(|batch| batch.bytes).sum();
+        let bytes =
+            object.slices.iter().flat_map(|(_, batches)| batches).map(|batch| batch.bytes).sum();
         let slices = object.slices.iter().filter_map(|(id, batches)| Slice::of(*id, batches));
         let slices = slices.collect();
         let in_flight = InFlight { bytes, since: object.since, slices };

@@ -123,8 +123,10 @@ impl Schedule {
         };
         let LogPolicy { retention_ms, retention_bytes, segment_ms, .. } = self.policy;
         let count = segments.partition_point(|segment| segment.end_offset <= committed);
-        self.sealed =
-            segments.get(count).map(|segment| segment.end_offset).filter(|end| *end <= active_segment_start);
+        self.sealed = segments
+            .get(count)
+            .map(|segment| segment.end_offset)
+            .filter(|end| *end <= active_segment_start);
 
         let mut left: u64 = segments.iter().map(|segment| segment.bytes).sum();
         let (mut delete_before, mut expires_in_ms) = (None, None);

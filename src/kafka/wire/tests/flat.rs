@@ -37,13 +37,15 @@ fn requests_and_their_truncations_decode_alike() {
         for frame in (0..=whole.len()).map(|end| whole.slice(..end)) {
             match (wire::parse_request(Listener::Broker, frame.clone()), decoder.decode(&frame)) {
                 (Ok((_, Request::Produce(owned))), Ok((_, Decoded::Produce(flat)))) => {
-                    let topics = owned.topics.iter().map(|topic| (&topic.name, &topic.partitions[..]));
+                    let topics =
+                        owned.topics.iter().map(|topic| (&topic.name, &topic.partitions[..]));
                     assert!(flat.topics.iter().eq(topics));
                     assert_eq!((flat.acks, flat.timeout_ms), (owned.acks, owned.timeout_ms));
                     assert_eq!(flat.wants_stamps, owned.wants_stamps);
                 }
                 (Ok((_, Request::Fetch(owned))), Ok((_, Decoded::Fetch(flat)))) => {
-                    let topics = owned.topics.iter().map(|topic| (&topic.topic, &topic.partitions[..]));
+                    let topics =
+                        owned.topics.iter().map(|topic| (&topic.topic, &topic.partitions[..]));
                     assert!(flat.topics.iter().eq(topics));
                     assert_eq!(flat.forgotten, owned.forgotten);
                 }
@@ -75,7 +77,8 @@ fn a_produce_request_encodes_to_the_same_bytes_whether_its_batches_are_copied_or
             timeout_ms: owned.timeout_ms,
             wants_stamps: owned.wants_stamps,
         };
-        let batches = owned.topics[0].partitions.iter().map(|batch| (batch.partition, &batch.records));
+        let batches =
+            owned.topics[0].partitions.iter().map(|batch| (batch.partition, &batch.records));
         encoder.produce_request(7, &params, batches);
         let expected = wire::encode_produce_request(7, "c", version, &owned).concat();
         assert_eq!(finish(&mut encoder), expected);
@@ -100,7 +103,8 @@ fn a_produce_response_encodes_to_the_same_bytes() {
     let mut encoder = FrameEncoder::default();
     for version in versions_of(ApiKey::Produce) {
         let (head, response) = (head(ApiKey::Produce, version), produce_response(version));
-        let topics = response.topics.iter().map(|topic| (topic.name.as_str(), &topic.partitions[..]));
+        let topics =
+            response.topics.iter().map(|topic| (topic.name.as_str(), &topic.partitions[..]));
         encoder.produce_response(&head, topics);
         assert_eq!(finish(&mut encoder), wire::encode_produce_response(&head, &response));
     }

@@ -80,7 +80,10 @@ fn a_record_elsewhere_than_told_is_found() {
     let promise = Promise { order: false, ..ALL };
     let verdict = judge(&history, &replicas(replica), promise);
     assert_eq!((verdict.lost, verdict.moved, verdict.unknown_kept), (0, 6, 1));
-    assert_broken(&verdict, "6 acknowledged records are not at the acknowledged offset, starting at offset 4");
+    assert_broken(
+        &verdict,
+        "6 acknowledged records are not at the acknowledged offset, starting at offset 4",
+    );
 }
 
 #[test]

@@ -141,8 +141,8 @@ impl Client {
 
     /// Returns every live broker, sorted by id.
     pub(crate) fn endpoints(&mut self) -> Result<Vec<Endpoint>, ClientError> {
-        let mut all =
-            Vec::from_iter(self.metadata(Some(Vec::new()))?.brokers.iter().map(Endpoint::of));
+        let mut all: Vec<_> =
+            self.metadata(Some(Vec::new()))?.brokers.iter().map(Endpoint::of).into_iter().collect();
         all.cold_sort_by_key(|broker| broker.id);
         Ok(all)
     }

@@ -31,7 +31,9 @@ fn every_address_of_a_name_is_tried() {
 
 #[test]
 fn an_address_that_refuses_is_said_to_refuse() {
-    let free = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).expect("a port");
+    let free = TcpListener::bind("127.0.0.1:0")
+        .and_then(|listener| listener.local_addr())
+        .expect("a port");
     for name in [free.to_string(), format!("localhost:{}", free.port())] {
         let said = Client::connect(&name, TIMEOUT).expect_err("nobody listens").to_string();
         assert!(said.starts_with(&format!("connect to {name}: ")), "{said}");

@@ -81,7 +81,8 @@ impl Bodies {
         Bodies {
             by_shape: BTreeMap::new(),
             sent_bytes: 0,
-            distance_bytes: REUSE_DISTANCE_BYTES.max(keyed_partitions * KEYED_REUSE_DISTANCE_BYTES) / threads,
+            distance_bytes: REUSE_DISTANCE_BYTES.max(keyed_partitions * KEYED_REUSE_DISTANCE_BYTES)
+                / threads,
             distance_records: RECORDS_PER_KEY * recipe.keys.len() / threads,
             free_bytes: MEMORY_BYTES_MAX / threads,
         }

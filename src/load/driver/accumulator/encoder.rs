@@ -210,7 +210,8 @@ impl Encoder {
     fn estimate(&mut self, encoded: &Encoded) {
         let observed = (encoded.batch.len() - HEADER_BYTES) as f64 / encoded.plain_bytes as f64;
         let step = if observed > self.compression_ratio { RISE_STEP } else { -FALL_STEP };
-        self.compression_ratio = (self.compression_ratio + step).max(observed).max(COMPRESSION_RATIO_MIN);
+        self.compression_ratio =
+            (self.compression_ratio + step).max(observed).max(COMPRESSION_RATIO_MIN);
     }
 
     /// Returns the encoded batch with its facts, and queues its label if bodies are reused. The

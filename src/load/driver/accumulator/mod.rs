@@ -170,7 +170,9 @@ impl Accumulator {
         let Accumulator { recipe, random, drawn, turn, .. } = self;
         if drawn.is_empty() && recipe.samples.is_some() {
             drawn.extend((*turn..*turn + DRAWN_AHEAD).map(|turn| recipe.draw(0, turn, random)));
-            std::hint::black_box(drawn.iter().map(|record| recipe.value_bytes(*record)).sum::<usize>());
+            std::hint::black_box(
+                drawn.iter().map(|record| recipe.value_bytes(*record)).sum::<usize>(),
+            );
         }
         drawn.pop_front().unwrap_or_else(|| recipe.draw(0, *turn, random))
     }

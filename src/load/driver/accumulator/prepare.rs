@@ -42,7 +42,8 @@ const PARTS: [Part; 3] = [
 /// Prepares the bodies for a load that lasts for `length`. Returns `None` if the thread in `role`
 /// does not reuse bodies.
 pub(in crate::load::driver) fn prepare(role: &Role, length: Duration) -> Option<Bodies> {
-    let recipe = role.shared.recipe.as_ref().filter(|recipe| recipe.reuses_bodies && role.produces)?;
+    let recipe =
+        role.shared.recipe.as_ref().filter(|recipe| recipe.reuses_bodies && role.produces)?;
     let began = Instant::now();
     let mut bodies = Bodies::new(recipe, role.ranks);
     let memory_bytes = bodies.free_bytes as f64;
@@ -105,7 +106,8 @@ impl VirtualProducer {
             }
             accumulator.changed.clear();
             let open = accumulator.heads.iter().map(|(_, partition)| *partition);
-            self.request.extend(open.filter(|partition| partition % self.stride == first % self.stride));
+            self.request
+                .extend(open.filter(|partition| partition % self.stride == first % self.stride));
         }
         self.request.pop()
     }

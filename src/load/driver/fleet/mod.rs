@@ -243,7 +243,8 @@ impl Fleet {
 
     /// Returns whether every record of the load was sent, and has completed or failed.
     pub(super) fn is_done(&mut self, now: MonotonicTime) -> bool {
-        self.done += self.producers[self.done..].iter().take_while(|producer| producer.is_done(now)).count();
+        self.done +=
+            self.producers[self.done..].iter().take_while(|producer| producer.is_done(now)).count();
         self.done == self.producers.len()
     }
 

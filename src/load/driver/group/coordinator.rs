@@ -53,7 +53,11 @@ pub(super) struct Completed {
 
 impl Coordinator {
     /// Starts to connect to `address`. If `one_connection` is set, all requests use one connection.
-    pub(super) fn connect(io: &mut dyn Io, address: SocketAddr, one_connection: bool) -> Coordinator {
+    pub(super) fn connect(
+        io: &mut dyn Io,
+        address: SocketAddr,
+        one_connection: bool,
+    ) -> Coordinator {
         let count = if one_connection { 1 } else { CONNECTIONS.len() };
         let channel =
             |_| Channel { connection: io.connect(address), is_up: false, pending: VecDeque::new() };

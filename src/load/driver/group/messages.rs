@@ -147,7 +147,9 @@ fn reconcile(names: &Names, told: &Reconcile) -> (wire::Request, usize) {
         .with_group_id(names.group.clone())
         .with_member_id(text(&member.0))
         .with_member_epoch(*epoch)
-        .with_rebalance_timeout_ms(patience.map_or(-1, |timeouts| millis(timeouts.rebalance_timeout)))
+        .with_rebalance_timeout_ms(
+            patience.map_or(-1, |timeouts| millis(timeouts.rebalance_timeout)),
+        )
         .with_subscribed_topic_names(topics)
         .with_topic_partitions(owned);
     let request = match patience {
@@ -162,7 +164,8 @@ fn reconciled(names: &Names, response: ConsumerGroupHeartbeatResponse) -> (Decod
         ErrorCode::None => Ok(HeartbeatResult {
             epoch: response.member_epoch,
             assignment: response.assignment.map(|assignment| {
-                let all = assignment.topic_partitions.into_iter().flat_map(|topic| topic.partitions);
+                let all =
+                    assignment.topic_partitions.into_iter().flat_map(|topic| topic.partitions);
                 let named = |index| GroupPartition {
                     topic: names.topic.clone(),
                     partition: PartitionId(index),

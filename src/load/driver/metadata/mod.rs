@@ -454,7 +454,8 @@ impl MetadataClient {
 
     fn on_controller(&mut self, response: &MetadataResponse) -> Result<(), DriverError> {
         let address = self.learn(response)?.address_of(BrokerId(response.controller_id.0));
-        let broker = response.brokers.iter().find(|broker| broker.node_id == response.controller_id);
+        let broker =
+            response.brokers.iter().find(|broker| broker.node_id == response.controller_id);
         let host = broker.map(|broker| broker.host.as_str());
         let index = address.map(|address| self.known.add(address, host));
         self.controller = index.filter(|index| *index != self.known.current());

@@ -47,8 +47,9 @@ impl Producer {
             if known.is_none() {
                 let open = |_| Channel::new(leader, view.connect(&mut *io, leader, address));
                 self.channels.extend((0..count).map(open));
-                self.dialled
-                    .extend(self.channels[first..].iter().filter_map(|channel| channel.link.connection()));
+                self.dialled.extend(
+                    self.channels[first..].iter().filter_map(|channel| channel.link.connection()),
+                );
             }
             for channel in &mut self.channels[first..first + count] {
                 view.redirect(io, &mut channel.link, leader, address);

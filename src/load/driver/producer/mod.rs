@@ -251,7 +251,9 @@ impl Producer {
                 splits: recipe.is_some() && !is_librdkafka,
                 request_bytes_max: recipe
                     .map_or(requests::REQUEST_BYTES_MAX, |recipe| recipe.request_bytes_max),
-                send_buffer_bytes: recipe.map(|recipe| recipe.send_buffer_bytes).filter(|bytes| *bytes > 0),
+                send_buffer_bytes: recipe
+                    .map(|recipe| recipe.send_buffer_bytes)
+                    .filter(|bytes| *bytes > 0),
                 linger_scope,
                 shared_linger: (lingers && linger_scope == LingerScope::Broker)
                     .then_some(spec.linger),

@@ -63,7 +63,9 @@ impl Partition {
     /// appended, so the new numbers cause no duplicates.
     pub(super) fn close_gap(&mut self) {
         let next = self.resend.front().map_or(u64::MAX, |(facts, _)| facts.first_sequence);
-        let Some(sequence) = self.sequence.as_mut().filter(|sequence| sequence.is_stuck_before(next)) else {
+        let Some(sequence) =
+            self.sequence.as_mut().filter(|sequence| sequence.is_stuck_before(next))
+        else {
             return;
         };
         sequence.begin_epoch();

@@ -92,7 +92,7 @@ fn a_refused_fetch_is_named() {
     fake.fetch_error = ErrorCode::from_code(29);
     let (outcome, evidence) = observe(&mut fake, &spec());
     assert_eq!(outcome.counts.records_consumed, 0);
-    let problems = Vec::from_iter(evidence.consumer.problems);
+    let problems: Vec<_> = evidence.consumer.problems.into_iter().collect();
     assert_eq!(problems, ["fetches failed with TOPIC_AUTHORIZATION_FAILED"]);
 }
 

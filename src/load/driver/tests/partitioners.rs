@@ -56,7 +56,7 @@ fn a_key_decides_the_partition() {
             for (partition, key) in &records {
                 assert_eq!(partition_of(key.as_ref().unwrap(), 7), *partition);
             }
-            assert_eq!(BTreeSet::from_iter(&records).len(), key_count);
+            assert_eq!(records.iter().collect::<BTreeSet<_>>().len(), key_count);
             let repeats = records.iter().zip(&records[key_count..]).all(|(a, b)| a == b);
             assert_eq!(repeats, partitioner == Partitioner::KeyRoundRobin);
         }
@@ -70,9 +70,11 @@ fn sticky_moves_on_at_the_first_batch_boundary_after_batch_bytes() {
     // headers.
     for (linger_ms, run) in [(0, 10), (3, 12), (100, 19)] {
         let records = stored(&batched(linger_ms), Partitioner::Sticky, 1);
-        assert!(records.chunks(run).all(|run| run.iter().all(|record| *record == (run[0].0, None))));
+        assert!(
+            records.chunks(run).all(|run| run.iter().all(|record| *record == (run[0].0, None)))
+        );
         assert!(records.chunk_by(|a, b| a == b).any(|stay| stay.len() == run));
-        assert_eq!(BTreeSet::from_iter(&records).len(), 7);
+        assert_eq!(records.iter().collect::<BTreeSet<_>>().len(), 7);
     }
 }
 
@@ -94,7 +96,8 @@ fn arrivals_stay_poisson_under_every_partitioner() {
         }
         times.sort_unstable();
         for mean_gaps in [0.0_f64, 0.2, 1.0, 3.0] {
-            let longer = times.windows(2).filter(|pair| (pair[1] - pair[0]) as f64 >= mean_gaps * 1e6);
+            let longer =
+                times.windows(2).filter(|pair| (pair[1] - pair[0]) as f64 >= mean_gaps * 1e6);
             let (found, expected) = (longer.count() as f64, 20_000.0 * (-mean_gaps).exp());
             assert!((found - expected).abs() < 4.0 * expected.sqrt(), "{partitioner:?}: {found}");
         }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::independent::{sustain, headers, java, sticky};
+use super::independent::{headers, java, sticky, sustain};
 use super::*;
 use crate::config::workload::{Codec, Partitioner, Samples};
 use crate::load::driver::mark;
@@ -18,12 +18,15 @@ use crate::load::driver::subscriber::{Shared, subscribe};
 /// compressible.
 fn compressing(may_reuse_bodies: bool, partitioner: Partitioner) -> Options {
     let mut random = ChaCha8Rng::seed_from_u64(3);
-    let values = Vec::from_iter((0..1_000).map(|_| {
-        let mut value = vec![0_u8; random.random_range(200..4_000)];
-        let half = value.len() / 2;
-        random.fill(&mut value[..half]);
-        value
-    }));
+    let values: Vec<_> = (0..1_000)
+        .map(|_| {
+            let mut value = vec![0_u8; random.random_range(200..4_000)];
+            let half = value.len() / 2;
+            random.fill(&mut value[..half]);
+            value
+        })
+        .into_iter()
+        .collect();
     let samples = Samples::of("file", &mut values.iter().map(Vec::as_slice)).unwrap();
     let mut options = Options { may_reuse_bodies, partitioner, ..sticky(2) };
     // Without an effective time limit, the prepared bodies depend only on the seed, however busy
@@ -82,8 +85,9 @@ fn the_brokers_get_the_same_sizes_counts_and_keys_and_no_body_twice_in_a_block()
             assert!(found.abs_diff(expected) <= 1 + expected / 25, "{found}, not {expected}");
         }
         for quantile in [0.5, 0.99, 1.0] {
-            let [expected, found] = [&expected, &outcome]
-                .map(|measured| measured.consumed_latency.response.value_at_quantile(quantile).unwrap());
+            let [expected, found] = [&expected, &outcome].map(|measured| {
+                measured.consumed_latency.response.value_at_quantile(quantile).unwrap()
+            });
             assert!(found.abs_diff(expected) < expected / 10, "{found} ns, not {expected}");
         }
         for (partition, (fresh, reused)) in fresh.logs.iter().zip(&reused.logs).enumerate() {

@@ -1,6 +1,6 @@
 //! Tests cells that have a scheduled start time.
 
-use super::independent::{sustain, java, sticky};
+use super::independent::{java, sticky, sustain};
 use super::*;
 use crate::kafka::types::MonotonicTime;
 

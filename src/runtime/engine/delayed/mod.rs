@@ -274,7 +274,8 @@ impl Io for DelayedIo<'_> {
     }
 
     fn unsent_bytes(&self, connection: ConnectionId) -> usize {
-        let outbound = self.network.connections.get(&connection).map_or(0, |known| known.outbound_bytes);
+        let outbound =
+            self.network.connections.get(&connection).map_or(0, |known| known.outbound_bytes);
         outbound.saturating_sub(WINDOW_BYTES) + self.io.unsent_bytes(connection)
     }
 

@@ -54,7 +54,8 @@ impl Drop for Listener {
 /// Returns the connection if the caller should serve it itself.
 pub(super) fn deal(listener: RawFd, connection: OwnedFd) -> Option<OwnedFd> {
     let mut queue = queue();
-    let address = queue.iter().find(|member| member.socket == listener).map(|member| member.address);
+    let address =
+        queue.iter().find(|member| member.socket == listener).map(|member| member.address);
     let Some(first) = queue.iter().position(|member| Some(member.address) == address) else {
         return Some(connection);
     };

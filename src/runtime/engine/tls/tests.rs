@@ -30,7 +30,10 @@ impl Pki {
         let openssl = |line: String| {
             let mut command = Command::new("openssl");
             let output = command.args(line.split_whitespace()).current_dir(&self.0).output();
-            assert!(output.as_ref().is_ok_and(|output| output.status.success()), "{line}: {output:?}");
+            assert!(
+                output.as_ref().is_ok_and(|output| output.status.success()),
+                "{line}: {output:?}"
+            );
         };
         fs::write(self.0.path().join("extensions"), extensions).unwrap();
         let key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes";

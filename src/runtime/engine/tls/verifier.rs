@@ -81,8 +81,9 @@ impl Verifier {
             check_usable(current, now)?;
             let issued = |issuer: &&Certificate<'_>| {
                 let algorithms = self.algorithms.all.iter().copied();
-                let named =
-                    algorithms.filter(|algorithm| *algorithm.signature_alg_id() == *current.signature_algorithm);
+                let named = algorithms.filter(|algorithm| {
+                    *algorithm.signature_alg_id() == *current.signature_algorithm
+                });
                 issuer.subject == current.issuer
                     && !issuer.has_name_constraints
                     && issuer.path_length.is_none_or(|most| depth <= usize::from(most))
@@ -91,7 +92,9 @@ impl Verifier {
             if anchors.iter().any(|anchor| issued(&anchor)) {
                 return Ok(());
             }
-            let authorities = sent.iter().filter(|candidate| candidate.is_ca == Some(true) && is_authority(candidate));
+            let authorities = sent
+                .iter()
+                .filter(|candidate| candidate.is_ca == Some(true) && is_authority(candidate));
             let mut others = authorities.filter(|candidate| candidate.signed != current.signed);
             let Some(issuer) = others.find(issued) else { break };
             current = issuer;
@@ -234,7 +237,9 @@ fn has_signed(
 fn covers(pattern: &str, host: &str) -> bool {
     let host = host.trim_end_matches('.');
     match pattern.strip_prefix("*.").filter(|domain| domain.contains('.')) {
-        Some(domain) => host.split_once('.').is_some_and(|(_, parent)| parent.eq_ignore_ascii_case(domain)),
+        Some(domain) => {
+            host.split_once('.').is_some_and(|(_, parent)| parent.eq_ignore_ascii_case(domain))
+        }
         None => pattern.eq_ignore_ascii_case(host),
     }
 }

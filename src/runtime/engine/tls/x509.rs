@@ -189,8 +189,10 @@ impl<'a> Der<'a> {
     /// Reads a time, and returns it in seconds since the Unix epoch. A time before 1970 becomes 0.
     fn time(&mut self) -> Option<u64> {
         let (tag, text) = self.any()?;
-        let digits = text.strip_suffix(b"Z").filter(|digits| digits.iter().all(u8::is_ascii_digit))?;
-        let value = |pair: &[u8]| pair.iter().fold(0, |sum, digit| 10 * sum + u64::from(digit - b'0'));
+        let digits =
+            text.strip_suffix(b"Z").filter(|digits| digits.iter().all(u8::is_ascii_digit))?;
+        let value =
+            |pair: &[u8]| pair.iter().fold(0, |sum, digit| 10 * sum + u64::from(digit - b'0'));
         let pairs: Vec<u64> = digits.chunks(2).map(value).collect();
         let (year, rest) = match (tag, digits.len()) {
             (UTC_TIME, 12) => (pairs[0] + if pairs[0] < 50 { 2000 } else { 1900 }, &pairs[1..]),

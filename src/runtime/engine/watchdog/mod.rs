@@ -93,7 +93,10 @@ impl Watchdog {
 fn first_stalled(watched: &mut Vec<Watched>, stuck_ticks_max: u32) -> Option<String> {
     watched.retain(|watched| Arc::strong_count(&watched.turns) > 1);
     watched.iter_mut().for_each(Watched::tick);
-    watched.iter().find(|watched| watched.stuck_ticks >= stuck_ticks_max).map(|stalled| stalled.name.clone())
+    watched
+        .iter()
+        .find(|watched| watched.stuck_ticks >= stuck_ticks_max)
+        .map(|stalled| stalled.name.clone())
 }
 
 impl Watched {

@@ -13,8 +13,9 @@ pub(crate) fn by_number(sysfs: &Path, major: u32, minor: u32) -> Option<PathBuf>
     if let Ok(node) = sysfs.join("dev/block").join(&number).canonicalize() {
         return Some(node);
     }
-    let has_number =
-        |node: &PathBuf| fs::read_to_string(node.join("dev")).is_ok_and(|text| text.trim() == number);
+    let has_number = |node: &PathBuf| {
+        fs::read_to_string(node.join("dev")).is_ok_and(|text| text.trim() == number)
+    };
     let nodes = fs::read_dir(sysfs.join("class/block")).ok()?.flatten();
     nodes.map(|entry| entry.path()).find(has_number)?.canonicalize().ok()
 }

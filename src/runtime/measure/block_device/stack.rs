@@ -62,7 +62,9 @@ impl Sysfs<'_> {
     /// The device that a mount names. A container may lack the device file.
     pub(crate) fn by_source(self, source: &str) -> Option<PathBuf> {
         let name = source.strip_prefix("/dev/")?;
-        let file = std::fs::metadata(source).ok().filter(|metadata| metadata.file_type().is_block_device());
+        let file = std::fs::metadata(source)
+            .ok()
+            .filter(|metadata| metadata.file_type().is_block_device());
         let by_file = file
             .and_then(|file| self.by_number(libc::major(file.rdev()), libc::minor(file.rdev())));
         by_file.or_else(|| match name.strip_prefix("mapper/") {
@@ -144,7 +146,7 @@ impl Sysfs<'_> {
     pub(crate) fn all_drives(self) -> Vec<PathBuf> {
         let names = entries(&self.0.join("block"));
         let drives = names.iter().filter_map(|name| self.drives(&self.by_name(name)?));
-        Vec::from_iter(BTreeSet::from_iter(drives.flatten()))
+        drives.flatten().into_iter().collect::<BTreeSet<_>>().into_iter().collect()
     }
 
     /// Returns `whole` and every device below it.

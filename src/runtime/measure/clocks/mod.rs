@@ -75,7 +75,12 @@ impl Clocks {
         let mut known: Vec<Sighting> = sightings.into_iter().collect();
         known.sort_by_key(|one| (one.clock.0, one.round_trip_ns));
         known.dedup_by_key(|one| one.clock);
-        Clocks(known.iter().map(|sighting| (sighting.clock, Arc::new(AtomicI64::new(sighting.ahead_ns)))).collect())
+        Clocks(
+            known
+                .iter()
+                .map(|sighting| (sighting.clock, Arc::new(AtomicI64::new(sighting.ahead_ns))))
+                .collect(),
+        )
     }
 
     /// Renews the offset of a known clock, also in every clone.
@@ -140,9 +145,12 @@ impl Clocks {
                 is_within.then_some(leader)
             }
             clock if clock == own => Conversion::within(0, span, round),
-            clock => self.ahead_ns(clock).and_then(|ahead_ns| Conversion::within(ahead_ns, span, round)),
+            clock => {
+                self.ahead_ns(clock).and_then(|ahead_ns| Conversion::within(ahead_ns, span, round))
+            }
         };
-        let followers = |at| follower.map_or(MonotonicTime::ZERO, |conversion| conversion.apply(at));
+        let followers =
+            |at| follower.map_or(MonotonicTime::ZERO, |conversion| conversion.apply(at));
         BrokerStamps {
             clock: own,
             received: leader.apply(stamps.received),

@@ -78,7 +78,7 @@ fn timestamps_of_three_clocks_are_moved_to_one() {
         told.committed,
         told.answered,
     ];
-    assert_eq!(Vec::from(all), Vec::from_iter((1..=11).map(step)));
+    assert_eq!(Vec::from(all), (1..=11).map(step).into_iter().collect::<Vec<_>>());
     let early = clocks(0, 0).told(OWN, BrokerStamps { committed: MonotonicTime::ZERO, ..stamps() });
     assert_eq!((early.clock, early.committed), (OWN, MonotonicTime::ZERO));
 }
@@ -87,7 +87,9 @@ fn timestamps_of_three_clocks_are_moved_to_one() {
 fn no_error_of_an_offset_changes_a_stage_on_one_clock() {
     let exact = path(&clocks(0, 0), stamps()).unwrap();
     let errors = [-9_000_000, -10_001, -4_000, 0, 4_000, 10_001, 9_000_000];
-    for (leader, follower) in errors.into_iter().flat_map(|error| errors.map(|other| (error, other))) {
+    for (leader, follower) in
+        errors.into_iter().flat_map(|error| errors.map(|other| (error, other)))
+    {
         let path = path(&clocks(leader, follower), stamps()).unwrap();
         assert_eq!(path.len(), exact.len(), "{leader} {follower}");
         assert_eq!(path.iter().map(|(_, ns)| ns).sum::<u64>(), 120_000);
@@ -145,5 +147,8 @@ fn the_history_gives_the_offset_of_each_time() {
     let ahead = |at| history.ahead_ns(LEADERS, MonotonicTime(at));
     assert_eq!([5, 1_209, 1_210, 9_000].map(ahead), [1_000, 1_000, 1_010, 1_020].map(Some));
     assert_eq!(history.during(LEADERS, MonotonicTime(1_150), Duration::from_nanos(100)).len(), 2);
-    assert_eq!([OWN, FOLLOWERS].map(|clock| history.ahead_ns(clock, MonotonicTime(1_200))), [None; 2]);
+    assert_eq!(
+        [OWN, FOLLOWERS].map(|clock| history.ahead_ns(clock, MonotonicTime(1_200))),
+        [None; 2]
+    );
 }

@@ -226,7 +226,8 @@ impl Installed {
     /// out.
     pub(crate) fn new(routes: &[Route]) -> Installed {
         let delayed = routes.iter().filter(|route| !route.delay.round_trip.is_zero());
-        let own: Vec<_> = delayed.map(|route| (route.address, Arc::new(Link::new(route.delay)))).collect();
+        let own: Vec<_> =
+            delayed.map(|route| (route.address, Arc::new(Link::new(route.delay)))).collect();
         links().extend(own.iter().cloned());
         Installed(own)
     }

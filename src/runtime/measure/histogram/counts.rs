@@ -113,7 +113,8 @@ mod tests {
                 hdr.record_n(value_ns, count).unwrap();
             }
         }
-        let expected = hdr.iter_recorded().map(|bucket| (bucket.value_iterated_to(), bucket.count_at_value()));
+        let expected =
+            hdr.iter_recorded().map(|bucket| (bucket.value_iterated_to(), bucket.count_at_value()));
         assert!(expected.eq(own.counts.iter()) && own.counts.to_hdr() == hdr);
         let share = own.share_above(std::time::Duration::from_millis(7));
         assert!((share + hdr.quantile_below(7_000_000) - 1.0).abs() < 1e-12);

@@ -377,7 +377,12 @@ mod tests {
     /// The start, end, worst latency and records of each stall.
     fn found(all: &Finders) -> Vec<[u64; 4]> {
         let row = |stall: &Episode| {
-            [stall.span_ns.start / MS, stall.span_ns.end / MS, stall.latency_ns() / MS, stall.records]
+            [
+                stall.span_ns.start / MS,
+                stall.span_ns.end / MS,
+                stall.latency_ns() / MS,
+                stall.records,
+            ]
         };
         all.take().kept.iter().map(row).collect()
     }

@@ -61,10 +61,10 @@ mod tests {
 
     #[test]
     fn time_that_several_spans_cover_counts_once() {
-        let spans = Spans::from_iter([50..60, 10..30, 12..14, 25..35]);
+        let spans: Spans = [50..60, 10..30, 12..14, 25..35].into_iter().collect();
         assert_eq!([0..100, 30..55, 35..50].map(|period| spans.covered_ns(&period)), [35, 10, 0]);
         assert_eq!([9, 10, 34, 35].map(|ns| spans.contains(ns)), [false, true, true, false]);
-        let both = spans.intersection(&Spans::from_iter([0..11, 33..52]));
-        assert_eq!(both, Spans::from_iter([10..11, 33..35, 50..52]));
+        let both = spans.intersection(&[0..11, 33..52].into_iter().collect::<Spans>());
+        assert_eq!(both, [10..11, 33..35, 50..52].into_iter().collect::<Spans>());
     }
 }

@@ -35,24 +35,30 @@ pub(super) const ROWS: &[Limit] = &[
 /// The value is a convention.
 const BUSY_GENERATOR_CPUS: f64 = 0.3;
 
-const BEYOND_REACH: Fact = fact("the round trips to the cluster alone exceed the latency limit", |run| {
-    !run.shows_machine() && run.seen.wait == Some(Wait::Distance)
-});
-const ALWAYS_LATE: Fact =
-    fact("even the fastest record exceeded the latency limit", |run| run.seen.outside.is_always_late);
-const LOSS: Fact = fact("records were refused or lost", |run| run.loss().is_some());
-const SLOW_GENERATOR: Fact =
-    fact("the load generator was saturated or behind schedule", |run| run.seen.outside.is_driver_the_limit);
-const REDUCED_CLIENTS: Fact =
-    fact("a broker's connection limit left ackmark too few clients", |run| connection_limit(run).is_some());
-const SMALL_BUFFERS: Fact = fact("the producers' socket send buffers cannot hold one round trip's worth of the load", |run| {
-    run.is_of_producers() && run.seen.full_send_buffer_bytes.is_some()
-});
-const FULL_WINDOWS: Fact =
-    fact("the producers were at their maximum of requests in flight, although the brokers hardly \
-         slowed down", |run| {
-        run.seen.few_producers.is_some()
+const BEYOND_REACH: Fact =
+    fact("the round trips to the cluster alone exceed the latency limit", |run| {
+        !run.shows_machine() && run.seen.wait == Some(Wait::Distance)
     });
+const ALWAYS_LATE: Fact = fact("even the fastest record exceeded the latency limit", |run| {
+    run.seen.outside.is_always_late
+});
+const LOSS: Fact = fact("records were refused or lost", |run| run.loss().is_some());
+const SLOW_GENERATOR: Fact = fact("the load generator was saturated or behind schedule", |run| {
+    run.seen.outside.is_driver_the_limit
+});
+const REDUCED_CLIENTS: Fact =
+    fact("a broker's connection limit left ackmark too few clients", |run| {
+        connection_limit(run).is_some()
+    });
+const SMALL_BUFFERS: Fact = fact(
+    "the producers' socket send buffers cannot hold one round trip's worth of the load",
+    |run| run.is_of_producers() && run.seen.full_send_buffer_bytes.is_some(),
+);
+const FULL_WINDOWS: Fact = fact(
+    "the producers were at their maximum of requests in flight, although the brokers hardly \
+         slowed down",
+    |run| run.seen.few_producers.is_some(),
+);
 
 const CLIENT: Limit = Limit { grade: Grade::Client, ..MEASURED };
 
@@ -76,9 +82,10 @@ const CONNECTIONS: Limit = Limit {
 const FEW_CONSUMERS: Limit = Limit {
     name: "consumers",
     place: Place::Consumers,
-    shown_by: fact("the topic has too few partitions to be read this fast over this round-trip time", |run| {
-        partitions_wanted(run) > 0
-    }),
+    shown_by: fact(
+        "the topic has too few partitions to be read this fast over this round-trip time",
+        |run| partitions_wanted(run) > 0,
+    ),
     ruled_out_by: &[BEYOND_REACH],
     sentence: |_| {
         "consumers. ackmark's consumers need more partitions to read this fast from this distance"
@@ -167,10 +174,18 @@ pub(super) const PRODUCERS: Limit = Limit {
 
 const UPLINK: Limit = Limit {
     name: "network",
-    shown_by: fact("a backlog grew while the requests spent most of their time in transit to the brokers", |run| {
-        run.is_behind() && run.seen.outside.is_in_transit
-    }),
-    ruled_out_by: &[BEYOND_REACH, LOSS, REDUCED_CLIENTS, SMALL_BUFFERS, FULL_WINDOWS, cluster::FAILOVER],
+    shown_by: fact(
+        "a backlog grew while the requests spent most of their time in transit to the brokers",
+        |run| run.is_behind() && run.seen.outside.is_in_transit,
+    ),
+    ruled_out_by: &[
+        BEYOND_REACH,
+        LOSS,
+        REDUCED_CLIENTS,
+        SMALL_BUFFERS,
+        FULL_WINDOWS,
+        cluster::FAILOVER,
+    ],
     sentence: super::replication::NETWORK.sentence,
     remedy: |_| "use a client closer to the brokers, or on a faster link".into(),
     symptom: |_| "the network between this machine and the brokers".into(),
@@ -183,11 +198,14 @@ const UPLINK: Limit = Limit {
 pub(super) const GENERATOR: Limit = Limit {
     name: "load_generator",
     label: |_| "driver",
-    shown_by: fact("the load generator was saturated, or sent late although it could have had more requests \
-         in flight", |run| {
-        let has_stalled = run.seen.shares.main_cause() == Some(Cause::Driver);
-        SLOW_GENERATOR.holds(run) || (has_stalled && was_free(run))
-    }),
+    shown_by: fact(
+        "the load generator was saturated, or sent late although it could have had more requests \
+         in flight",
+        |run| {
+            let has_stalled = run.seen.shares.main_cause() == Some(Cause::Driver);
+            SLOW_GENERATOR.holds(run) || (has_stalled && was_free(run))
+        },
+    ),
     ruled_out_by: &[BEYOND_REACH, ALWAYS_LATE, LOSS, SMALL_BUFFERS, drive::BYTES_FULL],
     sentence: |_| {
         "load generator. ackmark's own producers and consumers could not keep up, so the brokers \
@@ -198,7 +216,10 @@ pub(super) const GENERATOR: Limit = Limit {
         let usage = &run.seen.usage;
         if usage.are_cpus_saturated() {
             "give the load generator more CPUs, or a machine of its own".into()
-        } else if usage.load_generator.is_some_and(|fraction| fraction * usage.cpus < BUSY_GENERATOR_CPUS) {
+        } else if usage
+            .load_generator
+            .is_some_and(|fraction| fraction * usage.cpus < BUSY_GENERATOR_CPUS)
+        {
             FOR_MACHINE.into()
         } else {
             format!(

@@ -13,9 +13,10 @@ use crate::survey::judge::shortfall::{Place, Shortfall};
 pub(super) const ROWS: &[Limit] =
     &[PRODUCE_QUOTA, FETCH_QUOTA, BROKER, ELECTIONS, REFUSAL, RETRIES, LOST_RECORDS];
 
-pub(super) const CULPRIT: Fact = fact("one broker of a running cluster was down, paused or clearly slower than the others", |run| {
-    !run.shows_machine() && culprit(&run.seen.view).is_some()
-});
+pub(super) const CULPRIT: Fact = fact(
+    "one broker of a running cluster was down, paused or clearly slower than the others",
+    |run| !run.shows_machine() && culprit(&run.seen.view).is_some(),
+);
 pub(super) const FAILOVER: Fact = fact("partitions lost their leader", |run| {
     run.has_failed_over() || run.loss() == Some(Remainder::Unsent)
 });
@@ -23,8 +24,9 @@ pub(super) const REFUSED: Fact = fact("brokers refused batches", |run| {
     let has_retried = !run.shows_machine() && !run.seen.view.refusals.is_empty();
     run.loss() == Some(Remainder::Refused) || has_retried
 });
-const LATE_READS: Fact =
-    fact("records were acknowledged in time and only consumed late", |run| run.is_of_reads() && !run.is_behind());
+const LATE_READS: Fact = fact("records were acknowledged in time and only consumed late", |run| {
+    run.is_of_reads() && !run.is_behind()
+});
 
 pub(in crate::survey) const FETCH_QUOTA: Limit = Limit {
     name: "quota",
@@ -34,7 +36,10 @@ pub(in crate::survey) const FETCH_QUOTA: Limit = Limit {
         run.is_of_reads() && run.seen.view.throttled_fetches > 0
     }),
     sentence: |run| {
-        format!("quota. The brokers throttled the consumers under a fetch quota{}", quota(run, FETCH_BYTES))
+        format!(
+            "quota. The brokers throttled the consumers under a fetch quota{}",
+            quota(run, FETCH_BYTES)
+        )
     },
     remedy: |_| format!("{FOR_QUOTA}: {FETCH_BYTES}"),
     symptom: |_| "a fetch quota".into(),
@@ -46,7 +51,9 @@ pub(in crate::survey) const FETCH_QUOTA: Limit = Limit {
 
 const PRODUCE_QUOTA: Limit = Limit {
     place: Place::Anywhere,
-    shown_by: fact("the brokers throttled the producers", |run| run.seen.view.throttled_responses > 0),
+    shown_by: fact("the brokers throttled the producers", |run| {
+        run.seen.view.throttled_responses > 0
+    }),
     ruled_out_by: &[LATE_READS, FETCH_QUOTA.shown_by],
     sentence: |run| {
         let (kind, key) = produce_quota(run);
@@ -78,7 +85,8 @@ pub(in crate::survey) const BROKER: Limit = Limit {
     remedy: |run| culprit(&run.seen.view).map(|broker| broker.advice()).unwrap_or_default(),
     recurs: Recurs::Perhaps,
     ignores_load: |run| {
-        (MEASURED.ignores_load)(run) || culprit(&run.seen.view).is_some_and(|broker| broker.was_absent())
+        (MEASURED.ignores_load)(run)
+            || culprit(&run.seen.view).is_some_and(|broker| broker.was_absent())
     },
     #[cfg(test)]
     example: || on_cluster(|seen| seen.view.isr_shrinks = event()),
@@ -133,7 +141,9 @@ const LOST_RECORDS: Limit = Limit {
         run.loss() == Some(Remainder::Unread)
     }),
     ruled_out_by: &[CULPRIT, FAILOVER],
-    sentence: |_| "lost records. The consumers kept up, but the brokers never delivered these records".into(),
+    sentence: |_| {
+        "lost records. The consumers kept up, but the brokers never delivered these records".into()
+    },
     remedy: |_| "look in the brokers' logs for truncations and stuck followers".into(),
     #[cfg(test)]
     example: || lost(Remainder::Unread),

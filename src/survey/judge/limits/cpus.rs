@@ -31,19 +31,20 @@ pub(super) const CROWDED_CPUS: Fact =
     });
 /// The CPUs were a tighter limit than the disk. This rules out the disk's limits, because a lack of
 /// CPU time also flattens a disk's counters and slows its probes.
-pub(super) const CPUS_ARE_BOTTLENECK: Fact = fact("the CPUs were closer to their limit than the drive", |run| {
-    let seen = run.seen;
-    let drive_share = seen.drive_share.unwrap_or(UNSEEN_DRIVE_FRACTION);
-    let are_cpus_fuller = seen.usage.busy_alone() > Some(drive_share.max(SATURATED));
-    let is_throttled = SPENT_QUOTA.holds(run) && seen.sustained.is_none();
-    // A backlog at the disk would make its writes larger and use up its bandwidth. If that did not
-    // happen, the backlog is at the CPUs.
-    let is_short = SPENT_QUOTA.holds(run) || seen.usage.are_cpus_saturated();
-    let starves_drive = is_short && run.is_behind() && !drive::BYTES_FULL.holds(run);
-    (are_cpus_fuller || is_throttled || starves_drive)
-        && run.waited_at(Place::Cpus)
-        && !seen.drive.has_grown()
-});
+pub(super) const CPUS_ARE_BOTTLENECK: Fact =
+    fact("the CPUs were closer to their limit than the drive", |run| {
+        let seen = run.seen;
+        let drive_share = seen.drive_share.unwrap_or(UNSEEN_DRIVE_FRACTION);
+        let are_cpus_fuller = seen.usage.busy_alone() > Some(drive_share.max(SATURATED));
+        let is_throttled = SPENT_QUOTA.holds(run) && seen.sustained.is_none();
+        // A backlog at the disk would make its writes larger and use up its bandwidth. If that did not
+        // happen, the backlog is at the CPUs.
+        let is_short = SPENT_QUOTA.holds(run) || seen.usage.are_cpus_saturated();
+        let starves_drive = is_short && run.is_behind() && !drive::BYTES_FULL.holds(run);
+        (are_cpus_fuller || is_throttled || starves_drive)
+            && run.waited_at(Place::Cpus)
+            && !seen.drive.has_grown()
+    });
 
 const CPUS: Limit = Limit {
     name: "cpus",
@@ -74,7 +75,11 @@ const QUOTA: Limit = Limit {
     ruled_out_by: &[drive::DRIVE_IS_BOTTLENECK],
     sentence: |run| {
         let size = run.seen.usage.cpu_quota.map(|cpus| format!(" of {} CPUs", number(cpus)));
-        format!("CPU quota. The cgroup's quota{} was used up{}", size.unwrap_or_default(), sharers(run))
+        format!(
+            "CPU quota. The cgroup's quota{} was used up{}",
+            size.unwrap_or_default(),
+            sharers(run)
+        )
     },
     remedy: |_| Cause::CpuQuota.advice().into(),
     #[cfg(test)]
@@ -108,8 +113,13 @@ const THREAD: Limit = Limit {
     ruled_out_by: &[SPENT_QUOTA, SATURATED_CPUS, drive::DRIVE_IS_BOTTLENECK],
     sentence: |run| {
         let share = run.seen.usage.broker_thread.map(percent);
-        let busy = share.map(|fraction| format!(": it ran or queued for a CPU {fraction} of the time"));
-        format!("broker thread. One thread was too busy{}{}", busy.unwrap_or_default(), drive::alone(run))
+        let busy =
+            share.map(|fraction| format!(": it ran or queued for a CPU {fraction} of the time"));
+        format!(
+            "broker thread. One thread was too busy{}{}",
+            busy.unwrap_or_default(),
+            drive::alone(run)
+        )
     },
     remedy: |run| match run.seen.system.profile().has_own_brokers {
         true => "use more --shards (threads per broker) and --partitions".into(),
@@ -139,7 +149,9 @@ const OWN_BROKERS: Limit = Limit {
     name: "own_brokers",
     shown_by: drive::CONTROL_WAS_FAST,
     ruled_out_by: &[CROWDED_CPUS],
-    sentence: |run| format!("own brokers. The delay is in ackmark's own brokers{}", drive::alone(run)),
+    sentence: |run| {
+        format!("own brokers. The delay is in ackmark's own brokers{}", drive::alone(run))
+    },
     remedy: |_| "--system kafka --durability fsync, to see how Kafka does on this drive".into(),
     symptom: UNKNOWN.symptom,
     #[cfg(test)]
@@ -149,11 +161,15 @@ const OWN_BROKERS: Limit = Limit {
 
 const NEIGHBOURS: Limit = Limit {
     place: Place::Cpus,
-    shown_by: fact("the brokers queued for the CPUs while other processes used over 10 % of them", |run| {
-        let usage = &run.seen.usage;
-        let has_queued = usage.have_brokers_queued() || run.pause() == Some(Cause::CpuContention);
-        usage.have_others_used_cpus() && has_queued
-    }),
+    shown_by: fact(
+        "the brokers queued for the CPUs while other processes used over 10 % of them",
+        |run| {
+            let usage = &run.seen.usage;
+            let has_queued =
+                usage.have_brokers_queued() || run.pause() == Some(Cause::CpuContention);
+            usage.have_others_used_cpus() && has_queued
+        },
+    ),
     ruled_out_by: &[
         SPENT_QUOTA,
         fact("a timer kept firing on time while nothing was acknowledged", |run| {

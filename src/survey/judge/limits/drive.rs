@@ -39,46 +39,54 @@ const READ_FRACTION: f64 = 0.5;
 /// value is a convention.
 const QUEUED_FACTOR: f64 = 10.0;
 
-pub(super) const BYTES_FULL: Fact = fact("the load needs at least 90 % of the drive's bandwidth", |run| {
-    let seen = run.seen;
-    let needed = run.record.copies() as f64 * seen.stored_bytes_per_s * seen.usage.writes_per_byte;
-    let would_fit = seen.usage.drive_bytes_per_s_max > Some(needed) && !seen.drive.has_grown();
-    if would_fit && is_held_in_fetches(run) {
-        return false;
-    }
-    let is_at_speed = seen.sustained.is_some() && seen.drive_share >= Some(SATURATED);
-    let has_queued = match OUT_OF_REQUESTS.holds(run) {
-        true => is_at_speed,
-        false => {
-            seen.drive.has_grown() || (is_at_speed && run.is_behind() && !seen.waits_for_fetches)
+pub(super) const BYTES_FULL: Fact =
+    fact("the load needs at least 90 % of the drive's bandwidth", |run| {
+        let seen = run.seen;
+        let needed =
+            run.record.copies() as f64 * seen.stored_bytes_per_s * seen.usage.writes_per_byte;
+        let would_fit = seen.usage.drive_bytes_per_s_max > Some(needed) && !seen.drive.has_grown();
+        if would_fit && is_held_in_fetches(run) {
+            return false;
         }
-    };
-    seen.fills_drive || has_queued
-});
-const OUT_OF_REQUESTS: Fact = fact("small writes queued in the drive while its IOPS stayed flat", |run| {
-    let is_capped = run.seen.is_at_request_cap && run.seen.sync_ms > 0.0;
-    (is_capped || run.seen.sustained.is_some_and(|limit| limit.is_of_requests()))
-        && !is_held_in_fetches(run)
-        && matches!(run.pause(), None | Some(Cause::Device | Cause::CpuContention))
-        && !run.waited_by_design()
-        && !run.seen.waits_for_fetches
-});
-const AT_IO_LIMIT: Fact =
-    fact("at least 90 % of the cgroup's I/O limit was used, or that limit caused the stalls", |run| {
+        let is_at_speed = seen.sustained.is_some() && seen.drive_share >= Some(SATURATED);
+        let has_queued = match OUT_OF_REQUESTS.holds(run) {
+            true => is_at_speed,
+            false => {
+                seen.drive.has_grown()
+                    || (is_at_speed && run.is_behind() && !seen.waits_for_fetches)
+            }
+        };
+        seen.fills_drive || has_queued
+    });
+const OUT_OF_REQUESTS: Fact =
+    fact("small writes queued in the drive while its IOPS stayed flat", |run| {
+        let is_capped = run.seen.is_at_request_cap && run.seen.sync_ms > 0.0;
+        (is_capped || run.seen.sustained.is_some_and(|limit| limit.is_of_requests()))
+            && !is_held_in_fetches(run)
+            && matches!(run.pause(), None | Some(Cause::Device | Cause::CpuContention))
+            && !run.waited_by_design()
+            && !run.seen.waits_for_fetches
+    });
+const AT_IO_LIMIT: Fact = fact(
+    "at least 90 % of the cgroup's I/O limit was used, or that limit caused the stalls",
+    |run| {
         let has_caused_stalls =
             run.pause() == Some(Cause::DiskLimit) && !BEYOND_IO_LIMIT.holds(run);
         run.seen.usage.write_limit_share() >= Some(DRIVE_FULL) || has_caused_stalls
-    });
+    },
+);
 /// The control group's limit did not apply to the load. In cgroup v1, write-back escapes the limit,
 /// but the flush at a segment roll can still stall on it.
-const BEYOND_IO_LIMIT: Fact = fact("the load wrote over twice what the cgroup's I/O limit allows", |run| {
-    let may_stall_on_it = run.seen.sync_ms == 0.0 && run.pause() == Some(Cause::DiskLimit);
-    run.seen.usage.has_exceeded_write_limit() && !may_stall_on_it
-});
-pub(super) const DRIVE_IS_BOTTLENECK: Fact = fact("the drive was at its limit of bandwidth or IOPS", |run| {
-    let is_full = [BYTES_FULL, OUT_OF_REQUESTS, AT_IO_LIMIT].iter().any(|fact| fact.holds(run));
-    is_full && run.waited_at(Place::Drive) && !cpus::CPUS_ARE_BOTTLENECK.holds(run)
-});
+const BEYOND_IO_LIMIT: Fact =
+    fact("the load wrote over twice what the cgroup's I/O limit allows", |run| {
+        let may_stall_on_it = run.seen.sync_ms == 0.0 && run.pause() == Some(Cause::DiskLimit);
+        run.seen.usage.has_exceeded_write_limit() && !may_stall_on_it
+    });
+pub(super) const DRIVE_IS_BOTTLENECK: Fact =
+    fact("the drive was at its limit of bandwidth or IOPS", |run| {
+        let is_full = [BYTES_FULL, OUT_OF_REQUESTS, AT_IO_LIMIT].iter().any(|fact| fact.holds(run));
+        is_full && run.waited_at(Place::Drive) && !cpus::CPUS_ARE_BOTTLENECK.holds(run)
+    });
 pub(super) const CONGESTED: Fact =
     fact("the load used at least 65 % of the drive's bandwidth, or large writes queued", |run| {
         let is_near_speed = run.seen.drive_share >= Some(DRIVE_CONGESTED)
@@ -86,12 +94,15 @@ pub(super) const CONGESTED: Fact =
         is_near_speed || have_writes_queued(run)
     });
 pub(super) const CONTROL_WAS_FAST: Fact =
-    fact("the same writes and syncs without brokers were fast enough", |run| run.seen.is_drive_cleared());
+    fact("the same writes and syncs without brokers were fast enough", |run| {
+        run.seen.is_drive_cleared()
+    });
 /// Sync times include run-queue waits. On busy CPUs, blame the disk only if the control run is slow
 /// too.
-const LATE_WAKE_UPS: Fact = fact("threads also queued for the CPUs, which makes syncs look slow", |run| {
-    !run.is_behind() && cpus::CROWDED_CPUS.holds(run)
-});
+const LATE_WAKE_UPS: Fact =
+    fact("threads also queued for the CPUs, which makes syncs look slow", |run| {
+        !run.is_behind() && cpus::CROWDED_CPUS.holds(run)
+    });
 
 pub(super) const OWN_SYNCS: Fact =
     fact("the followers fell behind in syncs that the drive's own speed explains", |run| {
@@ -104,7 +115,9 @@ pub(super) const OWN_SYNCS: Fact =
 const ERRORS: Limit = Limit {
     name: "drive_errors",
     grade: Grade::Reported,
-    shown_by: fact("writing the page cache back to the drive failed", |run| run.loss() == Some(Remainder::WriteError)),
+    shown_by: fact("writing the page cache back to the drive failed", |run| {
+        run.loss() == Some(Remainder::WriteError)
+    }),
     sentence: |_| "drive errors. The drive reported write errors".into(),
     remedy: |_| "read the kernel's log (dmesg), and check or replace the drive".into(),
     recurs: Recurs::Always,
@@ -116,7 +129,9 @@ const ERRORS: Limit = Limit {
 const IGNORED_SYNCS: Limit = Limit {
     name: "ignored_syncs",
     shown_by: fact("syncs did not reach the drive", |run| run.loss() == Some(Remainder::Unsynced)),
-    sentence: |_| "ignored syncs. The file system ignores fsync, as a `volatile` overlay does".into(),
+    sentence: |_| {
+        "ignored syncs. The file system ignores fsync, as a `volatile` overlay does".into()
+    },
     remedy: |_| FOR_IGNORED_SYNCS.into(),
     #[cfg(test)]
     example: || lost(Remainder::Unsynced),
@@ -170,12 +185,15 @@ const IOPS: Limit = Limit {
 };
 
 const IOPS_AS_BANDWIDTH: Limit = Limit {
-    shown_by: fact("the drive's bandwidth was used up, and halves when the writes are half as large", |run| {
-        run.seen.is_capped_by_requests || run.seen.is_at_request_cap
-    }),
+    shown_by: fact(
+        "the drive's bandwidth was used up, and halves when the writes are half as large",
+        |run| run.seen.is_capped_by_requests || run.seen.is_at_request_cap,
+    ),
     ruled_out_by: &[IO_LIMIT_AS_DRIVE.shown_by],
     explains: Some(|_, row| row.name == BANDWIDTH.name),
-    sentence: |run| limit_name(run, "IOPS") + ". With writes of 128 KiB, the drive reaches only half its MB/s",
+    sentence: |run| {
+        limit_name(run, "IOPS") + ". With writes of 128 KiB, the drive reaches only half its MB/s"
+    },
     remedy: |_| "get more IOPS, or a drive for each broker".into(),
     #[cfg(test)]
     example: || full(|seen| seen.is_capped_by_requests = true),
@@ -191,10 +209,11 @@ const IO_LIMIT: Limit = Limit {
         let bytes = limits.bytes_per_s.map(|most| format!("{} MB/s", number(most / 1e6)));
         let writes = limits.writes_per_s.map(|most| format!("{most} IOPS"));
         match bytes.into_iter().chain(writes).reduce(|first, second| first + " and " + &second) {
-            Some(amount) => format!("cgroup I/O limit. The cgroup allows {amount}; the drive is not the cause"),
+            Some(amount) => {
+                format!("cgroup I/O limit. The cgroup allows {amount}; the drive is not the cause")
+            }
             None => {
-                "cgroup I/O limit, probably. Something above the drive holds the writes back"
-                    .into()
+                "cgroup I/O limit, probably. Something above the drive holds the writes back".into()
             }
         }
     },
@@ -206,7 +225,10 @@ const IO_LIMIT: Limit = Limit {
 };
 
 const IO_LIMIT_AS_DRIVE: Limit = Limit {
-    shown_by: fact("the drive seemed slow, but was idle or the writes were near the cgroup's I/O limit", is_held_back),
+    shown_by: fact(
+        "the drive seemed slow, but was idle or the writes were near the cgroup's I/O limit",
+        is_held_back,
+    ),
     explains: Some(|run, row| {
         let is_of_syncs =
             row.name == IDLE_SYNCS.name && (row.grade == Grade::Likely || is_idle(run));
@@ -221,10 +243,11 @@ const IDLE_SYNCS: Limit = Limit {
     name: "drive_syncs",
     label: |_| "disk syncs",
     grade: Grade::Inherent,
-    shown_by: fact("even on the idle drive, syncs exceed the latency limit or keep the followers from \
-         fetching fast enough", |run| {
-        replication::is_idle_wait_too_long(run, run.seen.sync_ms)
-    }),
+    shown_by: fact(
+        "even on the idle drive, syncs exceed the latency limit or keep the followers from \
+         fetching fast enough",
+        |run| replication::is_idle_wait_too_long(run, run.seen.sync_ms),
+    ),
     ruled_out_by: &[],
     sentence: |run| {
         let control = match fast_alone(run) {
@@ -250,10 +273,13 @@ const IDLE_SYNCS: Limit = Limit {
 
 const LOADED_SYNCS: Limit = Limit {
     grade: Grade::Likely,
-    shown_by: fact("the records or the followers spent most of their time waiting for syncs", |run| match run.is_behind() {
-        true => replication::waits_for_syncs(run),
-        false => run.seen.wait == Some(Wait::Disk) || run.seen.is_drive_at_fault(),
-    }),
+    shown_by: fact(
+        "the records or the followers spent most of their time waiting for syncs",
+        |run| match run.is_behind() {
+            true => replication::waits_for_syncs(run),
+            false => run.seen.wait == Some(Wait::Disk) || run.seen.is_drive_at_fault(),
+        },
+    ),
     ruled_out_by: &[
         CONGESTED,
         CONTROL_WAS_FAST,
@@ -313,7 +339,8 @@ fn is_idle(run: &Shortfall<'_>) -> bool {
 fn is_held_back(run: &Shortfall<'_>) -> bool {
     let seen = run.seen;
     let allowed = seen.usage.write_limits.bytes_per_s.unwrap_or(0.0);
-    let is_drive_slower = seen.sustained.is_some_and(|sustained| sustained.bytes_per_s < SATURATED * allowed);
+    let is_drive_slower =
+        seen.sustained.is_some_and(|sustained| sustained.bytes_per_s < SATURATED * allowed);
     if is_drive_slower && seen.sync_ms > 0.0 {
         return false;
     }
@@ -389,7 +416,7 @@ fn faster_drive(record: &Record) -> &'static str {
 /// Names a limit of the disk, as in `drive IOPS`, or `drive IOPS on sdb (broker 2)` if that disk is
 /// slower than the others.
 fn limit_name(run: &Shortfall<'_>, property: &str) -> String {
-    match Vec::from_iter(run.record.drive.slow_devices())[..] {
+    match run.record.drive.slow_devices().into_iter().collect::<Vec<_>>()[..] {
         [(slow, _)] => format!("drive {property} on {}", slow.label()),
         _ => format!("drive {property}"),
     }
@@ -397,7 +424,8 @@ fn limit_name(run: &Shortfall<'_>, property: &str) -> String {
 
 fn bandwidth(run: &Shortfall<'_>) -> String {
     let Shortfall { record, seen, .. } = run;
-    let own_share = seen.sustained.map_or(1.0, |sustained| sustained.own_bytes_per_s() / sustained.bytes_per_s);
+    let own_share =
+        seen.sustained.map_or(1.0, |sustained| sustained.own_bytes_per_s() / sustained.bytes_per_s);
     let copies = record.copies();
     let needed = copies as f64 * seen.stored_bytes_per_s;
     let needs_most =

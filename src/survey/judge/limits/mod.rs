@@ -117,9 +117,7 @@ const UNKNOWN: Limit = Limit {
     explains: None,
     sentence: ruled_out,
     remedy: |run| match run.seen.wait {
-        Some(Wait::Window) => {
-            "send fewer requests, with a larger --batch-size and --linger".into()
-        }
+        Some(Wait::Window) => "send fewer requests, with a larger --batch-size and --linger".into(),
         _ if run.shows_machine() => String::new(),
         _ => "repeat while you watch the brokers' CPUs, disks and network".into(),
     },
@@ -195,7 +193,7 @@ pub(super) fn of(run: &Shortfall<'_>) -> Vec<&'static Limit> {
     let mut named: Vec<&'static Limit> = Vec::new();
     for row in found {
         let is_behind_it = |other: &&Limit| other.explains.is_some_and(|test| test(run, row));
-        let causes = Vec::from_iter(explaining.iter().copied().filter(is_behind_it));
+        let causes: Vec<_> = explaining.iter().copied().filter(is_behind_it).into_iter().collect();
         for row in if causes.is_empty() { vec![row] } else { causes } {
             if named.len() < NAMED_MAX && named.iter().all(|known| known.name != row.name) {
                 named.push(row);
@@ -218,8 +216,7 @@ fn ruled_out(run: &Shortfall<'_>) -> String {
                 number(least)
             )
         });
-        let lead =
-            "unclear. The cause is not visible to a client. No quota throttled the load, and no \
+        let lead = "unclear. The cause is not visible to a client. No quota throttled the load, and no \
              single broker stood out";
         return lead.to_owned() + &times.unwrap_or_default();
     }

@@ -38,9 +38,10 @@ const IN_TRANSIT: Fact = fact("transfers between hosts took most of the time", |
     run.seen.wait == Some(Wait::Transfer)
         || (run.is_behind() && run.seen.cycle.in_transit >= Some(DOMINANT_FRACTION))
 });
-const LONG_CYCLE: Fact = fact("round trips and syncs under load keep the followers from fetching fast enough", |run| {
-    fills_loaded_cycle(run, run.seen.round_trip_ms)
-});
+const LONG_CYCLE: Fact =
+    fact("round trips and syncs under load keep the followers from fetching fast enough", |run| {
+        fills_loaded_cycle(run, run.seen.round_trip_ms)
+    });
 
 const DISTANCE: Limit = Limit {
     name: "distance",
@@ -119,9 +120,10 @@ const HIGH_WATERMARK: Limit = Limit {
     name: "high_watermark",
     grade: Grade::Inherent,
     place: Place::Consumers,
-    shown_by: fact("records were acknowledged in time, but the high watermark passed them late", |run| {
-        !run.is_behind() && run.seen.read_wait() != Some(ReadWait::Fetches)
-    }),
+    shown_by: fact(
+        "records were acknowledged in time, but the high watermark passed them late",
+        |run| !run.is_behind() && run.seen.read_wait() != Some(ReadWait::Fetches),
+    ),
     sentence: |run| {
         let doubt = if run.seen.read_wait() == Some(ReadWait::Either) { ", probably" } else { "" };
         format!(
@@ -140,12 +142,14 @@ const FOLLOWERS_OR_CONSUMERS: Limit = Limit {
     grade: Grade::Inherent,
     place: Place::Consumers,
     shown_by: UNSEEN_FOLLOWERS,
-    ruled_out_by: &[fact("syncs and round trips keep the followers from fetching fast enough", |run| {
-        is_idle_wait_too_long(run, run.seen.sync_ms + run.seen.round_trip_ms)
-    })],
+    ruled_out_by: &[fact(
+        "syncs and round trips keep the followers from fetching fast enough",
+        |run| is_idle_wait_too_long(run, run.seen.sync_ms + run.seen.round_trip_ms),
+    )],
     sentence: |_| {
         "unclear. The followers or the consumers were slow; under acks=1, a client cannot tell \
-         which".into()
+         which"
+            .into()
     },
     remedy: |_| "repeat with --acks all, which tells slow followers from slow consumers".into(),
     #[cfg(test)]

@@ -13,7 +13,9 @@ macro_rules! stall {
     ($cause:ident, $kind:ident, $words:literal) => {
         Limit {
             name: Cause::$cause.name(),
-            shown_by: fact("the samples taken during the stalls show this cause", |run| run.pause() == Some(Cause::$cause)),
+            shown_by: fact("the samples taken during the stalls show this cause", |run| {
+                run.pause() == Some(Cause::$cause)
+            }),
             sentence: |run| sentence(run, $words),
             #[cfg(test)]
             example: || stalled(Cause::$cause),
@@ -25,15 +27,35 @@ macro_rules! stall {
 pub(super) const ROWS: &[Limit] = &[
     HUNG,
     DEVICE,
-    stall!(Checkpoint, OF_DRIVE, "checkpoint. The drive is busy while the journal is copied into the segments"),
+    stall!(
+        Checkpoint,
+        OF_DRIVE,
+        "checkpoint. The drive is busy while the journal is copied into the segments"
+    ),
     stall!(Discard, OF_FILES, "discard. The drive pauses to discard (TRIM) deleted segments"),
     stall!(SegmentWait, OF_FILES, "segment wait. The drive is slow to provide new segment files"),
     stall!(RollFlush, OF_FILES, "roll flush. Appends wait while a full segment is flushed"),
-    stall!(WriteBack, OF_FILES, "write back. The kernel's write-back of dirty pages blocks appends"),
+    stall!(
+        WriteBack,
+        OF_FILES,
+        "write back. The kernel's write-back of dirty pages blocks appends"
+    ),
     stall!(FileSystem, OF_FILES, "file system. It blocks appends from time to time"),
-    stall!(BrokerStopped, OUTSIDE, "broker stopped. Something stopped a broker's process from time to time"),
-    stall!(FileSystemFrozen, OUTSIDE, "file system frozen. Something froze the file system from time to time"),
-    stall!(MachinePaused, OUTSIDE, "machine paused. The hypervisor pauses this machine from time to time"),
+    stall!(
+        BrokerStopped,
+        OUTSIDE,
+        "broker stopped. Something stopped a broker's process from time to time"
+    ),
+    stall!(
+        FileSystemFrozen,
+        OUTSIDE,
+        "file system frozen. Something froze the file system from time to time"
+    ),
+    stall!(
+        MachinePaused,
+        OUTSIDE,
+        "machine paused. The hypervisor pauses this machine from time to time"
+    ),
     stall!(CpuStolen, STALL, "CPU stolen. The hypervisor takes CPUs away from time to time"),
     stall!(Memory, STALL, "memory. A lack of memory caused stalls"),
     stall!(IsrChange, STALL, "ISR change. Changes of the ISR caused stalls"),

@@ -96,12 +96,12 @@ fn score(seed: u64, budget: &str) -> Vec<Count> {
         counts.extend((capacity.fails_bytes_per_s.unwrap() > 1.3 * held).then_some(Count::TooWide));
     }
     if counts != [Count::Exact, Count::WithinTenPercent] {
-        let order = Vec::from_iter(
-            capacity
-                .trials
-                .iter()
-                .map(|trial| (trial.bytes_per_s / 1e6, trial.measured_s, trial.outcome)),
-        );
+        let order: Vec<_> = capacity
+            .trials
+            .iter()
+            .map(|trial| (trial.bytes_per_s / 1e6, trial.measured_s, trial.outcome))
+            .into_iter()
+            .collect();
         eprintln!(
             "{counts:?}, seed {seed}, truly {:.1} MB/s, tried {order:?}\n{world:?}\n{}",
             truth / 1e6,
@@ -200,7 +200,8 @@ fn leaders_that_write_ahead_of_their_followers_do_not_lower_the_limit_of_a_drive
     let world = World::default();
     let mut survey = case(world, Ackmark, "fsync", 50.0, None).run().unwrap().survey;
     let cells = survey.results.iter_mut().flat_map(|result| &mut result.cells);
-    for second in cells.flat_map(|cell| &mut cell.repeats).flat_map(|repeat| &mut repeat.intervals) {
+    for second in cells.flat_map(|cell| &mut cell.repeats).flat_map(|repeat| &mut repeat.intervals)
+    {
         second.records = second.records * 7 / 10;
     }
     for (amplification, expected) in [(None, 0.7), (Some(1.02), 0.98), (Some(1.2), 0.83)] {
@@ -225,7 +226,9 @@ fn whatever_ends_a_search_early_is_named_beside_at_least() {
     ] {
         let (capacity, Answer { printed, .. }) = search(&case);
         assert!(
-            capacity.ended_by == end && printed.contains("holds at least") && printed.contains(words),
+            capacity.ended_by == end
+                && printed.contains("holds at least")
+                && printed.contains(words),
             "{printed}"
         );
         if end == End::UpTo {

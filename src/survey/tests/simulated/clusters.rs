@@ -163,7 +163,7 @@ fn score_search(seed: u64) -> Vec<Count> {
         drive_for(&conditions, &need, true, Duration::from_secs(1_800));
     let Some(capacity) = survey.record.capacity else { return Vec::new() };
     let held = capacity.holds_bytes_per_s.unwrap_or(0.0);
-    let mut counts = Vec::from_iter((held > 1.1 * truth).then_some(Count::TooHigh));
+    let mut counts: Vec<_> = (held > 1.1 * truth).then_some(Count::TooHigh).into_iter().collect();
     if !capacity.is_at_least && capacity.outcome() != Outcome::Inconclusive {
         counts.push(Count::Exact);
         counts.extend((held < 0.5 * truth).then_some(Count::UnderHalf));

@@ -88,7 +88,11 @@ fn a_parallel_drive_that_is_always_busy_is_not_full() {
 fn containers_and_neighbours_are_named_only_where_the_records_waited_for_them() {
     let usual = World::default();
     for (world, outcome, words) in [
-        (World { write_limit_bytes_per_s: 12e6, ..usual }, Fails, "I/O limit. The cgroup allows 12 MB/s"),
+        (
+            World { write_limit_bytes_per_s: 12e6, ..usual },
+            Fails,
+            "I/O limit. The cgroup allows 12 MB/s",
+        ),
         (World { write_limit_bytes_per_s: 4e6, ..usual }, Fails, "remove the cgroup's I/O limit"),
         (World { cpu_quota: 0.06, ..usual }, Fails, "CPU quota. The cgroup's quota of 0.060 CPUs"),
         (World { writes_per_s: 250.0, background_share: 1.0, ..usual }, Fails, "drive IOPS."),
@@ -279,10 +283,14 @@ struct RealVerdict {
 fn the_model_predicts_real_verdicts_near_the_limit() {
     let stored = std::fs::read("fixtures/calibration/margins.json").unwrap();
     let all: Vec<RealVerdict> = serde_json::from_slice(&stored).unwrap();
-    let outcomes = Vec::from_iter(all.into_iter().map(|real| {
-        let case = Case::new(real.world, Some(real.need)).with(&real.flags);
-        (real.outcome, case.run().unwrap().mode.outcome)
-    }));
+    let outcomes: Vec<_> = all
+        .into_iter()
+        .map(|real| {
+            let case = Case::new(real.world, Some(real.need)).with(&real.flags);
+            (real.outcome, case.run().unwrap().mode.outcome)
+        })
+        .into_iter()
+        .collect();
     let agreeing = outcomes.iter().filter(|(real, predicted)| real == predicted).count();
     eprintln!("the model predicts {agreeing} of {} real outcomes", outcomes.len());
     assert!(outcomes.len() == 12 && agreeing >= 10, "{outcomes:?}");
@@ -293,7 +301,8 @@ fn only_the_page_cache_may_fall_behind_for_as_long_as_a_roll_takes() {
     let world = World { bytes_per_s: 1e9, cpus: 8.0, ..World::default() };
     let synced_s = |modes: &[&str]| {
         let mut case = case(world, Ackmark, "fsync", 450.0, None).with("--max-write 2000GB");
-        case.need.as_mut().unwrap().durability = modes.iter().map(|mode| mode.to_string()).collect();
+        case.need.as_mut().unwrap().durability =
+            modes.iter().map(|mode| mode.to_string()).collect();
         let survey = case.run().unwrap().survey;
         let mut cells = survey.result(Part::Need).unwrap().cells.iter();
         cells.find(|cell| cell.factors.durability == "fsync").unwrap().repeats[0].measured_s
@@ -366,6 +375,9 @@ fn a_verdict_on_hosts_shows_their_network() {
         .for_each(|result| result.environment["hosts"] = serde_json::json!([{}, {}, {}]));
     assert_golden(
         "ackmark-hosts",
-        &crate::survey::terminal_summary::render(&survey, &crate::survey::questions::answer(&survey)),
+        &crate::survey::terminal_summary::render(
+            &survey,
+            &crate::survey::questions::answer(&survey),
+        ),
     );
 }

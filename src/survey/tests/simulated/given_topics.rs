@@ -80,7 +80,7 @@ fn score(seed: u64) -> Vec<Count> {
     assert_eq!(*cluster.topics.borrow(), topics_before, "{context}");
     assert!(error.is_none() || writes.is_empty(), "it was refused too late; {context}");
 
-    let mut counts = Vec::from_iter(error.is_some().then_some(Count::Refused));
+    let mut counts: Vec<_> = error.is_some().then_some(Count::Refused).into_iter().collect();
     counts.extend((lacks(Read) && !writes.is_empty()).then_some(Count::Unread));
     let may_write = !lacks(Describe) && !lacks(Write);
     let Some(given) = conditions.given else {
@@ -152,7 +152,7 @@ fn printed_summary(conditions: Conditions, need: &Need, options: &Options) -> St
     let summary = questions::answer(&survey);
     crate::survey::tests::one_limit::assert_one_limit(&survey, &summary);
     let text = terminal_summary::render(&survey, &summary);
-    Vec::from_iter(text.split_whitespace()).join(" ")
+    text.split_whitespace().into_iter().collect::<Vec<_>>().join(" ")
 }
 
 #[track_caller]
@@ -224,7 +224,7 @@ fn a_flag_is_refused_if_the_topic_contradicts_it_or_cannot_confirm_it() {
         (Some(DescribeConfigs), need(5.0), min_isr(2), "--min-isr 2 cannot be confirmed"),
     ] {
         let conditions =
-            Conditions { denied: Vec::from_iter(denied), given: Some(PLAIN), ..HEALTHY };
+            Conditions { denied: denied.into_iter().collect(), given: Some(PLAIN), ..HEALTHY };
         assert_has(&dry_run(conditions, &need, replication), &[GIVEN_NAME, words]);
     }
 }
@@ -241,7 +241,7 @@ fn a_dry_run_says_what_will_stay_and_what_it_cannot_know() {
     ]
     .map(|(denied, given)| {
         let conditions =
-            Conditions { denied: Vec::from_iter(denied), given: Some(given), ..HEALTHY };
+            Conditions { denied: denied.into_iter().collect(), given: Some(given), ..HEALTHY };
         dry_run(conditions, &need(5.0), Replication::default()) + "\n"
     });
     tests::assert_golden("dry-run-given-topic", &texts.join("\n"));

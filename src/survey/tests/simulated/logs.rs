@@ -6,8 +6,8 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::kafka::types::{BrokerId, Offset};
-use crate::load::client::gauges::LoadGauges;
 use crate::load::client::existing_topic::{Author, LogFacts};
+use crate::load::client::gauges::LoadGauges;
 
 const RECORD_BYTES: u64 = 1_000;
 

@@ -362,7 +362,9 @@ impl Session {
             } else {
                 DRAIN_S.max(stall_s)
             };
-            seconds.push(pieces(&mut cluster, drain_s, |cluster| cluster.at.consumed > cluster.load_s - 1e-6));
+            seconds.push(pieces(&mut cluster, drain_s, |cluster| {
+                cluster.at.consumed > cluster.load_s - 1e-6
+            }));
         }
         cluster.load_s = cluster.at.acknowledged;
         let mut write_back = Vec::new();

@@ -61,7 +61,8 @@ impl Case {
     fn new(world: World, need: Option<Need>) -> Case {
         let distance =
             (world.round_trip_s > 0.0).then(|| format!("{:.0}us", 1e6 * world.round_trip_s));
-        let settings = BTreeMap::from_iter(distance.map(|time| ("zone_rtt".to_owned(), time)));
+        let settings: BTreeMap<_, _> =
+            distance.map(|time| ("zone_rtt".to_owned(), time)).into_iter().collect();
         Case {
             seed: 0,
             world,
@@ -78,7 +79,7 @@ impl Case {
     /// Returns this case with `flags` added, in the form in which a summary advises them.
     fn with(&self, flags: &str) -> Case {
         let mut case = self.clone();
-        for pair in Vec::from_iter(flags.split(' ')).chunks(2) {
+        for pair in flags.split(' ').into_iter().collect::<Vec<_>>().chunks(2) {
             let amount = |unit| Some(pair[1].strip_suffix(unit)?.parse::<f64>().unwrap());
             match (pair[0], pair[1].split_once('='), &mut case.need) {
                 ("--set", Some((key, value)), _) => {

@@ -108,11 +108,16 @@ impl Trace {
     }
 
     fn intervals(&self, endpoint: Endpoint) -> Vec<Interval> {
-        Vec::from_iter((0..).zip(self.seconds.chunks(1)).map(|(second, pieces)| {
-            let samples = self.samples(pieces, endpoint);
-            let [p50_ns, p99_ns, max_ns] = [0.5, 0.99, 1.0].map(|quantile| samples.at(quantile));
-            Interval { second, records: samples.count(), p50_ns, p99_ns, max_ns }
-        }))
+        (0..)
+            .zip(self.seconds.chunks(1))
+            .map(|(second, pieces)| {
+                let samples = self.samples(pieces, endpoint);
+                let [p50_ns, p99_ns, max_ns] =
+                    [0.5, 0.99, 1.0].map(|quantile| samples.at(quantile));
+                Interval { second, records: samples.count(), p50_ns, p99_ns, max_ns }
+            })
+            .into_iter()
+            .collect()
     }
 
     pub(super) fn measured(&self, repeat: usize, record_bytes: u64) -> Measured {
@@ -137,7 +142,8 @@ impl Trace {
         acknowledged.record_event_ns(self.samples(&self.seconds, ACKNOWLEDGED).0.into_iter());
         acknowledged.pack();
         let intervals = self.intervals(ACKNOWLEDGED);
-        let in_time: u64 = intervals[..self.loaded().len()].iter().map(|interval| interval.records).sum();
+        let in_time: u64 =
+            intervals[..self.loaded().len()].iter().map(|interval| interval.records).sum();
         Measured {
             repeat,
             cut_short: None,
@@ -230,7 +236,8 @@ impl Trace {
         cell.timeline.clear();
         let mut logs = LogWriteBack::default();
         for (index, brokers) in [1, 2, 3].chunks(self.world.copies as usize).enumerate() {
-            let nodes = Vec::from_iter(brokers.iter().map(|id| format!("broker-{id}")));
+            let nodes: Vec<_> =
+                brokers.iter().map(|id| format!("broker-{id}")).into_iter().collect();
             let faster = if brokers.contains(&3) { 1 } else { self.world.others_faster };
             logs.drives.extend(self.final_sync(&nodes, faster));
             if self.world.has_counters {
@@ -354,7 +361,7 @@ impl Trace {
             series(devices::UTILISATION, self.loaded(), &|piece| piece.busy_s / faster as f64),
         ];
         if let Some(seconds) = &self.write_back {
-            let seconds = Vec::from_iter(seconds.chunks(faster).map(<[_]>::concat));
+            let seconds: Vec<_> = seconds.chunks(faster).map(<[_]>::concat).into_iter().collect();
             timeline.push(series(devices::WRITE_BACK_WRITTEN, &seconds, &bytes));
             timeline.push(series(devices::WRITE_BACK_WRITES, &seconds, &writes));
         }
@@ -390,10 +397,19 @@ impl Trace {
     }
 
     fn storage(&self, logs: u64) -> Storage {
-        let marks = Vec::from_iter((0..).zip(self.loaded()).filter_map(|(second, pieces)| {
-            let count = logs * pieces.iter().filter(|piece| piece.has_rolled).count() as u64;
-            (count > 0).then(|| StorageMark { repeat: 0, second, kind: "rolls".to_owned(), count })
-        }));
+        let marks: Vec<_> = (0..)
+            .zip(self.loaded())
+            .filter_map(|(second, pieces)| {
+                let count = logs * pieces.iter().filter(|piece| piece.has_rolled).count() as u64;
+                (count > 0).then(|| StorageMark {
+                    repeat: 0,
+                    second,
+                    kind: "rolls".to_owned(),
+                    count,
+                })
+            })
+            .into_iter()
+            .collect();
         let rolls: u64 = marks.iter().map(|mark| mark.count).sum();
         let counts =
             [("rolls".to_owned(), rolls), ("deletions".to_owned(), rolls.saturating_sub(logs))];

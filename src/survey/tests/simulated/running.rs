@@ -26,15 +26,15 @@ use crate::kafka::types::{Acks, BrokerId, ErrorCode};
 use crate::load::client::access::Access;
 use crate::load::client::blocking::ClientError;
 use crate::load::client::endpoint::Endpoint;
-use crate::load::client::gauges::{Intake, LoadGauges};
 use crate::load::client::existing_topic::{Author, PartitionFacts, TopicFacts};
+use crate::load::client::gauges::{Intake, LoadGauges};
 use crate::load::client::inspection::{Defaults, Inspection, LiveBroker};
 use crate::load::client::permissions::{Operation, Permissions};
 use crate::load::client::run_topics::{Deletion, RunTopics, TopicAdmin};
 use crate::survey::capacity::End;
 use crate::survey::existing::blind::BlindSpot;
 use crate::survey::existing::connections::ConnectionLimit;
-use crate::survey::existing::harm::{self, Harm, ConnectOutcome, Sign};
+use crate::survey::existing::harm::{self, ConnectOutcome, Harm, Sign};
 use crate::survey::existing::target::Plan;
 use crate::survey::existing::watcher::{INTERVAL, answer_timeout, sign_of};
 use crate::survey::existing::{DriveError, Loaded, Remote};
@@ -157,7 +157,11 @@ impl Running {
             defaults: Defaults::default(),
             quotas: None,
             undeletable: None,
-            permissions: conditions.denied.iter().copied().fold(Permissions::default(), Permissions::without),
+            permissions: conditions
+                .denied
+                .iter()
+                .copied()
+                .fold(Permissions::default(), Permissions::without),
             unconfirmed: Vec::new(),
         };
         let existing =
@@ -168,7 +172,7 @@ impl Running {
             now_s: Cell::default(),
             mutable_at_s: Cell::default(),
             run_topics: RunTopics::new("t"),
-            topics: RefCell::new(BTreeSet::from_iter(existing)),
+            topics: RefCell::new(existing.into_iter().collect::<BTreeSet<_>>()),
             locked_out_s: Cell::default(),
             longest_lag_s: Cell::default(),
             loads: RefCell::default(),
@@ -358,7 +362,7 @@ impl Remote for Running {
         self.write_foreign_record();
         let partition = |index: u32| {
             let ids = (index..index + 3).map(|rank| BrokerId(1 + (rank % brokers) as i32));
-            let replicas = Vec::from_iter(ids);
+            let replicas: Vec<_> = ids.into_iter().collect();
             let may_read = !permissions.lacks(Operation::Read);
             let log = self.logs.borrow().facts(index as usize, !hides_space, may_read);
             PartitionFacts { leader: replicas[0].0, in_sync: 3, replicas, log: Some(log) }

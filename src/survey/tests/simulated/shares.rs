@@ -59,10 +59,20 @@ fn healthy(need: &Need, count: u32) -> Vec<Survey> {
 
 #[track_caller]
 fn assert_whole(shares: Vec<Survey>, outcome: Outcome, words: &str) -> Survey {
-    let whole =
-        join(&Vec::from_iter(shares.into_iter().map(|survey| StoredShare::new(survey).unwrap()))).unwrap();
+    let whole = join(
+        &shares
+            .into_iter()
+            .map(|survey| StoredShare::new(survey).unwrap())
+            .into_iter()
+            .collect::<Vec<_>>(),
+    )
+    .unwrap();
     let summary = questions::answer(&whole);
-    let printed = Vec::from_iter(terminal_summary::render(&whole, &summary).split_whitespace()).join(" ");
+    let printed = terminal_summary::render(&whole, &summary)
+        .split_whitespace()
+        .into_iter()
+        .collect::<Vec<_>>()
+        .join(" ");
     crate::survey::tests::one_limit::assert_one_limit(&whole, &summary);
     assert!(
         summary.verdict.unwrap().outcome == outcome && printed.contains(words),
@@ -185,7 +195,10 @@ fn a_share_that_timed_no_read_leaves_the_end_to_end_limit_to_the_whole() {
     let window = &mut survey.results[0].cells[0].steady_state.as_mut().unwrap().windows[0];
     window.client_view.as_mut().unwrap().records_for_other_readers = for_others;
     let summary = questions::answer(&survey);
-    let printed = terminal_summary::render(&survey, &summary).split_whitespace().collect::<Vec<_>>().join(" ");
+    let printed = terminal_summary::render(&survey, &summary)
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
     assert_eq!(summary.verdict.unwrap().outcome, Outcome::Holds, "{printed}");
     assert!(printed.contains("the end-to-end limit, since this share timed too few"), "{printed}");
 }
@@ -221,7 +234,10 @@ fn the_merged_histogram_decides_and_not_the_worst_share() {
             histogram.record_n_ns(300_500_000, late_records);
             repeat(survey).acknowledged = latency(&histogram.with_event_count(10_000));
         }
-        repeat(&mut shares[1]).intervals.iter_mut().for_each(|interval| interval.max_ns = Some(300_500_000));
+        repeat(&mut shares[1])
+            .intervals
+            .iter_mut()
+            .for_each(|interval| interval.max_ns = Some(300_500_000));
         let mut whole = assert_whole(shares, outcome, " 1 fails ");
         let merged = &repeat(&mut whole).acknowledged;
         assert_eq!((merged.count, merged.events()), (300_000, 30_000));

@@ -317,7 +317,7 @@ fn score(seed: u64, is_whole: bool) -> Vec<Count> {
         answer => Some(answer.unwrap()),
     };
     let follow = |flags: &str| run(&Case { is_whole: false, ..case.with(flags) });
-    let mut counts = Vec::from_iter((distance > 0.25).then_some(Count::FarFromLimit));
+    let mut counts: Vec<_> = (distance > 0.25).then_some(Count::FarFromLimit).into_iter().collect();
     let Some(mut answer) = run(&case) else {
         return [counts, vec![Count::RefusedForRoom]].concat();
     };
@@ -336,8 +336,11 @@ fn score(seed: u64, is_whole: bool) -> Vec<Count> {
     });
     if let Some(worst) = scores.max() {
         if worst != Named::Right {
-            let right =
-                Vec::from_iter(LIMITS.into_iter().filter(|name| of_model(name) == Named::Right));
+            let right: Vec<_> = LIMITS
+                .into_iter()
+                .filter(|name| of_model(name) == Named::Right)
+                .into_iter()
+                .collect();
             eprintln!(
                 "{worst:?} {named:?} for {right:?} {fault:?}, seed {seed}\n{sound:?}\n{}",
                 answer.printed
@@ -412,8 +415,10 @@ pub(super) fn tally<C: Debug + Ord + Send>(
     let mut broken = Vec::new();
     std::thread::scope(|scope| {
         let shares = (0..threads).map(|first| seeds.clone().skip(first).step_by(threads));
-        let workers =
-            Vec::from_iter(shares.map(|own| scope.spawn(move || Vec::from_iter(own.map(of_seed)))));
+        let workers: Vec<_> = shares
+            .map(|own| scope.spawn(move || own.map(of_seed).into_iter().collect::<Vec<_>>()))
+            .into_iter()
+            .collect();
         for scored in workers.into_iter().flat_map(|worker| worker.join().unwrap()) {
             match scored {
                 Ok(own) => {

@@ -132,7 +132,9 @@ impl Cluster {
         io.events.push(Event::Frame { connection: PRODUCER, frame, received: self.now });
         let mut waiting_since = None;
         loop {
-            while let Some(index) = self.brokers.iter().position(|broker| !broker.io.events.is_empty()) {
+            while let Some(index) =
+                self.brokers.iter().position(|broker| !broker.io.events.is_empty())
+            {
                 self.run_batch(index);
             }
             if self.response.is_some() {

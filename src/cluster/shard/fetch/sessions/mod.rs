@@ -119,7 +119,8 @@ impl FetchSessions {
             }
         }
         let slot = self.sessions.insert(|_| Session::new(partitions));
-        let size = |slot: &Slot| self.sessions.get(*slot).map_or(0, |session| session.partitions.len());
+        let size =
+            |slot: &Slot| self.sessions.get(*slot).map_or(0, |session| session.partitions.len());
         let (id, evicted) = self.cache.open(connection, is_follower, cx.shard.now, slot, size);
         if id == NO_SESSION {
             self.sessions.remove(slot);
@@ -277,7 +278,9 @@ impl FetchSessions {
                 add(cx.shard, id, fetched);
             }
         } else {
-            session.partitions.take_response(|result| add(cx.shard, result.partition, into_fetched(result)));
+            session
+                .partitions
+                .take_response(|result| add(cx.shard, result.partition, into_fetched(result)));
         }
         send_response(cx, clients, waiting.request, session.id, &mut self.response);
     }

@@ -106,8 +106,10 @@ impl FetchSessions {
             return cx.shard.fail_invariant("a cached fetch session has no state");
         };
         let Session { stream: Some(stream), partitions, budget, .. } = session else {
-            cx.env.on_protocol_error(format_args!("a fetch stream's request arrived on a connection that has an ordinary fetch \
-                 session"));
+            cx.env.on_protocol_error(format_args!(
+                "a fetch stream's request arrived on a connection that has an ordinary fetch \
+                 session"
+            ));
             return clients.close(cx.io, connection);
         };
         (stream.params, stream.received) = (fetch.params, received);
@@ -121,7 +123,8 @@ impl FetchSessions {
                 // not count as an acknowledgement. An explicit durable offset is always set
                 // instead.
                 let end = listed.fetch_offset;
-                let durable_offset = Some(listed.durable_offset.map_or(end, |durable| durable.min(end)));
+                let durable_offset =
+                    Some(listed.durable_offset.map_or(end, |durable| durable.min(end)));
                 let asked = &FetchPartition { durable_offset, ..*listed };
                 if asked.partition_max_bytes > 0 {
                     cancel(cx.shard, id, partitions.update(id, *asked));

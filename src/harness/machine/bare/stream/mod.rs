@@ -175,8 +175,8 @@ impl Load {
             Ok(cpu)
         })?;
         let megabytes = (stored_frames * self.frame_bytes()) as f64 / 1e6;
-        let [p50_ms, p90_ms, p99_ms] =
-            [0.5, 0.9, 0.99].map(|quantile| latency.value_at_quantile(quantile).map(|ns| ns as f64 / 1e6));
+        let [p50_ms, p90_ms, p99_ms] = [0.5, 0.9, 0.99]
+            .map(|quantile| latency.value_at_quantile(quantile).map(|ns| ns as f64 / 1e6));
         let mb_per_s = megabytes / self.duration.as_secs_f64();
         let cpu_s_per_gb =
             cpu.filter(|_| stored_frames > 0).map(|cpu| cpu.as_secs_f64() * 1e3 / megabytes);
@@ -283,15 +283,19 @@ impl Load {
                 free.push_front(buffer);
             }
             let buffers = free.iter_mut().take(READ_BYTES_MAX / frame_bytes);
-            let length =
-                from.read_vectored(&mut Vec::from_iter(buffers.map(|buffer| IoSliceMut::new(buffer))))?;
+            let length = from.read_vectored(
+                &mut buffers.map(|buffer| IoSliceMut::new(buffer)).into_iter().collect::<Vec<_>>(),
+            )?;
             if length == 0 {
                 return Ok(());
             }
             let last = (length - 1) / frame_bytes;
             from.read_exact(&mut free[last][length - last * frame_bytes..])?;
-            let frames = Vec::from_iter(free.drain(..=last).map(Arc::new));
-            if frames.iter().any(|frame| frame[..CRC_BYTES] != crc32c(&frame[CRC_BYTES..]).to_le_bytes()) {
+            let frames: Vec<_> = free.drain(..=last).map(Arc::new).into_iter().collect();
+            if frames
+                .iter()
+                .any(|frame| frame[..CRC_BYTES] != crc32c(&frame[CRC_BYTES..]).to_le_bytes())
+            {
                 return Err(io::Error::other("a frame has a wrong checksum"));
             }
             writer.send(frames.clone()).map_err(|_| io::ErrorKind::BrokenPipe)?;
@@ -310,7 +314,8 @@ impl Load {
     ) -> io::Result<()> {
         let mut position = 0;
         for first in received {
-            let group = Vec::from_iter(iter::once(first).chain(received.try_iter()).flatten());
+            let group: Vec<_> =
+                iter::once(first).chain(received.try_iter()).flatten().into_iter().collect();
             write_frames(&*log, &group)?;
             if self.mode.is_synced() && self.mode != DurabilityMode::DirectDsync {
                 log.sync_data()?;
@@ -374,7 +379,7 @@ fn create_file(
 }
 
 fn write_frames(mut to: impl Write, frames: &[Frame<'_>]) -> io::Result<()> {
-    let mut slices = Vec::from_iter(frames.iter().map(|frame| IoSlice::new(frame)));
+    let mut slices: Vec<_> = frames.iter().map(|frame| IoSlice::new(frame)).into_iter().collect();
     let mut rest = slices.as_mut_slice();
     while !rest.is_empty() {
         match to.write_vectored(rest)? {

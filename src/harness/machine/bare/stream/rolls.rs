@@ -185,7 +185,7 @@ mod tests {
             drop(full);
             assert_eq!(seal(&unsealed, expiry, &recycle).unwrap().len(), kept);
             let positions = recycled.try_iter().map(|mut file| file.stream_position().unwrap());
-            assert_eq!(Vec::from_iter(positions), vec![0_u64; rewound]);
+            assert_eq!(positions.into_iter().collect::<Vec<_>>(), vec![0_u64; rewound]);
         }
     }
 

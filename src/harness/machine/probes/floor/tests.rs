@@ -74,7 +74,10 @@ fn a_rate_of_zero_and_a_missing_directory_are_refused() {
     assert_eq!(error.to_string(), "floor rate = 0: must be at least 1 per second");
 
     let error = Floors::measure(Path::new("/nonexistent/data"), quick(), &[], &GO_ON).unwrap_err();
-    assert_eq!(error.to_string(), "/nonexistent/data: cannot create a temporary folder for the measurement");
+    assert_eq!(
+        error.to_string(),
+        "/nonexistent/data: cannot create a temporary folder for the measurement"
+    );
 }
 
 #[test]

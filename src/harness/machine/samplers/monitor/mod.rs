@@ -90,15 +90,19 @@ impl Monitor {
                 Value::Null
             }
             Request::Remaining if self.ballast.is_empty() => {
-                return Err(std::io::Error::other("the connection was lost during preconditioning"));
+                return Err(std::io::Error::other(
+                    "the connection was lost during preconditioning",
+                ));
             }
             Request::Remaining => {
                 let each = self.ballast.iter_mut().map(Ballast::remaining_bytes);
                 each.sum::<std::io::Result<u64>>()?.into()
             }
             Request::WriteBack => {
-                for error in
-                    self.handles.iter().filter_map(|handle| system_calls::sync_file_system(handle).err())
+                for error in self
+                    .handles
+                    .iter()
+                    .filter_map(|handle| system_calls::sync_file_system(handle).err())
                 {
                     self.write_error.get_or_insert(error.to_string());
                 }

@@ -268,7 +268,9 @@ impl Kept {
     /// half of `THREAD_SAMPLES_MAX` is free.
     fn shrink(&mut self, current: &mut Vec<Sample>) {
         const ENOUGH: usize = 64;
-        for stall in self.stalls.iter_mut().chain([&mut *current]).filter(|stall| stall.len() > ENOUGH) {
+        for stall in
+            self.stalls.iter_mut().chain([&mut *current]).filter(|stall| stall.len() > ENOUGH)
+        {
             let last = stall.pop();
             *stall = std::mem::take(stall).into_iter().step_by(2).chain(last).collect();
         }
@@ -287,7 +289,11 @@ impl Kept {
 }
 
 fn size(samples: &[Sample]) -> usize {
-    samples.iter().flat_map(|sample| &sample.processes).map(|process| 1 + process.threads.len()).sum()
+    samples
+        .iter()
+        .flat_map(|sample| &sample.processes)
+        .map(|process| 1 + process.threads.len())
+        .sum()
 }
 
 #[cfg(test)]

@@ -291,7 +291,10 @@ impl<'a> Injector<'a> {
             }
             FaultKind::PageCacheLoss => {
                 let killed = member.kill();
-                (lost.unwrap_or(killed), "lost its page cache (its file system was shut down)".to_owned())
+                (
+                    lost.unwrap_or(killed),
+                    "lost its page cache (its file system was shut down)".to_owned(),
+                )
             }
             FaultKind::SlowSync(by) => {
                 let at = order(member, &format!("disk slow-sync {}", by.as_micros()))?;

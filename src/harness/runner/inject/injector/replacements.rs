@@ -60,7 +60,9 @@ fn replace_disk(cluster: &mut Cluster, id: BrokerId, topic: &str) -> Injected {
     if partitions.iter().any(|partition| partition.replicas == [id]) {
         return Err("it holds a partition's only replica".into());
     }
-    if partitions.is_empty() || partitions.iter().any(|partition| partition.isr.len() < partition.replicas.len()) {
+    if partitions.is_empty()
+        || partitions.iter().any(|partition| partition.isr.len() < partition.replicas.len())
+    {
         return Err(NotInjected::NotReady("not all replicas are in sync"));
     }
     let data_dir = cluster.data_dir(id);
@@ -159,5 +161,9 @@ fn produce(leader: SocketAddr, topic: &str) -> bool {
     let response =
         connect(leader).and_then(|mut client| client.request_in(PRODUCE_VERSION, request));
     let Ok(response) = response else { return false };
-    response.topics.iter().flat_map(|topic| &topic.partitions).any(|partition| partition.error == ErrorCode::None)
+    response
+        .topics
+        .iter()
+        .flat_map(|topic| &topic.partitions)
+        .any(|partition| partition.error == ErrorCode::None)
 }

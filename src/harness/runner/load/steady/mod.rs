@@ -161,7 +161,9 @@ impl<'a> Judge<'a> {
             (WRITE_BACK, mode.is_synced() || mode.is_direct() || is_written_back),
             (
                 RETENTION,
-                cluster.retention_bytes.is_some_and(|retained| log_bytes > retained + cluster.segment_bytes),
+                cluster
+                    .retention_bytes
+                    .is_some_and(|retained| log_bytes > retained + cluster.segment_bytes),
             ),
             // An SLC cache holds at most a third of a TLC drive's capacity.
             (DEVICE_CACHE, cache_bytes == 0 || filled(&|capacity| cache_bytes.min(capacity / 3))),
@@ -179,7 +181,8 @@ impl<'a> Judge<'a> {
             ];
         }
         let tracks_latency = self.cell.pacing.arrival().is_some() && self.cell.acks != Acks::None;
-        let mut reasons = Vec::from_iter(rounds::unevenness(&self.rounds, tracks_latency));
+        let mut reasons: Vec<_> =
+            rounds::unevenness(&self.rounds, tracks_latency).into_iter().collect();
         let crossed = self.crossed(self.warmup, records_per_s, devices);
         let mut missing = vec![SEGMENT_ROLL];
         // Write-back cannot be confirmed without device counters, so it is not required then. The

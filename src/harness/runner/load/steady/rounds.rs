@@ -30,7 +30,9 @@ impl Totals {
         let mut old = earlier.buckets.iter().peekable();
         let mut count = 0;
         let add = |&(value_ns, now): &(u64, u64)| {
-            count += now.saturating_sub(old.next_if(|bucket| bucket.0 == value_ns).map_or(0, |bucket| bucket.1));
+            count += now.saturating_sub(
+                old.next_if(|bucket| bucket.0 == value_ns).map_or(0, |bucket| bucket.1),
+            );
             (value_ns, count)
         };
         let cumulative: Vec<(u64, u64)> = self.buckets.iter().map(add).collect();
@@ -49,7 +51,10 @@ impl Totals {
 /// Returns the reason why `rounds` are not stable, or `None` if they are. Latency is tested only
 /// with `tracks_latency`, and the p99 only if every round has enough batches for one.
 pub(super) fn unevenness(rounds: &[SteadyRound], tracks_latency: bool) -> Option<String> {
-    let rate = uneven("the rate", &Vec::from_iter(rounds.iter().map(|round| round.records_per_s)));
+    let rate = uneven(
+        "the rate",
+        &rounds.iter().map(|round| round.records_per_s).into_iter().collect::<Vec<_>>(),
+    );
     if rate.is_some() || !tracks_latency {
         return rate;
     }

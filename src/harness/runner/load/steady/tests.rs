@@ -101,7 +101,8 @@ fn followers_that_fall_behind_are_no_steady_state() {
         histogram.record_n_ns(ms * 1_000_000, count);
         histogram
     };
-    let lags = |committed| follower_lag(&latency(1, 100), &committed, Duration::from_secs(60)).is_some();
+    let lags =
+        |committed| follower_lag(&latency(1, 100), &committed, Duration::from_secs(60)).is_some();
     assert_eq!(
         [latency(9, 100), latency(4_000, 100), latency(9, 80)].map(lags),
         [false, true, true]

@@ -38,14 +38,17 @@ impl Recording {
             && workload.storage_method(cell).0 == LogLayout::Journal;
         let synced: Vec<(&Track, &Volume)> = self
             .volumes()
-            .filter(|(_, volume)| if in_journals { volume.is_journals() } else { volume.brokers > 0 })
+            .filter(
+                |(_, volume)| if in_journals { volume.is_journals() } else { volume.brokers > 0 },
+            )
             .collect();
         // Unless every broker must sync every record, only the total over all devices can be
         // checked.
         let is_of_each = cell.acks == Acks::All
             && cluster.replication_factor == cluster.brokers
             && workload.faults.is_empty();
-        let is_uncounted = !is_of_each && synced.iter().any(|(_, volume)| volume.probe.drops_flushes);
+        let is_uncounted =
+            !is_of_each && synced.iter().any(|(_, volume)| volume.probe.drops_flushes);
         let sent = |(track, volume): &(&Track, &Volume)| {
             let device = volume.probe.device.as_deref()?;
             Some((track.host.qualified(device), track.writes_and_flushes(device)?))

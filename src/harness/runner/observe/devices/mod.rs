@@ -105,7 +105,8 @@ impl Host {
     /// the cluster's size, which applies to the journal directory.
     fn shared(&self, brokers: usize) -> Vec<String> {
         let mut groups = Vec::new();
-        let mut rest: Vec<&Volume> = self.volumes.iter().filter(|volume| volume.brokers > 0).collect();
+        let mut rest: Vec<&Volume> =
+            self.volumes.iter().filter(|volume| volume.brokers > 0).collect();
         while let Some(&first) = rest.first() {
             let group = rest.extract_if(.., |other| other.probe.overlaps(&first.probe));
             groups.push((group.map(|volume| volume.brokers).sum::<usize>(), "brokers", first));
@@ -144,7 +145,12 @@ pub(crate) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
         }
         let mut host = Host::new(None, Connection::Local(Monitor::new(folders)));
         let directories = launch.data_dirs(workload);
-        warnings.extend(host.assign(&directories, &Vec::from_iter(&layout::slots(cluster, 1))));
+        warnings.extend(
+            host.assign(
+                &directories,
+                &(&layout::slots(cluster, 1)).into_iter().collect::<Vec<_>>(),
+            ),
+        );
         host.volumes.extend(cluster.journal_directory.iter().map(|directory| Volume {
             folder: directories.len(),
             path: directory.display().to_string(),

@@ -25,7 +25,8 @@ pub(crate) fn precondition(run: &mut Run<'_>) -> Result<(), ClusterError> {
     let mut plans = Vec::new();
     for (index, host) in run.measurements.devices.hosts.iter_mut().enumerate() {
         let mut filesystems = BTreeSet::new();
-        let loaded = host.volumes.iter_mut().filter(|volume| volume.brokers > 0 || volume.is_journals());
+        let loaded =
+            host.volumes.iter_mut().filter(|volume| volume.brokers > 0 || volume.is_journals());
         for volume in loaded.filter(|volume| filesystems.insert(volume.probe.filesystem)) {
             let what = format!("ballast in {}", volume.path);
             let plan = BallastPlan::new(&volume.probe, reserved_bytes(workload), limit_bytes)
@@ -51,7 +52,8 @@ pub(crate) fn precondition(run: &mut Run<'_>) -> Result<(), ClusterError> {
         started.map_err(|source| failed(what, source))?;
     }
     let remaining = |host: &Host| {
-        host.call::<u64>(&Request::Remaining).map_err(|error| failed(host.qualified("ballast"), error))
+        host.call::<u64>(&Request::Remaining)
+            .map_err(|error| failed(host.qualified("ballast"), error))
     };
     let mut reported = 0;
     while reported < 100 && !run.is_stopped() {

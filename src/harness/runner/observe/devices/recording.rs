@@ -76,13 +76,19 @@ impl Track {
 
     pub(super) fn writes_and_flushes(&self, device: &str) -> Option<(u64, u64)> {
         let end = MonotonicTime(u64::MAX);
-        self.total(device, end, |reading| Some(reading.writes)).zip(self.total(device, end, |reading| reading.flushes))
+        self.total(device, end, |reading| Some(reading.writes)).zip(self.total(
+            device,
+            end,
+            |reading| reading.flushes,
+        ))
     }
 }
 
 impl Recording {
     pub(super) fn volumes(&self) -> impl Iterator<Item = (&Track, &Volume)> {
-        self.tracks.iter().flat_map(|track| track.host.volumes.iter().map(move |volume| (&**track, volume)))
+        self.tracks
+            .iter()
+            .flat_map(|track| track.host.volumes.iter().map(move |volume| (&**track, volume)))
     }
 
     /// The bytes written to each broker device up to `until`; empty if a device has no counters.

@@ -37,8 +37,14 @@ impl Recording {
             let Some(name) = &volume.probe.device else { continue };
             let (samples, source) = (track.samples(), track.host.qualified(name));
             let device = Device { samples: &samples, name };
-            let values = Vec::from_iter(seconds(span).iter().map(|second| device.total(second).map(of)));
-            if values.iter().all(Option::is_some) && all.iter().all(|series| series.source != source) {
+            let values: Vec<_> = seconds(span)
+                .iter()
+                .map(|second| device.total(second).map(of))
+                .into_iter()
+                .collect();
+            if values.iter().all(Option::is_some)
+                && all.iter().all(|series| series.source != source)
+            {
                 all.push(TimeSeries { repeat, metric: metric.to_owned(), source, values });
             }
         }
@@ -60,8 +66,9 @@ impl Recording {
         };
         for track in self.tracks.iter().filter(|_| !seconds.is_empty()) {
             let (host, samples) = (&track.host, track.samples());
-            let dirty =
-                |span: &Span| value_at(&samples, span.end, |sample| sample.dirty_bytes).map(f64::round);
+            let dirty = |span: &Span| {
+                value_at(&samples, span.end, |sample| sample.dirty_bytes).map(f64::round)
+            };
             let source = host.name.as_deref().unwrap_or("localhost");
             add(devices::DIRTY, source, seconds.iter().map(dirty).collect());
             let mut users: BTreeMap<&str, Vec<String>> = BTreeMap::new();
@@ -85,7 +92,8 @@ impl Recording {
                     ..total
                 });
                 let each = || seconds.iter().map(|second| device.total(second));
-                let rate = |usage: DeviceUse| (usage.written_bytes as f64 / usage.measured_s).round();
+                let rate =
+                    |usage: DeviceUse| (usage.written_bytes as f64 / usage.measured_s).round();
                 add(devices::WRITTEN, &name, each().map(|usage| usage.map(rate)).collect());
                 add(devices::UTILISATION, &name, each().map(|usage| usage?.utilisation).collect());
                 add(devices::TEMPERATURE, &name, celsius);
@@ -113,8 +121,9 @@ impl Device<'_> {
         let measured_s = span.end.since(span.start).as_secs_f64();
         let count = |of: fn(&Reading) -> Option<u64>| Some(self.increase(span, of)?.round() as u64);
         let share = |ms: f64| (ms / measured_s).round() / 1e3;
-        let busy = (0..)
-            .map_while(|drive: usize| self.increase(span, |reading| reading.busy_ms.get(drive).copied()));
+        let busy = (0..).map_while(|drive: usize| {
+            self.increase(span, |reading| reading.busy_ms.get(drive).copied())
+        });
         Some(DeviceUse {
             measured_s,
             written_bytes: count(|reading| Some(reading.written_bytes))?,

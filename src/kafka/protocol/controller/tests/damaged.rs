@@ -283,8 +283,8 @@ fn after_a_rebuild_from_outdated_metadata_no_setting_elects_before_the_logs_are_
         let given = Given { isr: &[2, 3], elr: &[], leader: Some(2), ..LAST };
         let mut metadata = world(level, "2", &[given]).metadata().clone();
         metadata.distrust();
-        let mut records =
-            Vec::from_iter(metadata.to_records().into_iter().map(|(_, record)| record));
+        let mut records: Vec<_> =
+            metadata.to_records().into_iter().map(|(_, record)| record).into_iter().collect();
         let (name, value) = (key.to_owned(), Some(value.to_owned()));
         records.push(Record::Config { resource: ConfigResource::Cluster, name, value });
         let mut world = World::of(settings(compat), &records);

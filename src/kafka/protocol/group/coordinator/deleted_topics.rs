@@ -41,7 +41,7 @@ pub(super) fn append_tombstones(
     cx: &mut Scope<'_>,
     orphans: BTreeSet<GroupPartition>,
 ) {
-    for partitions in Vec::from_iter(orphans).chunks(TOMBSTONES_PER_BATCH) {
+    for partitions in orphans.into_iter().collect::<Vec<_>>().chunks(TOMBSTONES_PER_BATCH) {
         let append = cx.append(tombstones(&group.name, partitions));
         group.appending.insert(append, Appending::Emptied);
     }

@@ -163,8 +163,10 @@ impl Group {
         }
         let subscriptions = self.members.iter().flat_map(|member| &member.protocols);
         // A subscription that cannot be read may name any topic.
-        let subscribed: Option<Vec<_>> = subscriptions.map(|(_, bytes)| topics_of?(bytes)).collect();
-        let subscribed = subscribed.map(|topics| BTreeSet::from_iter(topics.concat()));
+        let subscribed: Option<Vec<_>> =
+            subscriptions.map(|(_, bytes)| topics_of?(bytes)).collect();
+        let subscribed =
+            subscribed.map(|topics| topics.concat().into_iter().collect::<BTreeSet<_>>());
         let error_of = |partition: &GroupPartition| {
             let is_read = subscribed.as_ref().is_none_or(|all| all.contains(&partition.topic))
                 || self.reconciling.group.subscribes_to(&partition.topic);
@@ -174,7 +176,8 @@ impl Group {
                 (true, false) => ErrorCode::None,
             }
         };
-        let errors = partitions.iter().map(|partition| (partition.clone(), error_of(partition))).collect();
+        let errors =
+            partitions.iter().map(|partition| (partition.clone(), error_of(partition))).collect();
         partitions.retain(|partition| error_of(partition) == ErrorCode::None);
         if partitions.is_empty() {
             return cx.respond(request, Answer::DeleteOffsets(Ok(errors)));

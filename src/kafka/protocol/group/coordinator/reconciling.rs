@@ -95,7 +95,8 @@ impl Reconciling {
     ) -> Result<reconcile::HeartbeatResult, ErrorCode> {
         let (group, beat) = (&mut self.group, &body.heartbeat);
         let is_new = beat.epoch == reconcile::JOINS && group.state(&beat.member).is_none();
-        let instance = subscription.as_ref().and_then(|update| group.instance(update.instance.as_ref()?));
+        let instance =
+            subscription.as_ref().and_then(|update| group.instance(update.instance.as_ref()?));
         if is_new && instance.is_none() && group.members().len() >= cx.settings.size_max {
             return Err(ErrorCode::GroupMaxSizeReached);
         }

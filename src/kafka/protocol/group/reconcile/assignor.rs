@@ -57,7 +57,8 @@ fn uniform(topics: &[Topic], member_count: usize) -> Vec<usize> {
     let mut may_move = false;
     loop {
         let mut has_moved = false;
-        let of_partitions = topics.iter().flat_map(|topic| std::iter::repeat_n(topic, topic.kept.len()));
+        let of_partitions =
+            topics.iter().flat_map(|topic| std::iter::repeat_n(topic, topic.kept.len()));
         for (topic, target) in of_partitions.zip(&mut targets) {
             let Some(&least) = topic.subscribers.iter().min_by_key(|&&member| loads[member]) else {
                 continue;

@@ -211,7 +211,8 @@ impl Group {
         let epoch = self.reconcile(now, beat, self.members[id].epoch);
         let assigned = self.assigned(id);
         let member = self.members.get_mut(id);
-        let is_outdated = member.is_some_and(|member| std::mem::take(&mut member.subscriber.is_outdated));
+        let is_outdated =
+            member.is_some_and(|member| std::mem::take(&mut member.subscriber.is_outdated));
         let sends_assignment = beat.is_full || is_outdated || assigned != before;
         HeartbeatResult { epoch, assignment: sends_assignment.then_some(assigned) }
     }

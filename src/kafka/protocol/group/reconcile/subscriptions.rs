@@ -117,8 +117,10 @@ impl Group {
             (Some((old, LEAVES_TEMPORARILY)), JOINS) if self.state(&beat.member).is_none() => {
                 let member = self.members.remove(&old);
                 self.members.extend(member.map(|member| (beat.member.clone(), member)));
-                let owners =
-                    self.places.values_mut().flat_map(|place| [&mut place.target, &mut place.holder]);
+                let owners = self
+                    .places
+                    .values_mut()
+                    .flat_map(|place| [&mut place.target, &mut place.holder]);
                 owners
                     .flatten()
                     .filter(|id| **id == old)
@@ -133,7 +135,8 @@ impl Group {
 
     /// Returns the static member with this instance id.
     pub(crate) fn instance(&self, instance: &str) -> Option<&MemberId> {
-        let has_instance_id = |member: &Member| member.subscriber.subscription.instance.as_deref() == Some(instance);
+        let has_instance_id =
+            |member: &Member| member.subscriber.subscription.instance.as_deref() == Some(instance);
         self.members.iter().find(|(_, member)| has_instance_id(member)).map(|(id, _)| id)
     }
 
@@ -192,7 +195,8 @@ impl Group {
 
     /// Returns the assignor that most members ask for.
     fn assignor(&self) -> Assignor {
-        let votes = self.members.values().filter_map(|member| member.subscriber.subscription.assignor);
+        let votes =
+            self.members.values().filter_map(|member| member.subscriber.subscription.assignor);
         let for_range = votes.clone().filter(|vote| *vote == Assignor::Range).count();
         if 2 * for_range > votes.count() { Assignor::Range } else { Assignor::Uniform }
     }

@@ -33,7 +33,10 @@ impl ClusterMetadata {
             name: METADATA_VERSION_FEATURE.to_owned(),
             level: self.feature(METADATA_VERSION_FEATURE),
         });
-        assert!(records.keys().next_back() == Some(&last), "the snapshot has more records than the log that it replaces");
+        assert!(
+            records.keys().next_back() == Some(&last),
+            "the snapshot has more records than the log that it replaces"
+        );
         records.into_iter().collect()
     }
 

@@ -132,7 +132,10 @@ fn planner_vectors_hold() {
         let is_lost = |zone: Option<&str>| lost.contains(&json!(zone));
         let index = index_of(&given["events"], epochs);
         let ranges = plan(strategy.expect("a strategy").1, &outlook, &index, is_lost);
-        same(&ranges.iter().map(|range| json!([range.start.0, range.end.0])).collect(), &vector["expect"])
+        same(
+            &ranges.iter().map(|range| json!([range.start.0, range.end.0])).collect(),
+            &vector["expect"],
+        )
     });
 }
 

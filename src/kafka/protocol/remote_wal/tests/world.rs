@@ -265,7 +265,8 @@ impl World {
     fn fetch(&mut self, id: BrokerId) -> Offset {
         let leader = self.leader();
         while id != leader
-            && let Some(next) = self.brokers.get_mut(&id).and_then(|broker| broker.next_fetch.take())
+            && let Some(next) =
+                self.brokers.get_mut(&id).and_then(|broker| broker.next_fetch.take())
         {
             let log_start_offset = next.log_start_offset;
             let fetcher = Fetcher::Follower { id, epoch: Some(BrokerEpoch(1)), log_start_offset };
@@ -689,8 +690,9 @@ impl World {
             let (heard, from) = (&self.events[..*position], log.len() as i64);
             let epoch = |event: &Value| number(&event["epoch"]);
             let end = |event: &Value| {
-                let is_void =
-                    |other: &&Value| other["event"] == "DELETE_RANGE" && epoch(other) > epoch(event);
+                let is_void = |other: &&Value| {
+                    other["event"] == "DELETE_RANGE" && epoch(other) > epoch(event)
+                };
                 let voided = heard.iter().filter(is_void).map(|other| number(&other["from"]));
                 let newer = leader.iter().find(|(newer, _)| i64::from(newer.0) > epoch(event));
                 let limit = newer.filter(|_| flaw == Flaw::Limit).map(|(_, start)| start.0);

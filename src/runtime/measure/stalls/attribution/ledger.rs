@@ -40,7 +40,7 @@ impl Ledger {
             ledger.written.push(total);
         }
         let all = samples.iter().filter_map(|sample| sample.processes[process].drives);
-        ledger.find_speeds(&Vec::from_iter(all));
+        ledger.find_speeds(&all.into_iter().collect::<Vec<_>>());
         ledger
     }
 

@@ -49,7 +49,7 @@ impl Pattern {
         });
         let lengths_ns = [true, false].map(|side| {
             let own = unpaused.clone().filter(|episode| is_in_sync(episode) == side);
-            let mut lengths_ns = Vec::from_iter(own.map(Episode::latency_ns));
+            let mut lengths_ns: Vec<_> = own.map(Episode::latency_ns).into_iter().collect();
             lengths_ns.sort_unstable();
             lengths_ns
         });
@@ -97,7 +97,8 @@ impl Suspect<'_> {
             &window.all[after..].iter().find(|sample| !sample.is_baseline)?.processes[self.index];
         let is_limited = whole.write_limit.is_some_and(|limit| {
             is_specific && !is_in_drive
-                || 1e9 * work.per_ns(work.own_bytes) >= LIMIT_REACHED_FRACTION * limit.bytes_per_s as f64
+                || 1e9 * work.per_ns(work.own_bytes)
+                    >= LIMIT_REACHED_FRACTION * limit.bytes_per_s as f64
         });
         let has_discarded = growth(|drives| drives.discarded_bytes) >= DISCARD_BYTES_MIN
             && self.accounts_for_stalls(growth(|drives| drives.discard_ns));

@@ -146,7 +146,7 @@ fn evidence(facts: &[Fact]) -> Evidence {
         drive_sharers: vec![vec![BrokerId(1), BrokerId(2)]; 3],
         ..Evidence::default()
     };
-    let first = |ms: u64| Spans::from_iter(Some(1000 * MS..(1000 + ms) * MS));
+    let first = |ms: u64| Some(1000 * MS..(1000 + ms) * MS).into_iter().collect::<Spans>();
     for fact in facts {
         match *fact {
             Fact::Seals(who) => evidence.flushes.extend([(BrokerId(who as i32), first(100))]),
@@ -314,7 +314,10 @@ fn a_lasting_quota_is_named_although_the_sampler_read_its_counter_too_late() {
     let mut evidence = evidence(&[Fact::Queued(LEADER)]);
     for sample in &mut evidence.samples {
         let read_ns = if sample.at_ns > 0 { sample.at_ns.max(1100 * MS) } else { 0 };
-        sample.processes.iter_mut().for_each(|process| process.throttled_ns = Some(read_ns / 10 * 9));
+        sample
+            .processes
+            .iter_mut()
+            .for_each(|process| process.throttled_ns = Some(read_ns / 10 * 9));
     }
     let found = attribute(&episode(Some(Stage::Send), 98), Acks::All, &evidence);
     assert_eq!(found.cause, Cause::CpuQuota);
@@ -404,7 +407,7 @@ impl ShortStalls {
     }
 
     fn all_along() -> Spans {
-        Spans::from_iter(Some(0..1000 * MS))
+        Some(0..1000 * MS).into_iter().collect()
     }
 
     fn cause(self) -> Cause {

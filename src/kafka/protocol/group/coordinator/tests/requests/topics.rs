@@ -101,8 +101,9 @@ fn subscribe(
     result.map_or_else(
         |error| error.to_string(),
         |told| {
-            let topics =
-                told.assignment.map(|all| String::from_iter(all.iter().map(|partition| &*partition.topic)));
+            let topics = told.assignment.map(|all| {
+                all.iter().map(|partition| &*partition.topic).into_iter().collect::<String>()
+            });
             format!("{} {}", told.epoch, topics.as_deref().unwrap_or("-"))
         },
     )
