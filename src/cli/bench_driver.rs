@@ -55,9 +55,8 @@ pub(super) fn run(arguments: &BenchDriverArguments) -> Result<Exit, Failure> {
         let of = |costs: &[Cost], value: fn(&Cost) -> f64| {
             median(costs.iter().map(value)).unwrap_or(f64::NAN)
         };
-        let each_ns = |costs: &[Cost]| {
-            costs.iter().map(|cost| cost.cpu_ns_per_record).into_iter().collect::<Vec<_>>()
-        };
+        let each_ns =
+            |costs: &[Cost]| costs.iter().map(|cost| cost.cpu_ns_per_record).collect::<Vec<_>>();
         let single_rounds = each_ns(&costs[0]);
         let single_ns = of(&costs[0], |cost| cost.cpu_ns_per_record);
         is_met &= RECORD_BYTES as f64 / single_ns >= GB_PER_CPU_SECOND_MIN;

@@ -41,7 +41,7 @@ pub(super) fn grouped(command: Command) -> Command {
     let mut paragraphs = super::AFTER_HELP.split("\n\n");
     let more = "`ackmark help COMMAND` shows a command's options and examples.";
     let after = [paragraphs.next(), Some(more), paragraphs.last()];
-    let after = after.into_iter().flatten().into_iter().collect::<Vec<_>>().join("\n\n");
+    let after = after.into_iter().flatten().collect::<Vec<_>>().join("\n\n");
     command.help_template(TEMPLATE).before_help(sections.join("\n\n")).after_help(after)
 }
 

@@ -6,8 +6,7 @@ use clap::Command;
 /// subcommand.
 fn sections(name: &str, command: &Command) -> String {
     let help = command.clone().term_width(100).render_long_help().to_string();
-    let help =
-        help.trim_end().lines().map(str::trim_end).into_iter().collect::<Vec<_>>().join("\n");
+    let help = help.trim_end().lines().map(str::trim_end).collect::<Vec<_>>().join("\n");
     let mut text = format!("\n## {name}\n\n```text\n{help}\n```\n");
     for inner in
         command.get_subcommands().filter(|inner| !inner.is_hide_set() && inner.get_name() != "help")

@@ -87,8 +87,7 @@ pub fn run(arguments: &ReportArguments) -> Result<Exit, Failure> {
     let Some(file) = &arguments.html else {
         let events =
             Some(terminal::events(&results)).filter(|table| results.len() > 1 && !table.is_empty());
-        let tables: Vec<_> =
-            events.into_iter().chain(results.iter().map(on_terminal)).into_iter().collect();
+        let tables: Vec<_> = events.into_iter().chain(results.iter().map(on_terminal)).collect();
         super::print(&tables.join("\n"))?;
         return Ok(Exit::Done);
     };

@@ -279,7 +279,7 @@ fn store(out: &Path, folder_name: &str, result: &RunResult) -> Result<PathBuf, F
 
 /// Prints each violated guarantee about the data, and returns the exit status for `results`.
 fn conclude(results: &[RunResult]) -> Exit {
-    let violations: Vec<_> = results.iter().flat_map(RunResult::violations).into_iter().collect();
+    let violations: Vec<_> = results.iter().flat_map(RunResult::violations).collect();
     violations.iter().for_each(|sentence| super::say(&format!("data is wrong: {sentence}")));
     match (results.iter().any(RunResult::is_interrupted), results.iter().all(RunResult::is_valid)) {
         _ if !violations.is_empty() => Exit::DataWrong,

@@ -10,7 +10,7 @@ pub(super) fn join_split_values(
 ) -> Vec<OsString> {
     let arguments = command.get_subcommands().flat_map(clap::Command::get_arguments);
     let lists = arguments.filter(|argument| argument.get_value_delimiter().is_some());
-    let lists: Vec<_> = lists.filter_map(clap::Arg::get_long).into_iter().collect();
+    let lists: Vec<_> = lists.filter_map(clap::Arg::get_long).collect();
     let mut words = words.peekable();
     let mut closed: Vec<OsString> = Vec::new();
     while let Some(word) = words.next_if(|word| word != "--") {
@@ -32,7 +32,7 @@ pub(super) fn join_split_values(
             }
         }
         if is_list {
-            value = value.split(',').map(str::trim).into_iter().collect::<Vec<_>>().join(",");
+            value = value.split(',').map(str::trim).collect::<Vec<_>>().join(",");
         }
         closed.push(value.into());
     }
@@ -63,12 +63,12 @@ mod tests {
             ("--set|rate=1k/s,|5k/s|ci", "--set|rate=1k/s, 5k/s|ci"),
             ("--need|20k|msg/s|dir", "--need|20k msg/s|dir"),
         ] {
-            assert_eq!(closed(typed), meant.split('|').into_iter().collect::<Vec<_>>());
+            assert_eq!(closed(typed), meant.split('|').collect::<Vec<_>>());
         }
         for line in
             ["--out|a, b,|c", "--only|light,|--dry-run", "--need|5MB|mnt/s", "--|--only|a,|b"]
         {
-            assert_eq!(closed(line), line.split('|').into_iter().collect::<Vec<_>>());
+            assert_eq!(closed(line), line.split('|').collect::<Vec<_>>());
         }
     }
 }

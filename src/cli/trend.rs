@@ -70,7 +70,7 @@ pub fn run(arguments: &TrendArguments) -> Result<Exit, Failure> {
         return Err(Failure { exit: Exit::Usage, message });
     }
     let trends = trend::of(&runs, arguments.common.same_within);
-    let entries: Vec<_> = runs.into_iter().map(|run| run.entry).into_iter().collect();
+    let entries: Vec<_> = runs.into_iter().map(|run| run.entry).collect();
     // Export the run that this command added. It need not be the history's newest, since a job that
     // began later may have been recorded first.
     let own = entries.iter().rposition(|entry| added.iter().any(|new| new.run_id == entry.run_id));

@@ -117,12 +117,9 @@ fn print_set(name: &Path, members: &[Shipped], overrides: &Overrides) -> Result<
 /// name, as scripts expect.
 fn list(has_titles: bool) -> String {
     let width = Shipped::all().map(|one| one.name.len()).max().unwrap_or(0);
-    let mut groups = vec![(
-        "Start here",
-        MOST_USED.into_iter().filter_map(Shipped::find).into_iter().collect::<Vec<_>>(),
-    )];
-    let mut others: Vec<_> =
-        Shipped::all().filter(|one| !MOST_USED.contains(&one.name)).into_iter().collect();
+    let mut groups =
+        vec![("Start here", MOST_USED.into_iter().filter_map(Shipped::find).collect::<Vec<_>>())];
+    let mut others: Vec<_> = Shipped::all().filter(|one| !MOST_USED.contains(&one.name)).collect();
     for (title, starts) in GROUPS {
         let belongs = |one: &mut Shipped| starts.iter().any(|start| one.name.starts_with(start));
         groups.push((title, others.extract_if(.., belongs).collect()));
@@ -147,8 +144,7 @@ mod tests {
     #[test]
     fn the_list_begins_with_five_and_has_every_workload_in_one_group() {
         let (plain, titled) = (list(false), list(true));
-        let names: Vec<_> =
-            plain.lines().filter_map(|line| line.split(' ').next()).into_iter().collect();
+        let names: Vec<_> = plain.lines().filter_map(|line| line.split(' ').next()).collect();
         assert_eq!((&names[..5], names.len()), (&MOST_USED[..], Shipped::all().count()));
         assert!(titled.starts_with("Start here:\n  default "), "{titled}");
         assert!(

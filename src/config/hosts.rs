@@ -120,13 +120,8 @@ fn host(source: &Source<'_>, table: &Spanned<Raw<HostTable>>) -> Result<Host, Co
         Some(rest) if rest.is_empty() || rest.starts_with('/') => format!(".{rest}"),
         _ => path.to_owned(),
     };
-    let data = host
-        .data
-        .split(Host::SEPARATOR)
-        .map(at_home)
-        .into_iter()
-        .collect::<Vec<_>>()
-        .join(Host::SEPARATOR);
+    let data =
+        host.data.split(Host::SEPARATOR).map(at_home).collect::<Vec<_>>().join(Host::SEPARATOR);
     Ok(Host { rack, data, ..host })
 }
 

@@ -173,7 +173,7 @@ pub(super) fn flags_for_run(record: &Record, need: &Need, run_s: f64) -> Option<
             ..120 => format!("--budget {seconds}s"),
             _ => format!("--budget {}m", seconds / 60),
         });
-    Some(budget.into_iter().chain(cap.map(max_write)).into_iter().collect::<Vec<_>>().join(" "))
+    Some(budget.into_iter().chain(cap.map(max_write)).collect::<Vec<_>>().join(" "))
 }
 
 impl Budget {

@@ -207,7 +207,7 @@ pub(super) fn changes(view: &ClientView) -> Option<String> {
 
 pub(super) fn unloaded(view: &ClientView) -> Option<String> {
     let idle = view.brokers.iter().filter(|broker| broker.led_partitions == 0);
-    let ids: Vec<_> = idle.map(|broker| broker.broker).into_iter().collect();
+    let ids: Vec<_> = idle.map(|broker| broker.broker).collect();
     (1..view.brokers.len())
         .contains(&ids.len())
         .then(|| format!("{} led no partition", broker_names(&ids)))

@@ -103,7 +103,7 @@ pub(crate) fn compare(base: &Survey, new: &Survey, same_within: f64) -> Comparis
     let tables = if capacities.is_some() {
         Vec::new()
     } else {
-        tables(&one).filter_map(shared).into_iter().collect::<Vec<_>>()
+        tables(&one).filter_map(shared).collect::<Vec<_>>()
     };
     let mut cautions = Vec::new();
     let systems = [base, new].map(|survey| system::name(&survey.record));
@@ -396,11 +396,8 @@ fn conclusion(tables: &[Figures], summaries: [&Summary; 2]) -> String {
         (!clauses.is_empty())
             .then(|| format!("The new survey is {word} in {}.", clauses.join(", ")))
     };
-    let mut sentences: Vec<_> = [(true, "slower"), (false, "faster")]
-        .into_iter()
-        .filter_map(sentence)
-        .into_iter()
-        .collect();
+    let mut sentences: Vec<_> =
+        [(true, "slower"), (false, "faster")].into_iter().filter_map(sentence).collect();
     let has_ranges = |pair: &Pair| {
         [&pair.base, &pair.new]
             .iter()

@@ -85,8 +85,7 @@ pub(super) struct Device {
 impl Device {
     /// Names the device and its brokers, as in `nvme2n1 (broker 3)`.
     pub(super) fn label(&self) -> String {
-        let ids: Vec<_> =
-            self.replicas.iter().map(|replica| (replica + 1).to_string()).into_iter().collect();
+        let ids: Vec<_> = self.replicas.iter().map(|replica| (replica + 1).to_string()).collect();
         let noun = if ids.len() == 1 { "broker" } else { "brokers" };
         format!("{} ({noun} {})", self.name.as_deref().unwrap_or("the drive"), ids.join(", "))
     }
@@ -252,9 +251,8 @@ pub(super) fn slowdown(samples: &[Sample]) -> Option<Slowdown> {
         let to_bytes_per_s = speed(slow)?;
         let from_bytes_per_s = speed(before)?;
         // Skip the first slow sample, because the slowdown may have begun partway through it.
-        let [fast_logs, slow_logs] = [before, &slow[1..]].map(|group| {
-            group.iter().map(|sample| sample.bytes_per_s.ln()).into_iter().collect::<Vec<_>>()
-        });
+        let [fast_logs, slow_logs] = [before, &slow[1..]]
+            .map(|group| group.iter().map(|sample| sample.bytes_per_s.ln()).collect::<Vec<_>>());
         let by_chance = chance_difference(&[&fast_logs, &slow_logs])?;
         ((from_bytes_per_s / to_bytes_per_s).ln() > by_chance).then_some(Slowdown {
             from_bytes_per_s,

@@ -246,8 +246,7 @@ impl Schedule {
         all.extend(steps.contains(&Step::Isr).then_some(Step::IsrControls));
         let is_pilot = !has_rates && all.iter().any(|step| step.needs_rates());
         all.extend(is_pilot.then_some(Step::Throughput));
-        let all: Vec<_> =
-            Step::ORDER.into_iter().filter(|step| all.contains(step)).into_iter().collect();
+        let all: Vec<_> = Step::ORDER.into_iter().filter(|step| all.contains(step)).collect();
         let weight = |step: Step| match step {
             Step::Throughput if !steps.contains(&step) => 0.0,
             _ => step.claim().0,
@@ -382,7 +381,6 @@ impl Schedule {
             .accounts
             .iter()
             .map(|account| account.wanted_bytes(self.allowed.seconds))
-            .into_iter()
             .collect();
         wanted.sort_by(f64::total_cmp);
         let mut left = self.allowed.bytes;

@@ -76,7 +76,7 @@ pub(crate) fn key(typed: &str) -> Result<&'static str, String> {
         Some("threads") => "use --driver-threads".to_owned(),
         _ => format!(
             "the key must be one of {}",
-            settable().map(|entry| entry.1).into_iter().collect::<Vec<_>>().join(", ")
+            settable().map(|entry| entry.1).collect::<Vec<_>>().join(", ")
         ),
     })
 }

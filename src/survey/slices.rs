@@ -146,7 +146,7 @@ pub(super) fn disturbance(contamination: &Value, is_max_throughput: bool) -> f64
 /// Returns, for each slice of a cell, whether it counts. The undisturbed slices count or, if those
 /// are too few, the least disturbed ones.
 pub(super) fn kept<'a>(all: impl Iterator<Item = &'a Value>, is_max_throughput: bool) -> Vec<bool> {
-    let levels: Vec<_> = all.map(|seen| disturbance(seen, is_max_throughput)).into_iter().collect();
+    let levels: Vec<_> = all.map(|seen| disturbance(seen, is_max_throughput)).collect();
     let mut sorted = levels.clone();
     sorted.sort_by(f64::total_cmp);
     let fewest = (levels.len() / KEPT_MIN).max(KEPT_MIN);

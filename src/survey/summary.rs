@@ -124,9 +124,8 @@ impl Table {
     pub(super) fn block(&self) -> Block {
         let is_filled =
             |column: &usize| self.rows.iter().any(|row| !row.entries[*column].is_missing());
-        let columns: Vec<_> = (0..self.columns.len()).filter(is_filled).into_iter().collect();
-        let headings: Vec<_> =
-            columns.iter().map(|column| self.columns[*column].heading).into_iter().collect();
+        let columns: Vec<_> = (0..self.columns.len()).filter(is_filled).collect();
+        let headings: Vec<_> = columns.iter().map(|column| self.columns[*column].heading).collect();
         let mut table =
             document::Table::new(&[""]).words(&headings).titled(&self.title).with_id(self.id);
         for row in &self.rows {

@@ -161,8 +161,7 @@ impl<'a> Tail<'a> {
         }
         let value = self.records.quantile_ms(quantile)?;
         let whole = self.seconds.iter().filter(|second| second.second < self.length_s as u64);
-        let shares: Vec<_> =
-            whole.map(|second| late_share(second, value * 1e6)).into_iter().collect();
+        let shares: Vec<_> = whole.map(|second| late_share(second, value * 1e6)).collect();
         let is_common = 2 * shares.iter().filter(|share| **share > 0.0).count() > shares.len();
         let (fewest, most) = Estimate::of_mean(1.0 - quantile, &shares).range?;
         let at = |share: f64| self.records.quantile_ms((1.0 - share).max(0.5));

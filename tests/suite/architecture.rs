@@ -296,8 +296,7 @@ fn a_thread_that_cannot_start_is_an_error_and_no_panic() {
 
 #[test]
 fn the_scan_sees_grouped_and_nested_imports() {
-    let found =
-        |code| imports(code).into_iter().map(|(_, path)| path).into_iter().collect::<Vec<_>>();
+    let found = |code| imports(code).into_iter().map(|(_, path)| path).collect::<Vec<_>>();
     let group = "use crate::{\n    cluster::{shard, sim::*},\n    config,\n};";
     assert_eq!(found(group), ["cluster/shard", "cluster/sim", "config"]);
     assert_eq!(found("crate::cli::parse(crate::api::Error)"), ["cli/parse", "api/Error"]);

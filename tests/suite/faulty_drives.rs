@@ -54,7 +54,7 @@ fn start(mode: DurabilityMode, route: CommitRoute, layout: LogLayout) -> Cluster
     // With a min ISR of 1, a follower that lags for a moment would not be eligible.
     let create =
         "topics --create --topic t --replica-assignment 1:2:3 --config min.insync.replicas=2";
-    cluster.ask(1, &create.split(' ').into_iter().collect::<Vec<_>>());
+    cluster.ask(1, &create.split(' ').collect::<Vec<_>>());
     cluster
 }
 
@@ -102,8 +102,7 @@ fn cross_with_faults(mode: DurabilityMode, route: CommitRoute, layout: LogLayout
     for (fault, afterwards) in FAULTS {
         eprintln!("{mode}, {route:?}, {layout:?}, {fault}: {afterwards:?}");
         let leader = leader_among(&cluster, &running);
-        let others: Vec<_> =
-            running.iter().copied().filter(|id| *id != leader).into_iter().collect();
+        let others: Vec<_> = running.iter().copied().filter(|id| *id != leader).collect();
         let has_cached_topic = afterwards == Afterwards::IsFencedUnlessCached
             && matches!(mode, DurabilityMode::PageCacheFlush(_));
         if has_cached_topic {

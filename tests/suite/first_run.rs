@@ -52,7 +52,7 @@ impl Survey {
         };
         wait_for("the nodes", || {
             let nodes: Vec<_> =
-                fs::read_dir("/proc").unwrap().flatten().filter_map(child).into_iter().collect();
+                fs::read_dir("/proc").unwrap().flatten().filter_map(child).collect();
             (nodes.len() >= count).then_some(nodes)
         })
     }

@@ -158,7 +158,7 @@ fn lowering_retention_frees_a_full_disk_also_after_a_kill() {
 fn a_leader_on_a_full_disk_hands_over_and_returns_once_there_is_space() {
     on_small_disk(DurabilityMode::Fsync, 1, |cluster| {
         let create = "topics --create --topic r --replica-assignment 1:2:3";
-        command(cluster.address(1), &create.split(' ').into_iter().collect::<Vec<_>>());
+        command(cluster.address(1), &create.split(' ').collect::<Vec<_>>());
         wait_for("the leader", || committed_values(cluster.address(1), "r"));
         let filler = cluster.data_dir(1).join("filler");
         fill(&filler);

@@ -227,11 +227,7 @@ fn isr_changes_and_stalls_are_shown_for_a_cell_without_outages() {
     let table = text.split_once(title).expect("a section").1;
     let row = table.lines().find(|line| line.starts_with("all")).expect("the cell's row");
     assert!(
-        row.split_whitespace()
-            .into_iter()
-            .collect::<Vec<_>>()
-            .join(" ")
-            .ends_with("7 8 500 us - - -"),
+        row.split_whitespace().collect::<Vec<_>>().join(" ").ends_with("7 8 500 us - - -"),
         "{row}"
     );
     // 1200 us over 500 us and three parts of a fetch of 100 us each.

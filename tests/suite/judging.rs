@@ -371,7 +371,7 @@ fn a_slower_controller_fails_both_gates_by_name_and_is_followed_and_exported() {
         let mut result = json!(RunResult { run_id: name.to_owned(), ..scaled(1.0, 0.002) });
         result["cells"][0]["errors"] = json!({"NOT_ENOUGH_REPLICAS": {"batches": 5, "records": 5}});
         result["cells"][0]["steady_state"] = json!({"state": "burst", "crossed": [], "reasons": [],
-            "windows": (0..5).map(window).into_iter().collect::<Vec<_>>()});
+            "windows": (0..5).map(window).collect::<Vec<_>>()});
         files.store(name, &serde_json::from_value(result).expect("a result"))
     };
     let (base, slow, history) = (store("base", 1), store("slow", 21), files.path("history"));

@@ -115,14 +115,13 @@ fn exactly_the_pages_that_released_programs_name_are_forwarded() {
         expected.extend(target.split('#').next().map(PathBuf::from));
     }
     let paths = fs::read_dir("docs").unwrap().map(|entry| entry.unwrap().path());
-    assert_eq!(paths.filter(|path| is_page(path)).into_iter().collect::<BTreeSet<_>>(), expected);
+    assert_eq!(paths.filter(|path| is_page(path)).collect::<BTreeSet<_>>(), expected);
 }
 
 #[test]
 fn the_index_lists_every_page() {
     let (docs, index) = (Path::new("docs"), fs::read_to_string("docs/README.md").unwrap());
-    let listed: Vec<_> =
-        links(&index).into_iter().map(|target| docs.join(target)).into_iter().collect();
+    let listed: Vec<_> = links(&index).into_iter().map(|target| docs.join(target)).collect();
     for part in ["guides", "reference", "findings", "internals"] {
         for (path, _) in texts(&docs.join(part)) {
             assert!(listed.contains(&path), "docs/README.md lacks {}", path.display());

@@ -69,7 +69,6 @@ impl Metrics {
                     described("HELP", name)
                 )
             })
-            .into_iter()
             .collect();
         rows.sort_unstable();
         format!("| family | type | meaning |\n|---|---|---|\n{}", rows.concat())

@@ -402,8 +402,7 @@ fn journaled_logs_are_whole_after_they_change_their_shard() {
 fn a_recycled_log_ends_before_its_stale_records() {
     let folder = unpack("be93aa37", "storage-killed");
     let log = folder.path().join("broker-2/retained-2-0");
-    let batches: Vec<_> =
-        StoredBatches::open(&log).unwrap().map(Result::unwrap).into_iter().collect();
+    let batches: Vec<_> = StoredBatches::open(&log).unwrap().map(Result::unwrap).collect();
     assert_eq!(batches.last().unwrap().header.end_offset(), Offset(1805));
     let active = fs::read(with_extension(&log, "log").last().unwrap()).unwrap();
     let active = String::from_utf8_lossy(&active);

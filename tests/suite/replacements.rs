@@ -252,7 +252,7 @@ fn records_in_a_block_that_a_truncation_tears_come_back_from_the_leader() {
     let mut cluster = Cluster::start(Shape::plain(DurabilityMode::Fsync));
     let create =
         "topics --create --topic t --replica-assignment 1:2 --config min.insync.replicas=2";
-    command(cluster.address(1), &create.split(' ').into_iter().collect::<Vec<_>>());
+    command(cluster.address(1), &create.split(' ').collect::<Vec<_>>());
     wait_for("a record", || produce(cluster.address(1), "t", Acks::All, "kept").ok());
     cluster.stop_broker(2);
     wait_for("a record", || produce(cluster.address(1), "t", Acks::Leader, "dropped").ok());
@@ -273,6 +273,6 @@ fn records_in_a_block_that_a_truncation_tears_come_back_from_the_leader() {
     rejoin(&mut cluster);
     assert!(cluster.said_by_broker(1).contains("log end offset 0"));
     let elect = "elect-leaders --election-type preferred --topic t --partition 0";
-    command(cluster.address(1), &elect.split(' ').into_iter().collect::<Vec<_>>());
+    command(cluster.address(1), &elect.split(' ').collect::<Vec<_>>());
     assert_eq!(values(cluster.address(1)), ["kept"]);
 }

@@ -14,9 +14,7 @@ const COPY: &str = "metadata-copy";
 const OUTDATED: &str = "metadata-copy.outdated";
 
 fn administer(cluster: &Cluster, line: &str) {
-    wait_for(line, || {
-        try_command_json(cluster.address(2), &line.split(' ').into_iter().collect::<Vec<_>>())
-    });
+    wait_for(line, || try_command_json(cluster.address(2), &line.split(' ').collect::<Vec<_>>()));
 }
 
 fn append(cluster: &Cluster, topic: &str, value: &str) {
@@ -165,7 +163,7 @@ fn a_directory_that_cannot_show_the_restore_keeps_what_it_truncates() {
     cluster.restart_broker(1);
     wait("the empty leader", || {
         let elect = "elect-leaders --election-type unclean --topic t --partition 0";
-        try_command_json(cluster.address(1), &elect.split(' ').into_iter().collect::<Vec<_>>());
+        try_command_json(cluster.address(1), &elect.split(' ').collect::<Vec<_>>());
         committed_values(cluster.address(1), "t").is_some()
     });
     cluster.restart_broker(2);
@@ -219,7 +217,7 @@ fn a_broker_that_missed_a_rebuild_yields_all_logs_but_those_that_only_it_has() {
     assert_serves(&cluster, "t", &["early", "late"]);
     assert_serves(&cluster, "sole", &["early", "late"]);
     let strays: Vec<_> =
-        fs::read_dir(cluster.data_dir(1).join("stray")).unwrap().flatten().into_iter().collect();
+        fs::read_dir(cluster.data_dir(1).join("stray")).unwrap().flatten().collect();
     assert_eq!(strays.len(), 1);
     assert!(StoredBatches::open(&strays[0].path()).unwrap().next().unwrap().is_ok());
 }

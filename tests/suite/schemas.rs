@@ -157,7 +157,7 @@ pub(crate) fn valid_survey(folder: &Path) -> Value {
 fn every_released_survey_fits_its_schema() {
     let releases = entries("fixtures/releases").filter(|release| release.is_dir());
     let folders = releases.flat_map(entries).map(|kind| kind.join("survey/stored"));
-    let folders: Vec<_> = folders.filter(|folder| folder.exists()).into_iter().collect();
+    let folders: Vec<_> = folders.filter(|folder| folder.exists()).collect();
     assert!(folders.len() >= 21, "{folders:#?}");
     for folder in folders {
         valid_survey(&folder);
@@ -216,8 +216,7 @@ fn the_version_names_the_commit() {
     let reflog = std::fs::read(std::path::Path::new("src").join(env!("ACKMARK_REFLOG"))).unwrap();
     let reflog = String::from_utf8_lossy(&reflog);
     let heads = reflog.lines().filter_map(|entry| entry.split(' ').nth(1)?.get(..12));
-    let commits: Vec<_> =
-        heads.skip_while(|head| *head != library).chain([library]).into_iter().collect();
+    let commits: Vec<_> = heads.skip_while(|head| *head != library).chain([library]).collect();
     let version = ackmark(&["--version"]).replace("-dirty", "");
     let line = |commit: &&str| format!("ackmark {} ({commit})\n", env!("CARGO_PKG_VERSION"));
     assert!(

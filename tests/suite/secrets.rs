@@ -50,9 +50,8 @@ const JAVA: &str = "#!/bin/sh\necho '<h4><a>num.io.threads</a></h4><th>Type:</th
     <th>Valid Values:</th><td></td>'";
 
 fn planted(line: &str, random: &mut ChaCha8Rng) -> String {
-    let mut word = |list: &'static str| {
-        *list.split(' ').into_iter().collect::<Vec<_>>().choose(random).unwrap()
-    };
+    let mut word =
+        |list: &'static str| *list.split(' ').collect::<Vec<_>>().choose(random).unwrap();
     let known = word(KNOWN);
     let [first, joint, second, last] = [WORDS, ". - _", WORDS, WORDS].map(word);
     let key = format!("{first}.x{}{joint}{second}.{last}", random.random_range(0..99));
@@ -98,8 +97,7 @@ fn no_message_repeats_a_secret_under_an_unknown_key_or_in_a_malformed_line() {
         let mut mentions = 0;
         for line in LINES.repeat(3) {
             let lines = planted(line, &mut random);
-            let lines: String =
-                lines.lines().map(|line| format!("{indent}{line}\n")).into_iter().collect();
+            let lines: String = lines.lines().map(|line| format!("{indent}{line}\n")).collect();
             fs::write(at("f.yml"), format!("{head}{lines}")).unwrap();
             let said = said(folder.path(), words);
             assert!(!said.contains(MARK) && !said.contains("panicked"), "{words}\n{lines}\n{said}");
@@ -115,7 +113,7 @@ fn no_result_holds_a_secret_of_the_producers_file() {
     let folder = tempfile::tempdir().unwrap();
     let mut random = ChaCha8Rng::seed_from_u64(2);
     let readable = LINES.repeat(20).into_iter().filter(|line| !line.contains("\\u"));
-    let lines: String = readable.map(|line| planted(line, &mut random)).into_iter().collect();
+    let lines: String = readable.map(|line| planted(line, &mut random)).collect();
     fs::write(folder.path().join("p"), format!("{PROVIDER}{lines}")).unwrap();
     let login = format!("bootstrap.servers={},\\\npin={MARK}", cluster.address(1));
     fs::write(folder.path().join("c"), login).unwrap();
@@ -124,8 +122,7 @@ fn no_result_holds_a_secret_of_the_producers_file() {
     assert!(!screen.contains(MARK), "{screen}");
     let mut surveys = fs::read_dir(folder.path().join("results/survey")).expect(&screen);
     let files = fs::read_dir(surveys.next().expect(&screen).unwrap().path()).unwrap();
-    let stored: String =
-        files.map(|it| fs::read_to_string(it.unwrap().path()).unwrap()).into_iter().collect();
+    let stored: String = files.map(|it| fs::read_to_string(it.unwrap().path()).unwrap()).collect();
     assert!(stored.contains("retries.x") && !stored.contains(MARK), "{stored}");
 }
 

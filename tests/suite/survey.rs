@@ -154,11 +154,7 @@ fn verdict(options: &str) -> (Output, String, tempfile::TempDir) {
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let root = folder.path().to_str().unwrap();
     let output = ackmark(
-        &["survey", root, "--out", root]
-            .into_iter()
-            .chain(options.split(' '))
-            .into_iter()
-            .collect::<Vec<_>>(),
+        &["survey", root, "--out", root].into_iter().chain(options.split(' ')).collect::<Vec<_>>(),
     );
     let survey = fs::read_dir(format!("{root}/survey")).unwrap().next();
     let survey = survey.unwrap_or_else(|| panic!("{output:?}")).unwrap().path();

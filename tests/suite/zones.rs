@@ -123,10 +123,7 @@ fn every_cell_has_the_same_leader_and_a_get_crosses_to_its_bucket() {
     .result();
     for cell in &result.cells {
         let puts = cell.traffic.iter().filter(|it| it.purpose == Purpose::Put.name());
-        assert_eq!(
-            puts.map(|it| it.from_zone.as_deref()).into_iter().collect::<Vec<_>>(),
-            [Some("b")]
-        );
+        assert_eq!(puts.map(|it| it.from_zone.as_deref()).collect::<Vec<_>>(), [Some("b")]);
         // The produce, the fetch and the GET. A follower that fell back to its leader waited longer.
         let latency = serde_json::to_value(&cell.latency.acknowledged).expect("JSON");
         assert!(latency["max_ns"].as_u64() >= Some(30 * HALF_TRIP_MIN_NS), "{latency}");

@@ -29,7 +29,6 @@ pub(crate) fn obstacles(
                 what: format!("{key} is {base} in BASE and {new} in NEW"),
             }
         })
-        .into_iter()
         .collect()
 }
 

@@ -169,7 +169,6 @@ fn differing_settings(base: &RunResult, new: &RunResult) -> BTreeSet<(String, St
             let twin = base.cells.iter().find(|twin| are_twins(twin, cell))?;
             Some(differing(&of_cell(&of_base, twin), &of_cell(&of_new, cell)))
         })
-        .into_iter()
         .collect();
     if found.is_empty() {
         found.push(differing(&of_base, &of_new));

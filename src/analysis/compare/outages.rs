@@ -48,7 +48,7 @@ pub(crate) fn split_name(name: &str) -> Option<(&str, &str)> {
 /// Returns the outage metrics of `cell`, with one block for each repeat. If there is only one
 /// repeat, each outage is a block.
 pub(crate) fn per_repeat(cell: &Cell) -> Vec<OutageFigure> {
-    let mut blocks: Vec<_> = repeats(cell).map(Vec::from_iter).into_iter().collect();
+    let mut blocks: Vec<_> = repeats(cell).map(Vec::from_iter).collect();
     if blocks.len() == 1 {
         blocks = repeats(cell).flatten().map(|outage| vec![outage]).collect();
     }
@@ -61,11 +61,8 @@ pub(crate) fn per_repeat(cell: &Cell) -> Vec<OutageFigure> {
 
 /// Returns the outage metrics of the same cell in several runs, with one block for each of `cells`.
 pub(super) fn per_run(cells: &[&Cell]) -> Vec<OutageFigure> {
-    let blocks: Vec<_> = cells
-        .iter()
-        .map(|cell| repeats(cell).flatten().into_iter().collect::<Vec<_>>())
-        .into_iter()
-        .collect();
+    let blocks: Vec<_> =
+        cells.iter().map(|cell| repeats(cell).flatten().collect::<Vec<_>>()).collect();
     cells.first().map_or_else(Vec::new, |cell| figures(cell, &blocks))
 }
 
@@ -86,9 +83,8 @@ fn figures(cell: &Cell, blocks: &[Vec<&Outage>]) -> Vec<OutageFigure> {
                 .iter()
                 .map(|block| {
                     let own = block.iter().copied().filter(|outage| outage.event == event);
-                    own.filter_map(cost).map(|ns| ns as f64).into_iter().collect::<Vec<_>>()
+                    own.filter_map(cost).map(|ns| ns as f64).collect::<Vec<_>>()
                 })
-                .into_iter()
                 .collect();
             let all_ns = blocks_ns.concat();
             if all_ns.len() >= OUTAGES_MIN && median(all_ns) > Some(0.0) {

@@ -69,9 +69,9 @@ fn parts(cell: &Cell) -> Option<Bar> {
     // acknowledgement latency.
     let p50 = |latency: &Latency| latency.percentiles_ns.get("p50").map(|ns| *ns as f64);
     let medians: Vec<_> =
-        cell.repeats.iter().filter_map(|repeat| p50(&repeat.acknowledged)).into_iter().collect();
+        cell.repeats.iter().filter_map(|repeat| p50(&repeat.acknowledged)).collect();
     let mean = medians.iter().sum::<f64>() / medians.len() as f64;
-    let ratios: Vec<_> = medians.iter().map(|median| ratio * median / mean).into_iter().collect();
+    let ratios: Vec<_> = medians.iter().map(|median| ratio * median / mean).collect();
     Some(TARGETS.remote_wal.floor.judge(&cell.name, Measured::Repeats(ratio, &ratios), measured))
 }
 
@@ -124,11 +124,9 @@ fn outage(cell: &Cell, twin: Option<&Cell>) -> Option<Bar> {
         let losses = cell.repeats.iter().flat_map(|repeat| &repeat.failovers);
         losses
             .filter_map(|loss| Some(*loss.took_ns.get("acknowledged")? as f64))
-            .into_iter()
             .collect::<Vec<_>>()
     });
-    let ratios: Vec<_> =
-        own.iter().zip(&direct).map(|(own, direct)| own / direct).into_iter().collect();
+    let ratios: Vec<_> = own.iter().zip(&direct).map(|(own, direct)| own / direct).collect();
     let (own_ns, direct_ns) = median(own).zip(median(direct))?;
     let ratio = own_ns / direct_ns.max(1.0);
     let [own, direct] = [own_ns as u64, direct_ns as u64].map(numbers::latency);

@@ -218,7 +218,7 @@ fn runs_of<'a>(cells: impl Iterator<Item = &'a Cell> + Clone) -> Result<CellBloc
     let [acknowledged, committed, consumed, paused] = Endpoint::ALL.map(blocks);
     Ok(CellBlocks {
         latencies: [acknowledged?, committed?, consumed?, paused?],
-        outages: outages::per_run(&cells.clone().into_iter().collect::<Vec<_>>()),
+        outages: outages::per_run(&cells.clone().collect::<Vec<_>>()),
         rates: cells.map(|cell| cell.rate.achieved_per_s).collect(),
     })
 }

@@ -251,7 +251,6 @@ impl Row {
                 interval::singles(blocks, figure)
                     .into_iter()
                     .map(shown)
-                    .into_iter()
                     .collect::<Vec<_>>()
                     .join(", ")
             });

@@ -94,10 +94,10 @@ impl<'a> Baseline<'a> {
         keep_latest(&mut self.ranked, RANKED_RUNS);
         keep_latest(&mut self.runs, WINDOW);
         keep_latest(&mut self.earlier_residuals, WINDOW - self.runs.len());
-        self.level = median(&self.runs.iter().map(|run| run.cost).into_iter().collect::<Vec<_>>());
+        self.level = median(&self.runs.iter().map(|run| run.cost).collect::<Vec<_>>());
 
         let residuals = self.residuals().chain(self.earlier_residuals.iter().copied());
-        let distances: Vec<_> = residuals.map(f64::abs).into_iter().collect();
+        let distances: Vec<_> = residuals.map(f64::abs).collect();
         let deviation = NORMAL_PER_MEDIAN_DEVIATION * median(&distances);
         let cap = (RESIDUAL_DEVIATIONS_MAX * deviation).max(2.0 * rules.allowed);
         let squares: f64 = distances.iter().map(|distance| distance.min(cap).powi(2)).sum();
@@ -113,11 +113,11 @@ impl<'a> Baseline<'a> {
     /// Starts a new baseline from `runs`, which must not be empty, and keeps the residuals of the
     /// old one for the noise estimate.
     pub(super) fn restart(&mut self, runs: &[Recorded<'a>], rules: &Rules) {
-        let level = median(&runs.iter().map(|run| run.sample.cost).into_iter().collect::<Vec<_>>());
+        let level = median(&runs.iter().map(|run| run.sample.cost).collect::<Vec<_>>());
         self.ranked.iter_mut().for_each(|cost| *cost += level - self.level);
         // The old baseline's median used up one degree of freedom, so its smallest residual is
         // dropped.
-        let mut residuals: Vec<_> = self.residuals().into_iter().collect();
+        let mut residuals: Vec<_> = self.residuals().collect();
         let distance = |at: &usize| residuals[*at].abs();
         if let Some(at) = (0..residuals.len()).min_by(|a, b| distance(a).total_cmp(&distance(b))) {
             residuals.remove(at);
@@ -158,7 +158,7 @@ impl<'a> Baseline<'a> {
     /// Returns the upper end of the 95 % confidence interval of the baseline's median, from order
     /// statistics, or `None` if there are too few runs.
     pub(super) fn upper_bound(&self) -> Option<f64> {
-        let mut costs: Vec<_> = self.runs.iter().map(|run| run.cost).into_iter().collect();
+        let mut costs: Vec<_> = self.runs.iter().map(|run| run.cost).collect();
         costs.sort_unstable_by(f64::total_cmp);
         let count = costs.len() as f64;
         costs.get((count / 2.0 + count.sqrt()).round() as usize).copied()
@@ -189,8 +189,7 @@ impl<'a> Baseline<'a> {
     /// That streak may have been a regression that was fixed, rather than noise.
     fn ordinary_costs(&self, rules: &Rules) -> Vec<f64> {
         let is_slow = |cost: &f64| cost - self.level > rules.allowed;
-        let mut series: Vec<_> =
-            self.ranked.chunk_by(|a, b| is_slow(a) && is_slow(b)).into_iter().collect();
+        let mut series: Vec<_> = self.ranked.chunk_by(|a, b| is_slow(a) && is_slow(b)).collect();
         if let Some(longest) = series.iter_mut().max_by_key(|series| series.len()) {
             *longest = &longest[..1];
         }
@@ -237,9 +236,7 @@ impl<'a> Baseline<'a> {
     }
 
     pub(super) fn typical_error(&self) -> f64 {
-        median(
-            &self.runs.iter().map(|run| run.error.unwrap_or(0.0)).into_iter().collect::<Vec<_>>(),
-        )
+        median(&self.runs.iter().map(|run| run.error.unwrap_or(0.0)).collect::<Vec<_>>())
     }
 }
 

@@ -77,8 +77,7 @@ pub(crate) fn analyse(values: &[f64], same_within: f64) -> Analysis {
     if values.len() < RUNS_MIN {
         return Analysis::default();
     }
-    let logs: Vec<_> =
-        values.iter().map(|value| value.max(f64::MIN_POSITIVE).ln()).into_iter().collect();
+    let logs: Vec<_> = values.iter().map(|value| value.max(f64::MIN_POSITIVE).ln()).collect();
     let (values, fit) = match noise::in_one_mode(&logs) {
         Some(logs) => (logs.iter().map(|log| log.exp()).collect(), Fit::of(&logs)),
         None => (values.to_vec(), Fit::of(&logs)),

@@ -48,7 +48,7 @@ pub(super) fn hosts<'a>(runs: &[&'a Run]) -> BTreeMap<&'a str, &'a str> {
     for host in 0..hosts.len() {
         let machines = runs.iter().copied().map(|run| run.entry.machine.as_str());
         let machines: Vec<_> =
-            machines.filter(|machine| host_of.get(machine) == Some(&host)).into_iter().collect();
+            machines.filter(|machine| host_of.get(machine) == Some(&host)).collect();
         if !alternates(&machines) {
             first_of.extend(machines.iter().map(|machine| (*machine, machines[0])));
         }
@@ -71,7 +71,7 @@ pub(super) fn changes(runs: &[&Run]) -> Vec<(usize, String)> {
         found.entry(at).or_default().push(format!("{key} {before} -> {after}"));
     };
     let facts = runs.iter().map(|run| &run.machine_facts).enumerate();
-    let facts: Vec<_> = facts.filter(|(_, facts)| !facts.is_empty()).into_iter().collect();
+    let facts: Vec<_> = facts.filter(|(_, facts)| !facts.is_empty()).collect();
     for pair in facts.windows(2) {
         for (key, before, after) in differences(pair[0].1, pair[1].1) {
             add(pair[1].0, key, before, after);

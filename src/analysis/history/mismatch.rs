@@ -17,7 +17,6 @@ pub(super) fn between(earlier: &Run, run: &Run) -> String {
             let now = run.workload_settings.get(key)?;
             (now != then).then(|| format!("{key} was {then} and is {now}"))
         })
-        .into_iter()
         .collect();
     if !changed.is_empty() {
         return changed.join("; ");
@@ -29,13 +28,7 @@ pub(super) fn between(earlier: &Run, run: &Run) -> String {
     });
     let Some((then, now)) = namesakes else {
         let [then, now] = [earlier, run].map(|run| {
-            run.entry
-                .cells
-                .iter()
-                .map(|cell| cell.name.as_str())
-                .into_iter()
-                .collect::<Vec<_>>()
-                .join(", ")
+            run.entry.cells.iter().map(|cell| cell.name.as_str()).collect::<Vec<_>>().join(", ")
         });
         return format!("the cells were {then} and are {now}");
     };

@@ -43,7 +43,7 @@ const MISS_DEVIATIONS: f64 = 3.0;
 /// Returns the noise's standard deviation at each run. `logs` must have at least two values.
 pub(super) fn deviations(logs: &[f64]) -> Vec<f64> {
     let distances = distances(logs);
-    let misfits: Vec<_> = distances.iter().map(|distance| misfits(*distance)).into_iter().collect();
+    let misfits: Vec<_> = distances.iter().map(|distance| misfits(*distance)).collect();
     let path = cheapest_path(distances.len(), CANDIDATE_DEVIATIONS, &|at, from, to| {
         misfits[at][to] + if from == to { 0.0 } else { CHANGE_COST }
     });
@@ -85,14 +85,14 @@ pub(super) fn in_one_mode(logs: &[f64]) -> Option<Vec<f64>> {
         let unexplained = logs[at + 1] - logs[at] - gap * (to as f64 - from as f64);
         (unexplained / within).powi(2).min(2.0 * OUTLIER_COST) + from.abs_diff(to) as f64
     });
-    let stays: Vec<_> = modes.chunk_by(|a, b| a == b).into_iter().collect();
+    let stays: Vec<_> = modes.chunk_by(|a, b| a == b).collect();
     let brief = stays.iter().filter(|stay| stay.len() < SEGMENT_MIN).count();
     if stays.len() <= SWITCHES_MIN || brief < 2 {
         return None;
     }
     let [low, high] = [0, 1].map(|mode| {
         let own = stays.iter().filter(|stay| stay[0] == mode);
-        median(&own.map(|stay| stay.len() as f64).into_iter().collect::<Vec<_>>())
+        median(&own.map(|stay| stay.len() as f64).collect::<Vec<_>>())
     });
     let (rarer, shift) = if high <= low { (1, -gap) } else { (0, gap) };
     let mut moved = logs.to_vec();
@@ -149,11 +149,10 @@ fn gap_between_modes(logs: &[f64]) -> Option<(f64, f64)> {
     let (small, large) = split(gap);
     // In a noisy period of a quiet series, the differences beside the large ones are not small.
     let mixed = in_order.windows(2).filter(|pair| (pair[0] < gap / 2.0) != (pair[1] < gap / 2.0));
-    let beside: Vec<_> = mixed.map(|pair| pair[0].min(pair[1])).into_iter().collect();
+    let beside: Vec<_> = mixed.map(|pair| pair[0].min(pair[1])).collect();
     let within = deviation(small).max(deviation(&beside)).max(NOISE_MIN);
-    let spread = deviation(
-        &large.iter().map(|distance| (distance - gap).abs()).into_iter().collect::<Vec<_>>(),
-    );
+    let spread =
+        deviation(&large.iter().map(|distance| (distance - gap).abs()).collect::<Vec<_>>());
     (gap > GAP_DEVIATIONS * within.max(spread) && spread < 3.0 * within).then_some((gap, within))
 }
 
@@ -179,10 +178,8 @@ fn cheapest_path(
     // After each move and for each state: the lowest total, and the state before.
     let mut best = vec![vec![(0.0, 0); states]];
     for at in 0..moves {
-        let next: Vec<_> = (0..states)
-            .map(|to| cheapest(&|from| best[at][from].0 + cost(at, from, to)))
-            .into_iter()
-            .collect();
+        let next: Vec<_> =
+            (0..states).map(|to| cheapest(&|from| best[at][from].0 + cost(at, from, to))).collect();
         best.push(next);
     }
     let mut path = vec![cheapest(&|state| best[moves][state].0).1; moves + 1];

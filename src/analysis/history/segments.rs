@@ -102,7 +102,7 @@ impl Fit {
         let deviations = noise::deviations(logs);
         let noise = deviations.iter().copied().fold(f64::INFINITY, f64::min);
         let weights: Vec<_> =
-            deviations.iter().map(|deviation| (noise / deviation).powi(2)).into_iter().collect();
+            deviations.iter().map(|deviation| (noise / deviation).powi(2)).collect();
         let logs = without_spikes(logs, &deviations);
         let (sums, boundaries) = (Sums::of(&logs, &weights), boundaries(&logs, &deviations));
         let unit = (logs.len().max(CHARGED_RUNS_MIN) as f64).ln();
@@ -119,8 +119,7 @@ impl Fit {
         };
         let scored = |segments: Vec<Segment>| (score(&segments, Segment::cost), segments);
         let lower = |a: &(f64, _), b: &(f64, _)| a.0.total_cmp(&b.0);
-        let candidates: Vec<_> =
-            whole.into_iter().take(allowed).chain(split).map(scored).into_iter().collect();
+        let candidates: Vec<_> = whole.into_iter().take(allowed).chain(split).map(scored).collect();
         let mut best = candidates.iter().cloned().min_by(lower).unwrap_or_default();
         while let Some(better) = with_ramp(&best.1, &sums, &boundaries)
             .into_iter()
@@ -151,7 +150,6 @@ impl Fit {
                     period.runs,
                 )
             })
-            .into_iter()
             .collect();
         Fit { segments, variances, logs, weights }
     }
@@ -195,7 +193,7 @@ fn median_jump(segments: &[Segment]) -> f64 {
             (pair[0].weight + pair[1].weight) / (pair[1].runs.end - pair[0].runs.start) as f64;
         (pair[1].mean - pair[0].mean).abs() * weight.sqrt()
     };
-    median(&segments.windows(2).map(jump).into_iter().collect::<Vec<_>>())
+    median(&segments.windows(2).map(jump).collect::<Vec<_>>())
 }
 
 /// Replaces spikes with the running median. The median's window is as wide as possible without
@@ -220,7 +218,7 @@ fn boundaries(logs: &[f64], deviations: &[f64]) -> Vec<usize> {
         let sum = |runs: Range<usize>| logs[runs].iter().sum::<f64>();
         (sum(at..at + SEGMENT_MIN) - sum(at - SEGMENT_MIN..at)).abs() / deviations[at]
     };
-    let mut chosen: Vec<_> = (SEGMENT_MIN..=logs.len() - SEGMENT_MIN).into_iter().collect();
+    let mut chosen: Vec<_> = (SEGMENT_MIN..=logs.len() - SEGMENT_MIN).collect();
     chosen.cold_sort_by(|a, b| contrast(*b).total_cmp(&contrast(*a)));
     chosen.truncate(BOUNDARIES_MAX / 2);
     chosen.extend((0..logs.len()).step_by(2 * logs.len() / BOUNDARIES_MAX).chain([logs.len()]));
@@ -277,7 +275,7 @@ impl Sums {
         let Range { start, end } = runs;
         let is_inside = |at: &usize| (start + SEGMENT_MIN..=end - SEGMENT_MIN).contains(at);
         let inside = boundaries.iter().copied().filter(is_inside);
-        let bends: Vec<_> = [start].into_iter().chain(inside).chain([end]).into_iter().collect();
+        let bends: Vec<_> = [start].into_iter().chain(inside).chain([end]).collect();
         let [count, _, _, total, _] = self.between(start, end);
         // A regression on x, which rises from 0 at `from` to 1 at `until`.
         let fit = |from: usize, until: usize| {
@@ -382,14 +380,12 @@ fn residual_noise(logs: &[f64], weights: &[f64], segments: &[Segment]) -> Vec<Pe
                 (weights[run], weights[run].sqrt() * (logs[run] - segment.at(run as f64)))
             })
         })
-        .into_iter()
         .collect();
     let period = |runs: &[(f64, f64)]| {
         let count = runs.len() as f64;
         // An offset of the whole period is a misfit, and no sign of correlation.
         let offset = runs.iter().map(|(_, residual)| residual).sum::<f64>() / count;
-        let centred: Vec<_> =
-            runs.iter().map(|(_, residual)| residual - offset).into_iter().collect();
+        let centred: Vec<_> = runs.iter().map(|(_, residual)| residual - offset).collect();
         let squares: f64 = centred.iter().map(|residual| residual * residual).sum();
         let squares = squares.max(count * NOISE_MIN.powi(2));
         let products: f64 = centred.windows(2).map(|pair| pair[0] * pair[1]).sum();
@@ -398,8 +394,7 @@ fn residual_noise(logs: &[f64], weights: &[f64], segments: &[Segment]) -> Vec<Pe
             + (offset * (1.0 - correlation)).powi(2);
         Period { runs: runs.len(), innovation, correlation }
     };
-    let mut periods: Vec<_> =
-        residuals.chunk_by(|a, b| a.0 == b.0).map(period).into_iter().collect();
+    let mut periods: Vec<_> = residuals.chunk_by(|a, b| a.0 == b.0).map(period).collect();
     let total: f64 = periods.iter().map(|period| period.runs as f64 * period.innovation).sum();
     for period in &mut periods {
         let own = period.runs as f64 / (period.runs as f64 + POOLED_RUNS);

@@ -98,14 +98,14 @@ impl Series {
 /// Returns the tracked series of `entries` with their steps, in the order in which they first
 /// appear. The search is deterministic and ignores the seed.
 pub fn of(entries: &[Entry], same_within: f64, _seed: u64) -> Vec<Series> {
-    let runs: Vec<_> = entries.iter().cloned().map(Run::from).into_iter().collect();
+    let runs: Vec<_> = entries.iter().cloned().map(Run::from).collect();
     trend::of(&runs, same_within).into_iter().map(|trend| trend.series).collect()
 }
 
 /// Returns the tracked series of `runs` without searching for steps, each with the run that every
 /// point came from.
 pub(super) fn collect(runs: &[Run]) -> Vec<(Series, Vec<&Run>)> {
-    let hosts = environment::hosts(&runs.into_iter().collect::<Vec<_>>());
+    let hosts = environment::hosts(&runs.iter().collect::<Vec<_>>());
     let mut all: Vec<(Series, Vec<&Run>)> = Vec::new();
     // The method of each series' latest run.
     let mut methods: Vec<&str> = Vec::new();

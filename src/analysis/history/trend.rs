@@ -119,11 +119,9 @@ impl Trend {
 
     /// Finds the steps and drifts, separately in each stretch between changes of method.
     fn analyse(&mut self, same_within: f64) {
-        let values: Vec<_> =
-            self.series.points.iter().map(|point| point.value).into_iter().collect();
+        let values: Vec<_> = self.series.points.iter().map(|point| point.value).collect();
         let methods = self.series.method_changes.iter().map(|change| change.at);
-        let ends: Vec<_> =
-            [0].into_iter().chain(methods).chain([values.len()]).into_iter().collect();
+        let ends: Vec<_> = [0].into_iter().chain(methods).chain([values.len()]).collect();
         for pair in ends.windows(2) {
             let from = pair[0];
             let found = changes::analyse(&values[from..pair[1]], same_within);

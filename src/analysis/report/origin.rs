@@ -12,7 +12,7 @@ pub fn host(result: &RunResult) -> String {
     let machines = match environment["hosts"].as_array() {
         None => machine(environment),
         Some(hosts) => {
-            let all: Vec<_> = hosts.iter().map(machine).into_iter().collect();
+            let all: Vec<_> = hosts.iter().map(machine).collect();
             let kinds = all.iter().enumerate().filter(|(at, kind)| !all[..*at].contains(kind));
             let kinds =
                 kinds.map(|(_, kind)| match all.iter().filter(|other| *other == kind).count() {

@@ -49,8 +49,7 @@ fn worst<'a>(cells: &[(&'a str, &'a Cell)], count: usize) -> Vec<Row<'a>> {
 /// Returns the section with the causes of a run's late records and its worst stalls. It is empty if
 /// there were none.
 pub(super) fn section(result: &RunResult) -> Block {
-    let cells: Vec<_> =
-        result.cells.iter().map(|cell| (cell.name.as_str(), cell)).into_iter().collect();
+    let cells: Vec<_> = result.cells.iter().map(|cell| (cell.name.as_str(), cell)).collect();
     Block::section("Stalls", blocks(&cells, RUN_ROWS))
 }
 

@@ -12,7 +12,7 @@ const COLUMNS: &str = "ack: until the response; commit: until the ISR has the re
 /// Renders one table of the outages of all `results`, followed by caveats about its values. The
 /// text is empty if there were no outages.
 pub(crate) fn events(results: &[RunResult]) -> String {
-    let section = outages::section(&results.into_iter().collect::<Vec<_>>());
+    let section = outages::section(&results.iter().collect::<Vec<_>>());
     let mut doubts = Vec::new();
     for result in results.iter().filter(|_| !section.is_empty()) {
         let name = &result.workload.name;

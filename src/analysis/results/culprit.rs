@@ -145,7 +145,7 @@ fn silent(view: &ClientView) -> Option<Culprit> {
     // If all brokers fell silent, the network path to them is the likelier cause.
     let stands_out = view.brokers.len() == 1
         || others.iter().any(|other| GAP * other.longest_silence_ms < longest_ms);
-    let brokers: Vec<_> = silent.iter().map(|broker| broker.broker).into_iter().collect();
+    let brokers: Vec<_> = silent.iter().map(|broker| broker.broker).collect();
     (stands_out && !brokers.is_empty())
         .then_some(Culprit { brokers, fault: Fault::Paused { longest_ms } })
 }
@@ -181,7 +181,7 @@ fn slow(view: &ClientView) -> Option<Culprit> {
     }
     let leaders = view.leaders.iter().map(|leader| leader.broker);
     let mut suspects: Vec<_> =
-        view.brokers.iter().map(|broker| broker.broker).chain(leaders).into_iter().collect();
+        view.brokers.iter().map(|broker| broker.broker).chain(leaders).collect();
     suspects.sort_unstable();
     suspects.dedup();
     let mut fits = Vec::new();
@@ -235,7 +235,7 @@ pub(crate) fn late_share(leaders: &[LeaderRecords]) -> f64 {
 
 /// Formats broker ids as `broker 2` or `brokers 2, 5`.
 pub(crate) fn broker_names(brokers: &[i32]) -> String {
-    let ids: Vec<_> = brokers.iter().map(i32::to_string).into_iter().collect();
+    let ids: Vec<_> = brokers.iter().map(i32::to_string).collect();
     format!("broker{} {}", if ids.len() == 1 { "" } else { "s" }, ids.join(", "))
 }
 

@@ -101,7 +101,6 @@ mod tests {
                     settings
                 ])
             })
-            .into_iter()
             .collect()
     }
 
@@ -115,7 +114,7 @@ mod tests {
                 serde_json::from_reader(GzDecoder::new(file)).unwrap();
             for (name, text) in texts {
                 let editions = Input::shipped(&name).unwrap().editions(&[]).unwrap();
-                let kept: Vec<_> = editions.iter().flat_map(cells).into_iter().collect();
+                let kept: Vec<_> = editions.iter().flat_map(cells).collect();
                 for cell in cells(&workload::Workload::from_text(name.as_ref(), &text).unwrap()) {
                     assert!(kept.contains(&cell), "{name} lost a cell of {release:?}: {cell}");
                 }

@@ -289,7 +289,7 @@ fn shares_over(
         let spread_ns = worst_ns.saturating_sub(threshold_ns).max(worst_ns / 4).max(1);
         (cause, records as f64 * worst_ns.saturating_sub(limit_ns) as f64 / spread_ns as f64)
     };
-    let by_cause: Vec<_> = windows.iter().flat_map(late_groups).map(late).into_iter().collect();
+    let by_cause: Vec<_> = windows.iter().flat_map(late_groups).map(late).collect();
     let in_stalls =
         by_cause.iter().map(|(_, records)| records).sum::<f64>().max(over(threshold_ns));
     let whole = (in_stalls / over(limit_ns)).min(1.0);

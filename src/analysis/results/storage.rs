@@ -153,7 +153,7 @@ mod tests {
                 let storage = Storage { counts, ..Storage::default() };
                 Storage { write_path: storage.observed_write_path(has_allocated), ..storage }
             };
-            let repeats: Vec<_> = repeats.iter().map(repeat).into_iter().collect();
+            let repeats: Vec<_> = repeats.iter().map(repeat).collect();
             Storage::merged(&repeats, &Counts::default()).unwrap().write_path
         };
         assert_eq!(path(&[(9, false), (1, false)]).unwrap(), "overwrite");

@@ -104,7 +104,7 @@ pub(crate) fn prediction_interval(blocks: usize, figure: &dyn Fn(&[u64]) -> f64)
         (0..blocks.div_ceil(2)).for_each(|_| counts[random.random_range(0..blocks)] += 1);
         figure(&counts)
     };
-    let mut draws: Vec<_> = (0..DRAWS).map(draw).into_iter().collect();
+    let mut draws: Vec<_> = (0..DRAWS).map(draw).collect();
     draws.sort_by(f64::total_cmp);
     (draws[DRAWS / 40], draws[DRAWS - 1 - DRAWS / 40])
 }

@@ -28,7 +28,7 @@ pub(crate) fn mean_interval(values: &[f64]) -> Option<(f64, f64)> {
     if values.iter().any(|value| *value <= 0.0) {
         return arithmetic_interval(values);
     }
-    let logs: Vec<_> = values.iter().map(|value| value.ln()).into_iter().collect();
+    let logs: Vec<_> = values.iter().map(|value| value.ln()).collect();
     arithmetic_interval(&logs).map(|(low, high)| (low.exp(), high.exp()))
 }
 

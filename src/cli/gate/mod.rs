@@ -213,7 +213,6 @@ fn compare_surveys(
                 .results
                 .iter()
                 .map(|(_, result)| result.workload.name.as_str())
-                .into_iter()
                 .collect::<Vec<_>>()
         });
         let reason = match base.iter().any(|name| new.contains(name)) {

@@ -179,7 +179,7 @@ impl BrokerFile {
             nearest => format!("{pair} (the control: {nearest})"),
         });
         let pairs: Vec<_> =
-            self.tuning.iter().map(|(name, value)| format!("{name}={value}")).into_iter().collect();
+            self.tuning.iter().map(|(name, value)| format!("{name}={value}")).collect();
         for (whom, list) in [
             ("Kafka and its control", &followed.into_iter().collect::<Vec<_>>()),
             ("Kafka", &pairs),
@@ -229,7 +229,6 @@ impl BrokerFile {
         let limits: Vec<_> = limits
             .iter()
             .filter_map(|(count, unit)| Some(format!("{} {unit}", (*count)?)))
-            .into_iter()
             .collect();
         if !limits.is_empty() {
             self.notes.push(format!(
@@ -288,7 +287,7 @@ mod tests {
         let mut set = BTreeMap::from([(PROPERTIES_KEY.to_owned(), "num.io.threads=16".to_owned())]);
         let notes = unchecked(file).apply(&mut set, &mut need(), false);
         assert_eq!(
-            set.values().into_iter().collect::<Vec<_>>(),
+            set.values().collect::<Vec<_>>(),
             ["num.io.threads=16,num.replica.fetchers=2", "2147483647B"]
         );
         let expected = [
@@ -310,7 +309,7 @@ mod tests {
         let mut set = BTreeMap::from([(PROPERTIES_KEY.to_owned(), "log.own.mode=b".to_owned())]);
         let unstored = file.take_unstored(&set);
         assert_eq!(
-            unstored.0.iter().map(|(_, value)| value).into_iter().collect::<Vec<_>>(),
+            unstored.0.iter().map(|(_, value)| value).collect::<Vec<_>>(),
             ["4711", "u:4711@h"]
         );
         let mut need = need();

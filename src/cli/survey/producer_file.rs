@@ -128,7 +128,7 @@ impl ProducerFile {
         let mut settings = if is_log { BTreeMap::new() } else { login.settings };
         let is_login_plain = login.application.is_none();
         let mut plain_keys: BTreeSet<_> =
-            settings.keys().filter(|_| is_login_plain).cloned().into_iter().collect();
+            settings.keys().filter(|_| is_login_plain).cloned().collect();
         for (name, setting) in own.settings {
             if !setting.is_default() || !settings.contains_key(&name) {
                 plain_keys.remove(&name);

@@ -164,7 +164,7 @@ impl<'a> Layers<'a> {
         }
         let client = Some(Client::Java);
         let mut settings = ranked(client, rest);
-        settings.extend(merged(&producers.into_iter().collect::<Vec<_>>()));
+        settings.extend(merged(&producers.iter().collect::<Vec<_>>()));
         if !settings.contains_key("linger.ms") {
             application.notes.push(format!(
                 "{file}: has no linger.ms, whose default is 5 since Kafka 4; for an older client, {SEE_LOG}"

@@ -70,7 +70,6 @@ pub(super) fn read(file: &str, all: &Entries) -> Option<ClientFile> {
             layers.add_map(&mut producer, &format!("{root}producer"));
             producer
         })
-        .into_iter()
         .collect();
     if workers.is_empty() {
         of_workers.push(of_task(false));

@@ -230,7 +230,7 @@ fn ranked(client: Option<Client>, all: Entries) -> BTreeMap<String, Setting> {
 }
 
 fn client_of(all: &[(String, Setting)]) -> Option<Client> {
-    Client::of_keys(&all.iter().map(|(key, _)| plain(key).1).into_iter().collect::<Vec<_>>())
+    Client::of_keys(&all.iter().map(|(key, _)| plain(key).1).collect::<Vec<_>>())
 }
 
 /// Returns whether a Kafka client knows `key`, with or without a framework's prefix.
@@ -261,5 +261,5 @@ pub(crate) fn dotted(key: &str) -> String {
         }
         spaced.push(if letter.is_ascii_alphanumeric() { letter } else { ' ' });
     }
-    spaced.split_whitespace().into_iter().collect::<Vec<_>>().join(".").to_ascii_lowercase()
+    spaced.split_whitespace().collect::<Vec<_>>().join(".").to_ascii_lowercase()
 }

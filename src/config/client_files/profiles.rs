@@ -55,7 +55,7 @@ pub(super) fn active_entries(
         None => documents(file, text)?,
     };
     let common = all.iter().filter(|document| condition(document).is_none()).flatten();
-    let common: Entries = common.chain(&variables).cloned().into_iter().collect();
+    let common: Entries = common.chain(&variables).cloned().collect();
     let profiles = active(environment, &common, own_profile);
     if stem == STEM || own_profile.is_some() {
         for profile in profiles.iter().flatten() {
@@ -132,7 +132,6 @@ fn variables(environment: &Environment) -> Entries {
             let setting = Setting::new(ENVIRONMENT, Some(name), value.clone());
             (name.clone(), Setting { is_assembled: true, ..setting })
         })
-        .into_iter()
         .collect::<Entries>(),
     )
 }
@@ -174,7 +173,7 @@ fn is_separator(line: &str) -> bool {
 /// Splits a properties file into documents at the lines `#---` and `!---`. Such a line next to a
 /// comment is a part of the comment and separates nothing.
 fn property_documents(file: &str, text: &str) -> Result<Vec<Entries>, String> {
-    let lines: Vec<_> = text.lines().into_iter().collect();
+    let lines: Vec<_> = text.lines().collect();
     let is_comment = |line: &&str| line.trim_start().starts_with(['#', '!']) && !is_separator(line);
     let separates = |index: &usize| {
         let (before, line, after) = (&lines[..*index], lines[*index], &lines[index + 1..]);
@@ -227,7 +226,7 @@ fn active(
         let names = value.split(',').map(str::trim).filter(|name| !name.is_empty());
         match doubt {
             None if names.clone().all(is_profile) => {
-                Ok(names.map(str::to_owned).into_iter().collect::<Vec<_>>())
+                Ok(names.map(str::to_owned).collect::<Vec<_>>())
             }
             _ => Err(format!("the active profile is unknown, since {origin} is unresolved")),
         }

@@ -53,7 +53,6 @@ impl Properties {
                 let doubt = setting.doubt.as_ref().filter(|_| is_connection_key(key))?;
                 Some((key.clone(), format!("{}: not used: {doubt}", setting.origin)))
             })
-            .into_iter()
             .collect();
         settings.retain(|key, _| !doubts.contains_key(key));
         let mut properties =
@@ -99,7 +98,7 @@ impl Properties {
     pub(crate) fn take_options(&mut self, prefix: &str) -> Vec<(String, Setting)> {
         let prefix = format!("{JAAS}{prefix}");
         let rests = self.settings.keys().filter_map(|key| key.strip_prefix(&prefix));
-        let rests: Vec<_> = rests.map(str::to_owned).into_iter().collect();
+        let rests: Vec<_> = rests.map(str::to_owned).collect();
         let take =
             |rest: String| self.take(&format!("{prefix}{rest}")).map(|setting| (rest, setting));
         rests.into_iter().filter_map(take).collect()
@@ -190,7 +189,6 @@ pub(crate) fn unused<'a>(
                 key.contains('.') || ["acks", "listeners", "retries"].contains(&key.as_str());
             if is_key && setting.shown_key().is_some() { key.as_str() } else { NO_KEY }
         })
-        .into_iter()
         .collect();
     keys.sort_unstable();
     keys.dedup();

@@ -65,9 +65,7 @@ fn librdkafka_takes_the_later_of_two_names_and_no_escapes() {
 #[test]
 fn yaml_is_read_far_beyond_real_files_and_refused_beyond_its_limits() {
     let beside = |rest: String| read(&format!("spring:\n  kafka.producer.acks: 1\n{rest}"));
-    let lines = |count: usize, line: fn(usize) -> String| {
-        (1..count).map(line).into_iter().collect::<String>()
-    };
+    let lines = |count: usize, line: fn(usize) -> String| (1..count).map(line).collect::<String>();
     let nested = |depth: usize| format!("a: {}{}", "[".repeat(depth), "]".repeat(depth));
     assert_eq!(beside(lines(2_000, |n| format!("k{n}: v\n")) + &nested(90)), "acks=1");
     let members = lines(2_000, |n| format!("k{n}: v, "));
@@ -119,7 +117,6 @@ fn only_an_active_profile_gives_the_cluster() {
                 Some((key, value)) => format!("{key}: '{value}'\n"),
                 None => format!("{line}\n"),
             })
-            .into_iter()
             .collect();
         for (file, text) in [("f", properties), ("f.yml", yaml)] {
             assert_eq!(
@@ -181,10 +178,7 @@ fn a_placeholder_takes_a_variable_a_key_or_its_default() {
 #[test]
 fn a_key_that_a_placeholder_takes_is_not_left_over() {
     let text = "app.batch-size=1KB\nspring.kafka.producer.batch-size=${app.batch-size}";
-    assert_eq!(
-        parse(&[], "f", text).unwrap().settings.keys().into_iter().collect::<Vec<_>>(),
-        ["batch.size"]
-    );
+    assert_eq!(parse(&[], "f", text).unwrap().settings.keys().collect::<Vec<_>>(), ["batch.size"]);
 }
 
 #[test]
@@ -262,7 +256,6 @@ fn block(client: &str, client_id: &str, linger_ms: &str) -> String {
         .keys()
         .iter()
         .map(|key| (key.names[0], if key.default.is_empty() { "null" } else { key.default }))
-        .into_iter()
         .collect();
     values.extend([
         ("bootstrap.servers", "[a:1, b:2]"),
@@ -277,8 +270,7 @@ fn block(client: &str, client_id: &str, linger_ms: &str) -> String {
         ("sasl.jaas.config", "[hidden]"),
         ("value.serializer", "class a.Serializer"),
     ]);
-    let lines: String =
-        values.iter().map(|(key, value)| format!("\t{key} = {value}\n")).into_iter().collect();
+    let lines: String = values.iter().map(|(key, value)| format!("\t{key} = {value}\n")).collect();
     format!("12:00:00 INFO {client}Config values: \n{lines}\n")
 }
 
@@ -296,11 +288,10 @@ fn a_log_gives_its_producer_however_it_was_collected() {
         block("Producer", "producer-2", "40"),
     ];
     let log = events.concat();
-    let by_line = |wrap: fn(&str) -> String| {
-        log.lines().map(|line| wrap(line) + "\n").into_iter().collect::<String>()
-    };
+    let by_line =
+        |wrap: fn(&str) -> String| log.lines().map(|line| wrap(line) + "\n").collect::<String>();
     let by_event = |wrap: fn(&str) -> String| {
-        events.iter().map(|event| wrap(event) + "\n").into_iter().collect::<String>()
+        events.iter().map(|event| wrap(event) + "\n").collect::<String>()
     };
     let expected = "acks=all batch.size=16384 buffer.memory=33554432 compression.type=none \
         enable.idempotence=true linger.ms=40 max.in.flight=5 max.request.size=1048576 \

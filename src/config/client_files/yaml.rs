@@ -29,7 +29,6 @@ pub(super) fn is_yaml(file: &str, text: &str) -> bool {
     let lines: Vec<_> = text
         .lines()
         .filter(|line| !line.trim().is_empty() && !line.trim().starts_with('#'))
-        .into_iter()
         .collect();
     let Some(first) = lines.first() else { return false };
     let is_property =
@@ -51,7 +50,6 @@ pub(super) fn documents(file: &str, text: &str) -> Result<Vec<Entries>, String> 
             true => format!("{}\n", BUILD_TOKEN.replace(line, "$1'$2' ")),
             false => format!("{line}\n"),
         })
-        .into_iter()
         .collect();
     let or_see_log = |problem: String| format!("{problem}; or {SEE_LOG}");
     check_size(file, &text).map_err(or_see_log)?;
@@ -163,7 +161,7 @@ impl Flat<'_> {
                 {
                     self.add(&format!("{key}[{index}]"), item)?;
                 }
-                Some(items.iter().filter_map(scalar).into_iter().collect::<Vec<_>>().join(","))
+                Some(items.iter().filter_map(scalar).collect::<Vec<_>>().join(","))
             }
             _ => scalar(node),
         };

@@ -29,7 +29,7 @@ pub fn filled(page: &str, tables: &[TableRows]) -> String {
 /// table share a line.
 fn markdown(rows: &[Row]) -> String {
     let line = |rows: &[Row]| {
-        let names = rows.iter().map(|row| row.name).into_iter().collect::<Vec<_>>().join("`, `");
+        let names = rows.iter().map(|row| row.name).collect::<Vec<_>>().join("`, `");
         let Row { default_shown, allowed, meaning, .. } = &rows[0];
         match varied_table(&rows[0]) {
             Some(table) => {

@@ -104,11 +104,8 @@ mod tests {
                 let for_kafka = passed.or(keys[key].strip_suffix(unit)).unwrap();
                 assert!(for_kafka == value.to_string() || key == "heartbeat_interval", "{keys:?}");
                 keys.remove("batch_bytes");
-                let lines: String = keys
-                    .iter()
-                    .map(|(key, value)| format!("{key} = '{value}'\n"))
-                    .into_iter()
-                    .collect();
+                let lines: String =
+                    keys.iter().map(|(key, value)| format!("{key} = '{value}'\n")).collect();
                 Workload::from_text("w".as_ref(), &format!("name = 'w'\n[cluster]\n{lines}"))
                     .unwrap();
             }

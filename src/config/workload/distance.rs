@@ -42,7 +42,7 @@ pub(super) fn check(
         return Err(reader.clash("zone_jitter", show_duration(*zone_jitter), "zone_rtt", problem));
     }
     let ids = (1..).map(BrokerId).take(brokers);
-    let mut names: Vec<_> = ids.map(|id| zones.name(Site::Broker(id))).into_iter().collect();
+    let mut names: Vec<_> = ids.map(|id| zones.name(Site::Broker(id))).collect();
     names.push(OWN_ZONE.to_owned());
     names.sort_unstable();
     names.dedup();

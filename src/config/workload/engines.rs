@@ -58,14 +58,10 @@ mod tests {
                 read(&format!("[matrix]\nengine = ['epoll', 'uring', 'glommio']\n{other}"))
                     .unwrap();
             let engines = |cells: &[Cell]| {
-                cells
-                    .iter()
-                    .map(|cell| workload.engine_of(cell).name())
-                    .into_iter()
-                    .collect::<Vec<_>>()
+                cells.iter().map(|cell| workload.engine_of(cell).name()).collect::<Vec<_>>()
             };
             let blocks: Vec<_> =
-                workload.blocks().iter().map(|block| engines(&block.cells)).into_iter().collect();
+                workload.blocks().iter().map(|block| engines(&block.cells)).collect();
             assert_eq!(blocks, [["epoll"; 2], ["uring"; 2], ["glommio"; 2]]);
         }
         assert!(

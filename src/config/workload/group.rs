@@ -41,7 +41,7 @@ impl GroupExperiment {
         let deferring = [Policy::CoopDeferred, Policy::CoopIncremental, Policy::Connect];
         let used = Policy::ALL.iter().filter(|(_, policy)| self.varied.policy.contains(policy));
         let others = used.filter(|(_, policy)| !deferring.contains(policy));
-        let names = others.map(|(name, _)| *name).into_iter().collect::<Vec<_>>().join(", ");
+        let names = others.map(|(name, _)| *name).collect::<Vec<_>>().join(", ");
         (!self.group.initial_delay.is_zero() && !names.is_empty()).then(|| {
             format!(
                 "group.initial_delay has no effect under {names}: only coop-deferred, \

@@ -145,7 +145,7 @@ mod tests {
 
     fn read(text: &str, overrides: &str) -> Result<Workload, String> {
         let overrides: Vec<_> =
-            overrides.split_whitespace().map(|text| text.parse().unwrap()).into_iter().collect();
+            overrides.split_whitespace().map(|text| text.parse().unwrap()).collect();
         let input = Input {
             file: "w".into(),
             text: format!("name = 'w'\n{text}"),
@@ -210,7 +210,6 @@ mod tests {
                     .unwrap()
                     .iter()
                     .map(|edition| (edition.cells().len(), edition.notes.len()))
-                    .into_iter()
                     .collect::<Vec<_>>()
             };
             assert_eq!(cells_and_notes("acks=1"), [(3, 0), (3, 0)]);

@@ -45,7 +45,7 @@ impl Override {
     /// for the workload's reader to report.
     pub(super) fn apply(&self, document: &mut Table) -> Result<(), String> {
         let is_table = |name| keys::tables().iter().any(|table| table.name == name);
-        let was_set = match self.key.split('.').into_iter().collect::<Vec<_>>()[..] {
+        let was_set = match self.key.split('.').collect::<Vec<_>>()[..] {
             ["name"] => {
                 let quoted = self.value.parse().ok().filter(Value::is_str);
                 let name = quoted.unwrap_or_else(|| self.value.as_str().into());
@@ -116,15 +116,14 @@ fn tables_sharing(key: &str) -> &'static [&'static str] {
 fn table_of(key: &str) -> Result<&'static str, String> {
     let mut tables = keys::tables();
     tables.retain(|table| table.rows.iter().any(|row| row.name == key));
-    let mut names: Vec<_> = tables.iter().map(|table| table.name).into_iter().collect();
+    let mut names: Vec<_> = tables.iter().map(|table| table.name).collect();
     names.retain(|name| *name != "offsets_topic" && !REPEATED.contains(name));
     match names[..] {
         [] => Err(unknown_keys::problem("", key)),
         [only] => Ok(only),
         _ if names.iter().all(|name| tables_sharing(key).contains(name)) => Ok("matrix"),
         _ => {
-            let keys: Vec<_> =
-                names.iter().map(|name| format!("{name}.{key}")).into_iter().collect();
+            let keys: Vec<_> = names.iter().map(|name| format!("{name}.{key}")).collect();
             Err(format!("is ambiguous; must be one of {}", keys.join(", ")))
         }
     }
@@ -154,7 +153,7 @@ fn literal(text: &str) -> Value {
 /// Parses `text` as a TOML value, or as a list `a,b` with or without brackets.
 fn list(text: &str) -> Value {
     let inner = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
-    let items: Vec<_> = inner.split(',').into_iter().collect();
+    let items: Vec<_> = inner.split(',').collect();
     // Keep `10,500/s` whole, so that it is rejected as in a file and not run as two rates.
     let is_thousands = |pair: &[&str]| {
         pair[0].parse::<u16>().is_ok_and(|number| number > 0)

@@ -74,9 +74,7 @@ mod tests {
                 format!("{} {}", workload.preset_of(cell).name(), workload.engine_of(cell).name())
             };
             let blocks = workload.blocks();
-            let names = blocks
-                .iter()
-                .map(|block| block.cells.iter().map(name).into_iter().collect::<Vec<_>>());
+            let names = blocks.iter().map(|block| block.cells.iter().map(name).collect::<Vec<_>>());
             let expected = ["fast epoll", "fast uring", "default epoll", "default uring"];
             assert_eq!(names.into_iter().collect::<Vec<_>>(), expected.map(|name| [name; 2]));
             assert!(workload.cells().iter().map(|cell| cell.index).eq(0..8));
@@ -97,7 +95,6 @@ mod tests {
                         workload.cluster_of(cell).segment_preparation.is_some(),
                     )
                 })
-                .into_iter()
                 .collect::<Vec<_>>()
         };
         assert_eq!(settings(""), [(Pipelined, true)]);

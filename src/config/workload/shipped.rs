@@ -68,7 +68,7 @@ impl Shipped {
     /// Returns the first sentence of the workload's leading comment.
     pub(crate) fn summary(self) -> String {
         let comment = self.text.lines().map_while(|line| line.strip_prefix('#'));
-        let words: Vec<_> = comment.flat_map(str::split_whitespace).into_iter().collect();
+        let words: Vec<_> = comment.flat_map(str::split_whitespace).collect();
         let sentence = words.split_inclusive(|word| word.ends_with(['.', '?'])).next();
         sentence.unwrap_or_default().join(" ")
     }

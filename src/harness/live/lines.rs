@@ -82,8 +82,7 @@ mod tests {
     fn a_fault_that_repeats_is_shown_only_at_first() {
         let mut lines = Lines::default();
         let mut shown = |text: String| lines.unless_repeated(&Update::Event(text), 1);
-        let pauses: Vec<_> =
-            (0..100).filter_map(|at| shown(format!("{at} s: paused"))).into_iter().collect();
+        let pauses: Vec<_> = (0..100).filter_map(|at| shown(format!("{at} s: paused"))).collect();
         assert_eq!(pauses[3..], ["3 s: paused (further ones are not shown)"]);
         assert!(shown("100 s: killed".to_owned()).is_some());
     }

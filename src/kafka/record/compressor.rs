@@ -111,7 +111,7 @@ mod tests {
     fn one_compressor_makes_batch_after_batch_that_decompress() {
         let line =
             |id: u32| format!(r#"{{"id":{},"state":"shipped"}}"#, id.wrapping_mul(2_654_435_761));
-        let text = (0..5_000).map(line).into_iter().collect::<String>().into_bytes();
+        let text = (0..5_000).map(line).collect::<String>().into_bytes();
         let zeros = [&text[..50], &vec![0; 140_000]].concat();
         for codec in [Compression::Gzip, Compression::Snappy, Compression::Lz4, Compression::Zstd] {
             for are_random in [false, true] {

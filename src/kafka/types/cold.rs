@@ -32,7 +32,7 @@ impl<T> ColdSort<T> for [T] {
 
 #[inline(never)]
 fn sorted_indexes(length: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
-    let mut indexes: Vec<_> = (0..length).into_iter().collect();
+    let mut indexes: Vec<_> = (0..length).collect();
     indexes.sort_by(|a, b| compare(*a, *b));
     indexes
 }
@@ -57,7 +57,7 @@ mod tests {
         for length in 0..=5 {
             for digits in 0..5_u32.pow(length) {
                 let item = |place| (digits / 5_u32.pow(place) % 5, place);
-                let mut cold: Vec<_> = (0..length).map(item).into_iter().collect();
+                let mut cold: Vec<_> = (0..length).map(item).collect();
                 let mut expected = cold.clone();
                 cold.cold_sort_by_key(|(key, _)| *key);
                 expected.sort_by_key(|(key, _)| *key);

@@ -17,5 +17,5 @@ pub(crate) fn show(cpus: &[usize]) -> String {
         [first, .., last] => format!("{first}-{last}"),
         _ => run[0].to_string(),
     };
-    cpus.chunk_by(|one, next| one + 1 == *next).map(range).into_iter().collect::<Vec<_>>().join(",")
+    cpus.chunk_by(|one, next| one + 1 == *next).map(range).collect::<Vec<_>>().join(",")
 }

@@ -73,8 +73,7 @@ impl DriftTracker {
         history: &ClockHistory,
     ) -> io::Result<DriftTracker> {
         let mut all = read_all(access, bootstrap, timeout).unwrap_or_default();
-        let first: Vec<_> =
-            all.iter().map(|(broker, _, sighting)| (*broker, *sighting)).into_iter().collect();
+        let first: Vec<_> = all.iter().map(|(broker, _, sighting)| (*broker, *sighting)).collect();
         all.cold_sort_by_key(|(_, _, sighting)| (sighting.clock.0, sighting.round_trip_ns));
         all.dedup_by_key(|(_, _, sighting)| sighting.clock);
         let clocks = Clocks::new(all.iter().map(|(_, _, sighting)| *sighting));

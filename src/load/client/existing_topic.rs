@@ -279,7 +279,7 @@ impl TopicClient<'_> {
         let led = (0..)
             .zip(&facts.partitions)
             .filter(|(_, partition)| partition.leader == broker.endpoint.id);
-        let led: Vec<_> = led.map(|(index, _)| index).into_iter().collect();
+        let led: Vec<_> = led.map(|(index, _)| index).collect();
         let mut logs = BTreeMap::new();
         let Some(&first) = led.first() else { return Ok(logs) };
         let client = &mut broker.endpoint.connect(self.access, TIMEOUT)?;
@@ -484,7 +484,6 @@ mod tests {
                 record::stamp(&mut batch, Offset(offset), LeaderEpoch(0));
                 Bytes::from(batch)
             })
-            .into_iter()
             .collect();
         let author_of = |batch: &[u8]| match batch.ends_with(b"ours\0") {
             true => Author::Ackmark,

@@ -131,8 +131,7 @@ impl Inspection {
         if found.topics.is_none() {
             client = Client::bootstrap(access, servers, TIMEOUT)?;
         }
-        let endpoints: Vec<_> =
-            found.brokers.iter().map(|broker| &broker.endpoint).into_iter().collect();
+        let endpoints: Vec<_> = found.brokers.iter().map(|broker| &broker.endpoint).collect();
         found.unconfirmed = routes::check(access, &mut client, &endpoints, &known_topics)?;
 
         let (RunTopic::New(name) | RunTopic::Given(name)) = topic;
@@ -157,7 +156,7 @@ impl Inspection {
         let registered =
             first.endpoint.connect(access, TIMEOUT).and_then(|mut client| client.brokers());
         let fenced = registered.iter().flatten().filter(|broker| broker.fenced);
-        let mut known: BTreeSet<_> = fenced.map(|broker| broker.id).into_iter().collect();
+        let mut known: BTreeSet<_> = fenced.map(|broker| broker.id).collect();
         known.extend(found.topics.iter().flat_map(|topics| &topics.replicas));
         known.retain(|id| found.brokers.iter().all(|broker| broker.endpoint.id != *id));
         known.retain(|id| found.unreachable.iter().all(|(listed, _)| listed != id));

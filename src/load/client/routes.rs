@@ -77,7 +77,7 @@ impl Expected {
 
     pub(crate) fn topics(&self) -> Vec<TopicName> {
         let mut names: Vec<_> =
-            self.led.values().flatten().map(|(topic, _)| topic.clone()).into_iter().collect();
+            self.led.values().flatten().map(|(topic, _)| topic.clone()).collect();
         names.sort_unstable();
         names.dedup();
         names

@@ -100,12 +100,8 @@ fn take_built_in(file: &mut Properties) {
             && [".method", ".type", ".class"].iter().any(|suffix| key.ends_with(suffix))
             && BUILT_IN.split(' ').any(|known| known.eq_ignore_ascii_case(name))
     };
-    for key in file
-        .remaining()
-        .filter(is_built_in)
-        .map(|(key, _)| key.to_owned())
-        .into_iter()
-        .collect::<Vec<_>>()
+    for key in
+        file.remaining().filter(is_built_in).map(|(key, _)| key.to_owned()).collect::<Vec<_>>()
     {
         file.take(&key);
     }
@@ -251,7 +247,7 @@ fn unsecured(file: &mut Properties) -> Result<Option<Source>, String> {
     let mut option = |name: &str| file.take_any(&[], &[name]).map(|setting| setting.value);
     if let Some(principal) = option("principal") {
         claims.insert(option("principalClaimName").unwrap_or("sub".to_owned()), principal.into());
-        let scope = option("scope").map(|scope| scope.split(',').into_iter().collect::<Value>());
+        let scope = option("scope").map(|scope| scope.split(',').collect::<Value>());
         claims.extend(
             scope.map(|scope| (option("scopeClaimName").unwrap_or("scope".to_owned()), scope)),
         );

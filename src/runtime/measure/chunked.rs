@@ -50,6 +50,6 @@ mod tests {
         let first = list.chunks[0].as_ptr();
         (1..5_000).for_each(|item| list.push(item));
         assert_eq!(list.chunks[0].as_ptr(), first);
-        assert_eq!(list.into_vec(), (0..5_000).into_iter().collect::<Vec<_>>());
+        assert_eq!(list.into_vec(), (0..5_000).collect::<Vec<_>>());
     }
 }

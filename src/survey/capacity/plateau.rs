@@ -46,7 +46,6 @@ impl Plateau {
             .filter_map(|trial| {
                 Some((trial.bytes_per_s, trial.p99_ms.filter(|ms| *ms > limit_ms)?))
             })
-            .into_iter()
             .collect();
         points.sort_by(|a, b| a.0.total_cmp(&b.0));
         let &(lightest, first_ms) = points.first()?;

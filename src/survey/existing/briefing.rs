@@ -7,9 +7,9 @@ use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 
 use super::connections::Clients;
-use super::given;
 use super::space::{TopicLoad, size};
 use super::target::{EARLY_EXPIRY, Plan, Target};
+use super::topic_admission;
 use crate::analysis::report::numbers::latency;
 use crate::analysis::results::culprit::broker_names;
 use crate::config::units::show_duration;
@@ -66,7 +66,7 @@ fn shared_address(found: &Inspection) -> Option<String> {
     let endpoints = || found.brokers.iter().map(|broker| &broker.endpoint);
     endpoints().filter(|broker| found.unconfirmed.contains(&broker.id)).find_map(|broker| {
         let sharing = endpoints().filter(|other| other.address == broker.address);
-        let ids: Vec<_> = sharing.map(|other| other.id).into_iter().collect();
+        let ids: Vec<_> = sharing.map(|other| other.id).collect();
         (ids.len() > 1).then(|| {
             format!(
                 "The same address, {}, is advertised by {}. Unless a proxy routes each request, it \
@@ -87,7 +87,7 @@ pub(super) fn run_id_of(topic: &str, prefix: &str) -> Option<Uuid> {
 fn leftovers(topics: &[String], prefix: &str, share: Option<Share>) -> Option<String> {
     let is_of_other_run = |id| !share.is_some_and(|share| share.runs_with(id));
     let is_left = |name: &&str| run_id_of(name, prefix).is_some_and(is_of_other_run);
-    let mut names: Vec<_> = topics.iter().map(String::as_str).filter(is_left).into_iter().collect();
+    let mut names: Vec<_> = topics.iter().map(String::as_str).filter(is_left).collect();
     names.sort_unstable();
     let (named, others) = names.split_at(names.len().min(LEFTOVERS_NAMED));
     let more =
@@ -148,7 +148,7 @@ pub(crate) fn details(plan: &Plan, scale: f64) -> Vec<String> {
     };
     let mut lines = vec![format!(
         "{subject}: partitions {}, replication factor {}, min ISR {}.",
-        counts.iter().map(u32::to_string).into_iter().collect::<Vec<_>>().join(" or "),
+        counts.iter().map(u32::to_string).collect::<Vec<_>>().join(" or "),
         workload.cluster.replication_factor,
         min_isr.map_or("unknown".to_owned(), |count| count.to_string()),
     )];
@@ -157,7 +157,7 @@ pub(crate) fn details(plan: &Plan, scale: f64) -> Vec<String> {
     }
     let mut loaded = (0..counts[0] as usize).zip(external.assignment());
     for (partition, replicas) in loaded.by_ref().take(PARTITIONS_LISTED) {
-        let ids: Vec<_> = replicas.iter().map(|id| id.0).into_iter().collect();
+        let ids: Vec<_> = replicas.iter().map(|id| id.0).collect();
         lines.push(format!("Partition {partition}: {}.", broker_names(&ids)));
     }
     if let Some((partition, _)) = loaded.next() {
@@ -195,7 +195,6 @@ pub(crate) fn quotas(target: &Target<'_>, need: &Need, is_dry_run: bool) -> Opti
     let list = quotas
         .iter()
         .map(|(key, quota)| format!("{}={}", key.escape_debug(), quota.value))
-        .into_iter()
         .collect::<Vec<_>>()
         .join(", ");
     if quotas.values().any(|quota| quota.is_shared_by_user) {

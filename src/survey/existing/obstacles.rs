@@ -1,6 +1,6 @@
 //! Detects the conditions that decide a verdict on a running cluster before any load is sent.
 
-use super::given;
+use super::topic_admission;
 use crate::analysis::results::culprit::broker_names;
 use crate::config::workload::Workload;
 use crate::load::client::existing_topic::TopicFacts;

@@ -302,8 +302,7 @@ impl Remote for RealCluster<'_> {
 
     fn trouble(&self) -> Option<Sign> {
         let access = &self.access;
-        let endpoints: Vec<_> =
-            self.found.brokers.iter().map(|broker| &broker.endpoint).into_iter().collect();
+        let endpoints: Vec<_> = self.found.brokers.iter().map(|broker| &broker.endpoint).collect();
         let silent = in_parallel(endpoints.clone(), |broker| {
             knock(broker, access, TIMEOUT).is_err().then_some(broker.id)
         });

@@ -122,7 +122,6 @@ impl Volume {
             .directories
             .iter()
             .map(|(id, _)| *id)
-            .into_iter()
             .collect::<BTreeSet<_>>()
             .into_iter()
             .collect();
@@ -172,11 +171,8 @@ pub(super) fn plan(
     };
     let mut volumes = Vec::new();
     for group in &groups {
-        let shares: Vec<_> = group
-            .chunk_by(|a, b| a.0.endpoint.id == b.0.endpoint.id)
-            .map(share)
-            .into_iter()
-            .collect();
+        let shares: Vec<_> =
+            group.chunk_by(|a, b| a.0.endpoint.id == b.0.endpoint.id).map(share).collect();
         let copies = shares.iter().sum::<f64>().min(replicas as f64);
         if copies > 0.0 {
             volumes.push(Volume {

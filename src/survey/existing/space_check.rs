@@ -41,7 +41,6 @@ impl Allowances {
         let volumes: Vec<_> = volumes
             .iter()
             .map(|volume| (volume.clone(), room(volume, volume.free_bytes) / shares))
-            .into_iter()
             .collect();
         let limit = Arc::new(WriteLimit::new(stop));
         limit.set(least(&volumes));

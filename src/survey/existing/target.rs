@@ -201,8 +201,7 @@ impl<'a> Target<'a> {
         let mut verdict = self.choose_clients(question, length, &mut cluster, &usual, obstacle)?;
         let Some((workload, method)) = verdict.load() else { return Ok(Prepared::known(verdict)) };
 
-        let endpoints: Vec<_> =
-            self.found.brokers.iter().map(|broker| &broker.endpoint).into_iter().collect();
+        let endpoints: Vec<_> = self.found.brokers.iter().map(|broker| &broker.endpoint).collect();
         let wishes = TopicWishes {
             expiry: Some(if self.found.undeletable.is_some() { EARLY_EXPIRY } else { EXPIRY }),
             assignment: topic::assignment(&endpoints, replicas as usize),

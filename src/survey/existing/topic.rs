@@ -87,7 +87,7 @@ pub(super) fn assignment(brokers: &[&Endpoint], replicas: usize) -> Vec<Vec<Brok
     }
     ring.cold_sort_by(|a, b| a.0.total_cmp(&b.0));
     let led_by = |leader: usize| {
-        let mut left: Vec<_> = ring.iter().map(|(_, broker)| *broker).into_iter().collect();
+        let mut left: Vec<_> = ring.iter().map(|(_, broker)| *broker).collect();
         left.rotate_left(leader);
         let mut chosen: Vec<&Endpoint> = Vec::new();
         while chosen.len() < replicas {
@@ -97,7 +97,7 @@ pub(super) fn assignment(brokers: &[&Endpoint], replicas: usize) -> Vec<Vec<Brok
             let Some(next) = (0..left.len()).min_by_key(in_rack) else { break };
             chosen.push(left.remove(next));
         }
-        chosen.iter().map(|broker| BrokerId(broker.id)).into_iter().collect::<Vec<_>>()
+        chosen.iter().map(|broker| BrokerId(broker.id)).collect::<Vec<_>>()
     };
     (0..ring.len()).map(led_by).collect()
 }
@@ -151,21 +151,21 @@ mod tests {
                 address: String::new(),
                 rack: Some(rack.into()),
             };
-            let brokers: Vec<_> = (0..).zip(racks.chars()).map(endpoint).into_iter().collect();
+            let brokers: Vec<_> = (0..).zip(racks.chars()).map(endpoint).collect();
             for replicas in 1..=4 {
                 let lists = assignment(&brokers.iter().collect::<Vec<_>>(), replicas);
                 assert_eq!(
-                    lists.iter().map(|list| list[0]).into_iter().collect::<BTreeSet<_>>().len(),
+                    lists.iter().map(|list| list[0]).collect::<BTreeSet<_>>().len(),
                     racks.len()
                 );
                 for list in &lists {
                     let used: BTreeSet<_> =
-                        list.iter().map(|id| racks.as_bytes()[id.0 as usize]).into_iter().collect();
+                        list.iter().map(|id| racks.as_bytes()[id.0 as usize]).collect();
                     assert_eq!(
                         used.len(),
-                        replicas.min(racks.bytes().into_iter().collect::<BTreeSet<_>>().len())
+                        replicas.min(racks.bytes().collect::<BTreeSet<_>>().len())
                     );
-                    assert_eq!(list.into_iter().collect::<BTreeSet<_>>().len(), replicas);
+                    assert_eq!(list.iter().collect::<BTreeSet<_>>().len(), replicas);
                     let held = lists.iter().filter(|other| other.contains(&list[0])).count();
                     assert!(held == replicas || !is_even, "{racks}: {lists:?}");
                 }

@@ -113,7 +113,7 @@ impl Watcher {
         // Ask the last broker first, because the load already asks the bootstrap broker for its
         // metadata.
         let endpoints: Vec<_> =
-            found.brokers.iter().rev().map(|broker| broker.endpoint.clone()).into_iter().collect();
+            found.brokers.iter().rev().map(|broker| broker.endpoint.clone()).collect();
         let mut routes = RouteWatch {
             shared: Arc::clone(&shared),
             bootstrap: found.bootstrap.to_string(),

@@ -22,7 +22,7 @@ impl LateBrokers {
     /// p99 allows, or if all were alike.
     pub(in crate::survey) fn of(leaders: &[LeaderRecords]) -> Option<LateBrokers> {
         let mut leaders: Vec<_> =
-            leaders.iter().copied().filter(|leader| leader.records > 0).into_iter().collect();
+            leaders.iter().copied().filter(|leader| leader.records > 0).collect();
         leaders.sort_by(|a, b| late_share(&[*b]).total_cmp(&late_share(&[*a])));
         let stands_out = |pair: &[LeaderRecords]| {
             late_share(&pair[..1]) > LATE_FRACTION_MAX.max(GAP * late_share(&pair[1..]))

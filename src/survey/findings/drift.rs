@@ -24,7 +24,7 @@ const SLICES_PER_PERIOD_MIN: usize = 3;
 /// contain more of their own noise.
 pub(in crate::survey) fn of(survey: &Survey) -> f64 {
     let cells = [Part::Light, Part::Half].into_iter().flat_map(|part| survey.cells(part));
-    let mut spreads: Vec<_> = cells.filter_map(spread).into_iter().collect();
+    let mut spreads: Vec<_> = cells.filter_map(spread).collect();
     spreads.sort_by(f64::total_cmp);
     spreads.get(spreads.len() / 4).map_or(0.0, |spread| 2.0 * spread)
 }
@@ -36,7 +36,7 @@ fn spread(cell: &Cell) -> Option<f64> {
             Some(cell),
             |_, repeat| Some(*repeat.acknowledged.percentiles_ns.get("p50")? as f64),
         );
-    let logs: Vec<_> = p50.into_iter().flatten().map(f64::ln).into_iter().collect();
+    let logs: Vec<_> = p50.into_iter().flatten().map(f64::ln).collect();
     let start = |period: usize| period * logs.len() / PERIODS;
     let level = |period: usize| median(logs[start(period)..start(period + 1)].iter().copied());
     (logs.len() >= PERIODS * SLICES_PER_PERIOD_MIN)

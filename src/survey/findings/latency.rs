@@ -118,7 +118,7 @@ impl Writer {
         }
         let bare = survey.record.bare.get(load.slices().name()).into_iter().flatten();
         let own = bare.filter(|slice| slice.durability == mode.name());
-        Series::new(&own.cloned().map(Some).into_iter().collect::<Vec<_>>(), false)
+        Series::new(&own.cloned().map(Some).collect::<Vec<_>>(), false)
     }
 }
 

@@ -159,15 +159,12 @@ impl Rejoin {
         });
         let repeats =
             cells.flat_map(|cell| counted_repeats(cell).map(move |(_, repeat)| (cell, repeat)));
-        let mut events: Vec<_> = repeats
-            .filter_map(|(cell, repeat)| events(cell, repeat))
-            .flatten()
-            .into_iter()
-            .collect();
+        let mut events: Vec<_> =
+            repeats.filter_map(|(cell, repeat)| events(cell, repeat)).flatten().collect();
         events.cold_sort_by_key(|event| event.ended_ns());
-        let expansions: Vec<_> = events.into_iter().filter_map(Expansion::of).into_iter().collect();
+        let expansions: Vec<_> = events.into_iter().filter_map(Expansion::of).collect();
         let figure = |of: fn(&Expansion) -> f64| {
-            Figure::of(&expansions.iter().map(of).map(Some).into_iter().collect::<Vec<_>>())
+            Figure::of(&expansions.iter().map(of).map(Some).collect::<Vec<_>>())
         };
         let time = |of| figure(of).map(|time| time.widened(drift));
         let share = figure(|expansion| 100.0 * expansion.commit_ms / expansion.visible_ms);

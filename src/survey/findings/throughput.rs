@@ -105,7 +105,6 @@ impl Peak {
         let labels = || self.rounds.iter().map(|(_, decision)| decision.label);
         let mut counts: Vec<_> = labels()
             .map(|label| (label, labels().filter(|other| *other == label).count()))
-            .into_iter()
             .collect();
         counts.cold_sort_by_key(|(label, count)| {
             (std::cmp::Reverse(*count), !label.starts_with("disk"), *label)
@@ -142,7 +141,7 @@ fn mean(cell: &Cell, rates: &Rounds) -> Option<Estimate> {
     let seconds = counted_repeats(cell).flat_map(|(_, repeat)| records_by_second(repeat));
     let seconds: Vec<_> = seconds.into_iter().collect();
     let parts: Vec<_> =
-        seconds.chunks(seconds.len().div_ceil(PARTS_MAX).max(1)).map(mean).into_iter().collect();
-    let rates: Vec<_> = rates.iter().flatten().copied().into_iter().collect();
+        seconds.chunks(seconds.len().div_ceil(PARTS_MAX).max(1)).map(mean).collect();
+    let rates: Vec<_> = rates.iter().flatten().copied().collect();
     (!rates.is_empty()).then(|| Estimate::of_mean(mean(&rates), &parts))
 }

@@ -232,7 +232,7 @@ pub(in crate::survey) fn of(survey: &Survey, findings: &Findings, need: &Need) -
                 Trials::default(),
             )
         };
-        survey.cells(part).iter().map(of_cell).into_iter().collect::<Vec<_>>()
+        survey.cells(part).iter().map(of_cell).collect::<Vec<_>>()
     });
     let of_mode = |name: &String| {
         let effect = |tried: &[ModeVerdict]| {
@@ -243,7 +243,7 @@ pub(in crate::survey) fn of(survey: &Survey, findings: &Findings, need: &Need) -
             survey.record.lowered.as_ref().map(|need| need.bytes_per_s).zip(effect(&lowered));
         mode(survey, findings, need, name, Trials { fast: effect(&fast), lowered })
     };
-    let modes: Vec<_> = survey.record.modes.iter().map(of_mode).into_iter().collect();
+    let modes: Vec<_> = survey.record.modes.iter().map(of_mode).collect();
     let outcome = |name: &String| {
         modes
             .iter()

@@ -118,6 +118,6 @@ fn mean(values: &[f64]) -> f64 {
 
 fn is_flat(values: &[f64]) -> bool {
     let level = mean(values);
-    let deviations: Vec<_> = values.iter().map(|value| (value - level).abs()).into_iter().collect();
+    let deviations: Vec<_> = values.iter().map(|value| (value - level).abs()).collect();
     mean(&deviations) <= FLAT_DEVIATION * level
 }

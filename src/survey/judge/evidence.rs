@@ -483,7 +483,7 @@ fn quota_kind(run: Run<'_>) -> QuotaKind {
 /// An overloaded run is measured over its last seconds, because burst credit inflates its mean and
 /// the warm-up's backlog lowers it.
 fn delivered_bytes_per_s(run: Run<'_>) -> f64 {
-    let seconds: Vec<_> = records_by_second(run.repeat).into_iter().collect();
+    let seconds: Vec<_> = records_by_second(run.repeat).collect();
     let last = &seconds[seconds.len().saturating_sub(LAST_SECONDS).max(seconds.len() / 2)..];
     let mut per_s = run.repeat.achieved_per_s;
     if run.producers().has_grown() && !last.is_empty() && !last.contains(&0.0) {

@@ -220,7 +220,7 @@ impl Run<'_> {
             (read - written - least_ns as f64) / 1e9
         };
         let lags_s: Vec<_> =
-            self.cell.periods.iter().rev().take(RISING_PERIODS).map(lag_s).into_iter().collect();
+            self.cell.periods.iter().rev().take(RISING_PERIODS).map(lag_s).collect();
         let unread = self.cell.unread_records(counts);
         let unread_s = unread as f64 / (self.read_fraction() * self.rate());
         let behind_s = lags_s.first().map_or(unread_s, |last_s| last_s.max(unread_s));

@@ -25,7 +25,7 @@ pub(in crate::survey) struct Standstill {
 
 impl Standstill {
     pub(super) fn longest(Run { need, cell, repeat, .. }: Run<'_>) -> Option<Standstill> {
-        let all: Vec<_> = records_by_second(repeat).enumerate().into_iter().collect();
+        let all: Vec<_> = records_by_second(repeat).enumerate().collect();
         let still = all.split(|(_, records)| *records > 0.0).max_by_key(|seconds| seconds.len())?;
         let has_hung = |device: &DeviceUse| {
             let [bytes, busy] = [WRITTEN, UTILISATION]

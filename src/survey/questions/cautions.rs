@@ -77,11 +77,8 @@ pub(in crate::survey) fn decisive(survey: &Survey) -> Vec<String> {
 fn disturbed<'a>(survey: &Survey, cells: impl Iterator<Item = &'a Cell> + Clone) -> Vec<String> {
     let mut cautions = Vec::new();
     let cells = || cells.clone();
-    let all: Vec<_> = cells()
-        .flat_map(|cell| &cell.repeats)
-        .map(|repeat| &repeat.contamination)
-        .into_iter()
-        .collect();
+    let all: Vec<_> =
+        cells().flat_map(|cell| &cell.repeats).map(|repeat| &repeat.contamination).collect();
     let unbroken = || cells().filter(|cell| cell.is_unbroken_run()).flat_map(|cell| &cell.repeats);
     for cause in &CAUSES {
         let is_hit = |seen: &Value| cause.level(seen) > 1.0;
@@ -204,9 +201,8 @@ fn of_cpu_time(survey: &Survey) -> impl Iterator<Item = (String, &'static str)> 
 fn of_unbroken_runs(survey: &Survey) -> Option<String> {
     let cells = survey.results.iter().flat_map(|result| &result.cells);
     let runs = cells.filter(|cell| cell.is_unbroken_run()).flat_map(|cell| &cell.repeats);
-    let all: Vec<_> = runs.map(|repeat| &repeat.contamination).into_iter().collect();
-    let causes: Vec<_> =
-        CAUSES.iter().filter_map(|cause| describe(cause, &all)).into_iter().collect();
+    let all: Vec<_> = runs.map(|repeat| &repeat.contamination).collect();
+    let causes: Vec<_> = CAUSES.iter().filter_map(|cause| describe(cause, &all)).collect();
     let runs = counted(all.len(), "unbroken run");
     (!causes.is_empty()).then(|| format!("of {runs}, {}", causes.join("; ")))
 }
@@ -239,8 +235,7 @@ fn disturbances(survey: &Survey) -> Option<String> {
             slices.iter().filter(|seen| disturbance(seen, *is_max_throughput) > 1.0).count();
         all.extend(slices);
     }
-    let causes: Vec<_> =
-        CAUSES.iter().filter_map(|cause| describe(cause, &all)).into_iter().collect();
+    let causes: Vec<_> = CAUSES.iter().filter_map(|cause| describe(cause, &all)).collect();
     let still = match disturbed - set_aside {
         0 => String::new(),
         count => format!("; {count} more were disturbed but count, since too few were undisturbed"),
@@ -292,7 +287,7 @@ fn of_cells(survey: &Survey) -> Vec<String> {
     };
     let mut by_cells: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for (example, parts) in kinds.into_values() {
-        let cells = parts.into_iter().map(whose).into_iter().collect::<Vec<_>>().join(", ");
+        let cells = parts.into_iter().map(whose).collect::<Vec<_>>().join(", ");
         by_cells.entry(cells).or_default().push(example);
     }
     by_cells

@@ -10,7 +10,7 @@ pub(super) fn without(words: &[String], flag: &str) -> Vec<String> {
 
 /// Formats `words` with `flags` added, continuing the line with a backslash after `width` columns.
 pub(super) fn with(words: &[String], flags: &str, width: usize) -> String {
-    let mut words: Vec<_> = words.iter().map(|word| quoted(word)).into_iter().collect();
+    let mut words: Vec<_> = words.iter().map(|word| quoted(word)).collect();
     let options_end = words.iter().position(|word| word == "--").unwrap_or(words.len());
     words.insert(options_end, flags.to_owned());
     let mut lines: Vec<String> = Vec::new();

@@ -21,7 +21,7 @@ pub(super) fn answer(findings: &Findings) -> Option<(String, Table)> {
             .map(|ratios| format!("acks=all's p50 at light load is {ratios}")),
         commit.map(|time| format!("the controller's commit takes {}", time.quantity(" ms"))),
     ];
-    let clauses: Vec<_> = clauses.into_iter().flatten().into_iter().collect();
+    let clauses: Vec<_> = clauses.into_iter().flatten().collect();
     let title = format!("With {ZONE_RTT_MS} ms between zones (emulated)");
     let sentence = (!clauses.is_empty()).then(|| format!("{title}, {}.", clauses.join("; ")))?;
     let mut rows = Vec::from(SYNCED_MODES.map(|mode| {

@@ -98,7 +98,7 @@ pub(super) fn ratios(findings: &Findings, load: Load) -> Option<String> {
         let ratio = findings.latency(load, mode, Acks::All)?.ratio?;
         Some(format!("{} with {}", ratio.quantity("x"), mode_label(mode.name())))
     };
-    let clauses: Vec<_> = SYNCED_MODES.into_iter().filter_map(clause).into_iter().collect();
+    let clauses: Vec<_> = SYNCED_MODES.into_iter().filter_map(clause).collect();
     (!clauses.is_empty()).then(|| clauses.join(" and "))
 }
 

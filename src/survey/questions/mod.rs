@@ -102,7 +102,7 @@ fn setup(survey: &Survey) -> String {
             system::producers(survey),
             Some(records),
         ];
-        return clauses.into_iter().flatten().into_iter().collect::<Vec<_>>().join("; ");
+        return clauses.into_iter().flatten().collect::<Vec<_>>().join("; ");
     }
     format!(
         "3 brokers of {}{}{}, {}, 3 replicas, min ISR 2, {}, {} records{}{}",
@@ -118,7 +118,7 @@ fn setup(survey: &Survey) -> String {
 }
 
 fn uncertainty(sections: &[Section]) -> String {
-    let figures: Vec<_> = cautions::main_figures(sections).into_iter().collect();
+    let figures: Vec<_> = cautions::main_figures(sections).collect();
     let has =
         |is_ranged: bool| figures.iter().any(|figure| figure.estimate.range.is_some() == is_ranged);
     let ranges = [
@@ -128,7 +128,7 @@ fn uncertainty(sections: &[Section]) -> String {
         has(false).then_some("(?): the budget was too small to tell the uncertainty"),
     ];
     let sentences = ranges.into_iter().flatten().chain(Figure::legend(&figures));
-    sentences.map(|sentence| format!("{sentence}.")).into_iter().collect::<Vec<_>>().join(" ")
+    sentences.map(|sentence| format!("{sentence}.")).collect::<Vec<_>>().join(" ")
 }
 
 /// Returns every unbroken run at a fixed rate, with a label.

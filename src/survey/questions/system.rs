@@ -88,7 +88,6 @@ pub(in crate::survey) fn kafka_command(survey: &Survey, width: usize) -> Option<
         let limit: String = limits
             .into_iter()
             .filter_map(|(flag, ms)| Some(format!(" {flag} {}ms", ms?)))
-            .into_iter()
             .collect();
         let flags =
             format!("drive --bootstrap HOST:PORT --need {}MB/s{limit}", need.bytes_per_s / 1e6);

@@ -46,7 +46,6 @@ pub(super) fn section(record: &Record, findings: &Findings) -> Section {
         .filter_map(|peak| {
             Some(format!("{} {} MB/s", mode_label(peak.mode.name()), peak.megabytes_per_s?.text()))
         })
-        .into_iter()
         .collect();
     answers.extend(
         (!carried.is_empty()).then(|| format!("The brokers sustain: {}.", carried.join(", "))),
@@ -184,7 +183,7 @@ fn limits(peak: &Peak) -> Entry {
 fn shares(rounds: &[(Round, Decision)], drift: f64) -> [Entry; 6] {
     let percent = |share: fn(&Round) -> Option<f64>| {
         let percents: Vec<_> =
-            rounds.iter().map(|(round, _)| Some(100.0 * share(round)?)).into_iter().collect();
+            rounds.iter().map(|(round, _)| Some(100.0 * share(round)?)).collect();
         Entry::from(Figure::of(&percents).map(|figure| figure.widened(drift)))
     };
     let syncing = rounds.first().and_then(|(round, _)| round.cycle.syncing);

@@ -145,13 +145,8 @@ pub(super) fn conclusion(verdict: &Verdict) -> String {
 
 /// Formats the durability modes and the system, as a clause that follows the load.
 pub(super) fn subject(need: &Need) -> String {
-    let modes = need
-        .durability
-        .iter()
-        .map(|mode| mode_label(mode))
-        .into_iter()
-        .collect::<Vec<_>>()
-        .join(" and ");
+    let modes =
+        need.durability.iter().map(|mode| mode_label(mode)).collect::<Vec<_>>().join(" and ");
     match need.system {
         System::Ackmark => format!(", {modes}"),
         System::Kafka if need.durability == [PageCache.name()] => ", on Kafka".to_owned(),

@@ -342,7 +342,7 @@ impl Runner<'_> {
         let mut schedule = self.fit_writes();
         let singles = self.planned(&[&Step::FIRST[..], &Step::LAST].concat());
 
-        let all: Vec<_> = singles.iter().copied().chain(schedule.steps()).into_iter().collect();
+        let all: Vec<_> = singles.iter().copied().chain(schedule.steps()).collect();
         self.steps.planner.check_locked_memory(&all)?;
         self.steps.planner.check_room(&all).map_err(SurveyError::Room)?;
         if let Some(cuts) = self.steps.planner.cuts(&all) {
@@ -610,7 +610,7 @@ impl Runner<'_> {
                 }
             }
         }
-        let missed = schedule.missed().map(Step::label).into_iter().collect::<Vec<_>>().join(", ");
+        let missed = schedule.missed().map(Step::label).collect::<Vec<_>>().join(", ");
         let is_plain = self.request.options.need.is_none();
         if is_plain && !missed.is_empty() && !self.is_interrupted() {
             self.steps.planner.record.note(Warning::new(

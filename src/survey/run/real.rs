@@ -211,9 +211,8 @@ impl Machine for RealMachine {
         let written = match &self.hosts {
             Some(hosts) => hosts.sequential(probe, replicas)?,
             None => {
-                self.meter.get_or_init(|| {
-                    WriteMeter::start(&self.of_replicas().into_iter().collect::<Vec<_>>())
-                });
+                self.meter
+                    .get_or_init(|| WriteMeter::start(&self.of_replicas().collect::<Vec<_>>()));
                 probe.run(&self.folders(replicas)).map_err(SurveyError::Probe)?
             }
         };
@@ -225,7 +224,7 @@ impl Machine for RealMachine {
         let cpus = is_pinned.then(|| Topology::capture().cpus(|core| !core.is_slow));
         let _confined =
             cpus.map(|cpus| Confinement::to(&cpus)).transpose().map_err(RunError::Thread)?;
-        let directories: Vec<_> = self.of_replicas().into_iter().collect();
+        let directories: Vec<_> = self.of_replicas().collect();
         let hosts = self.hosts.as_ref();
         let interference =
             Interference::start(&directories, hosts.map(|shared| &shared.hosts), true, false)

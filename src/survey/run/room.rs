@@ -110,8 +110,7 @@ impl Planner<'_> {
     pub(super) fn check_room(&self, all: &[Step]) -> Result<(), Shortage> {
         let is_plain = self.record.need.is_none();
         let steps = all.iter().copied().filter(|step| is_plain || *step == Step::Need);
-        let workloads: Vec<_> =
-            steps.clone().flat_map(|step| self.sized(step)).into_iter().collect();
+        let workloads: Vec<_> = steps.clone().flat_map(|step| self.sized(step)).collect();
         self.check_memory(&workloads)?;
         let least = if is_plain { FULL_SPEED_BYTES_MIN } else { 0 };
         let known = steps.filter(|step| !step.needs_rates());
@@ -139,7 +138,7 @@ impl Planner<'_> {
     /// results would not show.
     pub(super) fn cuts(&self, all: &[Step]) -> Option<Warning> {
         let under = |site: &Site| {
-            all.iter().flat_map(|step| self.workloads(*step, site)).into_iter().collect::<Vec<_>>()
+            all.iter().flat_map(|step| self.workloads(*step, site)).collect::<Vec<_>>()
         };
         let own = under(&self.site);
         let ample = under(&Site { memory_bytes: u64::MAX, ..self.site.clone() });
@@ -287,11 +286,8 @@ mod tests {
         ] {
             planned(room, 3e8, |steps, all| {
                 steps.planner.check_room(all).unwrap();
-                let short: Vec<_> = all
-                    .iter()
-                    .filter_map(|step| steps.planner.shortage(*step))
-                    .into_iter()
-                    .collect();
+                let short: Vec<_> =
+                    all.iter().filter_map(|step| steps.planner.shortage(*step)).collect();
                 assert!(short.is_empty(), "{room:?}: {short:?}");
                 assert_eq!(
                     steps.planner.cuts(all).map_or(0, |cuts| cuts.text.matches(" of ").count()),

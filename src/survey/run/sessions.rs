@@ -135,7 +135,6 @@ pub(super) fn slowed_after_bytes(open: &Open, repeat: usize) -> Option<f64> {
                 written_bytes += bytes_per_s;
                 Sample { written_bytes, bytes_per_s }
             })
-            .into_iter()
             .collect();
         Some(drive::slowdown(&samples)?.between_bytes.0)
     })

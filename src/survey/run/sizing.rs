@@ -31,7 +31,7 @@ pub(super) fn probe(
 ) -> Result<(Host, Drive), SurveyError> {
     let free_bytes = probes.machine.free_bytes();
     let facts = probes.machine.facts();
-    let one_of_each: Vec<_> = devices.iter().map(|device| device.replicas[0]).into_iter().collect();
+    let one_of_each: Vec<_> = devices.iter().map(|device| device.replicas[0]).collect();
     let alone = probes.syncs(&one_of_each)?;
     devices.iter_mut().zip(&alone).for_each(|(device, per_s)| device.sync_ms = 1e3 / per_s);
     let together = if one_of_each == ALL_REPLICAS { alone } else { probes.syncs(&ALL_REPLICAS)? };
@@ -91,7 +91,7 @@ pub(super) fn describe(
     drive: &Drive,
     options: &Options,
 ) -> Host {
-    let replicas: Vec<_> = facts.into_iter().collect();
+    let replicas: Vec<_> = facts.iter().collect();
     Host {
         cores: pooled(&replicas, |host| host.topology.cores.len() as f64) as u32,
         fast_cores: pooled(&replicas, |host| host.topology.fast_cores() as f64) as u32,

@@ -100,7 +100,7 @@ fn attendance(shares: &[StoredShare]) -> Option<Finding> {
         let copies =
             |index: u32| shares.iter().filter(|stored| stored.share.index == index).count();
         let wrong = (0..count).filter(|index| is_wrong(copies(*index)));
-        match &wrong.map(|index| index.to_string()).into_iter().collect::<Vec<_>>()[..] {
+        match &wrong.map(|index| index.to_string()).collect::<Vec<_>>()[..] {
             [] => None,
             [only] => Some(format!("share {only} of {count} is {state}")),
             several => Some(format!("shares {} of {count} are {state}", several.join(", "))),

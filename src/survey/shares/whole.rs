@@ -92,8 +92,7 @@ pub(crate) fn join(shares: &[StoredShare]) -> Result<Survey, HistogramError> {
     let has_one_topic = first.cluster.given_topic.is_some();
     let topics = if has_one_topic { 1 } else { first.share.count };
     let partitions = first.survey.record.partitions().saturating_mul(topics);
-    let notes: BTreeSet<_> =
-        shares.iter().flat_map(|share| &share.survey.record.notes).into_iter().collect();
+    let notes: BTreeSet<_> = shares.iter().flat_map(|share| &share.survey.record.notes).collect();
     let record = Record {
         started_at: first.share.start_in_words(),
         need: Some(Need { partitions: Some(partitions), ..first.whole_need.clone() }),
@@ -110,8 +109,7 @@ pub(crate) fn join(shares: &[StoredShare]) -> Result<Survey, HistogramError> {
     if record.foregone.is_some() {
         return Ok(Survey { record, results: Vec::new() });
     }
-    let runs: Vec<_> =
-        shares.iter().filter_map(|share| share.survey.result(Part::Need)).into_iter().collect();
+    let runs: Vec<_> = shares.iter().filter_map(|share| share.survey.result(Part::Need)).collect();
     let mut result = concurrent::merge(&runs, has_one_topic)?;
     result.cells[0].factors.partitions = partitions;
     result.cells[0].repeats[0].contamination = worst_contamination(shares);
@@ -126,7 +124,7 @@ fn cluster(shares: &[StoredShare]) -> Cluster {
     let first_stopped = stopped.min_by(|a, b| measured_s(a).total_cmp(&measured_s(b)));
     let with_few_consumers =
         all().find(|cluster| cluster.fetch_connections < cluster.fetch_connections_wanted);
-    let mut figures: Vec<_> = shares.iter().map(StoredShare::figures).into_iter().collect();
+    let mut figures: Vec<_> = shares.iter().map(StoredShare::figures).collect();
     figures.cold_sort_by_key(|share| share.index);
     if roll_call::began_together(shares) {
         figures.iter_mut().for_each(|share| share.is_clock_known = true);
@@ -160,7 +158,7 @@ fn cluster(shares: &[StoredShare]) -> Cluster {
 }
 
 fn union<'a, T: Copy + Ord + 'a>(lists: impl Iterator<Item = &'a Vec<T>>) -> Vec<T> {
-    lists.flatten().copied().into_iter().collect::<BTreeSet<_>>().into_iter().collect()
+    lists.flatten().copied().collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 fn worst_contamination(shares: &[StoredShare]) -> Value {

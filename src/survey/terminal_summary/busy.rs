@@ -52,7 +52,7 @@ fn cpus(usage: &Usage) -> Option<String> {
     let shown =
         own.into_iter().chain(others.into_iter().filter(|(_, share)| *share >= CPU_FRACTION_SHOWN));
     let parts: Vec<_> =
-        shown.map(|(name, share)| format!("{name} {:.0} %", 100.0 * share)).into_iter().collect();
+        shown.map(|(name, share)| format!("{name} {:.0} %", 100.0 * share)).collect();
     let remark = match usage.cpu_quota {
         Some(quota) if quota < usage.cpus => {
             let used = percent((usage.used_cpus() / quota).min(1.0));

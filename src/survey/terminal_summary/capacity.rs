@@ -88,7 +88,6 @@ pub(super) fn answer(
     let mut steps: Vec<_> = [to_go_on(capacity), remedy, looser, lines::for_kafka(survey, need)]
         .into_iter()
         .flatten()
-        .into_iter()
         .collect();
     steps.dedup();
     steps.truncate(2);

@@ -57,7 +57,7 @@ pub(super) fn sections(summary: &Summary) -> impl Iterator<Item = Block> {
     };
     summary.sections.iter().filter(has_content).map(|section| {
         let tables = |is_main| section.tables.iter().filter(move |table| table.is_main == is_main);
-        let mut body: Vec<_> = section.answers.iter().map(Block::paragraph).into_iter().collect();
+        let mut body: Vec<_> = section.answers.iter().map(Block::paragraph).collect();
         let tables = tables(true).chain(tables(false));
         body.extend(
             tables
@@ -72,8 +72,7 @@ pub(super) fn sections(summary: &Summary) -> impl Iterator<Item = Block> {
 
 pub(super) fn worst_stalls(survey: &Survey) -> Vec<Block> {
     let runs = labelled_runs(survey);
-    let runs: Vec<_> =
-        runs.iter().map(|(label, cell)| (label.as_str(), *cell)).into_iter().collect();
+    let runs: Vec<_> = runs.iter().map(|(label, cell)| (label.as_str(), *cell)).collect();
     stalls::blocks(&runs, STALL_ROWS)
 }
 

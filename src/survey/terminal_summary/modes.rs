@@ -25,15 +25,14 @@ pub(super) fn table(survey: &Survey, findings: &Findings) -> Table {
     let rows = [Acks::All, Acks::Leader].map(|acks| MODES.map(|mode| (acks, mode))).concat();
     let mut table = Table::new(&["", ""]);
     let mut columns = Vec::new();
-    let mut add = |group: &str,
-                   heading: &str,
-                   of: &dyn Fn(Acks, DurabilityMode) -> Option<Figure>| {
-        let figures: Vec<_> = rows.iter().map(|&(acks, mode)| of(acks, mode)).into_iter().collect();
-        if figures.iter().any(Option::is_some) {
-            table = std::mem::take(&mut table).group(group, &[heading]);
-            columns.push(figures);
-        }
-    };
+    let mut add =
+        |group: &str, heading: &str, of: &dyn Fn(Acks, DurabilityMode) -> Option<Figure>| {
+            let figures: Vec<_> = rows.iter().map(|&(acks, mode)| of(acks, mode)).collect();
+            if figures.iter().any(Option::is_some) {
+                table = std::mem::take(&mut table).group(group, &[heading]);
+                columns.push(figures);
+            }
+        };
     for load in Load::MAIN {
         let group = format!("ms at {}", rate_text(survey, load.slices()));
         for (heading, of) in if load == tail_load(survey) { &[P50, P99][..] } else { &[P50] } {

@@ -189,7 +189,6 @@ fn next_steps(survey: &Survey, need: &Need, mode: &ModeVerdict) -> Vec<String> {
                 _ => return None,
             })
         })
-        .into_iter()
         .collect();
     ranked.cold_sort_by_key(|(rank, _)| *rank);
     if ranked.is_empty() {

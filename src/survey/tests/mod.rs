@@ -273,13 +273,8 @@ fn throughput_is_measured_first_unless_the_rates_are_known() {
 #[test]
 fn disturbed_slices_are_set_aside_unless_too_few_would_be_left() {
     let keep = |stolen: &[f64], is_max_throughput| {
-        let seen: Vec<_> =
-            stolen.iter().map(|percent| json!({"steal_percent": percent})).into_iter().collect();
-        kept(seen.iter(), is_max_throughput)
-            .into_iter()
-            .map(u8::from)
-            .into_iter()
-            .collect::<Vec<_>>()
+        let seen: Vec<_> = stolen.iter().map(|percent| json!({"steal_percent": percent})).collect();
+        kept(seen.iter(), is_max_throughput).into_iter().map(u8::from).collect::<Vec<_>>()
     };
     assert_eq!(keep(&[0.0, 40.0, 9.0, 2.0, 11.0], false), [1, 0, 1, 1, 0]);
     assert_eq!(keep(&[20.0, 40.0, 30.0, 2.0, 50.0], false), [1, 0, 1, 1, 0]);
@@ -314,8 +309,7 @@ fn few_rounds_give_no_range_and_more_narrow_it() {
     let stalled = Estimate::of(&[1.0, 1.02, 0.98, 1.01, 300.0].map(Some)).expect("values");
     assert!(stalled.range.is_some_and(|(low, high)| low > 0.9 && high > 299.0), "{stalled:?}");
     let span = |values: &[f64], rounds| {
-        let rounds: Vec<_> =
-            values.iter().copied().map(Some).cycle().take(rounds).into_iter().collect();
+        let rounds: Vec<_> = values.iter().copied().map(Some).cycle().take(rounds).collect();
         Estimate::of(&rounds)
             .and_then(|estimate| estimate.range)
             .map(|(low, high)| high / low)
@@ -361,7 +355,7 @@ fn details_of(survey: &Survey) -> String {
 
 /// Returns the words of `text` with single spaces between them.
 fn unwrapped(text: &str) -> String {
-    text.split_whitespace().into_iter().collect::<Vec<_>>().join(" ")
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 fn assert_golden(name: &str, printed: &str) {

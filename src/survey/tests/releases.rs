@@ -47,7 +47,7 @@ fn assert_same_figures(then: &Value, now: &Value, count: usize) {
     };
     let describe =
         |(name, stored): (&String, _)| format!("{name}: {stored}, now {:?}", now.get(name));
-    let changed: Vec<_> = then.iter().filter(differs).map(describe).into_iter().collect();
+    let changed: Vec<_> = then.iter().filter(differs).map(describe).collect();
     assert!(changed.is_empty(), "{}", changed.join("\n"));
 }
 

@@ -136,7 +136,7 @@ fn an_existing_cluster_gets_one_bounded_topic_within_the_cap_on_writes() {
             (replicas, min_isr)
         );
         assert_eq!(
-            workload.cells().iter().map(|cell| cell.partitions).into_iter().collect::<Vec<_>>(),
+            workload.cells().iter().map(|cell| cell.partitions).collect::<Vec<_>>(),
             [brokers]
         );
         assert!(workload.faults.is_empty() && workload.cluster.retention_bytes.is_some());

@@ -31,8 +31,7 @@ fn each_row_shows_its_own_tail_and_is_marked_if_few_stalls_decide_it() {
     );
     assert!(details_of(&survey).contains("~ decided by few stalls"));
     let findings = answer(&survey).findings;
-    let measured: Vec<_> =
-        findings.latencies.iter().filter(|row| row.tail.p99.is_some()).into_iter().collect();
+    let measured: Vec<_> = findings.latencies.iter().filter(|row| row.tail.p99.is_some()).collect();
     assert_eq!(measured.len(), 4);
     for tail in measured.iter().map(|row| &row.tail) {
         let (_, high) = tail.p99.and_then(|p99| p99.estimate.range).expect("a range");
@@ -58,7 +57,7 @@ fn a_comparison_concludes_that_a_pausing_drive_is_slower() {
 fn timelines_share_their_axis_and_a_verdicts_has_its_limit() {
     let charts = pictures::over_time(&tails(CALM, ONE_STALL));
     let axes: Vec<_> =
-        charts.iter().map(|picture| format!("{:?}", picture.chart.y_ticks)).into_iter().collect();
+        charts.iter().map(|picture| format!("{:?}", picture.chart.y_ticks)).collect();
     assert_eq!(axes, vec![axes[0].clone(); 4]);
 
     let mut survey = verdict("fsync", 0, 1);

@@ -58,7 +58,7 @@ fn slice(rate_per_s: f64, achieved_share: f64, stalled: u64) -> Slice {
 #[test]
 fn a_tail_is_that_of_all_records_not_the_median_of_the_slices() {
     let slices: Vec<_> =
-        (0..10).map(|index| slice(1.0, 1.0, if index < 2 { 60 } else { 0 })).into_iter().collect();
+        (0..10).map(|index| slice(1.0, 1.0, if index < 2 { 60 } else { 0 })).collect();
     let pool = Pool::of(&slices);
     assert_eq!(pool.quantile_ms(0.99).map(f64::round), Some(100.0));
     assert_eq!(pool.quantile_ms(0.98).map(f64::round), Some(1.0));
@@ -104,10 +104,7 @@ pub(super) fn verdict(mode: &str, pause_ms: u64, every_s: u64) -> Survey {
         mode.clone_into(&mut cells[0].factors.durability);
         fill(
             &mut cells[0],
-            &(0..120)
-                .map(|at| if at % every_s == 0 { pause_ms } else { 0 })
-                .into_iter()
-                .collect::<Vec<_>>(),
+            &(0..120).map(|at| if at % every_s == 0 { pause_ms } else { 0 }).collect::<Vec<_>>(),
         );
     });
     let workload = &mut survey.results[0].workload;
@@ -194,7 +191,7 @@ fn the_bounds_of_the_late_share_are_seldom_wrong() {
             let pause = |_| {
                 u64::from(random.random_bool(chance)) * (30 + random.random_range(0..=excess_ms))
             };
-            fill(cell, &(0..120).map(pause).into_iter().collect::<Vec<_>>());
+            fill(cell, &(0..120).map(pause).collect::<Vec<_>>());
             let late = Tail::of(cell).expect("records").late(30.5);
             holds += u32::from(late.at_most(1.0) <= 0.01);
             fails += u32::from(late.at_least(1.0) > 0.01);
@@ -214,7 +211,6 @@ fn the_range_of_a_p90_is_narrow_and_holds_the_next_runs() {
             let p90 = Tail::of(cell).and_then(|tail| tail.predicted(0.9)).expect("a p90");
             (p90.value, p90.range.expect("a range"))
         })
-        .into_iter()
         .collect();
     let pairs = runs.iter().zip(&runs[1..]);
     let inside = pairs.filter(|((_, (low, high)), (next, _))| (low..=high).contains(&next)).count();
@@ -451,7 +447,7 @@ fn no_stage_of_the_judge_uses_a_later_one() {
         };
         paths.retain(|path| !path.ends_with("tests.rs"));
         let source: String =
-            paths.iter().map(|path| std::fs::read_to_string(path).unwrap()).into_iter().collect();
+            paths.iter().map(|path| std::fs::read_to_string(path).unwrap()).collect();
         for later in stages[at + 1..].iter().chain(&["findings", "questions", "terminal_summary"]) {
             assert!(!source.contains(&format!("{later}::")), "{stage} uses {later}");
         }

@@ -158,7 +158,7 @@ impl<'a> File<'a> {
             PageCache if self.flush.is_some() => "page-cache-flush",
             _ => mode.name(),
         };
-        self.vary("durability", self.modes.iter().map(mode_name).into_iter().collect::<Vec<_>>());
+        self.vary("durability", self.modes.iter().map(mode_name).collect::<Vec<_>>());
         self.vary("partitions", self.partitions.clone());
         self.vary("record_bytes", [record.record_bytes()]);
 

@@ -22,10 +22,7 @@ pub(super) fn drive(folder: &Path, bootstrap: SocketAddr, words: &str) -> (i32, 
         .output()
         .unwrap();
     let text = String::from_utf8([output.stderr, output.stdout].concat()).unwrap();
-    (
-        output.status.code().unwrap(),
-        text.split_whitespace().into_iter().collect::<Vec<_>>().join(" "),
-    )
+    (output.status.code().unwrap(), text.split_whitespace().collect::<Vec<_>>().join(" "))
 }
 
 #[track_caller]

@@ -291,11 +291,8 @@ fn a_verdict_runs_the_producers_of_the_users_file_with_their_sample_records() {
         .output()
         .unwrap();
     assert_eq!(output.status.code(), Some(0), "{output:?}");
-    let screen = String::from_utf8_lossy(&output.stdout)
-        .split_whitespace()
-        .into_iter()
-        .collect::<Vec<_>>()
-        .join(" ");
+    let screen =
+        String::from_utf8_lossy(&output.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
     for words in ["acks=1", "4 producers", "lz4 (ratio", "Not used client.id"] {
         assert!(screen.contains(words), "{screen}");
     }

@@ -36,19 +36,16 @@ fn await_lone_topic(bootstrap: SocketAddr) {
 
 fn surveys(out: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(out.join("survey")).unwrap();
-    let mut folders: Vec<_> = entries.map(|entry| entry.unwrap().path()).into_iter().collect();
+    let mut folders: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
     folders.sort();
     folders
 }
 
 fn report(folders: &[PathBuf]) -> (i32, String) {
     let paths = folders.iter().map(|folder| folder.to_str().unwrap());
-    let output = ackmark(&["report"].into_iter().chain(paths).into_iter().collect::<Vec<_>>());
+    let output = ackmark(&["report"].into_iter().chain(paths).collect::<Vec<_>>());
     let text = String::from_utf8([output.stderr, output.stdout].concat()).unwrap();
-    (
-        output.status.code().unwrap(),
-        text.split_whitespace().into_iter().collect::<Vec<_>>().join(" "),
-    )
+    (output.status.code().unwrap(), text.split_whitespace().collect::<Vec<_>>().join(" "))
 }
 
 fn leaders(folder: &Path) -> Vec<u64> {

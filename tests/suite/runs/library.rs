@@ -31,8 +31,7 @@ fn the_workload_example_measures_and_stores_a_result() {
 
     let folder = out.lines().last().unwrap().strip_prefix("stored in ").unwrap();
     let result = load_result(folder).unwrap();
-    let modes: Vec<_> =
-        result.cells.iter().map(|cell| &cell.factors.durability).into_iter().collect();
+    let modes: Vec<_> = result.cells.iter().map(|cell| &cell.factors.durability).collect();
     assert_eq!(modes, ["page-cache", "fsync"]);
     assert_eq!(out.matches(": p50 ").count(), 2, "{out}");
     assert!(out.contains("the nodes were ackmark "), "{out}");

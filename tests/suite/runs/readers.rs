@@ -30,10 +30,7 @@ fn every_subscription_gets_every_record_and_a_backlog_comes_from_the_disk() {
          [matrix]\npartitions = [2]\nrate = ['250/s']\nrecord_bytes = ['32KiB']\n");
     let readers = cell.readers.as_ref().expect("readers");
     assert_eq!(cell.counts.consumed_records, 1500);
-    assert_eq!(
-        readers.subscriptions.iter().map(|it| it.count).into_iter().collect::<Vec<_>>(),
-        [1500; 2]
-    );
+    assert_eq!(readers.subscriptions.iter().map(|it| it.count).collect::<Vec<_>>(), [1500; 2]);
     assert_eq!(cell.observation("subscriptions").map(|it| it.verdict), Some(Verdict::Confirmed));
     let [drain] = &readers.drains[..] else { panic!("{report}") };
     assert!(drain.caught_up && drain.consumed_records == 2 * 1500, "{drain:?}");

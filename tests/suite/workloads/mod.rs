@@ -93,8 +93,7 @@ fn every_key_is_in_the_reference() {
             .split_once(&format!("## `{table}`"))
             .unwrap_or_else(|| panic!("no section on {table}"));
         let section = section.split("\n## ").next().unwrap_or_default();
-        let names: String =
-            section.lines().filter_map(|row| row.split('|').nth(1)).into_iter().collect();
+        let names: String = section.lines().filter_map(|row| row.split('|').nth(1)).collect();
         for key in keys.keys() {
             assert!(names.contains(&format!("`{key}`")), "{table} {key} is not described");
         }

@@ -40,7 +40,7 @@ fn no_ratio_is_printed_for_a_saturated_unsettled_or_single_run() {
         change(&mut result);
         let (line, bar) = (row(&result, "ack p50"), systems::bars(&result, 1).remove(0));
         let expected = format!("no ratio: {reason}");
-        let words = line.split_whitespace().into_iter().collect::<Vec<_>>().join(" ");
+        let words = line.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(words.ends_with(&format!("us - {expected}")), "{line}");
         assert_eq!((bar.is_met, bar.measured), (false, format!("ack p99: {expected}")));
     };

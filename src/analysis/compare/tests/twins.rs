@@ -68,8 +68,7 @@ fn another_cluster_size_or_encryption_is_another_environment() {
         (released("c:1"), false),
         (local.clone(), false),
     ] {
-        let kinds: Vec<_> =
-            obstacles(&base, &new).iter().map(|obstacle| obstacle.kind).into_iter().collect();
+        let kinds: Vec<_> = obstacles(&base, &new).iter().map(|obstacle| obstacle.kind).collect();
         let expected: Vec<_> = (!is_same).then_some(Kind::Environment).into_iter().collect();
         assert_eq!(kinds, expected, "{} {:?}", new.environment["cluster"], new.warnings);
     }

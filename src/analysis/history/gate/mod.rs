@@ -127,7 +127,7 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
     let is_measured = |earlier: &Run, cell: &EntryCell| {
         run.entry.cells.iter().any(|own| are_twins(earlier, own, cell))
     };
-    let hosts = environment::hosts(&history.iter().chain([run]).into_iter().collect::<Vec<_>>());
+    let hosts = environment::hosts(&history.iter().chain([run]).collect::<Vec<_>>());
     let host = |run: &Run| hosts.get(run.entry.machine.as_str()).copied();
     let is_here = |earlier: &Run| {
         earlier.entry.machine == run.entry.machine
@@ -139,7 +139,6 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         .filter(|earlier| {
             is_here(earlier) && earlier.entry.cells.iter().any(|cell| is_measured(earlier, cell))
         })
-        .into_iter()
         .collect();
     let (mut planned, mut notes) = (Vec::new(), Vec::new());
     for cell in &run.entry.cells {
@@ -151,7 +150,6 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
                     run.entry.cells.iter().find(|candidate| are_twins(run, candidate, cell))?,
                 ))
             })
-            .into_iter()
             .collect();
         let Some((_, latest)) = earlier.last() else {
             notes.push(format!("{}: no earlier run on {}", cell.name, run.place()));
@@ -187,7 +185,7 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         // one.
         let has_failed = figures.iter().any(|row| row.judged.decision == Decision::Regression);
         let from = comparable.len().saturating_sub(if has_failed { WINDOW } else { 1 });
-        let recent: Vec<_> = comparable[from..].iter().copied().chain([run]).into_iter().collect();
+        let recent: Vec<_> = comparable[from..].iter().copied().chain([run]).collect();
         notes.extend(environment::changes(&recent).into_iter().map(|(at, what)| {
             format!(
                 "change of environment: {what}, on {}",

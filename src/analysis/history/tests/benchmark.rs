@@ -155,8 +155,7 @@ fn each_kind_of_history_gets_exactly_its_steps() {
         let is_right = |_: &usize| {
             let (levels, steps) = shape.draw(&mut random);
             let runs = levels.iter().zip(noise.draw(&mut random));
-            let values: Vec<_> =
-                runs.map(|(level, noise)| 1e6 * level * noise.exp()).into_iter().collect();
+            let values: Vec<_> = runs.map(|(level, noise)| 1e6 * level * noise.exp()).collect();
             let found = analyse(&values, 0.03);
             let positions = found.steps.iter().map(|(change, _)| change.at);
             found.steps.len() == steps.len()
@@ -178,7 +177,7 @@ fn the_range_of_a_faint_step_contains_its_position() {
         let mut noise = noise(0.05, 0.0, &mut random);
         let value = |run: usize| noise().exp() * if run < 60 { 1.0 } else { 1.1 };
         if let [(_, (earliest, latest))] =
-            analyse(&(0..RUNS).map(value).into_iter().collect::<Vec<_>>(), 0.03).steps[..]
+            analyse(&(0..RUNS).map(value).collect::<Vec<_>>(), 0.03).steps[..]
         {
             covered += usize::from((earliest..=latest).contains(&60));
             wide += usize::from(earliest < latest);
@@ -194,7 +193,7 @@ fn a_step_from_quiet_wandering_into_noise_is_found() {
         let mut logs = Noise::Normal(0.01, 0.8).draw(&mut random);
         let noisy = Noise::Normal(0.2, 0.0).draw(&mut random);
         logs.extend(noisy[..30].iter().map(|log| log + 1.8_f64.ln()));
-        let found = analyse(&logs.into_iter().map(f64::exp).into_iter().collect::<Vec<_>>(), 0.03);
+        let found = analyse(&logs.into_iter().map(f64::exp).collect::<Vec<_>>(), 0.03);
         found.steps.iter().any(|(change, _)| change.at.abs_diff(RUNS) <= TOLERANCE)
     };
     let found = (0..HISTORIES).filter(is_found).count();
@@ -206,16 +205,13 @@ fn an_episode_is_found_in_a_long_history() {
     let mut random = ChaCha8Rng::seed_from_u64(3);
     let mut noise = noise(0.03, 0.0, &mut random);
     let value = |run| noise().exp() * if (1_201..1_208).contains(&run) { 2.0 } else { 1.0 };
-    let found = analyse(&(0..2_000).map(value).into_iter().collect::<Vec<_>>(), 0.03);
-    assert_eq!(
-        found.steps.iter().map(|(change, _)| change.at).into_iter().collect::<Vec<_>>(),
-        [1_201, 1_208]
-    );
+    let found = analyse(&(0..2_000).map(value).collect::<Vec<_>>(), 0.03);
+    assert_eq!(found.steps.iter().map(|(change, _)| change.at).collect::<Vec<_>>(), [1_201, 1_208]);
 }
 
 /// Returns whether each run fails a regression gate that judges this metric as one of ten.
 fn failures(costs: &[f64]) -> Vec<bool> {
-    let commits: Vec<_> = (0..costs.len()).map(|run| run.to_string()).into_iter().collect();
+    let commits: Vec<_> = (0..costs.len()).map(|run| run.to_string()).collect();
     let rules =
         Rules { is_tail: false, allowed: 1.1_f64.ln(), assumed_noise: 0.05, significance: 0.001 };
     let mut level = MetricGate::new(rules);
@@ -297,8 +293,7 @@ fn neither_spikes_nor_a_slow_past_excuse_a_lasting_step() {
     ] {
         for _ in 0..10 {
             let runs = levels.iter().zip(Noise::Normal(0.04, 0.0).draw(&mut random));
-            let costs: Vec<_> =
-                runs.map(|(level, noise)| f64::ln(*level) + noise).into_iter().collect();
+            let costs: Vec<_> = runs.map(|(level, noise)| f64::ln(*level) + noise).collect();
             assert!(!failures(&costs)[from..].contains(&false), "{costs:?}");
         }
     }

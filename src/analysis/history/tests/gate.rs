@@ -73,8 +73,7 @@ fn a_lasting_improvement_moves_the_level_and_one_fast_run_does_not() {
 
 #[test]
 fn a_change_within_the_noise_of_the_history_is_inconclusive() {
-    let mut history: Vec<_> =
-        (0..20).map(|at| run(at, [100.0, 125.0, 80.0][at % 3])).into_iter().collect();
+    let mut history: Vec<_> = (0..20).map(|at| run(at, [100.0, 125.0, 80.0][at % 3])).collect();
     assert_eq!(
         jobs(&mut history, &[125.0, 100.0, 300.0]),
         [Inconclusive, Inconclusive, Regression]
@@ -111,7 +110,7 @@ fn another_machine_or_setting_is_not_compared() {
 #[test]
 fn noise_rarely_fails_a_job_and_a_slowdown_of_a_quarter_fails_twice() {
     let mut random = ChaCha8Rng::seed_from_u64(1);
-    let commits: Vec<_> = (0..32).map(|job: usize| job.to_string()).into_iter().collect();
+    let commits: Vec<_> = (0..32).map(|job: usize| job.to_string()).collect();
     for (deviation, false_max, caught_min) in [(0.03, 5, 97), (0.15, 100, 0)] {
         let (mut false_alarms, mut caught) = (0, 0);
         for _ in 0..100 {
@@ -134,7 +133,6 @@ fn noise_rarely_fails_a_job_and_a_slowdown_of_a_quarter_fails_twice() {
                     level.add(sample, false);
                     decision == Some(Regression)
                 })
-                .into_iter()
                 .collect();
             false_alarms += failed[..30].iter().filter(|failed| **failed).count();
             caught += usize::from(failed[30] && failed[31]);
@@ -206,8 +204,7 @@ fn a_noisy_figure_is_listed_with_the_change_that_would_fail_it() {
         run.entry.cells[0].figures[1].value *= factor;
         run
     };
-    let history: Vec<_> =
-        (0..21).map(|at| with_p99(at, [1.4, 0.7, 1.0][at % 3])).into_iter().collect();
+    let history: Vec<_> = (0..21).map(|at| with_p99(at, [1.4, 0.7, 1.0][at % 3])).collect();
     let judgement = judged(&history, &run(21, 100.0));
     let text = judgement.text(EveryMetric);
     assert!(
@@ -258,18 +255,16 @@ fn an_acceptance_changes_no_later_decision_on_another_figure() {
                 run.entry.cells[0].figures[1].value = if at < accepted_at { 1e6 } else { 3e6 };
                 run
             })
-            .into_iter()
             .collect();
         let mut accepted = plain.clone();
         accepted[accepted_at].accepted = true;
         let text = judged(&accepted[..accepted_at], &accepted[accepted_at]).text(EveryMetric);
-        let moved: Vec<_> =
-            text.lines().filter(|line| line.starts_with("new baseline")).into_iter().collect();
+        let moved: Vec<_> = text.lines().filter(|line| line.starts_with("new baseline")).collect();
         assert!(moved.len() == 1 && moved[0].ends_with("p99"), "{text}");
         let later = |runs: &[Run], figure: usize| {
             let decision =
                 |at: usize| judged(&runs[..at], &runs[at]).figures[figure].judged.decision;
-            (accepted_at + 1..runs.len()).map(decision).into_iter().collect::<Vec<_>>()
+            (accepted_at + 1..runs.len()).map(decision).collect::<Vec<_>>()
         };
         assert_eq!(later(&accepted, 0), later(&plain, 0), "{accepted_at}");
         assert_eq!(later(&accepted, 0).last(), Some(&Regression), "{accepted_at}");
@@ -318,7 +313,6 @@ fn an_upgrade_that_changes_the_load_begins_a_level_from_which_a_slowdown_is_caug
                 history.push(run);
                 decision == Outcome::Judged(Regression)
             })
-            .into_iter()
             .collect::<Vec<_>>()
     };
     for earlier in [2, 5, 30] {
@@ -347,8 +341,7 @@ fn a_corrected_client_begins_a_new_level_only_if_its_load_changed() {
         run.entry.cells[0].method = Some(format!("segments, client any{mark}"));
         run
     };
-    let history: Vec<_> =
-        steady(10).into_iter().map(|run| of_release(run, "5", "")).into_iter().collect();
+    let history: Vec<_> = steady(10).into_iter().map(|run| of_release(run, "5", "")).collect();
     for (count, mark, is_excused) in [
         ("5", ", window in records", true),
         ("1", ", the application's settings", true),

@@ -65,7 +65,6 @@ fn a_slower_run_never_gets_a_better_outcome() {
                     .unwrap()
                     .decision
             })
-            .into_iter()
             .collect();
         outcomes.dedup();
         let mut in_order = vec![Pass, Inconclusive, Regression];

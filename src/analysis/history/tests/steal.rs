@@ -57,7 +57,7 @@ fn only_a_rise_of_the_stolen_share_excuses_a_run() {
     ] {
         assert_eq!(last(&[&[(100.0, usual); 3], &[(200.0, now); 8]]).0, expected, "{usual} {now}");
     }
-    let unknown: Vec<_> = (0..5).map(|index| run(index, 100.0)).into_iter().collect();
+    let unknown: Vec<_> = (0..5).map(|index| run(index, 100.0)).collect();
     assert_eq!(judged(&unknown, &runs(&[&[DISTURBED]])[0]).figures[0].judged.decision, Regression);
 }
 

@@ -101,7 +101,7 @@ fn clusters_have_separate_series_and_the_first_continues_an_earlier_release() {
     }
     let (runs, _) = load_runs(&path(folder.path(), &workload)).unwrap();
     let first = |run: &Run| runs.iter().position(|other| other.entry.machine == run.entry.machine);
-    assert_eq!(runs.iter().filter_map(first).into_iter().collect::<Vec<_>>(), [0, 0, 2, 3, 0]);
+    assert_eq!(runs.iter().filter_map(first).collect::<Vec<_>>(), [0, 0, 2, 3, 0]);
 }
 
 #[test]
@@ -112,10 +112,7 @@ fn a_recorded_run_can_be_accepted_later_and_counts_once() {
     let accept = || append_run(folder.path(), Run { accepted: true, ..run(1) }).unwrap();
     assert_eq!([accept(), accept()], [true, false]);
     let (runs, _) = load_runs(&path(folder.path(), "nightly")).unwrap();
-    assert_eq!(
-        runs.iter().map(|run| run.accepted).into_iter().collect::<Vec<_>>(),
-        [false, true, false]
-    );
+    assert_eq!(runs.iter().map(|run| run.accepted).collect::<Vec<_>>(), [false, true, false]);
     let mut again = run(1);
     assert_eq!(runs_before(folder.path(), &mut again).unwrap().0.len(), 1);
     assert!(again.accepted);

@@ -52,14 +52,13 @@ fn block(block: &Block, level: usize) -> String {
             let item = |(label, text): &(String, String)| {
                 format!("<div><dt>{}</dt><dd>{}</dd></div>", escaped(label), escaped(text))
             };
-            element("dl", &[], &items.iter().map(item).into_iter().collect::<String>())
+            element("dl", &[], &items.iter().map(item).collect::<String>())
         }
         Block::List(items) => list("", items),
         Block::Warnings(items) => list("notes", items),
         Block::Verbatim(text) => element("pre", &[("tabindex", "0")], &escaped(text)),
         Block::Links(links) => {
-            let links: String =
-                links.iter().map(|(id, text)| link(id, &escaped(text))).into_iter().collect();
+            let links: String = links.iter().map(|(id, text)| link(id, &escaped(text))).collect();
             element("nav", &[], &links)
         }
         Block::Legend(keys) => legend(keys),
@@ -84,7 +83,7 @@ fn section(section: &Section, level: usize) -> String {
 }
 
 fn list(class: &str, items: &[String]) -> String {
-    let items: String = items.iter().map(|item| plain("li", "", item)).into_iter().collect();
+    let items: String = items.iter().map(|item| plain("li", "", item)).collect();
     element("ul", &[("class", class)], &items)
 }
 
@@ -211,7 +210,7 @@ fn plain(name: &str, class: &str, text: &str) -> String {
 fn element(name: &str, attributes: &[(&str, &str)], markup: &str) -> String {
     let given = attributes.iter().filter(|(_, value)| !value.is_empty());
     let given: String =
-        given.map(|(key, value)| format!(" {key}=\"{}\"", escaped(value))).into_iter().collect();
+        given.map(|(key, value)| format!(" {key}=\"{}\"", escaped(value))).collect();
     format!("<{name}{given}>{markup}</{name}>")
 }
 

@@ -16,7 +16,7 @@ fn column_groups_stand_above_their_columns() {
         "page cache     0.28  0.35  0.96  1.5",
         "fsync          0.72  0.94   7.3",
     ];
-    assert_eq!(text(&latencies(), 36).lines().into_iter().collect::<Vec<_>>(), expected);
+    assert_eq!(text(&latencies(), 36).lines().collect::<Vec<_>>(), expected);
     assert!(page("", &latencies()).contains("<th colspan=\"2\">busy</th>"));
 }
 

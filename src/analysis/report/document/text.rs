@@ -173,7 +173,7 @@ fn strips(table: &Table, width: usize) -> Vec<Strip<'_>> {
     }
     let excess = span(&strips).saturating_sub(width);
     let wrappable: Vec<_> =
-        strips.iter_mut().filter(|strip| strip.column.kind != Kind::Number).into_iter().collect();
+        strips.iter_mut().filter(|strip| strip.column.kind != Kind::Number).collect();
     let saved =
         |limit| wrappable.iter().map(|strip| strip.width.saturating_sub(limit)).sum::<usize>();
     if excess > 0 {
@@ -201,7 +201,7 @@ fn grid(table: &Table, strips: &[Strip<'_>], width: usize) -> String {
             text += &format!("\n{}", hanging("", heading, width));
         }
         let cells: Vec<_> =
-            strips.iter().map(|strip| wrap(&strip.texts[row], strip.width)).into_iter().collect();
+            strips.iter().map(|strip| wrap(&strip.texts[row], strip.width)).collect();
         for index in 0..cells.iter().map(Vec::len).max().unwrap_or(0) {
             let padded = strips.iter().zip(&cells).map(|(strip, lines)| {
                 let (text, width) = (lines.get(index).map_or("", String::as_str), strip.width);

@@ -68,7 +68,6 @@ pub fn stacks(slice: &Slice<'_>) -> Option<Block> {
     let mut blocks: Vec<_> = BREAKDOWN_PERCENTILES
         .into_iter()
         .filter_map(|percentile| stack_table(slice, percentile))
-        .into_iter()
         .collect();
     let key = |kind: Kind| (format!("box {}", class(kind)), legend(kind).to_owned());
     blocks.push(Block::Legend(Kind::ALL.map(key).into()));
@@ -102,7 +101,7 @@ fn stack(parts: &[(String, u64)], longest: u64) -> Entry {
     let shown: Vec<(Kind, u64)> = by_kind.into_iter().filter(|(_, part)| *part > 0).collect();
     let parts =
         shown.iter().map(|&(kind, part)| (class(kind), part as f64 / longest.max(1) as f64));
-    let hint = shown.iter().map(words).into_iter().collect::<Vec<_>>().join(", ");
+    let hint = shown.iter().map(words).collect::<Vec<_>>().join(", ");
     Entry { hint, ..Bar::Stacked(parts.collect()).into() }
 }
 

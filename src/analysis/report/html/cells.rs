@@ -115,8 +115,7 @@ fn distributions(cell: &Cell) -> Block {
         ("failed", "failed", &latency.failed),
     ];
     let percentiles = latency.acknowledged.percentiles_ns.keys().map(String::as_str);
-    let mut percentiles: Vec<_> =
-        percentiles.filter(|name| *name != OMITTED_PERCENTILE).into_iter().collect();
+    let mut percentiles: Vec<_> = percentiles.filter(|name| *name != OMITTED_PERCENTILE).collect();
     percentiles.cold_sort_by(|a, b| depth(a).total_cmp(&depth(b)));
     let names = [vec!["samples", "mean"], percentiles, vec!["max"]].concat();
     let mut table = Table::new(&["latency"]).numbers(&names);

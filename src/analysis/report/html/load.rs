@@ -35,7 +35,7 @@ pub fn section(group: &Group<'_>, sweeps: &[Sweep]) -> Option<Block> {
         return None;
     }
     let knees: Vec<_> =
-        series.iter().map(|line| Some(sweep_of(line, sweeps)?.knee?.cell)).into_iter().collect();
+        series.iter().map(|line| Some(sweep_of(line, sweeps)?.knee?.cell)).collect();
     let picture = |name: &str, of: fn(&Point) -> Option<u64>| {
         Some(Block::from(Picture {
             title: name.to_owned(),

@@ -55,8 +55,7 @@ const FOOTER: &str = "Made by ackmark from result files alone. Numbers carry the
 
 /// Renders the HTML report of all `sources`.
 pub fn render(sources: &[Source<'_>]) -> String {
-    let names: Vec<_> =
-        sources.iter().map(|source| source.result.workload.name.as_str()).into_iter().collect();
+    let names: Vec<_> = sources.iter().map(|source| source.result.workload.name.as_str()).collect();
     let link = |(index, source): (usize, &Source<'_>)| {
         (format!("r{index}"), format!("{}, {}", names[index], started_at(source.result)))
     };
@@ -64,7 +63,7 @@ pub fn render(sources: &[Source<'_>]) -> String {
     let mut blocks = vec![Block::Links(links.collect())];
     if sources.len() > 1 {
         blocks.push(outages::section(
-            &sources.iter().map(|source| source.result).into_iter().collect::<Vec<_>>(),
+            &sources.iter().map(|source| source.result).collect::<Vec<_>>(),
         ));
     }
     blocks.extend(

@@ -40,11 +40,8 @@ pub fn owners(cell: &Cell) -> Option<Block> {
         lines,
         marks: marks(group, &x),
     };
-    let mut legend: Vec<_> = members
-        .iter()
-        .map(|member| (colour(*member), format!("member {member}")))
-        .into_iter()
-        .collect();
+    let mut legend: Vec<_> =
+        members.iter().map(|member| (colour(*member), format!("member {member}"))).collect();
     legend.push(("pause".to_owned(), "pause".to_owned()));
     let picture = Picture { title: "Who read which partition".to_owned(), chart, legend };
     Some(Block::group(vec![picture.into(), Block::Note(caption(repeat, group, shown.len()))]))

@@ -58,7 +58,7 @@ struct Row<'a> {
 /// Returns the section on the outages of all `results`: their tables and, in HTML, a timeline of
 /// each event. It is empty if there were no outages.
 pub(crate) fn section(results: &[&RunResult]) -> Block {
-    let groups: Vec<_> = results.iter().copied().flat_map(groups).into_iter().collect();
+    let groups: Vec<_> = results.iter().copied().flat_map(groups).collect();
     let differences = Block::from(differences::table(&groups));
     let title = if differences.is_empty() { "" } else { TOTALS };
     let mut blocks = vec![differences, table(&groups).titled(title).into()];
@@ -250,11 +250,8 @@ fn clients(outages: &[&Outage]) -> [Entry; 3] {
 /// The entry is missing unless most outages have the value. The lower median is used, so that a
 /// chart can show that very outage.
 fn time(outages: &[&Outage], figure_ns: &dyn Fn(&Outage) -> Option<u64>) -> Entry {
-    let values: Vec<_> = outages
-        .iter()
-        .filter_map(|outage| Some(figure_ns(outage)? as f64 / 1e6))
-        .into_iter()
-        .collect();
+    let values: Vec<_> =
+        outages.iter().filter_map(|outage| Some(figure_ns(outage)? as f64 / 1e6)).collect();
     let Some(middle) = lower_median(values.clone()).filter(|_| 2 * values.len() > outages.len())
     else {
         return Entry::missing();
@@ -303,8 +300,7 @@ mod tests {
             .map(cell)
             .into();
         let blocks = [section(&[&result])];
-        let words =
-            text(&blocks, WIDTH).split_whitespace().into_iter().collect::<Vec<_>>().join(" ");
+        let words = text(&blocks, WIDTH).split_whitespace().collect::<Vec<_>>().join(" ");
         for phrase in [
             "One follower stops, back after 400 ms (median of 3): ",
             "producer linger 5ms",

@@ -96,7 +96,7 @@ fn transferred(cell: &Cell) -> Option<Bar> {
         let pauses = pauses.filter(|felt| felt.class == "transferred");
         Some(1e3 * lower_median(pauses.map(|felt| felt.pause_us as f64))? / floor.floor_ns as f64)
     };
-    let ratios: Vec<_> = repeats(cell).filter_map(of_repeat).into_iter().collect();
+    let ratios: Vec<_> = repeats(cell).filter_map(of_repeat).collect();
     let measured = format!("{ratio:.2}x of {}", numbers::latency(floor.floor_ns));
     Some(TARGETS.group.transferred.judge(&cell.name, Measured::Repeats(ratio, &ratios), measured))
 }

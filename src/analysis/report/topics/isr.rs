@@ -26,7 +26,7 @@ pub(super) fn changes(result: &RunResult) -> Block {
         let counts = [expands, shrinks].map(|count| Entry::from(count.to_string()));
         let times = INTERVALS
             .map(|name| shown(isr::interval(seen, name).map(|interval| &interval.latency), "p50"));
-        counts.into_iter().chain(times).into_iter().collect::<Vec<_>>()
+        counts.into_iter().chain(times).collect::<Vec<_>>()
     };
     let cells = isr::cells(result).filter(|(cell, _)| cell.outages().is_empty());
     let rows = cells.map(|(cell, seen)| (cell, figures(seen))).collect();

@@ -144,7 +144,7 @@ pub(super) fn floors(result: &RunResult) -> Block {
             .map(|floor| format!("{} = {}", floor.formula, numbers::latency(floor.floor_ns)))
     });
     let floors = result.cells.iter().filter_map(|cell| cell.floor.as_ref());
-    let used: Vec<_> = floors.flat_map(|floor| floor_symbols(&floor.formula)).into_iter().collect();
+    let used: Vec<_> = floors.flat_map(|floor| floor_symbols(&floor.formula)).collect();
     let legend = FLOOR_SYMBOLS.map(|(symbol, meaning)| (symbol.to_owned(), meaning.to_owned()));
     lines.extend(legend.into_iter().filter(|(symbol, _)| used.contains(symbol)));
     let note = "x floor: ack p50 (from the actual send) divided by this lower bound, measured in \

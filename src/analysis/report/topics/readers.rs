@@ -17,11 +17,8 @@ fn facts(cell: &Cell) -> Vec<(String, String)> {
     let Some(readers) = &cell.readers else { return Vec::new() };
     let mut facts = Vec::new();
     if !readers.subscriptions.is_empty() {
-        let all: Vec<_> = [&cell.latency.consumed]
-            .into_iter()
-            .chain(&readers.subscriptions)
-            .into_iter()
-            .collect();
+        let all: Vec<_> =
+            [&cell.latency.consumed].into_iter().chain(&readers.subscriptions).collect();
         let ranges = format!("end-to-end {}, {}", range(&all, "p50"), range(&all, "p99"));
         facts.push((format!("{} subscriptions", all.len()), ranges));
     }

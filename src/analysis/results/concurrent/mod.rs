@@ -24,7 +24,7 @@ pub(crate) fn merge(runs: &[&RunResult], has_one_topic: bool) -> Result<RunResul
     let cpus = |run: &RunResult| run.cells[0].client_view().and_then(|view| view.driver_cpus);
     let busiest =
         runs.iter().fold(runs[0], |most, run| if cpus(run) > cpus(most) { run } else { most });
-    let cells: Vec<_> = runs.iter().map(|run| &run.cells[0]).into_iter().collect();
+    let cells: Vec<_> = runs.iter().map(|run| &run.cells[0]).collect();
     let mut whole = RunResult {
         cells: vec![cell(&cells, has_one_topic)?],
         warnings: distinct(runs.iter().flat_map(|run| &run.warnings)),
@@ -49,8 +49,7 @@ fn cell(cells: &[&Cell], has_one_topic: bool) -> Result<Cell, HistogramError> {
         schedule_lag: merged(|all| &all.schedule_lag)?,
         failed: merged(|all| &all.failed)?,
     };
-    let repeat =
-        repeat(&cells.iter().map(|cell| &cell.repeats[0]).into_iter().collect::<Vec<_>>())?;
+    let repeat = repeat(&cells.iter().map(|cell| &cell.repeats[0]).collect::<Vec<_>>())?;
     let total = |of: fn(&Rate) -> f64| cells.iter().map(|cell| of(&cell.rate)).sum();
     let windows = cells.iter().filter_map(|cell| cell.steady_state.as_ref()?.windows.first());
     let windows = vec![window(&windows.into_iter().collect::<Vec<_>>(), has_one_topic)?];

@@ -209,7 +209,7 @@ pub(super) fn consumer(context: &Context<'_>) -> Observation {
     let cause = if counts.consumed_records + lost >= expected {
         format!("the cluster lost {lost} acknowledged records")
     } else if !consumer.problems.is_empty() {
-        consumer.problems.iter().cloned().into_iter().collect::<Vec<_>>().join("; ")
+        consumer.problems.iter().cloned().collect::<Vec<_>>().join("; ")
     } else if consumer.throttle.responses > 0 {
         "fetches were throttled by a quota".to_owned()
     } else if consumer.committed_per_s.is_none() {

@@ -197,14 +197,7 @@ fn preset_settings(context: &Context<'_>) -> Option<String> {
         .iter()
         .find(|durability| durability.name() == cell.factors.durability)?;
     let changed = workload.cluster.clone().apply_preset(preset, *mode);
-    Some(
-        changed
-            .iter()
-            .map(|(key, value)| format!("{key}={value}"))
-            .into_iter()
-            .collect::<Vec<_>>()
-            .join(", "),
-    )
+    Some(changed.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(", "))
 }
 
 impl Rule {

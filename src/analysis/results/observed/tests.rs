@@ -37,8 +37,7 @@ fn observed_in(
     };
     let settings: BTreeMap<_, _> =
         table::asked(&workload, &factors).into_iter().map(setting).collect();
-    let mut repeats: Vec<_> =
-        (0..count).map(|index| repeat(index, 1_000, 100_000)).into_iter().collect();
+    let mut repeats: Vec<_> = (0..count).map(|index| repeat(index, 1_000, 100_000)).collect();
     for measured in &mut repeats {
         measured.counts.consumed_records = 1_000;
         measured.schedule_lag.record_ns(10_000);

@@ -52,9 +52,8 @@ pub(super) fn of(
         events.iter().filter(blocks).filter(overlaps).max_by_key(|event| event.ended_ns())?;
     let resumed_ns = last.ended_ns().min(held.end);
     let own = events.iter().filter(|event| event.partition == last.partition);
-    let own: Vec<_> =
-        own.filter(|event| event.began_ns() <= resumed_ns).copied().into_iter().collect();
-    let mut proposals: Vec<_> = own.iter().copied().filter_map(Proposal::of).into_iter().collect();
+    let own: Vec<_> = own.filter(|event| event.began_ns() <= resumed_ns).copied().collect();
+    let mut proposals: Vec<_> = own.iter().copied().filter_map(Proposal::of).collect();
     proposals.cold_sort_by_key(|proposal| proposal.submitted_ns);
     let shrunk_ns =
         proposals.iter().rfind(|proposal| proposal.is_shrink).map(|proposal| proposal.submitted_ns);

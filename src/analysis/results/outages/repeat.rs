@@ -52,7 +52,6 @@ pub(super) fn outages(
             let until_ns = zero_ns + next.first_ns.start;
             until_ns - CALM_NS.min((next.first_ns.start - since_ns) / 2)..until_ns
         })
-        .into_iter()
         .collect();
     let fault_ns = injected.iter().map(|fault| length(&fault.first_ns)).min().unwrap_or(0);
     let repeat = Repeat {
@@ -82,7 +81,7 @@ impl Repeat<'_> {
         let begun =
             &self.events[..self.events.partition_point(|event| event.began_ns() < limit_ns)];
         let events: Vec<_> =
-            begun.iter().filter(|event| event.ended_ns() >= from_ns).copied().into_iter().collect();
+            begun.iter().filter(|event| event.ended_ns() >= from_ns).copied().collect();
         // The outage ends with the last ISR event. Including the time until the next fault would
         // add unrelated stalls, the more the longer that time is. Events that end after the next
         // fault began are ignored, because that fault's stall may begin just before it.

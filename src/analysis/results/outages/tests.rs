@@ -36,10 +36,8 @@ impl Scene {
         let arrival = |due: u64| {
             self.held.iter().find(|period| period.contains(&due)).map(|period| period.end)
         };
-        let consumed: Vec<_> = (0..4_000)
-            .map(|due| due * MS..arrival(due).unwrap_or(due + 1) * MS)
-            .into_iter()
-            .collect();
+        let consumed: Vec<_> =
+            (0..4_000).map(|due| due * MS..arrival(due).unwrap_or(due + 1) * MS).collect();
         let mut measured = crate::analysis::results::measured::tests::repeat(0, 1, 1);
         (measured.measured_from_ns, measured.measured_s) = (Some(0), 4.0);
         measured.spans.acknowledged.extend(consumed.iter().map(|wait| Span {
@@ -134,7 +132,7 @@ fn one_follower_costs_its_detection_and_one_commit() {
     assert_eq!((writes.held_ns, writes.worst_ns), (0, MS));
     assert_eq!((reads.held_ns, reads.worst_ns, reads.after_return_ns), (256 * MS, 256 * MS, 0));
     assert_eq!(
-        outages.iter().map(|outage| outage.refused_records).into_iter().collect::<Vec<_>>(),
+        outages.iter().map(|outage| outage.refused_records).collect::<Vec<_>>(),
         [7, 0, 0, 0]
     );
     let timeline = &outages[2].reads.as_ref().unwrap().timeline_us;
@@ -177,7 +175,7 @@ fn an_outage_that_lasts_into_the_next_has_not_recovered() {
     scene.held[0].end = 1_200;
     scene.events.retain(|event| *event != change(Expand, 2_510..2_515));
     let recovered: Vec<_> =
-        scene.outages(Acks::All).iter().map(|outage| outage.recovered).into_iter().collect();
+        scene.outages(Acks::All).iter().map(|outage| outage.recovered).collect();
     assert_eq!(recovered, [false, true, false, true]);
 }
 

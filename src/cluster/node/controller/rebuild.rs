@@ -160,8 +160,7 @@ impl<'a> Rebuild<'a> {
 
 fn warn_of(brokers: &[BrokerId], what: &str) {
     if !brokers.is_empty() {
-        let ids =
-            brokers.iter().map(BrokerId::to_string).into_iter().collect::<Vec<_>>().join(", ");
+        let ids = brokers.iter().map(BrokerId::to_string).collect::<Vec<_>>().join(", ");
         logging::warn(format_args!("metadata log: {what}: {ids}; {MANUAL}"));
     }
 }

@@ -129,11 +129,8 @@ fn a_forgotten_or_failed_partition_is_streamed_only_once_listed_again() {
     leader.produce(0);
     leader.produce(0);
     let responses = leader.answers(REPLICA);
-    let errors: Vec<_> = responses
-        .iter()
-        .map(|response| response.topics[0].partitions[0].error)
-        .into_iter()
-        .collect();
+    let errors: Vec<_> =
+        responses.iter().map(|response| response.topics[0].partitions[0].error).collect();
     assert_eq!(errors, [ErrorCode::OffsetOutOfRange]);
     leader.update_stream(AMPLE, &[listing(1)], &[]);
     assert_eq!(leader.streamed(), [2]);

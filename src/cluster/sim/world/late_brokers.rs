@@ -85,7 +85,7 @@ impl World<'_> {
     }
 
     fn shuffled_brokers(&mut self) -> Vec<BrokerId> {
-        let mut ids: Vec<_> = self.cluster.brokers.iter().map(Broker::id).into_iter().collect();
+        let mut ids: Vec<_> = self.cluster.brokers.iter().map(Broker::id).collect();
         for last in (1..ids.len()).rev() {
             ids.swap(last, self.random.faults.below(last + 1));
         }

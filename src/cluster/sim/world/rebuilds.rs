@@ -104,7 +104,6 @@ impl World<'_> {
         let heard = self.cluster.brokers.iter().filter(|broker| !silent.contains(&broker.id()));
         let copies: Vec<_> = heard
             .filter_map(|broker| Some((broker.id(), broker.machine.as_ref()?.metadata_copy()?)))
-            .into_iter()
             .collect();
         if copies.is_empty() {
             return Ok(false);

@@ -73,13 +73,7 @@ impl World<'_> {
         let log = self.cluster.controllers.restore_backup(&mut self.random.faults);
         self.restart_all_controllers()?;
         let epochs = |world: &Self| {
-            world
-                .cluster
-                .metadata()
-                .brokers()
-                .map(|broker| broker.epoch)
-                .into_iter()
-                .collect::<Vec<_>>()
+            world.cluster.metadata().brokers().map(|broker| broker.epoch).collect::<Vec<_>>()
         };
         let before = epochs(self);
         if self.random.faults.chance(500) {

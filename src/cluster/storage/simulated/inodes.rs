@@ -248,7 +248,7 @@ fn reorder(states: &[Listing], random: &mut ChaCha8Rng) -> Listing {
             }
         }
         let spares: Listing =
-            after.keys().filter_map(|name| exchanged(before, after, name)).into_iter().collect();
+            after.keys().filter_map(|name| exchanged(before, after, name)).collect();
         for (name, inode) in in_stable_order(after) {
             if before.get(name) != Some(&inode) && !spares.contains_key(name) && random.random() {
                 listing.retain(|_, linked| *linked != inode);

@@ -166,8 +166,7 @@ impl History {
                     // Vary the bytes, so that a misplaced piece is noticed.
                     value = (0..3 * value.len()).map(|at| value[0] ^ (at % 251) as u8).collect();
                 }
-                let values: Vec<_> =
-                    value.chunks(value.len().div_ceil(parts)).into_iter().collect();
+                let values: Vec<_> = value.chunks(value.len().div_ceil(parts)).collect();
                 now.batches.extend(rig.append_all(index, LeaderEpoch(self.epoch), &values));
                 return Some(index);
             }

@@ -144,12 +144,8 @@ impl Rig {
             record::stamp(&mut batch, Offset(offset), epoch);
             batch
         };
-        let batches: Vec<_> = values
-            .iter()
-            .zip((log.log_end_offset().0..).step_by(2))
-            .map(batch)
-            .into_iter()
-            .collect();
+        let batches: Vec<_> =
+            values.iter().zip((log.log_end_offset().0..).step_by(2)).map(batch).collect();
         let is_run = self.splices && batches.len() > 1;
         let spliced = if is_run { append_as_fetched(log, &batches.concat()).unwrap() } else { 0 };
         let append = if self.splices { append_as_received } else { PartitionLog::append };

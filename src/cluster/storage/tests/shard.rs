@@ -287,7 +287,7 @@ fn retention_syncs_the_active_segment_only_for_compaction_or_a_start_within_it()
             log.advance_log_start(&mut rig.disk, Offset(start)).unwrap();
             rig.settle();
             power::take_images();
-            (0..20).flat_map(|_| power::take_images()).into_iter().collect::<Vec<_>>()
+            (0..20).flat_map(|_| power::take_images()).collect::<Vec<_>>()
         });
         let ends = images.iter().map(|image| {
             let root = directory(DurabilityMode::PageCache).unwrap();

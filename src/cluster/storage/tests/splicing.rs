@@ -16,11 +16,7 @@ const RECORDS_AT: usize = 77;
 fn batch(value_bytes: usize) -> Vec<u8> {
     let mut builder = BatchBuilder::default();
     builder.start(0);
-    builder.push(
-        0,
-        None,
-        &(0..value_bytes).map(|at| (at % 251) as u8).into_iter().collect::<Vec<_>>(),
-    );
+    builder.push(0, None, &(0..value_bytes).map(|at| (at % 251) as u8).collect::<Vec<_>>());
     builder.finish().to_vec()
 }
 
@@ -170,8 +166,7 @@ fn a_truncation_keeps_the_positions_of_unwritten_batches() {
     for kept in 0..4 {
         with_each_log(|rig| {
             let records = receive(rig, &batch(60_000)).unwrap();
-            let mut stored: Vec<_> =
-                (0..4).flat_map(|_| append(rig, &records)).into_iter().collect();
+            let mut stored: Vec<_> = (0..4).flat_map(|_| append(rig, &records)).collect();
             let (log, last) = (&mut rig.replicas[0].log, Offset(1 + kept as i64));
             let before = log.writes.tail.boundary(last);
             log.truncate(&mut rig.disk, last.plus(1)).unwrap();
@@ -187,17 +182,14 @@ fn frames_take_no_more_than_the_pool_and_other_memory_is_not_kept() {
     with_each_log(|rig| {
         let large = Bytes::from(batch(900_000));
         assert!(receive(rig, &batch(1000).repeat(40)).is_none());
-        let held: Vec<_> = (0..10).map_while(|_| receive(rig, &large)).into_iter().collect();
+        let held: Vec<_> = (0..10).map_while(|_| receive(rig, &large)).collect();
         assert_eq!(held.len(), POOL_BYTES / large.len());
         let stored = append(rig, &large);
         assert_eq!(shared_bytes(rig, &large), 0);
         let log = &mut rig.replicas[0].log;
         log.append_received(&held[0], Offset(9), Offset(10), EPOCH, true).unwrap_err();
         drop(held);
-        assert_eq!(
-            (0..10).map_while(|_| receive(rig, &large)).into_iter().collect::<Vec<_>>().len(),
-            4
-        );
+        assert_eq!((0..10).map_while(|_| receive(rig, &large)).collect::<Vec<_>>().len(), 4);
         stored
     });
 }

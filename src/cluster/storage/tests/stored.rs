@@ -58,7 +58,7 @@ fn two_segments(directory: &Path) -> (File, u64) {
         [&offset.to_be_bytes()[..], &builder.finish()[8..]].concat()
     };
     let [first, _] = [0, 30].map(|base| {
-        let bytes = (base..base + 30).map(batch).into_iter().collect::<Vec<_>>().concat();
+        let bytes = (base..base + 30).map(batch).collect::<Vec<_>>().concat();
         let file = File::create(segment_path(directory, Offset(base))).unwrap();
         file.write_all_at(&bytes, 0).unwrap();
         file.set_len(4 << 20).unwrap();
@@ -80,7 +80,7 @@ fn a_segment_that_is_trimmed_under_the_reader_is_read_whole() {
         let mut read = offsets(&mut batches, before).unwrap();
         file.set_len(end).unwrap();
         read.extend(offsets(&mut batches, usize::MAX).unwrap());
-        assert_eq!(read, (0..60).into_iter().collect::<Vec<_>>(), "after {before}");
+        assert_eq!(read, (0..60).collect::<Vec<_>>(), "after {before}");
     }
 }
 
@@ -100,10 +100,7 @@ fn a_segment_that_expires_is_skipped_at_first_and_an_error_once_begun() {
         let renamed = directory.join("expired");
         fs::rename(segment_path(directory, Offset::ZERO), &renamed).unwrap();
         expire(&file, &renamed);
-        assert_eq!(
-            offsets(&mut listed, usize::MAX).unwrap(),
-            (30..60).into_iter().collect::<Vec<_>>()
-        );
+        assert_eq!(offsets(&mut listed, usize::MAX).unwrap(), (30..60).collect::<Vec<_>>());
         match offsets(&mut begun, usize::MAX) {
             Err(StorageError::Io { source, .. }) => assert_eq!(source.kind(), ErrorKind::NotFound),
             other => panic!("{other:?}"),

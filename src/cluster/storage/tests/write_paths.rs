@@ -53,10 +53,7 @@ fn a_whole_group_takes_the_backlog_and_counts_only_once_it_is_synced() {
         power::simulate(Some(root.path()), 0, || {
             written.extend((0..3).map(|_| rig.append(0, EPOCH, LARGE)));
             rig.turn([0]);
-            assert_eq!(
-                rig.disk.pending.iter().map(|write| write.sync).into_iter().collect::<Vec<_>>(),
-                syncs
-            );
+            assert_eq!(rig.disk.pending.iter().map(|write| write.sync).collect::<Vec<_>>(), syncs);
             while let Some(last) = rig.disk.pending.len().checked_sub(1) {
                 assert_eq!(rig.replicas[0].log.durable_offset(), Offset(2), "{route:?}");
                 for kept in power::take_images().iter().map(recover) {
@@ -274,8 +271,7 @@ fn a_topic_that_begins_to_flush_at_a_roll_keeps_what_it_acknowledges() {
                 rig.turn(None);
                 rig.complete_all();
             }
-            let images: Vec<_> =
-                (0..16).filter_map(|_| power::take_images().pop()).into_iter().collect();
+            let images: Vec<_> = (0..16).filter_map(|_| power::take_images().pop()).collect();
             rig.settle();
             let acknowledged = rig.read(0).unwrap();
             assert!(images.iter().all(|image| recover(image) == acknowledged), "{is_prepared}");

@@ -45,10 +45,5 @@ impl Values for Properties {
 }
 
 fn listed(properties: &[(String, String)]) -> String {
-    properties
-        .iter()
-        .map(|(name, value)| format!("{name}={value}"))
-        .into_iter()
-        .collect::<Vec<_>>()
-        .join(",")
+    properties.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join(",")
 }

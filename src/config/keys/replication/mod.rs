@@ -38,14 +38,13 @@ impl Kind for Replication {
     fn tables() -> Vec<TableRows> {
         let mut varied = Matrix::rows();
         varied.extend(LaterMatrix::rows());
-        let cluster: Vec<_> =
-            Cluster::rows().into_iter().chain(LaterSettings::rows()).into_iter().collect();
+        let cluster: Vec<_> = Cluster::rows().into_iter().chain(LaterSettings::rows()).collect();
         for row in
             varied.iter_mut().filter(|row| cluster.iter().any(|other| other.name == row.name))
         {
             row.default_shown = format!("`{}.{}`", Cluster::NAME, row.name);
         }
-        let load: Vec<_> = Load::rows().into_iter().chain(LaterLoad::rows()).into_iter().collect();
+        let load: Vec<_> = Load::rows().into_iter().chain(LaterLoad::rows()).collect();
         let table = |name, about, rows: Vec<Row>| TableRows { name, about, rows };
         vec![
             table(Cluster::NAME, "The cluster each cell runs on.", cluster),

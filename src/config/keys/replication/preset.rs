@@ -50,7 +50,7 @@ impl Preset {
 
     /// Returns the keys that the preset sets in any durability mode, sorted.
     pub(crate) fn keys(self) -> Vec<&'static str> {
-        let mut keys: Vec<_> = self.rows().iter().map(|(key, ..)| *key).into_iter().collect();
+        let mut keys: Vec<_> = self.rows().iter().map(|(key, ..)| *key).collect();
         keys.sort_unstable();
         keys.dedup();
         keys
@@ -128,10 +128,7 @@ mod tests {
             assert!(unlimited.contains(&("segment_preparation", "fallocate")));
             let mut cluster = Cluster { retention_bytes: Some(1 << 30), ..Cluster::plain() };
             let changed = cluster.apply_preset(Preset::Fast, mode);
-            assert_eq!(
-                changed,
-                rows.map(|(key, value, _)| (*key, *value)).into_iter().collect::<Vec<_>>()
-            );
+            assert_eq!(changed, rows.map(|(key, value, _)| (*key, *value)).collect::<Vec<_>>());
             assert!(defaults::commit_routes(mode).contains(&cluster.commit_route.under(mode)));
             assert_eq!(Cluster::plain().with_preset(Preset::Default, mode), Cluster::plain());
         }

@@ -73,7 +73,6 @@ impl Samples {
                     .map_or(0, |bytes| u64::from_be_bytes(*bytes));
                 (hash, value.len())
             })
-            .into_iter()
             .collect();
         self.digest = hashes.iter().fold(0_u64, |sum, (hash, _)| sum.wrapping_add(*hash));
         hashes.sort_unstable();

@@ -35,8 +35,7 @@ fn translated(mut table: Table, public: SocketAddr) -> Table {
             Ok(controller) if controller.ip() == public.ip() => loopback(controller).to_string(),
             _ => text.to_owned(),
         };
-        let controllers =
-            controllers.split(',').map(local).into_iter().collect::<Vec<_>>().join(",");
+        let controllers = controllers.split(',').map(local).collect::<Vec<_>>().join(",");
         table.insert("controllers".to_owned(), controllers.into());
         table.insert("advertised".to_owned(), public.to_string().into());
     }
@@ -89,8 +88,7 @@ mod tests {
         let file = translated(file.parse().unwrap(), public).to_string();
         let config = BrokerConfig::from_text(Path::new("broker.toml"), &file).unwrap();
         assert_eq!((config.listen, config.advertised), (wildcard(public), Some(public)));
-        let controllers: Vec<_> =
-            config.controllers.iter().map(ToString::to_string).into_iter().collect();
+        let controllers: Vec<_> = config.controllers.iter().map(ToString::to_string).collect();
         assert_eq!(controllers, ["127.0.0.1:9192", "192.0.2.2:9193"]);
         let mut output = Vec::new();
         forward(&b"{\"listening\":\"0.0.0.0:9092\"}\n"[..], &mut output, public).unwrap();

@@ -62,7 +62,7 @@ impl Distance {
     /// Makes `relay` delay the connections among the brokers and the single controller.
     pub(super) fn delay_in(&mut self, relay: &Relay) {
         let ids = (1..).map(BrokerId).take(self.brokers.len());
-        let mut nodes: Vec<_> = ids.map(|id| (id, Site::Broker(id))).into_iter().collect();
+        let mut nodes: Vec<_> = ids.map(|id| (id, Site::Broker(id))).collect();
         nodes.push((BrokerId(CONTROLLER_NODE_ID), Site::Controller(0)));
         for (index, &(id, site)) in nodes.iter().enumerate() {
             for &(other, other_site) in &nodes[..index] {

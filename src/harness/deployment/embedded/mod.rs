@@ -256,8 +256,7 @@ impl Cluster {
                     (format!("controller-{id}"), voters)
                 }
             };
-            let addresses: Vec<_> =
-                voters.iter().map(|(_, address)| *address).into_iter().collect();
+            let addresses: Vec<_> = voters.iter().map(|(_, address)| *address).collect();
             let delays = self.link_delays(Site::Controller(place), &addresses);
             let config = ControllerConfig {
                 node_id: id,

@@ -64,12 +64,7 @@ impl Login {
     /// The shell-quoted paths of `name` in each distinct folder.
     fn in_each(&self, name: &str) -> String {
         let folders: BTreeSet<_> = self.folders.iter().cold_collect();
-        folders
-            .iter()
-            .map(|folder| quoted(&folder.join(name)))
-            .into_iter()
-            .collect::<Vec<_>>()
-            .join(" ")
+        folders.iter().map(|folder| quoted(&folder.join(name))).collect::<Vec<_>>().join(" ")
     }
 
     /// Creates the run's folders on the host and copies `executable` there, unless they exist, and
@@ -85,7 +80,7 @@ impl Login {
         let (folders, nodes, copy) = (self.in_each(""), self.in_each(NODES), self.program());
         let removal = removal(&folders, MOUNTS);
         let directories: Vec<_> =
-            self.host.directories().iter().map(|directory| quoted(directory)).into_iter().collect();
+            self.host.directories().iter().map(|directory| quoted(directory)).collect();
         let outside = log_dirs::script_requiring_outside(&directories.join(" "));
         let script = format!(
             "{outside}; umask 077; \
@@ -114,13 +109,8 @@ impl Login {
     }
 
     pub(in crate::harness::deployment) fn monitor(&self) -> Launch {
-        let folders = self
-            .folders
-            .iter()
-            .map(|folder| quoted(folder))
-            .into_iter()
-            .collect::<Vec<_>>()
-            .join(" ");
+        let folders =
+            self.folders.iter().map(|folder| quoted(folder)).collect::<Vec<_>>().join(" ");
         self.launch("its monitor", &format!("monitor {folders}"), "", "/dev/null".into())
     }
 

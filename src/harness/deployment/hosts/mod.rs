@@ -101,8 +101,7 @@ impl Shared {
     }
 
     fn clear(&self) -> Vec<String> {
-        let closing: Vec<_> =
-            self.machines.iter().map(|machine| machine.remote.close()).into_iter().collect();
+        let closing: Vec<_> = self.machines.iter().map(|machine| machine.remote.close()).collect();
         closing.iter().filter_map(|removal| Some(removal.recv().ok()?.err()?.to_string())).collect()
     }
 }
@@ -193,12 +192,8 @@ impl Hosts {
         }
         let mut ports = self.shared.ports();
         ports.reserved.retain(|offset| offset.strong_count() > 0);
-        let taken: Vec<_> = ports
-            .reserved
-            .iter()
-            .filter_map(|offset| Some(*offset.upgrade()?))
-            .into_iter()
-            .collect();
+        let taken: Vec<_> =
+            ports.reserved.iter().filter_map(|offset| Some(*offset.upgrade()?)).collect();
         let mut offsets =
             (0..CONTROLLER_PORT_OFFSET).step_by(settings.brokers.max(settings.controllers));
         let port_offset =

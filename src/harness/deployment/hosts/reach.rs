@@ -29,7 +29,7 @@ impl Hosts {
             Node { slot, address: *address, greeting }
         };
         let slots = layout::slots(settings, self.machines().len());
-        let nodes: Vec<_> = slots.into_iter().zip(&addresses).map(node).into_iter().collect();
+        let nodes: Vec<_> = slots.into_iter().zip(&addresses).map(node).collect();
         let check = || {
             let checked = self.listen(&nodes).and_then(|()| self.connect(&nodes));
             self.each::<()>(&HostRequest::CloseListeners);

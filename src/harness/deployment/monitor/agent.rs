@@ -258,7 +258,7 @@ impl Agent {
             .flatten();
         let chosen =
             all.flatten().filter(|entry| entry.file_name().to_string_lossy().starts_with(prefix));
-        let mut paths: Vec<_> = chosen.map(|entry| entry.path()).into_iter().collect();
+        let mut paths: Vec<_> = chosen.map(|entry| entry.path()).collect();
         paths.sort();
         paths.dedup();
         paths

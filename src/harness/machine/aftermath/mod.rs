@@ -113,11 +113,8 @@ pub(crate) fn rest(directories: &[&Path], allowed: Duration, stop: &AtomicBool) 
     }
     let began = Instant::now();
     // Skip a directory that cannot be written. The next load reports that error.
-    let files: Vec<_> = directories
-        .iter()
-        .filter_map(|directory| unnamed_file(directory).ok())
-        .into_iter()
-        .collect();
+    let files: Vec<_> =
+        directories.iter().filter_map(|directory| unnamed_file(directory).ok()).collect();
     let mut writes = Writes::default();
     while began.elapsed() < allowed && !stop.load(Ordering::Relaxed) {
         thread::sleep(WRITE_INTERVAL);

@@ -24,7 +24,7 @@ impl Writes {
         // Require three writes, because a lone write is its own median and could never count as a
         // stall.
         let [_, _, .., (now, _)] = self.timed[..] else { return Duration::ZERO };
-        let mut times: Vec<_> = self.timed.iter().map(|(_, took)| *took).into_iter().collect();
+        let mut times: Vec<_> = self.timed.iter().map(|(_, took)| *took).collect();
         let (_, median, _) = times.select_nth_unstable((self.timed.len() - 1) / 2);
         let limit = STALL_MIN.max(*median * STALL_FACTOR);
         let last_stall = self.timed.iter().rfind(|(_, took)| *took > limit);

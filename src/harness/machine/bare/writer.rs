@@ -198,8 +198,7 @@ mod tests {
         let at = |ms: u64| ms * 1_000_000;
         let replicas = [vec![(2, at(2)), (4, at(9))], vec![(3, at(5)), (4, at(6))]];
         let latency = LOAD.latency(&replicas.map(|commits| ReplicaWrites(vec![commits])));
-        let ms: Vec<_> =
-            latency.buckets().iter().map(|(ns, _)| ns / 1_000_000).into_iter().collect();
+        let ms: Vec<_> = latency.buckets().iter().map(|(ns, _)| ns / 1_000_000).collect();
         assert_eq!(ms, [4, 6, 7]);
     }
 
@@ -209,8 +208,7 @@ mod tests {
         let load = BareLoad { mode: DurabilityMode::PageCache, shards: 2, ..LOAD };
         let latency = load.latency(&load.run(&vec![root.path().to_owned(); 3]).expect("room"));
         let files = std::fs::read_dir(root.path()).expect("files").flatten();
-        let sizes: Vec<_> =
-            files.map(|file| file.metadata().expect("a file").len()).into_iter().collect();
+        let sizes: Vec<_> = files.map(|file| file.metadata().expect("a file").len()).collect();
         assert_eq!((latency.count(), sizes), (22, vec![1_100; 6]));
     }
 }

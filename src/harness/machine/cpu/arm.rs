@@ -21,7 +21,7 @@ const PARTS: [(&str, &str, &str); 10] = [
 /// Returns the names of the distinct core types in `cpuinfo`, joined by ` + `, or `None` if it
 /// describes no ARM CPU.
 pub(super) fn model(cpuinfo: &str) -> Option<String> {
-    let mut names: Vec<_> = cpuinfo.split("\n\n").filter_map(name).into_iter().collect();
+    let mut names: Vec<_> = cpuinfo.split("\n\n").filter_map(name).collect();
     names.sort();
     names.dedup();
     (!names.is_empty()).then(|| names.join(" + "))
@@ -43,7 +43,7 @@ mod tests {
     fn every_kind_of_core_is_named_or_numbered() {
         let of = |parts: &[&str]| {
             let cpu = |part| format!("CPU implementer\t: 0x41\nCPU part\t: {part}");
-            model(&parts.iter().map(cpu).into_iter().collect::<Vec<_>>().join("\n\n"))
+            model(&parts.iter().map(cpu).collect::<Vec<_>>().join("\n\n"))
         };
         assert_eq!(of(&["0xd0c", "0xd0c"]).unwrap(), "Neoverse N1");
         assert_eq!(of(&["0xd0b", "0xd05", "0xd0b"]).unwrap(), "Cortex-A55 + Cortex-A76");

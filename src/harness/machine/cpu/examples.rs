@@ -56,7 +56,7 @@ pub(in crate::harness::machine) fn big_little() -> Topology {
     let line = |cpu| {
         format!("devices/system/cpu/cpu{cpu}/cpu_capacity = {}", if cpu < 4 { 1024 } else { 414 })
     };
-    read("0-7", single, &(0..8).map(line).into_iter().collect::<Vec<_>>().join("\n"))
+    read("0-7", single, &(0..8).map(line).collect::<Vec<_>>().join("\n"))
 }
 
 /// The topology of a machine booted with `isolcpus=2-13`, as seen by a process that may run on the

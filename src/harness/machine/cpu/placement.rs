@@ -37,9 +37,9 @@ impl Placement {
         }
         let preferences: [fn(&Core) -> bool; 2] =
             [|core| core.is_isolated && !core.is_slow, |core| !core.is_slow];
-        let mut pools = preferences.into_iter().map(|wanted| {
-            cores.iter().filter(|core| wanted(core)).cloned().into_iter().collect::<Vec<_>>()
-        });
+        let mut pools = preferences
+            .into_iter()
+            .map(|wanted| cores.iter().filter(|core| wanted(core)).cloned().collect::<Vec<_>>());
         let pool =
             pools.find(|pool| pool.len() >= brokers * shards).unwrap_or_else(|| cores.to_vec());
         // The load generator times every request, so reserve its cores before giving spare ones to
@@ -113,7 +113,7 @@ fn first_threads(cores: &[Core]) -> Vec<usize> {
 }
 
 fn all_threads(cores: &[Core]) -> Vec<usize> {
-    let mut cpus: Vec<_> = cores.iter().flat_map(|core| &core.cpus).copied().into_iter().collect();
+    let mut cpus: Vec<_> = cores.iter().flat_map(|core| &core.cpus).copied().collect();
     cpus.sort_unstable();
     cpus
 }

@@ -114,8 +114,7 @@ fn writes_are_counted_below_the_neighbours_volumes_but_above_a_mirror() {
         let tree = sysfs_tree(&listing);
         let sysfs = Sysfs(tree.path());
         let top = sysfs.by_name("dm-0").unwrap();
-        let names: Vec<_> =
-            sysfs.lowest_volumes(&top).iter().map(|node| file_name(node)).into_iter().collect();
+        let names: Vec<_> = sysfs.lowest_volumes(&top).iter().map(|node| file_name(node)).collect();
         assert_eq!(names.join(" "), expected, "{uuid} {level} {more:?}");
         assert!(sysfs.layers(&top).contains(&sysfs.by_name("md0").unwrap()));
     }

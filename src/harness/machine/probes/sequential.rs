@@ -133,9 +133,6 @@ mod tests {
             bytes_max: 9 * 4096,
         };
         let written = probe.run(&vec![root.path().to_owned(); 3]).expect("room");
-        assert_eq!(
-            written.iter().map(|replica| replica.bytes).into_iter().collect::<Vec<_>>(),
-            [8 * 4096; 3]
-        );
+        assert_eq!(written.iter().map(|replica| replica.bytes).collect::<Vec<_>>(), [8 * 4096; 3]);
     }
 }

@@ -33,7 +33,6 @@ impl CpuTicks {
                 let (cpu, ticks) = line.strip_prefix("cpu")?.split_once(' ')?;
                 Some((cpu.parse::<usize>().ok()?, numbers::<7>(ticks)))
             })
-            .into_iter()
             .collect();
         // LXCFS lists only a container's own CPUs, and numbers them from 0.
         let are_all_own = own.is_empty() || all.len() <= own.len();

@@ -112,8 +112,7 @@ impl Observation {
         is_max_throughput: bool,
     ) -> io::Result<Observation> {
         let period = if is_max_throughput { MAX_THROUGHPUT_TIMER_PERIOD } else { TIMER_PERIOD };
-        let directories: Vec<_> =
-            directories.iter().map(|directory| directory.as_ref()).into_iter().collect();
+        let directories: Vec<_> = directories.iter().map(|directory| directory.as_ref()).collect();
         Ok(Observation {
             before: HostSample::sample(),
             watch: Some(Watch::start(&directories, run, period)?),

@@ -58,11 +58,8 @@ impl SharedHosts {
     /// kernel and so are really one machine.
     pub(crate) fn overlap(&self) -> bool {
         let hosts = self.hosts.machines().iter().take(self.replicas);
-        let kernels: Vec<_> = hosts
-            .map(|machine| machine.facts.kernel.as_str())
-            .chain([kernel_id()])
-            .into_iter()
-            .collect();
+        let kernels: Vec<_> =
+            hosts.map(|machine| machine.facts.kernel.as_str()).chain([kernel_id()]).collect();
         (0..kernels.len()).any(|at| kernels[..at].contains(&kernels[at]))
     }
 
@@ -105,7 +102,7 @@ impl SharedHosts {
     }
 
     pub(crate) fn bare(&self, load: BareLoad) -> Result<Vec<ReplicaWrites>, RunError> {
-        let replicas: Vec<_> = (0..self.replicas).into_iter().collect();
+        let replicas: Vec<_> = (0..self.replicas).collect();
         Ok(self.at_once(&replicas, |folders| HostRequest::Bare { folders, load })?)
     }
 
@@ -119,14 +116,12 @@ impl SharedHosts {
     ) -> Result<Vec<T>, HostError> {
         let send = |machine: &Machine| {
             let is_own = |replica: &usize| std::ptr::eq(self.hosts.place(*replica).0, machine);
-            let own: Vec<_> = replicas.iter().copied().filter(is_own).into_iter().collect();
+            let own: Vec<_> = replicas.iter().copied().filter(is_own).collect();
             let folders = own.iter().map(|replica| self.hosts.place(*replica).1).collect();
             (!own.is_empty()).then(|| (own, machine.remote.send(&request(folders))))
         };
         let mut responses = BTreeMap::new();
-        for (own, pending) in
-            self.hosts.machines().iter().filter_map(send).into_iter().collect::<Vec<_>>()
-        {
+        for (own, pending) in self.hosts.machines().iter().filter_map(send).collect::<Vec<_>>() {
             let each: Vec<T> = pending.wait_for("write to its data directory")?;
             responses.extend(own.into_iter().zip(each));
         }
@@ -201,12 +196,8 @@ pub(crate) fn describe(
             warnings.push(fact.typed().on(LOAD_GENERATOR_MACHINE));
         }
     }
-    let names = used
-        .iter()
-        .map(|(machine, _)| machine.host().ssh.as_str())
-        .into_iter()
-        .collect::<Vec<_>>()
-        .join(", ");
+    let names =
+        used.iter().map(|(machine, _)| machine.host().ssh.as_str()).collect::<Vec<_>>().join(", ");
     let nodes_ran_on = format!(
         "the nodes ran on {names}: floors were not measured, and a controller's decisions are timed \
          by its wall clock"
@@ -222,11 +213,8 @@ fn host_warnings(used: &[(&Machine, usize)], is_pinned: bool) -> Vec<warning::Wa
     let mut hosts_of: BTreeMap<warning::Warning, Vec<&str>> = BTreeMap::new();
     for (machine, _) in used {
         let facts = &machine.facts;
-        let sharing: Vec<_> = used
-            .iter()
-            .filter(|(other, _)| other.facts.kernel == facts.kernel)
-            .into_iter()
-            .collect();
+        let sharing: Vec<_> =
+            used.iter().filter(|(other, _)| other.facts.kernel == facts.kernel).collect();
         let has_driver = facts.kernel == kernel_id();
         let process_count =
             sharing.iter().map(|(_, nodes)| nodes).sum::<usize>() + usize::from(has_driver);

@@ -19,7 +19,7 @@ pub(super) fn assignment(cluster: &Cluster, are_apart: bool) -> Vec<Vec<BrokerId
     let in_zone_of = |id: &BrokerId, others: &[BrokerId]| {
         others.iter().filter(|other| zone(other) == zone(id)).count()
     };
-    let by_id: Vec<_> = (1..).map(BrokerId).take(cluster.brokers).into_iter().collect();
+    let by_id: Vec<_> = (1..).map(BrokerId).take(cluster.brokers).collect();
     // Order the brokers so that zones alternate, which gives all brokers equal numbers of follower
     // replicas. Broker 1, which is in the first controller's zone, stays first.
     let mut brokers = by_id.clone();
@@ -52,8 +52,7 @@ mod tests {
         ] {
             let text = format!("name = 't'\n[cluster]\nreplication_factor = 2\n{keys}");
             let cluster = Workload::from_text("t.toml".as_ref(), &text).unwrap().cluster;
-            let expected: Vec<_> =
-                expected.iter().map(|ids| ids.map(BrokerId).to_vec()).into_iter().collect();
+            let expected: Vec<_> = expected.iter().map(|ids| ids.map(BrokerId).to_vec()).collect();
             assert_eq!(assignment(&cluster, true), expected, "{keys}");
         }
     }

@@ -428,13 +428,9 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         let hosts = self.run.deployment.hosts()?;
         let request = HostRequest::Affinities { prefix: prefix(self.system.seen()?.folder()) };
         let each: Option<Vec<Affinities>> = hosts.each(&request).into_iter().collect();
-        let names: Vec<_> = hosts
-            .machines()
-            .iter()
-            .map(|machine| machine.host().address.to_string())
-            .into_iter()
-            .collect();
-        let each: Vec<_> = names.iter().map(String::as_str).zip(each?).into_iter().collect();
+        let names: Vec<_> =
+            hosts.machines().iter().map(|machine| machine.host().address.to_string()).collect();
+        let each: Vec<_> = names.iter().map(String::as_str).zip(each?).collect();
         remote_placement(&each, planned.cluster.shards, self.run.settings.workload.cluster.pin)
     }
 

@@ -249,7 +249,7 @@ mod tests {
         let workload = Workload::from_text(Path::new("w.toml"), text).unwrap();
         let paths = code_paths(&workload.cells());
         let kinds: Vec<_> =
-            paths.iter().map(|cell| (cell.durability.is_synced(), cell.acks)).into_iter().collect();
+            paths.iter().map(|cell| (cell.durability.is_synced(), cell.acks)).collect();
         assert_eq!(kinds.len(), 4);
         for is_synced in [false, true] {
             assert!(kinds.contains(&(is_synced, Acks::Leader)), "{kinds:?}");

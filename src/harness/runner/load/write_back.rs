@@ -33,12 +33,8 @@ impl BlockRun<'_, '_> {
         let Some(cluster) = self.method().cutoff.and(self.system.seen()) else {
             return Ok(Default::default());
         };
-        let folders: Vec<_> = cluster
-            .brokers()
-            .iter()
-            .map(|broker| cluster.data_dir(broker.id))
-            .into_iter()
-            .collect();
+        let folders: Vec<_> =
+            cluster.brokers().iter().map(|broker| cluster.data_dir(broker.id)).collect();
         let hosts = self.run.deployment.hosts();
         if cell.durability != DurabilityMode::PageCache {
             let is_counted = hosts.is_none() && cell.durability == DurabilityMode::Fsync;

@@ -133,14 +133,14 @@ impl ClientWatch {
             second: at.max(measured.start).since(measured.start).as_secs(),
         };
         let samples = self.transit_bytes.try_iter().filter(|(at, _)| measured.contains(at));
-        let samples: Vec<_> = samples.map(|(_, bytes)| bytes as f64).into_iter().collect();
+        let samples: Vec<_> = samples.map(|(_, bytes)| bytes as f64).collect();
         let leaders = producer.by_leader.iter().map(|(broker, counts)| LeaderRecords {
             broker: broker.0,
             records: counts.records,
             late_records: counts.late_records,
         });
         let mut brokers: BTreeMap<_, _> =
-            probed.into_iter().map(|view| (view.broker, view)).into_iter().collect();
+            probed.into_iter().map(|view| (view.broker, view)).collect();
         for (broker, (count, followers)) in led {
             let view = brokers
                 .entry(broker)

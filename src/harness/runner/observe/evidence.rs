@@ -146,7 +146,7 @@ fn describe_topic(system: &System, name: &str) -> Result<TopicEvidence, String> 
     let replicas = topic.partitions.iter().map(|partition| {
         (
             BrokerId(partition.leader_id.0),
-            partition.isr_nodes.iter().map(|id| BrokerId(id.0)).into_iter().collect::<Vec<_>>(),
+            partition.isr_nodes.iter().map(|id| BrokerId(id.0)).collect::<Vec<_>>(),
         )
     });
     let distance = system.seen().and_then(Cluster::distance);

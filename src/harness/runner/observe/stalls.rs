@@ -29,7 +29,7 @@ impl ObservedStalls {
         let rules = Rules::new(&evidence, acks, &episodes);
         let stall =
             |episode| Stall::new(window.repeat, measured.start, episode, rules.attribute(episode));
-        let mut stalls: Vec<_> = episodes.kept.iter().map(stall).into_iter().collect();
+        let mut stalls: Vec<_> = episodes.kept.iter().map(stall).collect();
         window.pauses =
             evidence.pauses.as_ref().filter(|_| !evidence.misses_short_pauses).map(|pauses| {
                 let named = episodes.kept.iter().zip(&stalls);

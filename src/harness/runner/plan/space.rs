@@ -37,7 +37,7 @@ pub(crate) fn require(
             Some((directory.to_owned(), Space::of(directory)?))
         }
     };
-    let spaces: Vec<_> = (0..workload.cluster.brokers).filter_map(of_broker).into_iter().collect();
+    let spaces: Vec<_> = (0..workload.cluster.brokers).filter_map(of_broker).collect();
     require_shares(&spaces, workload.cluster.replication_factor, bytes)
 }
 

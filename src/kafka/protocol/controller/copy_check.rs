@@ -79,7 +79,7 @@ impl<'a> CopyCheck<'a> {
     /// Returns the broker that has reported the best copy so far, if that is better than the copy
     /// being checked.
     pub(crate) fn better(&self) -> Option<BrokerId> {
-        let all: Vec<_> = self.reports.values().into_iter().collect();
+        let all: Vec<_> = self.reports.values().collect();
         let (rank, broker) =
             self.reports.iter().map(|(&id, report)| (report.rank(&all), id)).max()?;
         (rank > self.lineage.rank(&all)).then_some(broker)

@@ -185,17 +185,12 @@ mod tests {
             let placed = placed(racks, factor);
             for replicas in &placed {
                 let used: BTreeSet<_> =
-                    replicas.iter().map(|id| racks.as_bytes()[id.0 as usize]).into_iter().collect();
+                    replicas.iter().map(|id| racks.as_bytes()[id.0 as usize]).collect();
                 assert_eq!(used.len(), spanned, "{racks}: {replicas:?}");
-                assert_eq!(replicas.into_iter().collect::<BTreeSet<_>>().len(), factor as usize);
+                assert_eq!(replicas.iter().collect::<BTreeSet<_>>().len(), factor as usize);
             }
             assert_eq!(
-                placed
-                    .iter()
-                    .map(|replicas| replicas[0])
-                    .into_iter()
-                    .collect::<BTreeSet<_>>()
-                    .len(),
+                placed.iter().map(|replicas| replicas[0]).collect::<BTreeSet<_>>().len(),
                 racks.len()
             );
         }

@@ -137,12 +137,8 @@ impl FetchStream {
 
     /// Ends the stream when its connection closes. Returns the fetches that will get no response.
     pub(crate) fn end(self) -> Vec<(TopicPartition, FollowerFetch)> {
-        let mut fetches: Vec<_> = self
-            .partitions
-            .iter()
-            .map(|(id, streamed)| (*id, streamed.fetch))
-            .into_iter()
-            .collect();
+        let mut fetches: Vec<_> =
+            self.partitions.iter().map(|(id, streamed)| (*id, streamed.fetch)).collect();
         fetches.sort_unstable_by_key(|&(id, _)| id);
         fetches
     }

@@ -56,7 +56,7 @@ impl Lineage {
             let sharing = all.iter().filter(|other| other.takeovers.get(index) == Some(takeover));
             (takeover.start, Some((Reverse(takeover.began_ms), sharing.count(), takeover.timeline)))
         });
-        (self.rebuilt_ms(), steps.chain([(self.end, None)]).into_iter().collect::<Vec<_>>())
+        (self.rebuilt_ms(), steps.chain([(self.end, None)]).collect::<Vec<_>>())
     }
 
     pub(crate) fn ends_in_rebuild(&self) -> bool {

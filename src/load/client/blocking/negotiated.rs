@@ -142,7 +142,7 @@ impl Client {
     /// Returns every live broker, sorted by id.
     pub(crate) fn endpoints(&mut self) -> Result<Vec<Endpoint>, ClientError> {
         let mut all: Vec<_> =
-            self.metadata(Some(Vec::new()))?.brokers.iter().map(Endpoint::of).into_iter().collect();
+            self.metadata(Some(Vec::new()))?.brokers.iter().map(Endpoint::of).collect();
         all.cold_sort_by_key(|broker| broker.id);
         Ok(all)
     }

@@ -48,7 +48,7 @@ fn each_has_its_own_connections_id_and_sequence_in_every_partition() {
         options.later.client_id = "orders".to_owned();
         let outcome = sustain(&mut fake, &java(2_000.0, 5), &options);
         assert!(outcome.acknowledged_latency.response.max_ns() < Some(6 * MS));
-        assert_eq!(fake.producing.values().into_iter().collect::<Vec<_>>(), ["orders"; 12]);
+        assert_eq!(fake.producing.values().collect::<Vec<_>>(), ["orders"; 12]);
         for log in &fake.logs {
             let mut sequences = BTreeMap::new();
             for header in headers(log) {
@@ -119,9 +119,8 @@ fn all_follow_a_new_leader() {
 #[test]
 fn the_batch_size_counts_compressed_bytes() {
     let line = |id: usize| format!("{id}{}\n", ",a field that repeats".repeat(id % 20));
-    let samples = Arc::new(
-        Samples::of_lines((0..999).map(line).into_iter().collect::<String>().as_bytes()).unwrap(),
-    );
+    let samples =
+        Arc::new(Samples::of_lines((0..999).map(line).collect::<String>().as_bytes()).unwrap());
     for (bits, (_, codec)) in (0..).zip(Codec::ALL) {
         let (mut fake, mut options) = (Fake::new(3), sticky(1));
         (options.later.compression, options.later.samples) = (codec, Some(Arc::clone(&samples)));
@@ -131,7 +130,7 @@ fn the_batch_size_counts_compressed_bytes() {
             ..java(1_000.0, 999)
         };
         sustain(&mut fake, &spec, &options);
-        let all: Vec<_> = fake.logs.iter().flat_map(headers).into_iter().collect();
+        let all: Vec<_> = fake.logs.iter().flat_map(headers).collect();
         assert!(
             all.iter().all(|header| header.attributes == bits && header.size_bytes < 2_200),
             "{codec:?}"

@@ -25,7 +25,6 @@ fn compressing(may_reuse_bodies: bool, partitioner: Partitioner) -> Options {
             random.fill(&mut value[..half]);
             value
         })
-        .into_iter()
         .collect();
     let samples = Samples::of("file", &mut values.iter().map(Vec::as_slice)).unwrap();
     let mut options = Options { may_reuse_bodies, partitioner, ..sticky(2) };

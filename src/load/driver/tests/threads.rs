@@ -59,7 +59,7 @@ fn threads_keep_one_schedule_and_count_every_record_once() {
         let mut times: Vec<u64> = headers.map(|header| header.intended.0).collect();
         times.sort_unstable();
         let began = outcome.measured_from.0 - 100 * MS;
-        assert_eq!(times, (0..400).map(|index| began + index * MS).into_iter().collect::<Vec<_>>());
+        assert_eq!(times, (0..400).map(|index| began + index * MS).collect::<Vec<_>>());
     }
 }
 
@@ -96,7 +96,6 @@ fn every_thread_produces_to_every_broker() {
         let mut leaders: Vec<_> = (0..9)
             .filter(|partition| role.owns(*partition))
             .map(|partition| partition % 3)
-            .into_iter()
             .collect();
         leaders.sort_unstable();
         assert_eq!(leaders, [0, 1, 2]);
@@ -108,10 +107,7 @@ fn a_closed_loop_keeps_its_total_in_flight() {
     for (in_flight, expected) in [(2, vec![1, 1]), (7, vec![3, 2, 2])] {
         let spec = CellSpec { load: LoadMode::ClosedLoop { in_flight }, ..brief() };
         let roles = Role::all(&spec, &threads(3, false));
-        assert_eq!(
-            roles.iter().map(|role| role.part_of(in_flight)).into_iter().collect::<Vec<_>>(),
-            expected
-        );
+        assert_eq!(roles.iter().map(|role| role.part_of(in_flight)).collect::<Vec<_>>(), expected);
     }
 }
 

@@ -242,15 +242,11 @@ mod tests {
     #[test]
     fn any_mix_of_frames_survives_any_reads() {
         let mut random = ChaCha8Rng::seed_from_u64(1);
-        let content: Vec<_> =
-            (0..201_000).map(|_| random.random_range(0..4_u8)).into_iter().collect();
+        let content: Vec<_> = (0..201_000).map(|_| random.random_range(0..4_u8)).collect();
         let lengths = [0, 1, 250, 1018, 1020, 5000, PLACED_BYTES_MIN, 70_000, 200_000];
-        let sent: Vec<_> = (0..500)
-            .map(|at| &content[at..][..*lengths.choose(&mut random).unwrap()])
-            .into_iter()
-            .collect();
-        let stream =
-            sent.iter().map(|frame| framed(frame)).into_iter().collect::<Vec<_>>().concat();
+        let sent: Vec<_> =
+            (0..500).map(|at| &content[at..][..*lengths.choose(&mut random).unwrap()]).collect();
+        let stream = sent.iter().map(|frame| framed(frame)).collect::<Vec<_>>().concat();
         let (mut reader, reads) = (reader(), [1, 3, 700, 30_000, usize::MAX]);
         let frames = feed(&mut reader, &stream, || *reads.choose(&mut random).unwrap()).unwrap();
         assert!(frames.iter().map(|(frame, _)| &frame[..]).eq(sent));

@@ -120,8 +120,7 @@ pub(super) fn perform_vectored(write: &Write, more: &[Bytes], fd: RawFd) -> io::
     if more.is_empty() {
         write_all(fd, &mut [IoSlice::new(&write.data)], write.position, flags)?;
     } else {
-        let mut pieces: Vec<_> =
-            write.pieces_with(more).map(|piece| IoSlice::new(piece)).into_iter().collect();
+        let mut pieces: Vec<_> = write.pieces_with(more).map(|piece| IoSlice::new(piece)).collect();
         write_all(fd, &mut pieces, write.position, flags)?;
     }
     // RWF_DSYNC has no effect on a write of zero bytes, so a sync without data always uses

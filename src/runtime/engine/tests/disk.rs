@@ -317,8 +317,7 @@ pub(super) fn writes_pieces_in_order(engine: Run) {
         let (file, operation) = (register(&host, file, true), OperationId(number as u64));
         // 1030 pieces exceed IOV_MAX, so they need more than one system call.
         let count = if sync == Sync::None { 1030 } else { 3 };
-        let mut more: Vec<_> =
-            (1..=count).map(|piece| aligned(piece as u8, 1)).into_iter().collect();
+        let mut more: Vec<_> = (1..=count).map(|piece| aligned(piece as u8, 1)).collect();
         let expected = more.concat();
         let (position, data) = (BLOCK_BYTES as u64, more.remove(0));
         let write = Write { operation, file, position, data, sync, route };

@@ -146,7 +146,7 @@ impl Sysfs<'_> {
     pub(crate) fn all_drives(self) -> Vec<PathBuf> {
         let names = entries(&self.0.join("block"));
         let drives = names.iter().filter_map(|name| self.drives(&self.by_name(name)?));
-        drives.flatten().into_iter().collect::<BTreeSet<_>>().into_iter().collect()
+        drives.flatten().collect::<BTreeSet<_>>().into_iter().collect()
     }
 
     /// Returns `whole` and every device below it.

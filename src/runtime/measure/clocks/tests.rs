@@ -78,7 +78,7 @@ fn timestamps_of_three_clocks_are_moved_to_one() {
         told.committed,
         told.answered,
     ];
-    assert_eq!(Vec::from(all), (1..=11).map(step).into_iter().collect::<Vec<_>>());
+    assert_eq!(Vec::from(all), (1..=11).map(step).collect::<Vec<_>>());
     let early = clocks(0, 0).told(OWN, BrokerStamps { committed: MonotonicTime::ZERO, ..stamps() });
     assert_eq!((early.clock, early.committed), (OWN, MonotonicTime::ZERO));
 }

@@ -37,9 +37,9 @@ fn lateness_that_cannot_be_compensated_is_recorded() {
 fn jitter_spreads_around_half_the_round_trip_and_no_frame_waits_for_another() {
     let link = Link { seed: 1.into(), ..Link::new(micros(1_000, 200)) };
     let depart = |frame: u64| link.depart(MonotonicTime(frame * 50_000), Duration::ZERO);
-    let holds: Vec<_> = (0..10_000).map(depart).into_iter().collect();
+    let holds: Vec<_> = (0..10_000).map(depart).collect();
     assert!(holds.is_sorted_by_key(|hold| hold.until));
-    let mut lengths: Vec<_> = holds.iter().map(|hold| hold.length_ns / 1_000).into_iter().collect();
+    let mut lengths: Vec<_> = holds.iter().map(|hold| hold.length_ns / 1_000).collect();
     lengths.sort_unstable();
     assert!((400..405).contains(&lengths[0]) && (595..=600).contains(&lengths[9_999]));
     assert!((495..=505).contains(&lengths[5_000]), "{}", lengths[5_000]);

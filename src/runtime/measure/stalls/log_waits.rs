@@ -39,11 +39,7 @@ pub(crate) fn explain(
 fn covered_ns(record_ns: &Range<u64>, waits: &[LogWait], awaited: Awaited) -> u64 {
     let inside =
         waits.iter().filter(|wait| wait.awaited == awaited && record_ns.contains(&wait.until_ns));
-    inside
-        .map(|wait| wait.from_ns..wait.until_ns)
-        .into_iter()
-        .collect::<Spans>()
-        .covered_ns(record_ns)
+    inside.map(|wait| wait.from_ns..wait.until_ns).collect::<Spans>().covered_ns(record_ns)
 }
 
 #[cfg(test)]

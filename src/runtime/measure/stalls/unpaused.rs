@@ -87,7 +87,7 @@ pub(crate) fn latencies(
     stalls: &Spans,
 ) -> LatencyHistogram {
     let backlogs = pauses.iter().map(|pause| pause.start..2 * pause.end - pause.start);
-    let touched: Spans = backlogs.chain(stalls.iter()).into_iter().collect();
+    let touched: Spans = backlogs.chain(stalls.iter()).collect();
     let mut histogram = LatencyHistogram::new();
     for sample in samples {
         for wait in sample.waits_ns.iter().filter(|wait| !touched.contains(wait.start)) {

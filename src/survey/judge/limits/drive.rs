@@ -416,7 +416,7 @@ fn faster_drive(record: &Record) -> &'static str {
 /// Names a limit of the disk, as in `drive IOPS`, or `drive IOPS on sdb (broker 2)` if that disk is
 /// slower than the others.
 fn limit_name(run: &Shortfall<'_>, property: &str) -> String {
-    match run.record.drive.slow_devices().into_iter().collect::<Vec<_>>()[..] {
+    match run.record.drive.slow_devices().collect::<Vec<_>>()[..] {
         [(slow, _)] => format!("drive {property} on {}", slow.label()),
         _ => format!("drive {property}"),
     }

@@ -193,7 +193,7 @@ pub(super) fn of(run: &Shortfall<'_>) -> Vec<&'static Limit> {
     let mut named: Vec<&'static Limit> = Vec::new();
     for row in found {
         let is_behind_it = |other: &&Limit| other.explains.is_some_and(|test| test(run, row));
-        let causes: Vec<_> = explaining.iter().copied().filter(is_behind_it).into_iter().collect();
+        let causes: Vec<_> = explaining.iter().copied().filter(is_behind_it).collect();
         for row in if causes.is_empty() { vec![row] } else { causes } {
             if named.len() < NAMED_MAX && named.iter().all(|known| known.name != row.name) {
                 named.push(row);

@@ -117,7 +117,7 @@ fn each_example_selects_its_row_alone() {
     let id = |row: &Limit| (row.name, row.shown_by.words);
     for row in rows().chain([&UNKNOWN]) {
         let found = Decision::of(&blank_record(), &(row.example)()).limits;
-        assert_eq!(found.into_iter().map(id).into_iter().collect::<Vec<_>>(), [id(row)]);
+        assert_eq!(found.into_iter().map(id).collect::<Vec<_>>(), [id(row)]);
     }
 }
 
@@ -241,7 +241,7 @@ fn followers_that_no_consumer_shows_need_a_subscription_and_not_a_longer_run() {
 #[test]
 fn the_manual_lists_every_row() {
     const HEAD: &str = "|---|---|---|---|---|---|\n";
-    let mut all: Vec<_> = rows().chain([&UNKNOWN]).into_iter().collect();
+    let mut all: Vec<_> = rows().chain([&UNKNOWN]).collect();
     all.sort_by_key(|row| (row.explains.is_some(), row.grade));
     let line = |row: &Limit| {
         let decision = Decision::of(&blank_record(), &(row.example)());
@@ -252,18 +252,13 @@ fn the_manual_lists_every_row() {
             row.explains.map_or(format!("{:?}", row.grade), |_| "Instead".to_owned()),
             row.place,
             row.shown_by.words,
-            row.ruled_out_by
-                .iter()
-                .map(|fact| fact.words)
-                .into_iter()
-                .collect::<Vec<_>>()
-                .join("; "),
+            row.ruled_out_by.iter().map(|fact| fact.words).collect::<Vec<_>>().join("; "),
             decision.remedy.unwrap_or_default(),
         )
     };
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/limits.md");
     let page = std::fs::read_to_string(path).unwrap();
     let (introduction, _) = page.split_once(HEAD).unwrap();
-    let table: String = all.into_iter().map(line).into_iter().collect();
+    let table: String = all.into_iter().map(line).collect();
     expect_test::expect_file![path].assert_eq(&format!("{introduction}{HEAD}{table}"));
 }

@@ -100,7 +100,6 @@ fn score(seed: u64, budget: &str) -> Vec<Count> {
             .trials
             .iter()
             .map(|trial| (trial.bytes_per_s / 1e6, trial.measured_s, trial.outcome))
-            .into_iter()
             .collect();
         eprintln!(
             "{counts:?}, seed {seed}, truly {:.1} MB/s, tried {order:?}\n{world:?}\n{}",

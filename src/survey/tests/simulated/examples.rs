@@ -289,7 +289,6 @@ fn the_model_predicts_real_verdicts_near_the_limit() {
             let case = Case::new(real.world, Some(real.need)).with(&real.flags);
             (real.outcome, case.run().unwrap().mode.outcome)
         })
-        .into_iter()
         .collect();
     let agreeing = outcomes.iter().filter(|(real, predicted)| real == predicted).count();
     eprintln!("the model predicts {agreeing} of {} real outcomes", outcomes.len());

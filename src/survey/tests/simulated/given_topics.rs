@@ -152,7 +152,7 @@ fn printed_summary(conditions: Conditions, need: &Need, options: &Options) -> St
     let summary = questions::answer(&survey);
     crate::survey::tests::one_limit::assert_one_limit(&survey, &summary);
     let text = terminal_summary::render(&survey, &summary);
-    text.split_whitespace().into_iter().collect::<Vec<_>>().join(" ")
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[track_caller]

@@ -79,7 +79,7 @@ impl Case {
     /// Returns this case with `flags` added, in the form in which a summary advises them.
     fn with(&self, flags: &str) -> Case {
         let mut case = self.clone();
-        for pair in flags.split(' ').into_iter().collect::<Vec<_>>().chunks(2) {
+        for pair in flags.split(' ').collect::<Vec<_>>().chunks(2) {
             let amount = |unit| Some(pair[1].strip_suffix(unit)?.parse::<f64>().unwrap());
             match (pair[0], pair[1].split_once('='), &mut case.need) {
                 ("--set", Some((key, value)), _) => {

@@ -116,7 +116,6 @@ impl Trace {
                     [0.5, 0.99, 1.0].map(|quantile| samples.at(quantile));
                 Interval { second, records: samples.count(), p50_ns, p99_ns, max_ns }
             })
-            .into_iter()
             .collect()
     }
 
@@ -236,8 +235,7 @@ impl Trace {
         cell.timeline.clear();
         let mut logs = LogWriteBack::default();
         for (index, brokers) in [1, 2, 3].chunks(self.world.copies as usize).enumerate() {
-            let nodes: Vec<_> =
-                brokers.iter().map(|id| format!("broker-{id}")).into_iter().collect();
+            let nodes: Vec<_> = brokers.iter().map(|id| format!("broker-{id}")).collect();
             let faster = if brokers.contains(&3) { 1 } else { self.world.others_faster };
             logs.drives.extend(self.final_sync(&nodes, faster));
             if self.world.has_counters {
@@ -361,7 +359,7 @@ impl Trace {
             series(devices::UTILISATION, self.loaded(), &|piece| piece.busy_s / faster as f64),
         ];
         if let Some(seconds) = &self.write_back {
-            let seconds: Vec<_> = seconds.chunks(faster).map(<[_]>::concat).into_iter().collect();
+            let seconds: Vec<_> = seconds.chunks(faster).map(<[_]>::concat).collect();
             timeline.push(series(devices::WRITE_BACK_WRITTEN, &seconds, &bytes));
             timeline.push(series(devices::WRITE_BACK_WRITES, &seconds, &writes));
         }
@@ -408,7 +406,6 @@ impl Trace {
                     count,
                 })
             })
-            .into_iter()
             .collect();
         let rolls: u64 = marks.iter().map(|mark| mark.count).sum();
         let counts =

@@ -60,19 +60,12 @@ fn healthy(need: &Need, count: u32) -> Vec<Survey> {
 #[track_caller]
 fn assert_whole(shares: Vec<Survey>, outcome: Outcome, words: &str) -> Survey {
     let whole = join(
-        &shares
-            .into_iter()
-            .map(|survey| StoredShare::new(survey).unwrap())
-            .into_iter()
-            .collect::<Vec<_>>(),
+        &shares.into_iter().map(|survey| StoredShare::new(survey).unwrap()).collect::<Vec<_>>(),
     )
     .unwrap();
     let summary = questions::answer(&whole);
-    let printed = terminal_summary::render(&whole, &summary)
-        .split_whitespace()
-        .into_iter()
-        .collect::<Vec<_>>()
-        .join(" ");
+    let printed =
+        terminal_summary::render(&whole, &summary).split_whitespace().collect::<Vec<_>>().join(" ");
     crate::survey::tests::one_limit::assert_one_limit(&whole, &summary);
     assert!(
         summary.verdict.unwrap().outcome == outcome && printed.contains(words),

@@ -336,11 +336,8 @@ fn score(seed: u64, is_whole: bool) -> Vec<Count> {
     });
     if let Some(worst) = scores.max() {
         if worst != Named::Right {
-            let right: Vec<_> = LIMITS
-                .into_iter()
-                .filter(|name| of_model(name) == Named::Right)
-                .into_iter()
-                .collect();
+            let right: Vec<_> =
+                LIMITS.into_iter().filter(|name| of_model(name) == Named::Right).collect();
             eprintln!(
                 "{worst:?} {named:?} for {right:?} {fault:?}, seed {seed}\n{sound:?}\n{}",
                 answer.printed
@@ -415,10 +412,8 @@ pub(super) fn tally<C: Debug + Ord + Send>(
     let mut broken = Vec::new();
     std::thread::scope(|scope| {
         let shares = (0..threads).map(|first| seeds.clone().skip(first).step_by(threads));
-        let workers: Vec<_> = shares
-            .map(|own| scope.spawn(move || own.map(of_seed).into_iter().collect::<Vec<_>>()))
-            .into_iter()
-            .collect();
+        let workers: Vec<_> =
+            shares.map(|own| scope.spawn(move || own.map(of_seed).collect::<Vec<_>>())).collect();
         for scored in workers.into_iter().flat_map(|worker| worker.join().unwrap()) {
             match scored {
                 Ok(own) => {

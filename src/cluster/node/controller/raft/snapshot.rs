@@ -170,7 +170,7 @@ pub fn seed_snapshot(
     let directory = metadata_log::directory(data_dir)?;
     let id = EntryId { epoch: LeaderEpoch(1), index: 1 };
     let voters: BTreeSet<_> =
-        voters.iter().map(|node| u64::try_from(node.0).unwrap_or_default()).into_iter().collect();
+        voters.iter().map(|node| u64::try_from(node.0).unwrap_or_default()).collect();
     let membership = Membership::new(vec![voters], ());
     let membership = StoredMembership::new(Some(LogId::default()), membership);
     let snapshot = Snapshot::of(metadata, log_id(id), membership);

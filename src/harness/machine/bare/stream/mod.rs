@@ -284,14 +284,14 @@ impl Load {
             }
             let buffers = free.iter_mut().take(READ_BYTES_MAX / frame_bytes);
             let length = from.read_vectored(
-                &mut buffers.map(|buffer| IoSliceMut::new(buffer)).into_iter().collect::<Vec<_>>(),
+                &mut buffers.map(|buffer| IoSliceMut::new(buffer)).collect::<Vec<_>>(),
             )?;
             if length == 0 {
                 return Ok(());
             }
             let last = (length - 1) / frame_bytes;
             from.read_exact(&mut free[last][length - last * frame_bytes..])?;
-            let frames: Vec<_> = free.drain(..=last).map(Arc::new).into_iter().collect();
+            let frames: Vec<_> = free.drain(..=last).map(Arc::new).collect();
             if frames
                 .iter()
                 .any(|frame| frame[..CRC_BYTES] != crc32c(&frame[CRC_BYTES..]).to_le_bytes())
@@ -314,8 +314,7 @@ impl Load {
     ) -> io::Result<()> {
         let mut position = 0;
         for first in received {
-            let group: Vec<_> =
-                iter::once(first).chain(received.try_iter()).flatten().into_iter().collect();
+            let group: Vec<_> = iter::once(first).chain(received.try_iter()).flatten().collect();
             write_frames(&*log, &group)?;
             if self.mode.is_synced() && self.mode != DurabilityMode::DirectDsync {
                 log.sync_data()?;
@@ -379,7 +378,7 @@ fn create_file(
 }
 
 fn write_frames(mut to: impl Write, frames: &[Frame<'_>]) -> io::Result<()> {
-    let mut slices: Vec<_> = frames.iter().map(|frame| IoSlice::new(frame)).into_iter().collect();
+    let mut slices: Vec<_> = frames.iter().map(|frame| IoSlice::new(frame)).collect();
     let mut rest = slices.as_mut_slice();
     while !rest.is_empty() {
         match to.write_vectored(rest)? {

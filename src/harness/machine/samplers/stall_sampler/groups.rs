@@ -31,7 +31,7 @@ impl Groups {
             let paths = files.iter().flat_map(|&(controller, name)| {
                 directories(controller).into_iter().map(move |group| group.join(name))
             });
-            paths.filter(|path| path.exists()).into_iter().collect::<Vec<_>>()
+            paths.filter(|path| path.exists()).collect::<Vec<_>>()
         };
         let limits = |file_of_version_1| {
             let paths = limit_files(directories, file_of_version_1).into_iter();

@@ -47,7 +47,7 @@ struct Task {
 impl Target {
     /// Returns a target for each broker, followed by one for the load generator (this process).
     pub(super) fn all(brokers: &[LocalBroker]) -> Vec<Target> {
-        let mut all: Vec<_> = brokers.iter().map(Target::of_broker).into_iter().collect();
+        let mut all: Vec<_> = brokers.iter().map(Target::of_broker).collect();
         for index in 0..all.len() {
             let shares = |other: &&Target| other.drives.overlaps(&all[index].drives);
             let sharer = |other: &Target| Some((other.broker?, other.directory.join("io")));

@@ -51,10 +51,8 @@ impl Totals {
 /// Returns the reason why `rounds` are not stable, or `None` if they are. Latency is tested only
 /// with `tracks_latency`, and the p99 only if every round has enough batches for one.
 pub(super) fn unevenness(rounds: &[SteadyRound], tracks_latency: bool) -> Option<String> {
-    let rate = uneven(
-        "the rate",
-        &rounds.iter().map(|round| round.records_per_s).into_iter().collect::<Vec<_>>(),
-    );
+    let rate =
+        uneven("the rate", &rounds.iter().map(|round| round.records_per_s).collect::<Vec<_>>());
     if rate.is_some() || !tracks_latency {
         return rate;
     }

@@ -146,10 +146,7 @@ pub(crate) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
         let mut host = Host::new(None, Connection::Local(Monitor::new(folders)));
         let directories = launch.data_dirs(workload);
         warnings.extend(
-            host.assign(
-                &directories,
-                &(&layout::slots(cluster, 1)).into_iter().collect::<Vec<_>>(),
-            ),
+            host.assign(&directories, &layout::slots(cluster, 1).iter().collect::<Vec<_>>()),
         );
         host.volumes.extend(cluster.journal_directory.iter().map(|directory| Volume {
             folder: directories.len(),

@@ -37,11 +37,8 @@ impl Recording {
             let Some(name) = &volume.probe.device else { continue };
             let (samples, source) = (track.samples(), track.host.qualified(name));
             let device = Device { samples: &samples, name };
-            let values: Vec<_> = seconds(span)
-                .iter()
-                .map(|second| device.total(second).map(of))
-                .into_iter()
-                .collect();
+            let values: Vec<_> =
+                seconds(span).iter().map(|second| device.total(second).map(of)).collect();
             if values.iter().all(Option::is_some)
                 && all.iter().all(|series| series.source != source)
             {

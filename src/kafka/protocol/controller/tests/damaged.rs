@@ -284,7 +284,7 @@ fn after_a_rebuild_from_outdated_metadata_no_setting_elects_before_the_logs_are_
         let mut metadata = world(level, "2", &[given]).metadata().clone();
         metadata.distrust();
         let mut records: Vec<_> =
-            metadata.to_records().into_iter().map(|(_, record)| record).into_iter().collect();
+            metadata.to_records().into_iter().map(|(_, record)| record).collect();
         let (name, value) = (key.to_owned(), Some(value.to_owned()));
         records.push(Record::Config { resource: ConfigResource::Cluster, name, value });
         let mut world = World::of(settings(compat), &records);

@@ -203,7 +203,7 @@ impl Suspect<'_> {
         let (wait, evidence) = (&self.window.wait, self.rules.evidence);
         let sharing = evidence.drive_sharers.get(self.index)?.iter();
         let each = sharing.filter_map(|broker| evidence.flushes.get(broker));
-        let flushes: Spans = each.flat_map(|own| own.touching(wait)).cloned().into_iter().collect();
+        let flushes: Spans = each.flat_map(|own| own.touching(wait)).cloned().collect();
         let first = flushes.touching(wait).first()?;
         self.window.is_most(flushes.covered_ns(wait)).then_some(first.start)
     }

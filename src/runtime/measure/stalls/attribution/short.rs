@@ -49,7 +49,7 @@ impl Pattern {
         });
         let lengths_ns = [true, false].map(|side| {
             let own = unpaused.clone().filter(|episode| is_in_sync(episode) == side);
-            let mut lengths_ns: Vec<_> = own.map(Episode::latency_ns).into_iter().collect();
+            let mut lengths_ns: Vec<_> = own.map(Episode::latency_ns).collect();
             lengths_ns.sort_unstable();
             lengths_ns
         });

@@ -101,9 +101,9 @@ fn subscribe(
     result.map_or_else(
         |error| error.to_string(),
         |told| {
-            let topics = told.assignment.map(|all| {
-                all.iter().map(|partition| &*partition.topic).into_iter().collect::<String>()
-            });
+            let topics = told
+                .assignment
+                .map(|all| all.iter().map(|partition| &*partition.topic).collect::<String>());
             format!("{} {}", told.epoch, topics.as_deref().unwrap_or("-"))
         },
     )
