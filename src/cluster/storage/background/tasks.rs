@@ -302,6 +302,11 @@ impl LogFiles {
             self.allowances
                 .extend(spec.reserve_extent(file)?.map(|allowance| (segment, allowance)));
         }
+        // Even a call that has nothing left to do would hold up appends with the inode's lock.
+        let allowance = self.allowances.get(&segment);
+        if spec.keeps_size && allowance.is_some_and(|allowance| allowance.covers(bytes)) {
+            return Ok(());
+        }
         spec.allocate(file, bytes)
     }
 

@@ -121,16 +121,17 @@ impl SegmentSpec {
         }
     }
 
-    /// Reserves a segment of synced appends in one piece, if the disk can spare that. Each step of a
-    /// gradual reservation is an extent, and an ext4 inode holds only four. Further ones need a block
-    /// of their own, which every sync would have to write too.
+    /// Reserves a segment in one piece if its appends are synced or its write-back is paced, and if
+    /// the disk can spare the space. The file keeps its size, so recovery has no more to scan.
     ///
-    /// The file keeps its size, so recovery has no more to scan.
+    /// Each step of a gradual reservation is an extent, and an ext4 inode holds only four. Further
+    /// extents need a block of their own, which every sync would have to write too. Each step also
+    /// takes the inode's lock, for which a buffered append waits on the event loop.
     pub(in crate::cluster::storage) fn reserve_extent(
         &self,
         file: &File,
     ) -> io::Result<Option<Allowance>> {
-        if self.keeps_size || self.defers_syncs {
+        if (self.keeps_size && !self.paces_write_back) || self.defers_syncs {
             return Ok(None);
         }
         let bytes = self.capacity_bytes.min(EXTENT_BYTES_MAX);

@@ -112,16 +112,24 @@ fn a_group_waits_for_the_next_sync_only_on_a_route_where_syncs_overlap() {
 }
 
 #[test]
-fn a_busy_synced_log_reserves_its_whole_first_segment_if_space_is_ample() {
+fn a_busy_synced_or_paced_log_reserves_its_whole_first_segment_if_space_is_ample() {
     use DurabilityMode::{Fsync, PageCache};
-    for (mode, free_gib, reserved_mib) in [(Fsync, 9_999, 4), (Fsync, 0, 2), (PageCache, 9_999, 2)]
-    {
+    for (mode, is_paced, free_gib, reserved_mib) in [
+        (Fsync, false, 9_999, 4),
+        (Fsync, false, 0, 2),
+        (PageCache, false, 9_999, 2),
+        (PageCache, true, 9_999, 4),
+        (PageCache, true, 0, 2),
+    ] {
         with_disk(|disk| {
             disk.free_gib.set(Some(free_gib));
             let root = directory(mode).unwrap();
             let mut settings = one_log(mode);
             settings.log.segment_bytes = 4 << 20;
             settings.storage.preparation = Some(Preparation::Fallocate);
+            if is_paced {
+                settings.storage.write_back = WriteBack::Paced;
+            }
             let mut rig = Rig::start(root.path(), &settings);
             let mut written = fill(&mut rig, 1);
             let path = rig.replicas[0].log.segments.active().path.clone();
