@@ -71,7 +71,7 @@ fn kafka_decides_and_the_control_says_whether_the_machine_could() {
     for (kafka_ms, control_ms, outcome, words) in [
         (0, 300, Outcome::Holds, "control fails: "),
         (300, 0, Outcome::Fails, "own brokers passed the same test"),
-        (300, 300, Outcome::Fails, "failed here too, but preset=fast was not tried: whether the"),
+        (300, 300, Outcome::Fails, "own brokers failed here too, but preset=fast was not tried"),
     ] {
         let mut survey = on(System::Kafka, "fsync", kafka_ms, ClientView::default());
         let mut control = verdict("fsync", control_ms, 1).results.remove(0);
@@ -267,7 +267,8 @@ fn a_load_of_which_every_record_was_refused_fails() {
 fn a_round_trip_beyond_the_limit_is_the_cause() {
     let mut survey = on(System::Existing, "page-cache", 300, ClientView::default());
     survey.record.cluster.as_mut().unwrap().round_trip_ms = Some(40.0);
-    assert_is(&survey, Outcome::Fails, &[]);
+    let limit = "Limit distance. A round trip to the brokers takes 40 ms";
+    assert_is(&survey, Outcome::Fails, &[limit]);
     assert!(symptom_of(&survey).contains("network round trips"));
     assert!(!printed_summary(&survey).contains("--need"));
 }

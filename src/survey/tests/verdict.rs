@@ -471,16 +471,18 @@ fn a_full_drive_is_named_with_the_sum_of_its_copies() {
 #[test]
 fn distance_is_blamed_only_where_its_round_trips_explain_the_latency() {
     let mut survey = verdict("fsync", 300, 1);
-    for (stage, round_trip, words) in [
-        ("follower_fetch_wait", "100ms", "mostly network round trips"),
-        ("send", "100ms", "mostly network round trips"),
-        ("follower_fetch_wait", "1ms", "mostly disk latency"),
-        ("send", "1ms", "mostly waits for a CPU"),
+    let distance = "Limit distance. A round trip between the nodes takes 100 ms";
+    // The symptom is printed only if no limit is named, as in the last case.
+    for (stage, round_trip, words, printed) in [
+        ("follower_fetch_wait", "100ms", "mostly network round trips", distance),
+        ("send", "100ms", "mostly network round trips", distance),
+        ("follower_fetch_wait", "1ms", "mostly disk latency", "Limit drive syncs"),
+        ("send", "1ms", "mostly waits for a CPU", "mostly waits for a CPU"),
     ] {
         let bands = json!([{"percentile": "p99", "from_ns": 0, "to_ns": 0, "count": 1, "mean_ns": {stage: 1}}]);
         survey.results[0].cells[0].stage_bands = serde_json::from_value(bands).expect("bands");
         survey.record.settings.insert("zone_rtt".to_owned(), round_trip.to_owned());
-        assert_is(&survey, Outcome::Fails, &[]);
+        assert_is(&survey, Outcome::Fails, &[printed]);
         assert!(symptom_of(&survey).contains(words), "{words}");
     }
 }

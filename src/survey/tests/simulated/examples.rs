@@ -153,8 +153,8 @@ fn the_machine_is_blamed_only_if_fast_fails_too() {
     let capped = expect(&capped, Fails, "whether the machine is to blame is open");
     assert_says(&capped.survey, &["Kafka fails"]);
     assert!(capped.survey.result(Part::Fast).is_none());
-    let full =
-        expect(&case(World::default(), Kafka, "fsync", 60.0, None), Fails, "failed here too: ");
+    let overloaded = case(World::default(), Kafka, "fsync", 60.0, None);
+    let full = expect(&overloaded, Fails, "own brokers failed here too: ");
     assert_says(&full.survey, &["fast control fails"]);
     let own =
         expect(&case(world, Ackmark, "page-cache", 50.0, Some(20.0)), Fails, "as durable and held");
