@@ -101,7 +101,8 @@ pub struct DriveArguments {
     #[arg(long, value_name = "SIZE", value_parser = flags::size)]
     max_write: Option<u64>,
     /// Number of load generator threads, which the producers share; without --producers, each
-    /// thread is one producer [default: as many of the usable cores as the rate and the codec need]
+    /// thread is one producer. Without this flag, the load gets as many of the usable cores as its
+    /// rate and codec need [default: by the cores]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..))]
     driver_threads: Option<u8>,
     #[command(flatten)]

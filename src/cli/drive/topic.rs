@@ -34,7 +34,7 @@ pub(super) struct TopicFlags {
     /// default if that is higher]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
     replication_factor: Option<u32>,
-    /// The topic's min.insync.replicas [default: 2 with three or more replicas, or the cluster's
+    /// The topic's min.insync.replicas [default: 2 from three replicas on, or the cluster's
     /// default if that is higher]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=64))]
     min_isr: Option<u32>,

@@ -72,11 +72,11 @@ pub(super) struct TuningFlags {
     #[arg(long, value_name = "SIZE", value_parser = size)]
     max_write: Option<u64>,
     /// Number of event loops (shards) of each broker, except in the measurement at light load
-    /// [default: chosen from the number of cores]
+    /// [default: by the cores]
     #[arg(long, value_name = "N", conflicts_with = "rates_from")]
     #[arg(value_parser = clap::value_parser!(u8).range(1..))]
     shards: Option<u8>,
-    /// Number of producer threads of the load generator [default: chosen from the number of cores]
+    /// Number of producer threads of the load generator [default: by the cores]
     #[arg(long, value_name = "N", conflicts_with = "rates_from")]
     #[arg(value_parser = clap::value_parser!(u8).range(1..))]
     driver_threads: Option<u8>,

@@ -34,7 +34,7 @@ pub(super) struct ProducerFlags {
     #[arg(long, value_name = "CLIENT_ID", requires = "need")]
     logged_producer: Option<String>,
     /// Client library whose batching and defaults the producers imitate: java or librdkafka
-    /// [default: detected from the file's keys, or else java]
+    /// [default: by the file's keys, or else java]
     #[arg(long, value_name = "LIBRARY", value_parser = client, requires = "need")]
     pub(super) client: Option<Client>,
     /// The producers' acks: 1 or all [default: all]
