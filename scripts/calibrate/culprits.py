@@ -136,7 +136,7 @@ class Cluster:
 
 def named(condition: str, survey: Survey, truth: str) -> Row:
     """The screen must say `truth`, and neither it nor the advice may accuse another broker."""
-    unwrapped = re.sub(r"\n +", " ", survey.screen)
+    unwrapped = re.sub(r"\n +", " ", survey.screen).replace("Second limit:", "Second limit")
     line = re.search(r"^(?:Broker|Limit(?=.*brokers? \d)) +([^:\n]*)", unwrapped, re.MULTILINE)
     reported = line[1].rstrip(".") if line else "nobody"
     advice = survey.deciding_mode().get("advice") or ""
