@@ -434,7 +434,7 @@ fn no_stage_of_the_judge_uses_a_later_one() {
         "shortfall",
         "limits",
         "decision",
-        "flat_out",
+        "max_throughput",
         "advice",
     ];
     let files = std::fs::read_dir("src/survey/judge").unwrap().count();
