@@ -15,7 +15,7 @@ from typing import Any
 
 from harness import Harness, NotMeasuredError, Row, fio_sync_ms
 from medium import Behaviour
-from rig import drive
+from rig import drive, memory_drive
 
 Json = Any
 # The situation, the rule and the client.
@@ -39,16 +39,10 @@ GATE: Key = ("below-min-isr", "gate", "acks-1-reads")
 
 
 class Runs:
-    """Runs `isr-cost`, and keeps the ordinary runs for the trials that share them."""
+    """Runs `isr-cost` with the options of the calibration."""
 
     def __init__(self, harness: Harness) -> None:
         self.harness = harness
-        self.kept: list[Costs] = []
-
-    def ordinary(self, count: int) -> list[Costs]:
-        while len(self.kept) < count:
-            self.kept.append(costs(self.run()))
-        return self.kept[:count]
 
     def run(
         self,
@@ -99,10 +93,12 @@ def rises(condition: str, before: Costs, after: Costs, truth_ms: float) -> Itera
 
 
 def delays(runs: Runs) -> Iterator[Row]:
-    [base] = runs.ordinary(1)
-    for delay_ms in DELAYS_MS:
-        delayed = costs(runs.run(f"--set=commit_delay={delay_ms}ms"))
-        yield from rises(f"commit_delay of {delay_ms} ms", base, delayed, delay_ms)
+    # A commit includes a sync, and a real disk's sync time drifts from one run to the next.
+    with memory_drive() as mount:
+        base = costs(runs.run(controller=mount))
+        for delay_ms in DELAYS_MS:
+            delayed = costs(runs.run(f"--set=commit_delay={delay_ms}ms", controller=mount))
+            yield from rises(f"commit_delay of {delay_ms} ms", base, delayed, delay_ms)
 
 
 def slow_disk(runs: Runs) -> Iterator[Row]:
@@ -130,9 +126,10 @@ def null(runs: Runs) -> Iterator[Row]:
 
 
 def agreement(runs: Runs) -> Iterator[Row]:
+    ordinary = [costs(runs.run()) for _ in range(ORDINARY_RUNS)]
     overlaps = [
         one[key]["low_ms"] <= other[key]["high_ms"] and other[key]["low_ms"] <= one[key]["high_ms"]
-        for one, other in combinations(runs.ordinary(ORDINARY_RUNS), 2)
+        for one, other in combinations(ordinary, 2)
         for key in one
     ]
     yield share_row(f"{ORDINARY_RUNS} ordinary runs", "of pairs overlap", overlaps, 0.95)
