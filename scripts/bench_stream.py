@@ -16,6 +16,8 @@ Flat out in the page cache, both sides write every byte to the drive, the broker
 their backlog is full, and runs are five times as long. Only the first variant is held to the
 targets, and flat out it must not be slower than another in every round. Each run is also printed
 on standard error.
+Where a hypervisor takes free memory back, buffered runs at a fixed rate all get memory that it has
+not taken, because the first write to such a page is slow.
 Use a release build on an idle machine. ACKMARK and DATA set the defaults of those options.
 Exit status: 0 if the first variant's medians meet every target, 1 if one misses or is not judged,
 2 for bad arguments, 3 if a run fails or every part is left out.
@@ -30,6 +32,7 @@ import statistics
 import sys
 import tempfile
 from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -37,8 +40,9 @@ from pathlib import Path
 import memory_drive
 import run_results
 import steal
+import warm_memory
 from bench_request import Row, execute, line, number, positive
-from rest import rest, sync
+from rest import reports_free_pages, rest, sync
 from rounds import in_turns
 
 MODES = ("page-cache", "fsync", "direct", "direct-fsync", "direct-dsync")
@@ -66,6 +70,8 @@ KEPT_SEGMENT_MIB = 64
 # The drive in memory has room for so many runs, lest the brokers choose a retention limit.
 MEMORY_RUNS = 3
 MEMORY_GIB_MIN = 4
+# The memory that is kept warm for the processes, in addition to that for the page cache.
+PROCESSES_BYTES = 1 << 30
 
 
 @dataclass
@@ -260,10 +266,25 @@ class Bench:
             )
         return run
 
+    def equal_memory(self) -> AbstractContextManager[object]:
+        """Keeps the memory that a buffered run at a fixed rate needs from the hypervisor."""
+        if not self.part.mb_per_s or self.mode.startswith("direct") or not reports_free_pages():
+            return nullcontext()
+        kilobytes = REPLICAS * self.part.mb_per_s * (self.warmup_ms + self.milliseconds)
+        needed, spare = 1_000 * kilobytes + PROCESSES_BYTES, memory_drive.available_bytes() // 2
+        if needed > spare:
+            print(
+                f"{self.load}: a run needs {needed / 1e9:.1f} GB of memory, but only "
+                f"{spare / 1e9:.1f} GB is kept from the hypervisor",
+                flush=True,
+            )
+        return warm_memory.kept(min(needed, spare))
+
     def in_turns(self) -> dict[str, list[Run]]:
         variants = self.options.variant
         sides = [*variants, *dict.fromkeys(map(self.reference, variants))]
-        runs = in_turns(self.part.rounds, [partial(self.run, side) for side in sides])
+        with self.equal_memory():
+            runs = in_turns(self.part.rounds, [partial(self.run, side) for side in sides])
         return dict(zip(sides, runs, strict=True))
 
     def report(self, runs: dict[str, list[Run]]) -> bool:

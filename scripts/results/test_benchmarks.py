@@ -4,6 +4,7 @@ import argparse
 import contextlib
 import io
 import itertools
+import mmap
 import unittest
 from collections.abc import Iterable
 from unittest.mock import patch
@@ -72,3 +73,11 @@ class Benchmarks(unittest.TestCase):
         ]:
             bench = stream["Bench"](options, stream["PARTS"]["tail"], mode)
             self.assertEqual(bench.reference(variant), f"bare --segment-mib={flags}")
+
+    def test_warm_memory_holds_only_the_first_page_of_each_stride(self) -> None:
+        warm = script("warm_memory.py")
+        stride = warm["STRIDE_BYTES"]
+        with warm["kept"](3 * stride - 1) as memory:
+            # A page that was freed reads as zeros.
+            held = [at for at in range(0, len(memory), mmap.PAGESIZE) if memory[at]]
+        self.assertEqual(held, [0, stride, 2 * stride])
