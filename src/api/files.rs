@@ -13,8 +13,8 @@ use crate::config::workload::Workload;
 use crate::config::workload::input::Input;
 use crate::config::workload::overrides::Override;
 
-/// The relative change that still counts as no change: 3 %. This and `SEED` are the defaults of
-/// `ackmark compare`.
+/// The default of `ackmark compare --same-within`: a relative change of up to 3 % counts as no
+/// change. `SEED` is the default of its `--seed`.
 const SAME_WITHIN: f64 = 0.03;
 const SEED: u64 = 1;
 

@@ -74,7 +74,8 @@ impl Runner {
         self
     }
 
-    /// Measures every cell of `workload`, as `ackmark run` does, without storing the result.
+    /// Measures every cell (combination of settings) of `workload`, as `ackmark run` does, without
+    /// storing the result.
     ///
     /// A failure after the first cell yields a partial result, not an error. Check
     /// [`RunResult::is_valid`] and [`RunResult::violations`] before using the measurements.

@@ -9,8 +9,8 @@ use super::exit::{Exit, Failure};
 use crate::cluster::node::broker::bench::shards::{self, Case};
 use crate::harness::machine::scratch::Scratch;
 
-/// Print as JSON the work that each shard of three brokers does under a fixed load, on simulated
-/// I/O
+/// Print as JSON the work that each shard (event loop) of three brokers does under a fixed load, on
+/// simulated I/O
 #[derive(Debug, Args)]
 pub(super) struct BenchShardsArguments {
     /// Directory for the log files during the run; the files stay empty

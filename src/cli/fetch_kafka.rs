@@ -32,7 +32,8 @@ pub fn run(arguments: &FetchKafkaArguments) -> Result<Exit, Failure> {
     if Jars::find(folder).is_err() {
         let scratch = folder.join(SCRATCH);
         let fetched = fetch(folder, &scratch);
-        // A failed removal is harmless, because the subfolder is not on the class path.
+        // A failed removal of `scratch` is harmless, because that subfolder is not on Kafka's class
+        // path.
         let _ = fs::remove_dir_all(&scratch);
         fetched?;
     }

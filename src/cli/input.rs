@@ -23,8 +23,8 @@ pub(super) struct Input {
     /// Whether the input is a survey or an `isr-cost` run. The results of two such inputs are
     /// paired by workload name.
     pub(super) is_survey: bool,
-    /// The name of the history in which the results of a survey or an `isr-cost` run are recorded
-    /// together.
+    /// The name of the history file in which the results of a survey or an `isr-cost` run are
+    /// recorded as one entry.
     history: &'static str,
     /// The capacity that a `--need max` search found, which is that search's only metric. `None`
     /// for other inputs.

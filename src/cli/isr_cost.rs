@@ -86,8 +86,8 @@ pub struct IsrCostArguments {
     /// Print the plan without writing anything
     #[arg(long, conflicts_with_all = ["hosts", "json"])]
     dry_run: bool,
-    /// Keep both rules switched on in every variant, so that each true cost is zero. The
-    /// calibration uses this to detect false costs
+    /// Keep the min-ISR gate and the wait for the controller switched on in every cluster that is
+    /// compared, so that each true cost is zero. The calibration uses this to detect false costs
     #[arg(long, hide = true)]
     null_test: bool,
 }

@@ -24,8 +24,9 @@ pub struct LiveArguments {
 }
 
 impl LiveArguments {
-    /// Returns the run's metrics address, whose following ports the nodes use. Returns `None` if
-    /// the nodes serve no metrics.
+    /// Returns the address of `--metrics-listen`; the nodes serve their metrics on the ports after
+    /// it. Returns `None` if the flag is absent or its port is 0, in which case the nodes serve
+    /// none.
     pub fn nodes_listen_after(&self) -> Option<SocketAddr> {
         self.metrics_listen.filter(|address| address.port() != 0)
     }

@@ -59,7 +59,7 @@ pub fn run(arguments: &ModelArguments) -> Result<Exit, Failure> {
         parts.push(part);
     }
     super::print(&parts.join("\n"))?;
-    // If the model could not be fitted to a group, report that only now, after the other groups
-    // have been printed.
+    // If the model could not be fitted to one group of cells, report that only now, after the other
+    // groups have been printed.
     refused.map_or(Ok(exit), |refusal| Err(Failure::unusable(refusal)))
 }

@@ -130,8 +130,8 @@ fn is_share(path: &Path) -> bool {
     is_survey(path) && Record::load(path).is_ok_and(|record| record.share().is_some())
 }
 
-/// Reports the verdict on the total load of all `--share` processes. If only one share is stored,
-/// its own measurements follow the verdict.
+/// Reports the verdict on a load that several `drive --share` processes sent together. If the
+/// result of only one process was found, its own measurements follow the verdict.
 fn report_shares(arguments: &ReportArguments) -> Result<Exit, Failure> {
     let shares = load_shares(&arguments.results)?;
     let whole = whole::join(&shares)
@@ -158,8 +158,8 @@ fn report_shares(arguments: &ReportArguments) -> Result<Exit, Failure> {
     })
 }
 
-/// Loads the shares stored at `paths`. An absent or empty folder, which a killed share leaves, is
-/// reported and skipped.
+/// Loads the results that `drive --share` processes stored at `paths`. An absent or empty folder,
+/// which a killed process leaves, is reported and skipped.
 fn load_shares(paths: &[PathBuf]) -> Result<Vec<StoredShare>, Failure> {
     let mut shares = Vec::new();
     for path in paths {

@@ -153,8 +153,8 @@ fn expected_duration<'a>(
     ExpectedDuration::of(workloads, !arguments.no_floors && arguments.hosts.is_none())
 }
 
-/// Measures each edition of one workload and merges them into one result. The editions after the
-/// first repeat the cells at the rate of an earlier release.
+/// Measures each of `editions` and merges them into one result. The first is the current workload,
+/// and the others are the same workload at the rate that an earlier release shipped it with.
 fn measure_editions(
     arguments: &RunArguments,
     mut editions: Vec<Workload>,
@@ -316,8 +316,8 @@ fn save_elsewhere(folder_name: &str, result: &RunResult, reason: String) -> Fail
     Failure::invalid(format!("{reason}; standard output is not writable; {place}"))
 }
 
-/// Loads the workload `name` and applies the flags. A shipped workload is followed by its editions
-/// from earlier releases.
+/// Loads the workload `name` and applies the flags. If an earlier release shipped the workload with
+/// another rate, the list also has a copy (an edition) with that rate.
 fn editions(arguments: &RunArguments, name: Option<&Path>) -> Result<Vec<Workload>, Failure> {
     let input = name.map_or_else(|| Input::shipped("default"), Input::open);
     let editions = input.and_then(|input| input.editions(&arguments.overrides.set));

@@ -22,8 +22,8 @@ use super::exit::Failure;
 
 /// The exit status after a signal: 128 plus SIGINT, as shells report it.
 const INTERRUPTED_STATUS: i32 = 130;
-/// Signals within this time of the first count as one. A closed terminal sends SIGHUP twice, from
-/// the shell and from the kernel, and systemd may follow SIGTERM with SIGHUP.
+/// Signals within this time of the first do not force an immediate exit. A closed terminal sends
+/// SIGHUP twice, from the shell and from the kernel, and systemd may follow SIGTERM with SIGHUP.
 const DUPLICATE_SIGNAL_WINDOW: Duration = Duration::from_secs(1);
 
 /// Whether SIGHUP has arrived, after which writes to the terminal fail.

@@ -85,8 +85,9 @@ impl TortureArguments {
         }
         let has_preset = self.preset != Preset::Default;
         keys.extend(has_preset.then(|| (PRESET, self.preset.name().to_owned())));
-        // The rounds cycle through six durability modes. Adding `number / 6` flips the parity in
-        // each cycle, so that every mode also runs with recycling.
+        // With a preset, every other round gets a retention limit, so that segments are recycled.
+        // The rounds cycle through six durability modes, and adding `number / 6` flips the parity
+        // in each cycle, so that every mode gets its turn.
         let recycles = has_preset && (round.number + round.number / 6).is_multiple_of(2);
         if let Some(bytes) = self.retention_bytes.or(recycles.then_some(1 << 20)) {
             keys.extend([

@@ -165,7 +165,8 @@ fn ask(
         topics: topic.map(|topic| vec![topic]),
         timeout_ms: timeout_ms(arguments),
     };
-    // Older versions would drop the election type or the designated leader.
+    // An older version of ElectLeaders cannot express the election type or the designated leader,
+    // so refuse a broker that lacks the version needed.
     let needed = i16::from(arguments.election_type.code());
     let needed = if needed > 1 { VERSION } else { needed };
     if client.version(ApiKey::ElectLeaders, VERSION)?.is_some_and(|served| served < needed) {

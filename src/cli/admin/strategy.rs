@@ -14,21 +14,23 @@ use crate::load::client::settings::Whose;
 
 type Values = BTreeMap<String, String>;
 
-/// Warns if the settings `set`, which the cluster has just accepted, leave a recovery strategy
-/// without effect. The values are passed in because the broker may not have applied them yet.
+/// Warns if the settings `set`, which the cluster has just accepted, leave
+/// `unclean.recovery.strategy` without effect. The values are passed in because the broker may not
+/// have applied them yet.
 pub(super) fn warn_of_settings(client: &mut Client, whose: Whose<'_>, set: &[(String, String)]) {
     if set.iter().any(|(key, _)| key == UNCLEAN_RECOVERY || key == COMPAT) {
         report(features::elr_level(client).and_then(|level| check(client, level, whose, set)));
     }
 }
 
-/// Warns of each recovery strategy that has no effect at the ELR feature `level` that was just set.
+/// Warns of each `unclean.recovery.strategy`, of the cluster or a topic, that has no effect now
+/// that `eligible.leader.replicas.version` is `level`.
 pub(super) fn warn_of_level(client: &mut Client, level: i16) {
     report(check(client, level, Whose::Cluster, &[]));
 }
 
-/// Prints a warning if the check itself failed. The command still succeeds, since its change has
-/// been applied.
+/// Prints a warning if ackmark could not determine whether the recovery strategy has an effect. The
+/// command still succeeds, since its change has been applied.
 fn report(checked: Result<(), AdminError>) {
     if let Err(error) = checked {
         say(&format!("warning: cannot tell whether {UNCLEAN_RECOVERY} has an effect: {error}"));

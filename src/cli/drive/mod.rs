@@ -42,8 +42,9 @@ use super::survey::producers::Inherited;
 use super::workloads::Overrides;
 use super::{signals, survey};
 
-/// The longest wait before a `--share` process's turn that needs no early check. Before a longer
-/// wait, the process checks its flags against the cluster, so that mistakes are reported at once.
+/// The longest that a `--share` process waits for its slot in the shares' common timetable without
+/// first checking its flags against the cluster. Before a longer wait it checks them, so that
+/// mistakes are reported at once.
 const WAIT_WITHOUT_CHECK_MAX: Duration = Duration::from_secs(5);
 
 /// Test whether a running Kafka cluster sustains a load (--need), or run a workload against it
@@ -231,9 +232,9 @@ impl DriveCommand<'_> {
         })
     }
 
-    /// Waits until this share's turn in the timetable, with no topic created and no connection
-    /// open. Before a long wait, the plan is checked against the cluster, so that a wrong login or
-    /// topic is reported early.
+    /// Waits until the time at which this `--share` process is due to begin, with no topic created
+    /// and no connection open. Before a long wait, the plan is checked against the cluster, so that
+    /// a wrong login or topic is reported early.
     fn await_turn(
         &self,
         times: Timetable,
@@ -298,8 +299,8 @@ impl DriveCommand<'_> {
         )
     }
 
-    /// Returns the options for a verdict. `--set` may change only the producers, since the run does
-    /// not start the brokers.
+    /// Returns the options for testing the load of `--need`. `--set` may change only the producers,
+    /// since the run does not start the brokers.
     fn verdict_options(&self, inherited: Inherited) -> Result<Options, Failure> {
         let DriveArguments { overrides, need, max_write, driver_threads, .. } = self.arguments;
         let setting = |text: String| match flags::setting(&text) {

@@ -177,7 +177,7 @@ impl Arguments {
             command.args(["--inject-slowdown", &format!("{}%", 100.0 * share)]);
         }
         // In its own process group, the child does not get the terminal's Ctrl-C directly. This
-        // process forwards the signal once.
+        // process sends it one SIGINT instead.
         command.process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(stderr);
         // If this process is killed, the child saves its partial result and exits.
         end_with_parent(&mut command, SIGTERM);

@@ -56,7 +56,8 @@ pub(super) fn run(arguments: &GateArguments, folder: &Path, new: &Path) -> Resul
         allow: &common.allow,
     };
     let judgement = gate::judge(&earlier, &run, &options);
-    // Print the warning separately only with `--json`, since the text output already includes it.
+    // Print the regression gate's warning on standard error only with `--json`, since the text
+    // output already includes it.
     if common.json
         && let Some(warning) = &judgement.warning
     {

@@ -13,8 +13,9 @@ use crate::kafka::types::DurabilityMode::Fsync;
 use crate::kafka::types::cold::ColdCollect;
 use crate::survey::need::Need;
 
-/// The prefixes of the keys that are taken from the file. Other keys hold a deployment's addresses,
-/// plug-ins and secrets, which a local cluster must not use and a result must not store.
+/// The prefixes of the tuning keys that are taken from a `server.properties` file, in addition to
+/// those in `SHARED`. Other keys may hold a deployment's addresses, plug-ins and secrets, which a
+/// local cluster must not use and a result must not store.
 const TUNING: [&str; 9] = [
     "background.",
     "compression.",
@@ -35,7 +36,8 @@ const NOT_TUNING: [&str; 8] = [
     "log.initial.",
     "log.cleaner.",
     "log.cleanup.",
-    // Connection limits have per-address exceptions, which would not match the local addresses.
+    // Connection limits come with per-address exceptions, which would not match the local cluster's
+    // addresses.
     "max.connection",
     "replica.selector.",
 ];
@@ -54,7 +56,8 @@ const QUANTITIES: [&str; 9] = [
     ".threads",
     ".version",
 ];
-/// The maximum number of faulty keys that the summary lists by name. Any others are only counted.
+/// The maximum number of misspelt or unresolved tuning keys that the summary lists by name. Any
+/// others are only counted.
 const FAULTY_KEYS_SHOWN: usize = 3;
 
 #[derive(Default)]
@@ -122,8 +125,8 @@ impl BrokerFile {
         Ok(file)
     }
 
-    /// Removes and returns the properties that Kafka gets but no result may store. Those that
-    /// `settings` override are dropped.
+    /// Removes and returns the properties that Kafka gets but no result may store, because they may
+    /// hold a secret. Those that `settings` override are dropped.
     pub(super) fn take_unstored(
         &mut self,
         settings: &BTreeMap<String, String>,
@@ -154,8 +157,8 @@ impl BrokerFile {
         self.follow_flushes(need, has_modes);
         let mut followed = Vec::new();
         for (property, key, unit) in SHARED {
-            // A negative number, or one above `i32::MAX`, is passed only to Kafka and not to the
-            // control.
+            // A negative number, or one above `i32::MAX`, is passed only to Kafka, and not to the
+            // ackmark brokers that run the same load as a control.
             let is_beyond = |text: &String| {
                 text.parse::<i64>().is_ok_and(|number| !(0..=i32::MAX.into()).contains(&number))
             };

@@ -90,8 +90,8 @@ fn not_among(list: &str, value: &str, is_same: fn(&str, &str) -> bool) -> Option
     (!is_listed).then(|| format!("must be one of {list}"))
 }
 
-/// Returns a message with the allowed range unless `value` is a whole number within it. `valid` is
-/// empty, or a range in Kafka's notation such as `[1,...]` or `[1,...,9] or -1`.
+/// Returns a message with the allowed range unless `value` is a whole number that `valid` allows.
+/// `valid` is empty, or a range in Kafka's notation such as `[1,...]` or `[1,...,9] or -1`.
 fn not_whole(valid: &str, value: &str, type_max: i64) -> Option<String> {
     let (range, exception) = valid.split_at(valid.find(" or ").unwrap_or(valid.len()));
     let (least, most) =

@@ -130,8 +130,9 @@ impl Rate {
         if records_per_s >= RECORDS_PER_S_MIN || records_per_s.fract() == 0.0 {
             return Ok(bytes_per_s);
         }
-        // The load generator sends a whole number of records per second. Round `--need` up so that
-        // the test is not easier, and `--up-to` down so that the limit is not exceeded.
+        // Below ten records per second, round the rate to a whole number here, since the load
+        // generator needs one. Round `--need` up so that the test is not easier, and `--up-to` down
+        // so that the limit is not exceeded.
         let whole = if flag == "--need" { records_per_s.ceil() } else { records_per_s.floor() };
         say(&format!("{flag}: {shown} records/s are rounded to {whole}."));
         Ok(whole * record_bytes)
@@ -350,8 +351,8 @@ fn rate(text: &str) -> Result<Rate, String> {
 
 fn p99(text: &str) -> Result<Duration, String> {
     let limit = duration_from_str(text)?;
-    // The upper bound stays below the 5 s for which the load generator waits for the last
-    // responses.
+    // The highest allowed p99 limit stays below the 5 s for which the load generator waits for the
+    // last responses.
     let allowed = Duration::from_micros(10)..=Duration::from_secs(4);
     allowed.contains(&limit).then_some(limit).ok_or_else(|| "must be 10us to 4s".to_owned())
 }

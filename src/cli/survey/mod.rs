@@ -172,8 +172,8 @@ fn request(arguments: &SurveyArguments) -> Result<Request, Failure> {
         say("DIR is not measured: with --hosts, the disks are those under `data` in its file.");
     }
     let mut steps = Step::within(*budget);
-    // Skip the step that emulates network distance if there already is some: between real hosts, or
-    // from a `zone_rtt` that applies to every measurement.
+    // Skip the step that emulates network latency between zones if there already is some: between
+    // real hosts, or from a `zone_rtt` that applies to every measurement.
     let has_distance = hosts.is_some() || options.settings.contains_key("zone_rtt");
     steps.retain(|step| !has_distance || *step != Step::Distance);
     steps.retain(|step| !options.settings.contains_key("preset") || *step != Step::Preset);

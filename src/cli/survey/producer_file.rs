@@ -1,9 +1,9 @@
 //! Applies a producer's configuration, with the keys of the Java client or librdkafka, to the
-//! producers of a verdict.
+//! producers that send the load of `--need`.
 //!
 //! A value that cannot be applied is reported but is not an error, since the file may have been
-//! passed only for its login. The exception is an application's file from which a value cannot be
-//! determined, which is refused.
+//! passed only for its login. The exception is an application's log or framework file (such as
+//! Spring Boot's) from which a value cannot be determined, which is refused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -18,15 +18,15 @@ use crate::config::setup::producers::{
 use crate::config::units::{self, Scalar};
 use crate::config::workload::{Client, Codec, STICKY_MS_MAX};
 
-/// The range of `batch.size` in bytes that a verdict's producers support.
+/// The range of `batch.size`, in bytes, that the load generator supports with `--need`.
 pub(super) const BATCH_BYTES: RangeInclusive<u64> = 128..=1 << 20;
 const LINGER_MS_MAX: f64 = i32::MAX as f64;
 /// The maximum length in bytes of a value that the summary shows beside an unapplied key. A longer
 /// value is left out.
 const SHOWN_VALUE_BYTES_MAX: usize = 24;
 
-/// The producer timeout in milliseconds from which the setting cannot change a verdict. A load that
-/// waits this long is abandoned and fails anyway.
+/// A producer timeout of at least this many milliseconds cannot change the verdict, so it is not
+/// reported as unapplied. A load that waits this long is abandoned and fails anyway.
 const HARMLESS_TIMEOUT_MS: u64 = 30_000;
 const INT_MAX: u64 = i32::MAX as u64;
 
@@ -102,15 +102,17 @@ pub(super) struct ProducerFile {
     pub(super) notes: Vec<String>,
     /// Whether the settings come from an application's log or a framework's file.
     pub(super) is_of_application: bool,
-    /// Whether the producers' own file sets at least one key that a verdict applies.
+    /// Whether the producers' own file (`--producer-config`, or else `--command-config`) sets at
+    /// least one key that the load generator can apply.
     pub(super) has_own_tuning: bool,
-    /// Whether the producers' file is a log. If so, messages must not advise passing a log instead.
+    /// Whether the producers' settings were read from an application's log. If so, messages must
+    /// not advise passing a log instead.
     is_log: bool,
-    /// The keys inherited from a plain `--command-config` file, to which a framework's rules do not
-    /// apply.
+    /// The keys inherited from a `--command-config` file in Kafka's own properties format. The
+    /// rules for a framework's file, such as its placeholder syntax, do not apply to them.
     plain_keys: BTreeSet<String>,
-    /// Whether the file has keys that look like a producer's, but that the framework does not pass
-    /// to its producers.
+    /// Whether the file has keys that look like a producer's, but that its framework (such as
+    /// Spring Boot) does not pass to its producers.
     has_foreign_keys: bool,
     /// The error to report if the producers' settings cannot be determined.
     pub(super) refusal: Option<String>,
@@ -157,7 +159,7 @@ impl ProducerFile {
     }
 
     /// Fills the values that the flags left unset in `choices` from the file, and then from the
-    /// client library's defaults where those differ from a verdict's.
+    /// client library's defaults where those differ from the load generator's.
     pub(super) fn complete(&mut self, choices: &mut ProducerChoices) {
         let ProducerChoices { acks, linger, codec, producers } = choices;
         if acks.is_none() && self.is(ACKS, "0") {
@@ -176,7 +178,8 @@ impl ProducerFile {
         });
         let mut retries = None;
         self.read("retries", &mut retries, |text| whole(text, 0..=INT_MAX));
-        // As in the Java client, idempotence is switched off by any setting that conflicts with it.
+        // As in the Java client, idempotence is switched off by `retries=0`, `acks=1` or more than
+        // five requests in flight.
         let is_excluded = retries == Some(0)
             || *acks == Some("1")
             || (has_window && producers.in_flight > Some(JAVA_IN_FLIGHT));

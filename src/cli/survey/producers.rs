@@ -1,4 +1,5 @@
-//! The flags that describe a verdict's producers. They override `--set`, which overrides a file.
+//! The flags that describe the producers of the load that `--need` tests. The flags override
+//! `--set`, which overrides a configuration file.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -70,7 +71,7 @@ pub(in crate::cli) struct Inherited {
     pub(in crate::cli) properties: ClientFile,
 }
 
-/// The description of a verdict's producers, after the flags and the files have been merged.
+/// The description of the producers for `--need`, after the flags and the files have been merged.
 pub(super) struct Described {
     pub(super) acks: &'static str,
     pub(super) linger: Option<Duration>,
@@ -109,8 +110,8 @@ impl ProducerFlags {
             client_id: self.client_id.clone(),
             ..Producers::default()
         };
-        // Remove the key from the common settings, because only workloads with independent
-        // producers accept it.
+        // Remove `buffer_bytes` from the settings that all workloads of the survey get, because
+        // only workloads with independent producers accept it.
         if producers.buffer_bytes.is_some() {
             settings.remove("buffer_bytes");
         }
@@ -167,8 +168,9 @@ impl ProducerFlags {
     }
 }
 
-/// Returns a warning if the samples would repeat within a full batch, which overstates compression.
-/// Only the run shows how full the batches get, so the summary repeats the warning if it applied.
+/// Returns a warning if the `--payload-file` samples would repeat within a full batch, which
+/// overstates compression. Only the run shows how full the batches get, so the summary repeats the
+/// warning if it applied.
 fn few_samples(producers: &Producers) -> Option<String> {
     producers.is_ratio_flattered(producers.batch_bytes.unwrap_or(JAVA_BATCH_BYTES)).then(|| {
         "--payload-file: records will repeat within a full batch, which flatters compression"

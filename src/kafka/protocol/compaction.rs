@@ -8,15 +8,16 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::kafka::types::Offset;
 
-/// The minimum size of the window, in bytes. The window is also at least twice the size of the live
-/// records, so that copying them terminates.
+/// The minimum size in bytes of the window of recent records that the log keeps. The window is also
+/// at least twice the size of the latest records of all keys, so that copying them terminates.
 const WINDOW_BYTES_MIN: usize = 4 << 20;
 /// The approximate number of bytes between two offsets to which the log start may move.
 const STEP_BYTES: usize = 256 << 10;
 /// The maximum size of a record without its key and value, in bytes.
 const FRAMING_BYTES_MAX: usize = 24;
 
-/// The next step of a compaction, for records older than the window that the log keeps.
+/// The next action of a compaction, which copies or deletes the records that are older than the
+/// window of recent records.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Step<'a> {
     /// Append these keys and values again, in one batch.
@@ -33,8 +34,8 @@ pub(crate) struct Compaction {
     /// The latest committed value of each key, with the base offset of its batch.
     live: BTreeMap<Vec<u8>, (Offset, Vec<u8>)>,
     live_bytes: usize,
-    /// Batch boundaries, one per compaction step, each with the value of `written_bytes` at that
-    /// offset.
+    /// The batch boundaries to which the log start may move, about `STEP_BYTES` apart, each with
+    /// the value of `written_bytes` at that offset.
     steps: VecDeque<(Offset, usize)>,
     written_bytes: usize,
 }

@@ -68,7 +68,8 @@ fn said(panic: &dyn Any) -> String {
     text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic").to_owned()
 }
 
-/// Returns the compatibility mode that a vector needs, or `None` if it applies to both modes.
+/// Returns the rules that a test vector needs, KIP-966's or Kafka 4.2's, or `None` if it applies to
+/// both.
 pub(super) fn compat(vector: &Value) -> Option<Compat> {
     match vector["compat"].as_str() {
         Some("kip") => Some(Compat::Kip),
@@ -119,7 +120,8 @@ pub(super) fn differences(
     if found.is_empty() { Ok(()) } else { Err(found.join("; ")) }
 }
 
-/// Normalises a value: lists other than `replicas` are sets, and a null error is NONE.
+/// Normalises a value for comparison: flat lists other than `replicas` are sorted, and a null
+/// `error` becomes NONE.
 fn comparable(key: &str, value: Value) -> Value {
     match value {
         Value::Array(mut items) if key != "replicas" && !items.iter().any(Value::is_array) => {

@@ -1,5 +1,6 @@
-//! The exponential backoff between a replica's handovers. Replicas that all have the same fault
-//! would otherwise pass leadership around as fast as a client retries.
+//! The exponential backoff between a replica's reports of a storage fault, each of which asks the
+//! controller to move leadership or shrink the ISR. Replicas that all have the same fault would
+//! otherwise pass leadership around as fast as a client retries.
 
 use std::time::Duration;
 

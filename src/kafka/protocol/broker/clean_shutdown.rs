@@ -1,4 +1,5 @@
-//! Detects a clean shutdown from its markers, and checks that each log is unchanged since.
+//! Detects a clean shutdown from the marker files in the log directories, and checks that each log
+//! is unchanged since.
 //!
 //! Source: spec/kip966.md 2.1 (B01-B04). The check of the log files is ackmark's addition.
 
@@ -71,7 +72,7 @@ pub enum Problem {
     NoDirectory,
     /// The log did not exist at the shutdown.
     NotVouched,
-    /// The log's `partition.metadata` file names another topic.
+    /// The log's `partition.metadata` file names another topic, or cannot be read.
     OtherPartition,
     /// This file is missing.
     Missing(String),
@@ -120,8 +121,8 @@ impl fmt::Display for Damage {
     }
 }
 
-/// Returns the logs whose set of files, file lengths or tail checksums have changed since the clean
-/// shutdown.
+/// Returns the logs that have changed since the clean shutdown: missing or new logs, and those
+/// whose partition, set of files, file lengths or checksums of the files' last bytes differ.
 pub fn damages(vouched: &[VouchedLog], found: &[FoundLog]) -> Vec<Damage> {
     let known: BTreeSet<&str> = vouched.iter().map(|log| log.directory.as_str()).collect();
     let there: BTreeMap<&str, &FoundLog> =

@@ -8,8 +8,9 @@
 use crate::kafka::protocol::metadata::Lineage;
 use crate::kafka::types::{BrokerEpoch, LeaderEpoch, Offset};
 
-/// A number of leader elections that a partition rarely has between two of its batches. A smaller
-/// jump of the leader epoch is not taken for a flipped bit.
+/// A number of leader elections that a partition rarely has between two of its batches. Unless the
+/// metadata was verified against the broker's copy, a smaller jump of the leader epoch is not taken
+/// for a flipped bit.
 const UNLIKELY_ELECTIONS: i32 = 32;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,10 +18,12 @@ pub(crate) enum EarlierRun {
     /// The data directory has no copy of the metadata, because it is new or was written by an
     /// earlier release.
     Unknown,
-    /// The broker has a copy of the metadata, with these timelines and this end offset.
+    /// The broker kept a copy of the metadata. The `Lineage` gives the copy's end offset and the
+    /// stretches of the metadata log (timelines) that it was read from.
     ActedOn(Lineage),
-    /// An earlier process found that the partition logs are ahead of the metadata. This is
-    /// permanent: the metadata's epochs would catch up in time and hide the mismatch.
+    /// An earlier process of this broker found that its partition logs are ahead of the
+    /// controller's metadata. The finding is kept across restarts, because the metadata's epochs
+    /// would catch up in time and hide the mismatch.
     FoundOutdated,
 }
 

@@ -4,7 +4,8 @@
 //! ISR membership shows neither that a replica is alive nor that it has the `acks=1` records. The
 //! leader therefore offers the partition only to a follower that has fetched since the fault and
 //! has acknowledged the whole log as it was at the fault. Without such a follower, the leader keeps
-//! leading.
+//! leading. The exception is a leader that could not create its log, which offers the partition to
+//! all in-sync followers.
 //!
 //! Records that arrive during a handover are acknowledged only once they are committed. An offer is
 //! valid for one partition epoch, during which nothing is committed without the successor.
@@ -25,8 +26,8 @@ use crate::kafka::types::{
 pub(crate) enum Unable {
     /// The leader cannot append. The search for a successor lasts until it accepts a record again.
     Append,
-    /// The leader cannot read but still accepts records, so the search for a successor ends once
-    /// every follower has had its turn.
+    /// The leader cannot read but still accepts records, so the search for a successor times out,
+    /// after one `Handovers::turn` for each ISR member.
     Read,
 }
 
@@ -41,12 +42,13 @@ pub(crate) struct FollowerReport {
     pub(crate) received: MonotonicTime,
 }
 
-/// The handovers of one shard's leaders.
+/// The attempts of one shard's partition leaders to pass leadership to a follower after a storage
+/// fault.
 #[derive(Debug)]
 pub(crate) struct Handovers {
     broker: BrokerId,
-    /// The time within which a healthy follower is expected to fetch. Each follower becomes
-    /// eligible as successor one turn after the previous one.
+    /// The time within which a healthy follower is expected to fetch. The in-sync followers become
+    /// eligible as the leader's successor one after another, at this interval.
     turn: Duration,
     searches: BTreeMap<TopicPartition, Search>,
     offers: BTreeMap<TopicPartition, PartitionEpoch>,
@@ -69,15 +71,16 @@ impl Handovers {
         Handovers { broker, turn, searches, offers, backoffs }
     }
 
-    /// Forgets the search, offer and backoff of a replica that was deleted.
+    /// Forgets a deleted replica's search for a successor, its offer of leadership, and its backoff
+    /// between searches.
     pub(crate) fn forget(&mut self, id: TopicPartition) {
         self.searches.remove(&id);
         self.offers.remove(&id);
         self.backoffs.remove(&id);
     }
 
-    /// Ends the searches whose leader epoch has changed, and the offers whose partition epoch has
-    /// changed.
+    /// Ends each search for a successor whose partition has a new leader epoch, and each offer of
+    /// leadership whose partition has a new partition epoch.
     pub(crate) fn follow(&mut self, metadata: &ClusterMetadata) {
         self.searches.retain(|&id, search| {
             metadata.partition(id).is_some_and(|now| now.leader_epoch == search.leader_epoch)
@@ -149,8 +152,8 @@ impl Handovers {
         Some(self.offer(id, partition, successors))
     }
 
-    /// Notes that the leader accepts a batch, and returns the `acks` level to apply to it. During a
-    /// handover, `acks=1` is raised to `acks=all`.
+    /// Notes that the leader accepts a batch, and returns the `acks` level to apply to it. While
+    /// leadership is being passed to a follower, `acks=1` is raised to `acks=all`.
     #[inline]
     pub(crate) fn admit(&mut self, now: MonotonicTime, id: TopicPartition, acks: Acks) -> Acks {
         if self.searches.is_empty() && self.offers.is_empty() {
@@ -210,8 +213,8 @@ mod tests {
     const ID: TopicPartition =
         TopicPartition { topic: TopicId([7; 16]), partition: PartitionId(0) };
 
-    /// Starts a search after a fault of broker 2 at time 100 and offset 50. A turn lasts 10 time
-    /// units.
+    /// Starts a search for a successor after a fault of broker 2 at time 100 and offset 50.
+    /// Followers become eligible 10 time units apart.
     fn searching(unable: Unable) -> (Handovers, PartitionRegistration) {
         let partition = PartitionRegistration {
             leader: Some(BrokerId(2)),

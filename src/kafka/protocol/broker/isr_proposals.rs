@@ -7,8 +7,8 @@
 //! A request sent on a connection that has since closed may still reach the controller, even after
 //! its retry was rejected with INELIGIBLE_REPLICA. That error then does not prove that nothing was
 //! applied. The broker therefore withdraws the proposal, which makes the controller bump the
-//! partition epoch. A rejected handover is also withdrawn, because its leader waits for that epoch
-//! to change.
+//! partition epoch. A faulty leader's rejected offer to hand over leadership is also withdrawn,
+//! because the leader waits for that epoch to change.
 //!
 //! Source: spec/kip966.md 1.6.
 
@@ -91,8 +91,9 @@ pub struct IsrProposals {
     not_before: MonotonicTime,
     /// Queued proposals that were in flight on a closed connection and may still arrive.
     in_doubt: BTreeMap<TopicPartition, Doubt>,
-    /// Notices to the controller (such as a handover offer) that are held back until their
-    /// partition's queued proposal completes.
+    /// Notices, which are proposals that carry a message for the controller (such as an offer to
+    /// hand over leadership) instead of an ISR. Each is held back until its partition's queued
+    /// proposal completes.
     notices: BTreeMap<TopicPartition, IsrProposal>,
 }
 
@@ -105,8 +106,8 @@ enum Doubt {
 }
 
 impl IsrProposals {
-    /// Creates an empty queue with Kafka's policy. Nothing is sent until the broker epoch is known
-    /// and the connection is open.
+    /// Creates an empty queue that, like Kafka, batches proposals and keeps one request in flight.
+    /// Nothing is sent until the broker epoch is known and the connection is open.
     pub fn new(broker: BrokerId) -> IsrProposals {
         IsrProposals {
             broker,
@@ -121,7 +122,8 @@ impl IsrProposals {
         }
     }
 
-    /// Returns this queue with its policy replaced.
+    /// Returns this queue with `policy`, which says whether proposals are batched and whether only
+    /// one request may be in flight.
     pub fn under(self, policy: AlterPartitionPolicy) -> IsrProposals {
         IsrProposals { policy, ..self }
     }
@@ -205,8 +207,9 @@ impl IsrProposals {
         out.push(IsrProposalsOutput::ForgetController);
     }
 
-    /// Passes each partition's result to that partition. A partition missing from the response
-    /// stays queued, and one that was not requested is ignored.
+    /// Passes each partition's result to that partition, except for a notice to the controller or a
+    /// proposal that must now be withdrawn. A partition missing from the response stays queued, and
+    /// one that was not requested is ignored.
     fn deliver_results(
         &mut self,
         sent: &[TopicPartition],

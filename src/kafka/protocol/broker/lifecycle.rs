@@ -102,7 +102,7 @@ pub struct Lifecycle {
     /// When to send next, if nothing is in flight.
     next_send: MonotonicTime,
     /// Whether the next request follows the current one's response without a delay, because the
-    /// state changed while it was in flight.
+    /// broker became ready or began to shut down while that request was in flight.
     send_again: bool,
     shutdown_answered: bool,
 }
@@ -310,7 +310,7 @@ impl Lifecycle {
                 want_shut_down: self.state == LifecycleState::PendingControlledShutdown,
                 // A failed log directory terminates the broker, so none is ever offline.
                 offline_log_dirs: Vec::new(),
-                // The caller fills in the resources.
+                // The caller fills in the broker's open-file limit and free disk space.
                 resources: None,
             }),
         });

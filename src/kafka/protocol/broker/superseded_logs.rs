@@ -1,4 +1,5 @@
-//! Decides what happens to a log that was written before the cluster's metadata was rebuilt.
+//! Decides what happens to a superseded log: a partition's log that was written before the
+//! cluster's metadata was rebuilt.
 //!
 //! The log's leader epochs may denote other records on other replicas, so its replica must never
 //! follow a leader. The log may also be the only copy of its records, so it is kept, and its
@@ -9,11 +10,13 @@ use crate::kafka::types::{BrokerId, LeaderEpoch};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SupersededLog {
-    /// The partition has no leader yet.
+    /// The partition has no leader yet, so the log from before the metadata rebuild is kept.
     Waits,
-    /// This replica was elected, and its log is an ordinary log from now on.
+    /// This replica was elected, so its log from before the metadata rebuild is an ordinary log
+    /// from now on.
     Leads,
-    /// Another replica leads, or the partition is not assigned to this broker. The log is set aside.
+    /// Another replica leads, or the partition is not assigned to this broker. The log from before
+    /// the metadata rebuild is set aside.
     Yields,
 }
 
@@ -26,8 +29,8 @@ impl SupersededLog {
         }
     }
 
-    /// Returns the leader epoch by which an unclean recovery ranks a superseded log whose last
-    /// batch has epoch `written`.
+    /// Returns the leader epoch by which an unclean recovery ranks a log from before a metadata
+    /// rebuild, whose last batch has epoch `written`.
     ///
     /// If the metadata names candidates for leadership and broker `own` is not among them, the
     /// epoch is 0, so that an epoch from before the rebuild cannot outrank theirs.

@@ -30,8 +30,9 @@ impl UnwritableLogs {
         self.logs.remove(&id);
     }
 
-    /// Handles a follower's failed append. Returns the notice to send, if the controller could
-    /// remove the replica from the ISR and the backoff has expired.
+    /// Handles a follower's failed append. Returns a request that the controller remove the replica
+    /// from the ISR, if the partition can do without the replica and the backoff since the last
+    /// request has expired.
     pub(crate) fn refused(
         &mut self,
         now: MonotonicTime,

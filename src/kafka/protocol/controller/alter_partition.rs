@@ -75,7 +75,8 @@ fn check(
     let repeated = (1..members.len()).any(|index| members[..index].contains(&members[index]));
     let assigned = members.iter().all(|member| partition.replicas.contains(member));
     let rows = [
-        // 2 and 3: a newer epoch in the request means that this controller is stale.
+        // Rows 2 and 3 of the table in spec/kip966.md 2.3: a newer epoch in the request means that
+        // this controller is stale.
         (proposal.leader_epoch > partition.leader_epoch, ErrorCode::NotController),
         (proposal.partition_epoch > partition.partition_epoch, ErrorCode::NotController),
         (proposal.leader_epoch < partition.leader_epoch, ErrorCode::FencedLeaderEpoch), // 4

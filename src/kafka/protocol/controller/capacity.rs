@@ -14,8 +14,8 @@ use crate::kafka::types::{BrokerId, ErrorCode};
 /// Open files of an active replica: two for its active segment (writes and background syncs), and
 /// two for the next one while it is prepared.
 pub const FILES_PER_REPLICA: u64 = 4;
-/// The open-file limit divided by this number (a quarter of it) is reserved for connections and
-/// read-only segments.
+/// The divisor of the open-file limit that gives the files reserved for connections and read-only
+/// segments: a quarter of the limit.
 const RESERVED_FILES_DIVISOR: u64 = 4;
 /// The maximum number of open files per connection.
 const FILES_PER_CONNECTION: u64 = 2;

@@ -24,9 +24,9 @@ pub(super) struct Cluster {
     /// Records not yet emitted for appending.
     batch: Vec<Record>,
     changes: Changes,
-    /// The timeline that this controller has yet to begin, with the wall-clock time in
-    /// milliseconds. It is written just before the controller's first record, so that a takeover
-    /// costs no commit of its own.
+    /// The id with which this controller will mark its stretch of the metadata log (its timeline),
+    /// with the wall-clock time in milliseconds; `None` once written. It is written just before the
+    /// controller's first record, so that a takeover costs no commit of its own.
     pub(super) new_timeline: Option<(Timeline, Option<i64>)>,
 }
 
@@ -84,7 +84,8 @@ impl Cluster {
         }
     }
 
-    /// Writes the records of this controller's timeline, unless that has been done.
+    /// Writes the records that mark the start of this controller's stretch of the metadata log (its
+    /// timeline), unless that has been done.
     pub(super) fn begin_timeline(&mut self) {
         if let Some((timeline, began_ms)) = self.new_timeline.take() {
             let start = self.next_offset;
@@ -186,8 +187,8 @@ impl Cluster {
         self.change_registration(broker, Some(true), false, None);
     }
 
-    /// Removes the replicas in failed directories from their ISRs. Returns whether the broker has a
-    /// directory left.
+    /// Removes the replicas in failed directories from their ISRs. Returns `false`, and changes
+    /// nothing, if all of the broker's directories have failed.
     pub(super) fn lose_directories(&mut self, broker: BrokerId, offline: &[DirectoryId]) -> bool {
         let Some(registration) = self.metadata.broker(broker) else { return true };
         let (lost, left): (Vec<DirectoryId>, Vec<DirectoryId>) =
@@ -246,11 +247,11 @@ impl Cluster {
         }
     }
 
-    /// Removes a restarted broker from the lists that its previous process was in.
+    /// Removes a restarted broker from the ISRs and ELRs that its previous process was in.
     ///
-    /// The broker leaves every ISR and, after an unclean shutdown, every ELR. Its damaged replicas
-    /// leave every list that could make them leader. These records precede the registration record,
-    /// so if the controller crashes in between, the next one just repeats them.
+    /// The broker leaves every ISR and, only after an unclean shutdown, every ELR. Its damaged
+    /// replicas also leave the ELR and the last known ELR. These records precede the registration
+    /// record, so if the controller crashes in between, the next one just repeats them.
     pub(super) fn remove_previous_incarnation(&mut self, registration: &Registration) {
         let broker = registration.broker;
         if registration.is_superseded() {

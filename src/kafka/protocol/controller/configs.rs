@@ -158,8 +158,9 @@ impl Cluster {
         }
     }
 
-    /// Clears the ELRs after a change of min ISR, for the topics that follow Kafka 4.2's behaviour.
-    /// `change_rules` implements the KIP's behaviour.
+    /// Clears the ELRs after a min ISR value was written, for the topics that follow Kafka 4.2's
+    /// behaviour. For the other topics, `change_rules` clears an ELR only if the ISR has reached
+    /// the new min ISR.
     fn min_isr_changed(&mut self, resource: &ConfigResource) {
         let topics = self.topics_of(resource);
         let clears = |topic: &TopicId| {
@@ -186,8 +187,8 @@ impl Cluster {
         }
     }
 
-    /// Re-evaluates each affected partition after a change of `compat`, to remove state that the
-    /// new rules forbid.
+    /// Re-evaluates each affected partition after `ackmark.compat` has switched between KIP-966's
+    /// and Kafka 4.2's rules, to remove state that the new rules forbid.
     fn compat_changed(&mut self, resource: &ConfigResource) {
         for topic in self.topics_of(resource) {
             for id in self.partitions_of(topic) {
@@ -243,7 +244,8 @@ fn check_change(
     key: &str,
     value: Option<&str>,
 ) -> Result<(), ConfigError> {
-    // Kafka's tools delete keys that were never set, such as throttles after a reassignment.
+    // Accept the deletion of a key that was never set, because Kafka's tools do that, for example
+    // with throttles after a reassignment.
     let is_there = cluster.metadata.config(resource, key).is_some();
     if value.is_none() && !is_there && *resource != ConfigResource::Cluster {
         return Ok(());

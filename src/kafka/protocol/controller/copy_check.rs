@@ -1,6 +1,6 @@
 //! Decides whether the controllers' metadata may be rebuilt from one broker's copy of it. This is
-//! allowed only if no other broker has acted on a better copy. Each broker describes its own copy
-//! whenever it connects.
+//! allowed only if no other broker reports that it has acted on a better copy. Each broker
+//! describes its own copy whenever it connects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -8,16 +8,17 @@ use std::time::Duration;
 use crate::kafka::protocol::metadata::{ClusterMetadata, Lineage, MetadataMark};
 use crate::kafka::types::{BrokerId, MonotonicTime};
 
-/// How long to wait for reports from brokers that the copy does not list, once all listed brokers
-/// have reported. In this time a broker tries each of three controllers more than three times.
+/// How long to wait for reports from brokers that are not registered in the metadata copy being
+/// checked, once all registered brokers have reported. In this time a broker tries each of three
+/// controllers more than three times.
 const UNKNOWN_BROKERS_WAIT: Duration = Duration::from_millis(500);
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum CopyVerdict {
     /// More brokers may still report, so there is no verdict yet.
     Pending,
-    /// Too few brokers have reported to accept the copy. Waiting alone does not change this
-    /// verdict.
+    /// Too few brokers have described their own metadata for the copy to be accepted. Waiting alone
+    /// does not change this verdict.
     TooFew,
     Accepted,
     /// The copy is rejected, because this broker has a better one.
@@ -28,10 +29,12 @@ pub(crate) enum CopyVerdict {
 pub(crate) struct CopyCheck<'a> {
     copy: &'a ClusterMetadata,
     lineage: Lineage,
-    /// The brokers that are unfenced in the copy, or that a partition may wait for.
+    /// The brokers whose reports count towards a majority: those that are unfenced in the metadata
+    /// copy, or that it lists as candidates to lead a partition.
     needed: BTreeSet<BrokerId>,
     reports: BTreeMap<BrokerId, Lineage>,
-    /// When the most recent first report of a broker arrived.
+    /// The time at which a broker last reported for the first time. The wait for further brokers is
+    /// counted from then.
     last_news: MonotonicTime,
     /// How long to wait for missing brokers before a majority of `needed` suffices.
     patience: Duration,
@@ -48,8 +51,8 @@ impl<'a> CopyCheck<'a> {
         CopyCheck { copy, lineage, needed, reports, last_news: now, patience }
     }
 
-    /// Records a broker's report of its copy: the copy's mark, and its lineage as encoded by
-    /// [`Lineage::to_words`].
+    /// Records a broker's report of its own copy of the metadata. `mark` says where that copy ends,
+    /// and `words` is its history as encoded by [`Lineage::to_words`].
     pub(crate) fn hear(
         &mut self,
         now: MonotonicTime,
@@ -68,8 +71,8 @@ impl<'a> CopyCheck<'a> {
         registered.filter(|broker| !self.reports.contains_key(broker)).collect()
     }
 
-    /// Returns the brokers whose metadata diverges from the copy, and whose logs a rebuild from the
-    /// copy would therefore supersede.
+    /// Returns the reporting brokers whose metadata diverges from the copy being checked. After a
+    /// rebuild from that copy, they keep a partition's log only until another replica leads.
     pub(crate) fn diverged(&self) -> Vec<BrokerId> {
         let reports = self.reports.iter();
         let diverged = reports.filter(|(_, report)| self.copy.divergence(report.mark()).is_some());

@@ -11,7 +11,8 @@ use crate::kafka::types::BrokerId;
 /// The kind of an election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Election {
-    /// Elect from the ISR, otherwise from the ELR, otherwise the last known leader.
+    /// Elect from the ISR, otherwise from the ELR, otherwise (only at ELR feature level 1) the last
+    /// known leader.
     Online,
     /// Elect as for `Online`, and fall back to any live replica.
     Unclean,

@@ -104,8 +104,8 @@ pub(super) struct Sessions {
     follows_rebuild: bool,
 }
 
-/// What the active controller knows of the process that has a session. Sessions that expire together
-/// are fenced in this order.
+/// Whether the active controller has heard from the broker that has a session. Sessions that expire
+/// together are fenced in the order of these variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Contact {
     /// The broker has sent no heartbeat since a metadata rebuild, and a new process of that broker
@@ -277,8 +277,8 @@ impl Controller {
         }
     }
 
-    /// Fences at most one broker with an expired session. If it does, the next check stays due, so
-    /// that the others follow at once.
+    /// Fences at most one broker whose session has expired. After fencing one, the check stays due,
+    /// so that any other expired brokers are fenced on the next ticks without delay.
     pub(super) fn fence_expired(&mut self, now: MonotonicTime) {
         if now < self.sessions.next_check {
             return;

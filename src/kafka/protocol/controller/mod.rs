@@ -150,8 +150,8 @@ impl Controller {
         Controller::start_on(None, settings, metadata, log_end_offset, now, out)
     }
 
-    /// Starts like [`Controller::start`], and begins a new timeline with the first records that it
-    /// writes.
+    /// Starts like [`Controller::start`], and marks the first records that it writes as a new
+    /// timeline: a stretch of the metadata log with its own id.
     ///
     /// Brokers use timelines to notice that the metadata log was restored from a backup. `timeline`
     /// holds the new timeline's id and, if available, the wall-clock time in milliseconds.
@@ -172,8 +172,8 @@ impl Controller {
             waiting: VecDeque::new(),
         };
         controller.cluster.new_timeline = timeline;
-        // A metadata rebuild takes effect with this takeover, so the new timeline is written now
-        // instead of with the next change.
+        // If the metadata was just rebuilt, the rebuild takes effect with this controller's
+        // timeline record, so write that record now instead of with the next change.
         if controller.metadata().lineage().ends_in_rebuild() {
             controller.cluster.begin_timeline();
         }
@@ -205,8 +205,8 @@ impl Controller {
         recovery.map_or(others, |recovery| recovery.min(others))
     }
 
-    /// Handles one input at `now` and appends the resulting actions to `out`. A longest-log
-    /// election requested through this method never times out.
+    /// Handles one input at `now` and appends the resulting actions to `out`. An ElectLeaders
+    /// request for the replica with the longest log never times out if it is passed to this method.
     pub fn step(&mut self, now: MonotonicTime, input: Input, out: &mut Vec<Output>) {
         self.step_until(now, input, None, out);
     }

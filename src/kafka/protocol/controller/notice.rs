@@ -49,7 +49,8 @@ impl Notice {
         }
     }
 
-    /// Encodes a [`Notice::Handover`] to the first of `successors` that can lead.
+    /// Encodes a leader's request to pass leadership to the first of `successors` that can lead
+    /// ([`Notice::Handover`]) as an ISR proposal.
     pub(crate) fn handover(
         partition_epoch: PartitionEpoch,
         successors: Vec<(BrokerId, Option<BrokerEpoch>)>,
@@ -87,8 +88,9 @@ impl Notice {
 }
 
 impl Cluster {
-    /// Acts on a notice. The response is always an error code, because the proposal's ISR is never
-    /// committed as such. The sender learns the outcome from the metadata log.
+    /// Acts on a notice, which is a broker's request encoded as an ISR proposal. The response is
+    /// always an error code, because the proposal's ISR is never committed as such. The sender
+    /// learns the outcome from the metadata log.
     pub(super) fn take_notice(
         &mut self,
         sender: BrokerId,
@@ -145,9 +147,9 @@ impl Cluster {
         let mut targets = Targets::of(partition, Election::Chosen(leader));
         targets.isr.retain(|&member| member != faulty);
         if self.change_partition(id, targets, None).is_some_and(|change| change.leader.is_none()) {
-            // Bump the leader epoch. That fences the follower's earlier fetches, which report
-            // offsets of a log that is about to be deleted. It also keeps the high watermark from
-            // waiting for a replica that was caught up until now.
+            // Bump the leader epoch. That fences the removed follower's earlier fetches, whose
+            // offsets are wrong once a damaged log is deleted. It also keeps the high watermark
+            // from waiting for a replica that was caught up until now.
             let change =
                 PartitionChange { leader: Some(Some(leader)), ..PartitionChange::none(id) };
             self.write(Record::PartitionChange(change));

@@ -1,5 +1,5 @@
-//! Computes the record that changes a partition's ISR, ELR and leader. All such changes go through
-//! here, since a second path could miss a rule (KAFKA-18106).
+//! Computes the record that changes a partition's ISR, ELR and leader. Elections, ISR changes and
+//! reassignments all go through here, since a second path could miss a rule (KAFKA-18106).
 //!
 //! Source: spec/kip966.md 2.5; the numbers below are its steps.
 
@@ -71,7 +71,8 @@ pub(super) struct Rules<'a> {
     pub(super) min_isr: usize,
     /// Whether the ELR feature is enabled.
     pub(super) elr_on: bool,
-    /// What `LastKnownElr` holds.
+    /// Whether the partition's last known ELR holds only the last leader, or every replica that
+    /// left the ELR after an unclean shutdown.
     pub(super) last_known: LastKnown,
     /// The departures from KIP-966 that apply to the topic.
     pub(super) quirks: Quirks,
@@ -193,7 +194,8 @@ fn loses_isr_member(partition: &PartitionRegistration, change: &PartitionChange)
 }
 
 fn close_elr(elected: Elected, targets: &Targets, eligible: &mut Eligible, rules: &Rules<'_>) {
-    // At min ISR the high watermark advances without the ELR members, which then fall behind it.
+    // Once the ISR reaches min ISR, the high watermark advances without the ELR members, which then
+    // fall behind it, so the ELR is cleared.
     let at_min_isr = targets.isr.len() >= rules.min_isr && !rules.quirks.elr_outlives_min_isr;
     if elected.is_unclean() || !rules.elr_on || at_min_isr {
         *eligible = Eligible { elr: vec![], last_known: vec![] };
@@ -218,8 +220,8 @@ fn set_members(
     if forgets && !same_set(&eligible.last_known, &partition.last_known_elr) {
         change.last_known_elr = Some(eligible.last_known.clone());
     }
-    // Without the ELR the last member stays in the ISR, as the only record of who may lead. A
-    // damaged one does not, because the others would truncate to its log.
+    // With the ELR feature off, the last ISR member stays in the ISR, as the only record of who may
+    // lead. A damaged replica does not, because the others would truncate to its log.
     let storable = rules.elr_on || !targets.isr.is_empty() || targets.distrusted().is_some();
     if storable && !same_set(&targets.isr, &partition.isr) {
         change.isr = Some(targets.isr.clone());

@@ -44,8 +44,8 @@ impl Controller {
         let registration =
             self.cluster.metadata.broker(broker).ok_or(ErrorCode::BrokerIdNotRegistered)?;
         let epoch = registration.epoch;
-        // This is done even if the ELR is disabled, because the partition change clears any
-        // leftover ELR.
+        // Remove the broker from the ISRs and ELRs even if the ELR feature is disabled, because the
+        // partition change clears any leftover ELR.
         self.cluster.leave_isrs_and_elrs(broker, |cluster, id| {
             let rules = cluster.topic_rules(id.topic);
             !rules.is_some_and(|rules| rules.quirks.unregister_keeps_elr)
@@ -86,8 +86,10 @@ impl Controller {
             return Err(ErrorCode::DuplicateBrokerRegistration);
         }
         if registration.is_superseded() && !self.sessions.are_all_heard() {
-            // The broker retries after this error. Within one session timeout, every other broker
-            // has either sent a heartbeat or been fenced.
+            // A broker that acted on metadata which a rebuild has lost must wait until every
+            // unfenced broker has contacted this controller. It retries after this error, and
+            // within one session timeout every other broker has either sent a heartbeat or been
+            // fenced.
             return Err(ErrorCode::DuplicateBrokerRegistration);
         }
         check_log_dirs(&self.cluster.metadata, registration)?;

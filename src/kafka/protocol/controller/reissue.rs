@@ -62,8 +62,8 @@ impl Cluster {
     }
 }
 
-/// Returns the change that removes from a partition what the rules `now` forbid. The change may be
-/// empty.
+/// Returns the change that removes the ELR or last known ELR of a partition if they are not valid
+/// under the topic's new rules, `now`. The change may be empty.
 fn remove_forbidden_state(
     id: TopicPartition,
     partition: &PartitionRegistration,
@@ -88,8 +88,9 @@ fn remove_forbidden_state(
     if (void || is_other_list) && somebody_is_left && !last_known_elr.is_empty() {
         change.last_known_elr = Some(vec![]);
     }
-    // ELR members hold all committed records, which is what level 0 requires of the ISR. Without
-    // this no replica could lead.
+    // When the ELR feature is turned off while the ISR is empty, the ELR becomes the ISR. Its
+    // members hold all committed records, as level 0 requires of the ISR, and without this no
+    // replica could lead.
     if was_on && !is_on && isr.is_empty() && !elr.is_empty() {
         change.isr = Some(elr.clone());
     }

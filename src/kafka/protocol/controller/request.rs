@@ -28,7 +28,8 @@ pub enum Request {
     AlterConfigs(AlterConfigs),
     /// Elect leaders.
     ElectLeaders(ElectLeaders),
-    /// The result of [`super::Output::AskReplicaLogs`]; it comes from the caller, not the network.
+    /// The result of a GetReplicaLogInfo request ([`super::Output::AskReplicaLogs`]). The
+    /// controller's caller submits it; it is not a request from the network.
     ReplicaLogs(ReplicaLogs),
     /// Change partitions' assignments.
     Reassign(Vec<Reassignment>),
@@ -65,7 +66,7 @@ pub enum Response {
     /// Each partition's outcome. For a longest-log election, success means only that the replicas'
     /// logs are being compared; the leader appears in the metadata later.
     ElectLeaders(Vec<(PartitionName, Result<(), Refusal>)>),
-    /// An empty acknowledgement.
+    /// The empty response to a submitted GetReplicaLogInfo result.
     ReplicaLogs,
     /// Each partition's outcome in request order. Success means that the reassignment has started
     /// or is already complete.
@@ -310,8 +311,8 @@ pub struct ReplicaLogsAnswer {
     pub logs: Vec<(TopicPartition, Result<ReplicaLog, ErrorCode>)>,
 }
 
-/// The end of one replica's log. Ordered by leader epoch, then offset; the greater log is the
-/// better.
+/// The end of one replica's log. Unclean recovery prefers the log with the higher leader epoch, and
+/// then the one with the higher end offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ReplicaLog {
     /// Leader epoch of the last record; `None` in a log without records (wire value -1).

@@ -41,8 +41,9 @@ pub struct Quirks {
 }
 
 impl Quirks {
-    /// Returns whether a reassignment also waits for the replicas that stay (C86). This has no
-    /// field of its own, because Kafka 4.2's two departures in reassignments always apply together.
+    /// Returns whether a reassignment completes only once the replicas that stay are in the ISR too
+    /// (conformance vector C86). This has no field of its own, because Kafka 4.2's two departures
+    /// from KIP-966 in reassignments always apply together.
     pub(super) fn reassignment_awaits_all_replicas(self) -> bool {
         self.removed_replica_stays_in_elr
     }
@@ -80,10 +81,11 @@ pub struct Settings {
     /// the replicas' logs before an unclean election. Otherwise the first live replica is elected,
     /// as below level 2.
     pub unclean_recovery_manager: bool,
-    /// What `LastKnownElr` held before the ELR feature was turned off. It is read only at feature
-    /// level 0.
+    /// How to interpret a partition's last known ELR while the ELR feature is at level 0: as the
+    /// last leader, or as a set of former ELR members.
     pub last_known_when_off: LastKnown,
-    /// The cluster's `compat` value in a new metadata log.
+    /// The cluster-wide `ackmark.compat` value of a new metadata log, which selects KIP-966's or
+    /// Kafka 4.2's rules.
     pub compat: Compat,
     /// The departures from KIP-966 that apply if neither the topic nor the cluster sets `compat`.
     pub quirks: Quirks,

@@ -19,8 +19,9 @@ use crate::kafka::protocol::metadata::Record;
 use crate::kafka::types::{BrokerEpoch, BrokerId, TopicPartition, UncleanRecovery};
 
 impl Registration {
-    /// The previous epoch that a superseded broker sends. No registration has this epoch, so the last
-    /// shutdown also counts as unclean.
+    /// The previous broker epoch with which a broker registers if it has acted on metadata that a
+    /// rebuild has lost. No registration has this epoch, so the last shutdown also counts as
+    /// unclean.
     pub(crate) const SUPERSEDED: Option<BrokerEpoch> = Some(BrokerEpoch(i64::MAX));
 
     pub(crate) fn is_superseded(&self) -> bool {
@@ -30,7 +31,8 @@ impl Registration {
 
 impl Cluster {
     /// Makes each leaderless partition that has `broker` as a leader candidate elect its next
-    /// leader by comparing the logs of all its replicas.
+    /// leader by comparing the logs of all its replicas. Partitions with one replica, and topics
+    /// that would rather lose records than wait, are left alone.
     pub(super) fn distrust_partitions_of(&mut self, broker: BrokerId) {
         let waiting = self.partitions_where(|partition| {
             partition.leader.is_none()
@@ -42,7 +44,8 @@ impl Cluster {
     }
 
     /// Makes a partition elect its next leader by comparing all logs, if its ISR is larger than min
-    /// ISR and contains only `absent` brokers.
+    /// ISR and contains only `absent` brokers: those not heard from since a metadata rebuild.
+    /// Topics that would rather lose records than wait are left alone.
     ///
     /// Fencing those brokers one by one would leave an arbitrary subset eligible, although another
     /// of them may have run for longer and hold more records.

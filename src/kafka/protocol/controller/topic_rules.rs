@@ -12,7 +12,8 @@ use crate::kafka::protocol::metadata::{
 };
 use crate::kafka::types::{TopicId, TopicPartition, UncleanRecovery};
 
-/// Level of [`ELR_FEATURE`] from which partitions are recovered from their logs.
+/// The level of [`ELR_FEATURE`] from which an unclean recovery compares the replicas' logs to
+/// choose a leader.
 pub(super) const RECOVERY_LEVEL: i16 = 2;
 /// The highest level of [`ELR_FEATURE`] that released Apache Kafka supports.
 pub(super) const SHIPPED_LEVEL_MAX: i16 = 1;
@@ -23,7 +24,8 @@ pub(super) struct TopicRules {
     pub(super) config: TopicConfig,
     /// Level of [`ELR_FEATURE`] in force.
     pub(super) elr_level: i16,
-    /// What `LastKnownElr` holds.
+    /// Whether a partition's last known ELR holds only the last leader, or every replica that left
+    /// the ELR after an unclean shutdown.
     pub(super) last_known: LastKnown,
     /// The departures from KIP-966 that apply to the topic.
     pub(super) quirks: Quirks,

@@ -127,7 +127,8 @@ impl<F: Copy> FetchSessionHandler<F> {
         }
     }
 
-    /// Ends the session when its connection closes. Returns the fetches that will get no response.
+    /// Ends the session when its connection closes. Returns the partitions' fetches that were in
+    /// flight or held by the leader, which will get no response.
     pub fn end(&mut self) -> BTreeMap<TopicPartition, F> {
         let FetchSessionHandler { mut at_leader, in_flight, .. } = std::mem::take(self);
         at_leader.extend(in_flight.into_iter().flatten());

@@ -12,8 +12,8 @@ pub struct FetchSession<A, N> {
     /// Whether the fetcher is a follower, which must list a partition again after each result for
     /// it. A consumer need not: its last fetch is repeated.
     is_follower: bool,
-    /// Whether this is a fetch stream, which keeps reading after it has sent records. The caller
-    /// then advances the fetch parameters.
+    /// Whether this is a fetch stream: a follower's session in which the leader keeps reading and
+    /// sending without waiting for the next request. The caller then advances the fetch parameters.
     is_stream: bool,
     partitions: IdMap<TopicPartition, CachedPartition<A>>,
     /// Partitions to read with the next request, in order. Entries no longer `Due` are skipped.
@@ -96,7 +96,8 @@ impl<A, N> FetchSession<A, N> {
         }
     }
 
-    /// Creates the empty session of a follower's fetch stream.
+    /// Creates the empty session of a follower to which the leader streams records without waiting
+    /// for each fetch request.
     pub(crate) fn streaming() -> FetchSession<A, N> {
         FetchSession { is_stream: true, ..FetchSession::new(true) }
     }
@@ -107,7 +108,8 @@ impl<A, N> FetchSession<A, N> {
     }
 
     /// Returns a partition's fetch parameters so that the caller can advance them past read
-    /// `number`. Returns `None` unless this is a stream and that read is the outstanding one.
+    /// `number`. Returns `None` unless the leader streams to this fetcher without waiting for
+    /// requests, and that read is the outstanding one.
     pub(crate) fn params_after(
         &mut self,
         partition: TopicPartition,
@@ -120,8 +122,8 @@ impl<A, N> FetchSession<A, N> {
         (cached.state == State::Pending(number)).then_some(&mut cached.params)
     }
 
-    /// Drops obsolete and duplicate entries from `due` and `changed`. They pile up while a stream
-    /// receives requests but cannot respond.
+    /// Drops obsolete and duplicate entries from `due` and `changed`. They pile up while a
+    /// streaming session receives requests but cannot respond.
     pub(crate) fn compact(&mut self) {
         for list in [&mut self.due, &mut self.changed] {
             if list.len() > 2 * self.partitions.len() {
@@ -267,7 +269,8 @@ impl<A, N> FetchSession<A, N> {
     pub fn take_response(&mut self, mut add: impl FnMut(PartitionResult<N>)) {
         let mut results = std::mem::take(&mut self.results);
         for (result, has_failed) in results.drain(..) {
-            // After an error, the offsets must be sent again.
+            // After an error, the high watermark and log start offset count as not sent, because
+            // fetchers ignore them in such a response.
             self.result_sent(result.partition, (!has_failed).then_some(result.marks));
             add(result);
         }
@@ -296,8 +299,9 @@ impl<A, N> FetchSession<A, N> {
 
     /// Updates a partition after a response carried its records or, if `sent` is `None`, an error.
     ///
-    /// A consumer's fetch is repeated. A follower's failed partition leaves the session until the
-    /// follower lists it again.
+    /// A consumer's partition is read again, and so is that of a streaming follower after records.
+    /// Any other follower must list the partition again, and after an error the partition leaves
+    /// the session until then.
     fn result_sent(&mut self, partition: TopicPartition, sent: Option<LogOffsets>) {
         let Some(cached) = self.partitions.get_mut(&partition) else { return };
         cached.sent = sent;
@@ -313,8 +317,8 @@ impl<A, N> FetchSession<A, N> {
 }
 
 impl<A> CachedPartition<A> {
-    /// Records the partition's latest offsets. Returns whether it now has unsent offsets and had
-    /// none before.
+    /// Records the partition's latest high watermark and log start offset. Returns whether they now
+    /// need to be sent and did not before.
     fn set_offsets(&mut self, offsets: LogOffsets) -> bool {
         let unsent = Some(offsets).filter(|_| self.sent != Some(offsets));
         std::mem::replace(&mut self.unsent, unsent).is_none() && unsent.is_some()

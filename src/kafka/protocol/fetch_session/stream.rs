@@ -42,7 +42,8 @@ pub(crate) enum Update {
 }
 
 impl FetchStream {
-    /// Creates a stream whose opening request has been sent, with a credit of `window_bytes` bytes.
+    /// Creates a stream whose opening request has been sent, and which lets the leader send
+    /// `window_bytes` bytes of responses ahead of the follower.
     pub(crate) fn new(window_bytes: u64) -> FetchStream {
         FetchStream {
             partitions: IdMap::default(),
@@ -81,16 +82,17 @@ impl FetchStream {
         }
     }
 
-    /// Returns whether a request is needed even without updates, to remove partitions or to renew
-    /// the credit. `has_room` is false while the follower's disk is behind, and the credit then
-    /// does not grow.
+    /// Returns whether a request is needed even without updates: to remove partitions, or to let
+    /// the leader send more bytes once a quarter of the flow-control window is used. `has_room` is
+    /// false while the follower's disk is behind, and no more bytes are granted then.
     pub(crate) fn needs_request(&self, has_room: bool) -> bool {
         let used = self.received_bytes + self.window_bytes - self.credit;
         !self.forgotten.is_empty() || has_room && used > self.window_bytes / 4
     }
 
-    /// Notes that a request is being sent. Returns the credit that it grants, in bytes, and the
-    /// partitions that it removes.
+    /// Notes that a request is being sent. Returns the flow-control credit that it grants, which is
+    /// the total bytes of responses that the leader may have sent, and the partitions that it
+    /// removes.
     pub(crate) fn next_request(&mut self, has_room: bool) -> (u64, Vec<TopicPartition>) {
         self.requests_sent += 1;
         if has_room {

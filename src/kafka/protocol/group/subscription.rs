@@ -87,7 +87,8 @@ pub struct Subscription {
     pub owned: Vec<GroupPartition>,
     /// The generation of the member's current assignment; `None` for a new member or if not sent.
     pub generation: Option<Generation>,
-    /// The time left until the member's scheduled rebalance, if any, in whole milliseconds.
+    /// The time left until the member rejoins for a rebalance that the group leader has scheduled,
+    /// if any, in whole milliseconds.
     pub remaining_delay: Option<Duration>,
 }
 

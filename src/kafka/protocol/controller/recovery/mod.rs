@@ -28,10 +28,12 @@ use super::{LastKnown, Output, ReplicaLogs, ReplicaLogsAnswer, Settings};
 use crate::kafka::protocol::metadata::{ClusterMetadata, PartitionRegistration};
 use crate::kafka::types::{BrokerId, Compat, MonotonicTime, TopicPartition};
 
-/// Retry backoff after a failed request. The broker's next heartbeat ends it early.
+/// The delay before GetReplicaLogInfo is retried after the request failed or was answered under a
+/// stale broker epoch. The broker's next heartbeat ends the delay early.
 const RETRY_SILENT: Duration = Duration::from_millis(500);
-/// Retry backoff after a response with an older leader epoch: brokers apply the metadata log a moment
-/// after the controller.
+/// The delay before GetReplicaLogInfo is retried after a partition's answer was missing, had an
+/// error or had another leader epoch. It is short, because brokers apply the metadata log only a
+/// moment after the controller.
 const RETRY_BEHIND: Duration = Duration::from_millis(50);
 
 /// The unclean recoveries in progress.
@@ -58,7 +60,8 @@ impl Recovery {
         }
     }
 
-    /// Returns when the next window, request timeout or retry backoff ends.
+    /// Returns the next time at which a proactive recovery stops collecting responses, an
+    /// operator's election request times out, or a retry is due.
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
         let window = self.windows.first().map(|&(end, _)| end);
         window.into_iter().chain(self.sender.deadline()).min()
@@ -69,7 +72,7 @@ impl Recovery {
         self.sender.release(broker);
     }
 
-    /// Marks the partitions that metadata changes or expired timers affect.
+    /// Marks for re-evaluation the partitions that metadata changes or expired timers affect.
     fn collect_changed(&mut self, now: MonotonicTime, cluster: &mut Cluster) {
         let changes = cluster.take_changes();
         let metadata = &cluster.metadata;
@@ -95,7 +98,8 @@ impl Recovery {
         }
     }
 
-    /// Starts or continues the partition's task, and queues requests for the logs that it lacks.
+    /// Starts or continues the partition's recovery, and queues GetReplicaLogInfo requests to the
+    /// replicas that have not yet reported their logs.
     fn task(&mut self, now: MonotonicTime, id: TopicPartition, metadata: &ClusterMetadata) {
         let Some(partition) = metadata.partition(id) else { return };
         let task = self.tasks.entry(id).or_insert_with(|| Task::new(now, partition.leader_epoch));

@@ -75,12 +75,12 @@ impl RequestSender {
         Some(asked)
     }
 
-    /// Delays requests to `broker`.
+    /// Holds back GetReplicaLogInfo requests to `broker` until `until`.
     pub(super) fn hold(&mut self, broker: BrokerId, until: MonotonicTime) {
         self.queues.entry(broker).or_default().not_before = Some(until);
     }
 
-    /// Ends the delay for `broker`.
+    /// Ends the retry delay of `broker`, so that its queued requests may be sent at once.
     pub(super) fn release(&mut self, broker: BrokerId) {
         if let Some(queue) = self.queues.get_mut(&broker) {
             queue.not_before = None;

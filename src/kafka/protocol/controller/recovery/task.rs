@@ -32,7 +32,7 @@ pub(super) struct Task {
     pub(super) request_deadline: Option<MonotonicTime>,
     /// Leader epoch of the leaderless partition; logs reported under another one do not count.
     pub(super) leader_epoch: LeaderEpoch,
-    /// End of the window of a proactive recovery.
+    /// The time at which a proactive recovery stops waiting for more replicas to report their logs.
     pub(super) window_end: MonotonicTime,
     seen: BTreeMap<BrokerId, Seen>,
 }
@@ -61,8 +61,8 @@ pub(super) fn by_strategy(
 /// Returns whether the ISR, the ELR and the last known ELR are all empty, as after the last
 /// leader's disk was replaced.
 ///
-/// Feature levels 0 and 1 have no rule for this case, so the logs are compared at those levels too.
-/// The exception is `compat = kafka-4.2`, which never compares logs.
+/// ELR feature levels 0 and 1 have no rule for this case, so the recovery manager, if enabled,
+/// compares the logs at those levels too, except under `compat = kafka-4.2`.
 pub(super) fn has_no_candidate(partition: &PartitionRegistration) -> bool {
     partition.isr.is_empty() && partition.elr.is_empty() && partition.last_known_elr.is_empty()
 }
@@ -102,8 +102,8 @@ impl Task {
         self.seen.get(&broker).is_some_and(|seen| Some(seen.broker_epoch) == epoch)
     }
 
-    /// Returns the replica to elect, or `None` until the responses that the mode needs have
-    /// arrived.
+    /// Returns the replica to elect, or `None` while the recovery must wait for more replicas to
+    /// report their logs or for a broker to be unfenced.
     pub(super) fn winner(
         &self,
         partition: &PartitionRegistration,
@@ -154,7 +154,8 @@ impl Task {
         if now >= self.window_end {
             return best_active;
         }
-        // With all logs known, keep waiting only if a better one is on a fenced broker.
+        // Elect before the waiting time is over only if every replica has reported its log and the
+        // best one is on an active broker.
         let all_known = partition.replicas.iter().all(|&broker| self.knows(broker, metadata));
         best_active.filter(|_| all_known && best_active == self.best(partition, metadata, |_| true))
     }

@@ -24,7 +24,7 @@ struct Given<'a> {
     leader: Option<i32>,
 }
 
-/// A leaderless partition for which broker 1 is the last candidate.
+/// A leaderless partition that only broker 1, the sole ELR member, may lead.
 const LAST: Given<'_> =
     Given { replicas: &[1, 2, 3], isr: &[], elr: &[1], last_known_elr: &[], leader: None };
 

@@ -101,8 +101,8 @@ fn set_compat(world: &mut World, resource: ConfigResource, value: Option<&str>) 
     alter(world, resource, topic_config::COMPAT, value);
 }
 
-/// Kafka's departures 5, 9 and 10 from the KIP, and that of directory assignment, apply per topic
-/// within one cluster.
+/// Kafka 4.2's departures from KIP-966 that affect the ELR, such as after a change of min ISR or a
+/// reassignment, apply per topic within one cluster.
 #[test]
 fn each_topic_follows_its_own_compat() {
     let mut world = two_topics(2, &[1], &[2], &[]);
@@ -159,8 +159,8 @@ fn an_unregistered_isr_member_enters_the_elr_under_kafka_only() {
     assert!([KIP, SHIPPED].iter().all(|&topic| known(&world, topic).isr == brokers(&[1])));
 }
 
-/// Kafka's departures 3 and 4 from the KIP concern what the last known ELR holds and how a leader
-/// is elected from it.
+/// Kafka 4.2 differs from KIP-966 in what the last known ELR holds and how a leader is elected from
+/// it.
 #[test]
 fn kafka_topics_stay_at_level_1_where_the_cluster_is_at_level_2() {
     let mut world = two_topics(2, &[1], &[], &[]);
@@ -182,8 +182,8 @@ fn kafka_topics_stay_at_level_1_where_the_cluster_is_at_level_2() {
     assert!(refusal.message.contains("ackmark.compat = kafka-4.2"), "{}", refusal.message);
 }
 
-/// Kafka's departure 4 from the KIP: an election that `unclean.leader.election.enable` allows does
-/// not compare logs.
+/// Unlike KIP-966, Kafka 4.2 does not compare logs in an election that
+/// `unclean.leader.election.enable` allows.
 #[test]
 fn an_allowed_unclean_election_takes_any_replica_under_kafka_and_inspects_logs_under_the_kip() {
     let mut world = two_topics(2, &[1], &[], &[]);
@@ -315,7 +315,8 @@ fn set_level(world: &mut World, level: i16) {
     assert!(matches!(answer, Response::UpdateFeatures(Ok(_))), "{answer:?}");
 }
 
-/// The last known ELR has a different meaning under each rule set.
+/// The last known ELR means different things at ELR feature levels 1 and 2, so it is cleared when
+/// the level changes.
 #[test]
 fn a_list_of_last_known_members_is_not_read_under_other_rules() {
     let mut world = two_topics(1, &[1], &[2], &[3]);

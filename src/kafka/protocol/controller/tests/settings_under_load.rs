@@ -236,7 +236,8 @@ fn downgraded(compat: Compat) -> Cluster {
     cluster
 }
 
-/// History d: history c, followed by an upgrade back to level 2.
+/// History d: the ELR feature is downgraded to level 0, min ISR is lowered, and the feature is
+/// upgraded back to level 2.
 fn downgraded_and_back(compat: Compat) -> Cluster {
     let mut cluster = downgraded(compat);
     cluster.set_level(2);

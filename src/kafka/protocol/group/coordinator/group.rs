@@ -202,7 +202,8 @@ impl Group {
 
     // --- members ---------------------------------------------------------------------------------
 
-    /// Parks a member's request. One parked earlier is superseded and gets REBALANCE_IN_PROGRESS.
+    /// Holds a member's JoinGroup or SyncGroup request until the rebalance can answer it. A request
+    /// that was already held gets REBALANCE_IN_PROGRESS.
     pub(super) fn park(&mut self, cx: &mut Scope<'_>, id: &MemberId, parked: Parked) {
         let Some(member) = self.members.get_mut(id) else { return };
         if let Some(earlier) = member.parked.replace(parked) {
@@ -210,7 +211,8 @@ impl Group {
         }
     }
 
-    /// Takes a member's parked request for completion, and restarts its session timeout.
+    /// Takes the JoinGroup or SyncGroup request that a member is waiting on, so that it can be
+    /// answered, and restarts the member's session timeout.
     pub(super) fn unpark(&mut self, now: MonotonicTime, id: &MemberId) -> Option<Parked> {
         let member = self.members.get_mut(id)?;
         let parked = member.parked.take()?;
@@ -220,7 +222,8 @@ impl Group {
         Some(parked)
     }
 
-    /// Removes a member and fails its parked request.
+    /// Removes a member, and fails its waiting JoinGroup or SyncGroup request with
+    /// UNKNOWN_MEMBER_ID.
     pub(super) fn remove(&mut self, cx: &mut Scope<'_>, id: &MemberId) {
         let Some(member) = self.members.remove(id) else { return };
         if self.leader.as_ref() == Some(id) {
@@ -385,7 +388,7 @@ impl Group {
     }
 }
 
-/// Fails a parked request.
+/// Fails a waiting JoinGroup or SyncGroup request with `error`.
 pub(super) fn refuse(cx: &mut Scope<'_>, parked: Parked, error: ErrorCode) {
     match parked {
         Parked::Join(request) => cx.respond(request, Answer::Join(Err((error, None)))),

@@ -447,7 +447,8 @@ fn last_member_away(settings: Settings) -> World {
     World::of(Settings { unclean_recovery_manager: true, ..settings }, &records)
 }
 
-/// An ISR member holds all committed records, and only `Proactive` proceeds without it.
+/// An ISR member holds all committed records, and only the `Proactive` recovery strategy elects a
+/// leader without waiting for it.
 #[test]
 fn balanced_waits_for_a_member_of_the_isr() {
     let world = last_member_away(settings(Compat::Kip));
