@@ -70,7 +70,8 @@ pub type Counts = Vec<(u64, u64)>;
 pub struct Block {
     /// The block's samples, as histogram buckets.
     pub counts: Counts,
-    /// The number of independent events that the samples come from.
+    /// The number of independent events that the samples come from. The records of one batch share
+    /// a delay, so there can be fewer events than samples.
     pub events: u64,
 }
 
@@ -149,7 +150,7 @@ fn histogram(
             source,
         })?,
     };
-    // Overflows are stored separately from the buckets.
+    // Samples above the histogram's range are stored as a count, separately from the buckets.
     histogram.record_n_ns(u64::MAX, latency.overflow_count);
     Ok(histogram.with_event_count(latency.events()))
 }

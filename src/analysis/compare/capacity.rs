@@ -9,8 +9,8 @@ use super::upgrade::{Excuse, is_excuse};
 use super::verdict::Verdict;
 use crate::analysis::results::capacity::CapacityFigure;
 
-/// Returns an obstacle for each setting in which the two searches differ, except the `excused`
-/// settings, and one if they measured different metrics.
+/// Returns an obstacle to the comparison for each setting in which the two searches differ, except
+/// the settings listed in `excused`, and one if they measured different metrics.
 pub(crate) fn obstacles(
     base: &CapacityFigure,
     new: &CapacityFigure,

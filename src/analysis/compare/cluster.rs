@@ -28,7 +28,8 @@ impl Cluster {
             .unwrap_or_else(|_| Cluster::from_warnings(&result.warnings))
     }
 
-    /// Earlier releases recorded the address and the encryption only in warnings.
+    /// Reads the bootstrap address and the use of TLS from a result's warnings, the only place
+    /// where earlier releases recorded them.
     fn from_warnings(warnings: &[String]) -> Cluster {
         let bootstrap = warnings.iter().find_map(|warning| {
             let rest = warning.strip_prefix("the cluster at ")?;
@@ -43,8 +44,8 @@ impl Cluster {
     }
 
     /// Returns whether both are the same cluster: the bootstrap address, the id or the brokers'
-    /// addresses match, and so do the number of brokers and the use of TLS. An address suffices
-    /// because a cluster that CI creates for each job gets a new id.
+    /// addresses match, and so do the use of TLS and, if both know it, the number of brokers. An
+    /// address suffices because a cluster that CI creates for each job gets a new id.
     pub(crate) fn is_same(&self, other: &Cluster) -> bool {
         let sizes = [self.brokers.len(), other.brokers.len()];
         let is_same_place = self.bootstrap == other.bootstrap

@@ -35,7 +35,8 @@ const TOPIC: &str = "topic";
 pub enum Kind {
     /// The machine, device, file system, kernel or external cluster differs.
     Environment,
-    /// The version of the result schema differs.
+    /// The results use versions of the schema that count latency samples differently: per batch in
+    /// one, and per record in the other.
     Schema,
     /// The cluster or load settings differ, or the results have no cell in common.
     Workload,

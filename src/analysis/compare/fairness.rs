@@ -50,7 +50,8 @@ pub(super) fn objection(
 }
 
 fn is_saturated(cell: &Cell) -> bool {
-    // Older results have no observations, so their achieved and target rates are compared.
+    // Older results do not record whether the rate was reached, so their achieved and target rates
+    // are compared.
     let is_behind =
         cell.rate.asked_per_s.is_some_and(|asked| !keeps_up(cell.rate.achieved_per_s / asked));
     ["mode", "rate", "followers"].iter().any(|factor| cell.differs_in(factor))

@@ -40,7 +40,8 @@ pub enum Decision {
     Pass,
     /// A regression beyond the limit.
     Regression,
-    /// The data are too noisy to rule out a regression.
+    /// A regression is neither shown nor ruled out: the data are too noisy, or something else, such
+    /// as a load that an upgrade of ackmark changed, may explain the slowdown.
     Inconclusive,
     /// The metric could not be judged, because it is missing or has too few samples.
     NotJudged,
@@ -159,8 +160,8 @@ fn decide(row: &Row, limit: f64, paired: bool) -> (Decision, Option<String>) {
 
 /// Returns the reason why nothing may be concluded from `result`, or `None` if it is sound.
 ///
-/// A sound result is complete, and has samples in every cell and no failed records.
-/// `NOT_ENOUGH_REPLICAS` errors are accepted in a cell with injected outages.
+/// A sound result is complete, and has no failed records and samples in every cell, except cells
+/// with `acks=0`. `NOT_ENOUGH_REPLICAS` errors are accepted in a cell with injected outages.
 pub fn unsound(result: &RunResult) -> Option<String> {
     let reason = |text: &Option<String>| text.as_deref().unwrap_or("no reason given").to_owned();
     if result.status == Status::Partial {

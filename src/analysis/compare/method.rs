@@ -118,7 +118,8 @@ mod tests {
     use crate::analysis::compare::upgrade;
     use crate::analysis::results::folder;
 
-    /// Returns whether the excuse covers a fixed rate too, or `None` if there is no excuse.
+    /// Returns whether the regression gate's allowance for a changed load also covers a fixed rate,
+    /// or `None` if the gate makes no such allowance.
     fn moves_rate(base: &RunResult, new: &RunResult) -> Option<bool> {
         let excuse = upgrade::Excuse::of_cells((base, &base.cells[0]), (new, &new.cells[0]));
         excuse.map(|excuse| excuse.moves_rate)

@@ -70,8 +70,9 @@ fn repeats(cell: &Cell) -> impl Iterator<Item = &Vec<Outage>> {
     cell.steady_state.iter().flat_map(|state| &state.windows).map(|window| &window.outages)
 }
 
-/// Returns a metric for each cost of each event. A cost whose median is zero is left out, since a
-/// ratio to zero is meaningless.
+/// Returns a metric for each cost of each event that has at least `OUTAGES_MIN` samples. A cost
+/// whose median is zero is left out, since a ratio to zero is meaningless, and held writes count
+/// only with `acks=all`.
 fn figures(cell: &Cell, blocks: &[Vec<&Outage>]) -> Vec<OutageFigure> {
     let mut figures = Vec::new();
     for (event, _) in cell.outages() {

@@ -117,8 +117,9 @@ fn kept(cell: &Cell) -> Option<Bar> {
     Some(TARGETS.remote_wal.lost.judge(&cell.name, Measured::Exact(lost as f64), measured))
 }
 
-/// Judges the failover time against the twin's. The failovers of the two cells are paired in order,
-/// and each pair is one observation.
+/// Judges the failover time of `cell` against that of `twin`, the same cell with direct
+/// replication. The failovers of the two cells are paired in order, and each pair is one
+/// observation.
 fn outage(cell: &Cell, twin: Option<&Cell>) -> Option<Bar> {
     let [own, direct] = [cell, twin?].map(|cell| {
         let losses = cell.repeats.iter().flat_map(|repeat| &repeat.failovers);

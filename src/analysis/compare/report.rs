@@ -242,8 +242,9 @@ fn report(
         let cell = new.cells.iter().find(|cell| cell.name == report.name);
         let excuse = cell.and_then(|cell| Excuse::of_cells((base, twin(base, cell)?), (new, cell)));
         let Some(excuse) = excuse else { continue };
-        // A report compares a rate only where the workload does not fix it, so the excuse applies
-        // to rate rows as well as to latency rows.
+        // If an upgrade of ackmark changed the load, each worse row says whether that change can
+        // explain it. This includes rate rows, because a report compares a rate only where the
+        // workload does not fix it.
         for row in report.rows.iter_mut().filter(|row| row.verdict == Verdict::Worse) {
             let values = row.base.zip(row.new);
             row.reason = values.map(|(base, new)| excuse.reason(base, new, row.bigger_is_better));
@@ -275,7 +276,8 @@ fn side<'a>(runs: impl Iterator<Item = &'a RunResult> + Clone) -> Side {
     }
 }
 
-/// Sets the p-value and the verdict of every row, corrected for multiple comparisons.
+/// Sets the p-value and the verdict of every row that has an estimate, corrected for multiple
+/// comparisons.
 fn judge(cells: &mut [CellReport], options: &Options) {
     let mut judged: Vec<(&mut Row, Estimate)> = cells
         .iter_mut()

@@ -112,8 +112,8 @@ pub(super) fn rows(pair: &Pair, paired: bool, options: &Options) -> Vec<Row> {
     let is_main_only = options.endpoints == Endpoints::Main;
     for (at, endpoint) in Endpoint::ALL.into_iter().enumerate() {
         let (base, new) = (&pair.base.latencies[at], &pair.new.latencies[at]);
-        // The regression gate must report metrics that only the baseline has, so it keeps their
-        // rows.
+        // The regression gate (`Endpoints::Main`) must report metrics that only the baseline has,
+        // so their rows are kept for it.
         let is_empty = base.event_count() == 0 || (new.event_count() == 0 && !is_main_only);
         if is_empty || is_main_only && endpoint == Endpoint::Committed {
             continue;

@@ -33,8 +33,9 @@ pub struct Row {
     pub own: f64,
     /// Kafka's value, in the same unit.
     pub kafka: f64,
-    /// 95 % confidence interval of `kafka / own`. Absent if no ratio should be quoted: a system was
-    /// saturated or unsettled, or there was one repeat.
+    /// The 95 % confidence interval of `kafka / own`. It is absent if no ratio should be quoted,
+    /// for example because a system was saturated, its repeats disagreed widely, or there was only
+    /// one repeat.
     pub interval: Option<(f64, f64)>,
     /// Whether the values are durations in nanoseconds.
     pub is_latency: bool,
@@ -82,7 +83,7 @@ impl Sides<'_> {
     }
 }
 
-/// Returns a row for every metric that both systems have.
+/// Returns a row for each compared metric that both ackmark and Kafka have a value for.
 pub fn rows(result: &RunResult, seed: u64) -> Vec<Row> {
     compared(result, seed).into_iter().map(|compared| compared.row).collect()
 }

@@ -158,7 +158,7 @@ pub fn judgement(judgement: &Judgement) -> String {
     judgement_with(judgement, Detail::EveryMetric)
 }
 
-/// Renders the judgement as [`judgement`] does, with a line for the metrics that `detail` selects.
+/// Renders the judgement as [`judgement`] does, with a line for each metric that `detail` selects.
 pub(crate) fn judgement_with(judgement: &Judgement, detail: Detail) -> String {
     let Judgement { figures, report, .. } = judgement;
     // The cells that only the baseline has come last, and have no row.

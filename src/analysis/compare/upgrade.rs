@@ -1,9 +1,10 @@
 //! Detects that an upgrade of ackmark, and not the user, changed the generated load, and decides
-//! how much of a slowdown the regression gate excuses for that.
+//! how much of a slowdown the regression gate *excuses* for that, which means that it does not
+//! report the slowdown as a regression.
 //!
-//! Each such change adds a mark to the [`method`] of the cells that it affects. A new change needs
-//! a mark of its own, and a rule in [`Excuse::between`]. A rule applies only if the load that was
-//! sent differs, and it excuses no metric beyond [`Excuse::bound`].
+//! Each such change adds a *mark*, a fixed phrase, to the [`method`] text of the cells that it
+//! affects. A new change needs a mark of its own, and a rule in [`Excuse::between`]. A rule applies
+//! only if the load that was sent differs, and it excuses no metric beyond [`Excuse::bound`].
 
 use std::collections::BTreeMap;
 
@@ -16,12 +17,15 @@ use crate::analysis::results::method::PAYLOAD_DIGEST;
 use crate::analysis::results::schema::{Cell, RunResult};
 use crate::analysis::results::sent_load::SentLoad;
 
-/// A changed load excuses a latency of up to the baseline times this factor, and a rate of down to
-/// the baseline divided by it. The value is a judgement, not derived from measurements.
+/// When an upgrade of ackmark changed the load, the regression gate does not fail a latency of up
+/// to the baseline times this factor (plus any added batching delay), or a rate of down to the
+/// baseline divided by it. The value is a judgement, not derived from measurements.
 const EXCUSED_FACTOR: f64 = 2.0;
-/// The prefix of the reason that is given for a metric whose load changed.
+/// The prefix of the reason that the regression gate gives for a slower metric when an upgrade of
+/// ackmark changed the generated load.
 pub(super) const LOAD_CHANGED: &str = "ackmark changed the load";
-/// The suffix of the reason that is given for a metric that is excused against a stored baseline.
+/// The suffix of the reason that is given when a metric is worse than a stored baseline, but does
+/// not fail the regression gate because an upgrade of ackmark changed the load.
 const NEW_BASELINE: &str = "; record a new baseline";
 
 /// The settings that are derived from a producer configuration file. Some are derived only by the
@@ -52,8 +56,9 @@ const PAYLOAD_FILE_SETTINGS: [&str; 1] = ["payload_file"];
 pub(crate) struct Load<'a> {
     pub(crate) method: &'a str,
     pub(crate) sent: SentLoad,
-    /// Whether the release had `load.linger_scope`. If it did, a change of scope was the user's
-    /// choice and excuses nothing.
+    /// Whether the release that ran this load had the setting `load.linger_scope`. If it did, a
+    /// later change of scope was the user's choice, and the regression gate makes no allowance for
+    /// it.
     pub(crate) knows_linger_scope: bool,
 }
 
@@ -76,23 +81,24 @@ struct Rule {
     moves_batching: bool,
 }
 
-/// The changes that an upgrade made to a cell's load, and the slowdown that they excuse.
+/// The changes that an upgrade of ackmark made to a cell's load, and the slowdown that the
+/// regression gate therefore tolerates ("excuses") instead of reporting a regression.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Excuse {
     changes: String,
-    /// Whether a rate that the workload fixes is excused too.
+    /// Whether the regression gate also tolerates a drop in a rate that the workload fixes.
     pub(crate) moves_rate: bool,
     /// The additional time that a record may wait in its batch, in nanoseconds.
     added_wait_ns: u64,
 }
 
 impl Excuse {
-    /// Returns the excuse for the change from `before` to `after`, or `None` if ackmark did not
-    /// change the load. `is_reread` says that the new release derived different settings from the
-    /// same producer configuration or payload file.
+    /// Returns the slowdown that the regression gate tolerates for the change from `before` to
+    /// `after`, or `None` if ackmark did not change the load. `is_reread` says that the new release
+    /// derived different settings from the same producer configuration or payload file.
     pub(crate) fn between(before: Load<'_>, after: Load<'_>, is_reread: bool) -> Option<Excuse> {
-        // Only the user changes the log layout, so such a change is never excused, even together
-        // with an upgrade.
+        // Only the user changes the log layout, so the regression gate makes no allowance for such
+        // a change, even together with an upgrade.
         if before.method.starts_with("journal") != after.method.starts_with("journal") {
             return None;
         }
@@ -112,8 +118,9 @@ impl Excuse {
         })
     }
 
-    /// Returns the excuse for `after`, a cell of `new`, against its twin `before` in `base`, which has
-    /// been [`aligned`].
+    /// Returns the slowdown that the regression gate tolerates in `after`, a cell of `new`, against
+    /// the matching cell `before` of `base`, or `None` if ackmark did not change the load. `base`
+    /// must have been [`aligned`].
     pub(crate) fn of_cells(
         (base, before): (&RunResult, &Cell),
         (new, after): (&RunResult, &Cell),
@@ -129,7 +136,8 @@ impl Excuse {
         Excuse::between(before, after, reads_application_anew(methods.clone()))
     }
 
-    /// Returns the worst value that is excused: a rate, or a latency in nanoseconds.
+    /// Returns the worst value that the changed load can explain, given the baseline `base`: a
+    /// rate, or a latency in nanoseconds.
     fn bound(&self, base: f64, is_rate: bool) -> f64 {
         match is_rate {
             true => base / EXCUSED_FACTOR,
@@ -137,8 +145,7 @@ impl Excuse {
         }
     }
 
-    /// Returns whether the value `new` is no worse than the excuse allows, given the baseline
-    /// `base`.
+    /// Returns whether the changed load can explain the value `new`, given the baseline `base`.
     pub(crate) fn covers(&self, base: f64, new: f64, is_rate: bool) -> bool {
         let bound = self.bound(base, is_rate);
         if is_rate { new >= bound } else { new <= bound }
@@ -149,14 +156,16 @@ impl Excuse {
         format!("{LOAD_CHANGED} ({})", self.changes)
     }
 
-    /// Returns the reason for a metric that the excuse does not cover.
+    /// Returns the message for a metric that is worse than the changed load can explain.
     pub(crate) fn exceeded(&self, base: f64, is_rate: bool) -> String {
         let bound = numbers::rate_or_latency(self.bound(base, is_rate), is_rate);
         let side = if is_rate { "less" } else { "more" };
         format!("{}, but that excuses a value of no {side} than {bound}", self.description())
     }
 
-    /// Returns the reason for a metric that is worse than a stored baseline.
+    /// Returns the message for a metric that is worse than a stored baseline. It asks for a new
+    /// baseline if the changed load can explain the value, and otherwise names the worst value that
+    /// it could explain.
     pub(super) fn reason(&self, base: f64, new: f64, is_rate: bool) -> String {
         match self.covers(base, new, is_rate) {
             true => self.description() + NEW_BASELINE,
@@ -165,8 +174,8 @@ impl Excuse {
     }
 }
 
-/// Returns whether `reason` is the text that [`Excuse::reason`] gives for an excused metric. A
-/// report's rows are a released type with no field for this, so the text is matched.
+/// Returns whether `reason` is the text that [`Excuse::reason`] gives when a changed load explains
+/// a slowdown. A report's rows are a released type with no field for this, so the text is matched.
 pub(super) fn is_excuse(reason: Option<&str>) -> bool {
     reason.is_some_and(|reason| reason.ends_with(NEW_BASELINE))
 }
@@ -208,7 +217,8 @@ fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 9] {
                 && !before.knows_linger_scope
                 && after.sent.partitions != Some(1),
             change: "a linger per broker",
-            // The loads with these marks have a fixed rate, which the scope of the linger does not move.
+            // A load whose method has just gained one of these three phrases has a fixed rate,
+            // which the scope of the linger does not move.
             moves_rate: ![PRODUCERS, CLIENT, LINGER].into_iter().any(has_gained),
             moves_batching: true,
         },
@@ -245,8 +255,9 @@ pub(crate) fn client_mark(method: &str) -> Option<String> {
     Some(format!("search{}", &method[method.find(CLIENT).or(method.find(APPLICATION))?..]))
 }
 
-/// Returns the settings of `result` that an earlier release may have derived differently from the
-/// same files. Returns `None` if `result` itself comes from such a release.
+/// Returns the names of the settings of `result` that an earlier release may have derived
+/// differently from the same producer configuration or payload file. Returns `None` if `result`
+/// itself comes from such a release, which has no `load.client`.
 pub(crate) fn reread_settings(result: &RunResult) -> Option<Vec<String>> {
     let load = &result.workload.load;
     let of_file = PRODUCER_FILE_SETTINGS.iter().filter(|_| result.has_producer_file());
@@ -304,7 +315,8 @@ pub(crate) fn aligned(base: &RunResult, new: &RunResult) -> RunResult {
             }
         }
     }
-    // If the earlier release derived the same load from the file, there is nothing to excuse.
+    // If the earlier release derived the same load from the file, the baseline gets the same method
+    // as `new`, so that the regression gate makes no allowance for a changed load.
     let methods = [base, new].map(|result| method::of(result.cells.first()?));
     if reads_application_anew(methods) && aligned.workload.load == base.workload.load {
         aligned.mark_application_settings();

@@ -121,7 +121,8 @@ pub(super) fn range(bound: &Bound, ratios: &[f64]) -> String {
     format!("{ratio}, too few repeats for an interval: {}", singles.join(", "))
 }
 
-/// Renders the bounds as a table. The text is empty if no cell has a twin.
+/// Renders the bounds on the min-ISR gate's latency cost as a table. The text is empty if no
+/// `kip966` cell can be compared with a matching `legacy` cell.
 pub fn text(result: &RunResult, seed: u64) -> String {
     let title =
         "cost of the min-ISR gate while every ISR is full: kip966 against legacy, 95 % confidence";

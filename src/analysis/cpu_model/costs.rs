@@ -7,11 +7,11 @@ use super::observed::Observed;
 use super::terms::{TERMS, Term};
 use crate::analysis::statistics::t_95;
 
-/// The number of cells required beyond the number of prices. Without spare cells the fit is exact
-/// and its error unknown.
+/// The number of cells required beyond the number of fitted cost coefficients (prices). Without
+/// spare cells the fit is exact and its error unknown.
 const SPARE_CELLS: usize = 2;
-/// The relative tolerance within which collinear terms must keep their fitted relation in a
-/// prediction.
+/// The relative tolerance within which terms that were collinear in the training cells must keep
+/// that relation in a new load. Beyond it, the prediction is refused.
 const COLLINEARITY_TOLERANCE: f64 = 0.1;
 /// The number of bisection steps, enough to narrow the search range of `crossing` to the precision
 /// of an `f64`.
@@ -40,7 +40,7 @@ pub enum Refusal {
         /// The number of terms to fit.
         prices: usize,
     },
-    /// The load differs in a key that the cells did not vary.
+    /// The load to be predicted differs in a workload key that the training cells did not vary.
     #[error("cannot separate the cost {what} from the others; vary {key}")]
     NotVaried {
         /// The term's name.
@@ -118,7 +118,8 @@ pub struct Costs {
     prices: Prices,
     /// The leave-one-out fits, whose spread gives the prices' uncertainty.
     without: Vec<Prices>,
-    /// The indexes of the terms that are linearly independent, and so get a price of their own.
+    /// The indexes of the terms that are linearly independent, and so get a cost coefficient
+    /// (price) of their own.
     apart: Vec<usize>,
     explained: Vec<Explained>,
     /// The relative standard deviation of the cells' broker CPU time around the fit.
@@ -155,8 +156,8 @@ impl Costs {
         Ok(Costs { way, without: without.collect(), prices, apart, explained, noise, freedom })
     }
 
-    /// Returns every term that has a price of its own, with the brokers' price in CPU seconds per
-    /// unit.
+    /// Returns every term whose cost could be fitted separately, with the brokers' CPU seconds per
+    /// unit of that term.
     pub fn prices(&self) -> Vec<(&'static Term, Estimate)> {
         let price = |&term: &usize| (&TERMS[term], self.estimate(0.0, |one| one.brokers[term]));
         self.apart.iter().map(price).collect()

@@ -1,6 +1,7 @@
-//! Fits non-negative prices by least squares of relative errors.
+//! Fits non-negative coefficients (*prices*, the CPU seconds per unit of each term) by least
+//! squares of relative errors.
 //!
-//! There are few terms, so every subset is tried. The best fit with only positive prices wins, and
+//! There are few terms, so every subset is tried. The best fit without a negative price wins, and
 //! the remaining terms cost nothing.
 
 /// A column counts as independent if the earlier columns leave more than this fraction of its norm
@@ -64,8 +65,8 @@ impl Sums {
         (apart, explained)
     }
 
-    /// Fits non-negative prices to `columns`, and returns a price for every column. Columns that
-    /// are not listed get zero.
+    /// Fits non-negative coefficients (prices) to `columns`, and returns one for every column.
+    /// Columns that are not listed get zero.
     pub fn prices(&self, columns: &[usize]) -> Vec<f64> {
         let mut best = (self.rows, Vec::new(), Vec::new());
         for choice in 1_usize..1 << columns.len() {

@@ -91,14 +91,14 @@ pub struct Searched {
 pub struct Group {
     /// A label made of the factors that the cells share.
     pub name: String,
-    /// The training cells, to which prices are fitted.
+    /// The training cells, to which the CPU costs are fitted.
     pub seen: Vec<Observed>,
     /// The validation cells: those beyond the training range, and those whose rate is a percentage
     /// of the saturation rate.
     pub held_out: Vec<Observed>,
-    /// The keys whose largest value is held out.
+    /// The workload keys whose largest value is held out of the fit, to validate it.
     pub held_out_by: Vec<&'static str>,
-    /// The saturation searches, which are also held out.
+    /// The saturation searches, which are not fitted but used to validate the model.
     pub searched: Vec<Searched>,
 }
 

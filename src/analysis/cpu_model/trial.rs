@@ -48,7 +48,8 @@ impl Prediction {
     }
 }
 
-/// Predicts everything that `group` holds out.
+/// Predicts the CPU usage of each validation cell of `group`, and the rate of each of its
+/// saturation searches.
 pub fn predictions(group: &Group, costs: &Costs) -> Vec<Prediction> {
     let cells = group.held_out.iter().map(|cell| Prediction {
         load: cell.load,

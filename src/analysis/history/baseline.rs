@@ -12,15 +12,17 @@ use super::noise::NORMAL_PER_MEDIAN_DEVIATION;
 /// The number of recent runs from which the baseline and its noise are estimated. Thirty runs
 /// estimate the standard deviation of normal noise with a standard error of 13 %.
 pub(super) const WINDOW: usize = 30;
-/// The number of recent runs among which a new run is ranked. The value was tuned empirically: with
-/// fewer runs, the gate forgets that a metric has occasional spikes.
+/// The number of recent runs among which a new run is ranked, to see how often the metric was as
+/// extreme before. The value was tuned empirically: with fewer runs, the regression gate forgets
+/// that a metric has occasional spikes.
 const RANKED_RUNS: usize = 90;
-/// In the ranking, an earlier run counts as being as extreme as the new run if it got this fraction
-/// of the way from the limit to the new run's value. Spikes differ in height, so an exact tie is
-/// not required. The value was tuned empirically.
+/// When a new run is ranked among earlier ones, an earlier run counts as equally extreme if it got
+/// this fraction of the way from the largest allowed regression to the new run's value. Spikes
+/// differ in height, so an exact tie is not required. The value was tuned empirically.
 const TIE_FRACTION: f64 = 0.4;
 /// The cap on a run's distance from the baseline, in standard deviations, so that a spike does not
-/// inflate the noise estimate. Normal noise exceeds it once in 16,000 runs.
+/// inflate the noise estimate. Normal noise exceeds it once in 16,000 runs. The cap is never below
+/// twice the allowed regression.
 const RESIDUAL_DEVIATIONS_MAX: f64 = 4.0;
 /// The number of latest runs whose variance replaces the whole window's if it is more than
 /// [`NOISE_RISE`] times as high. Both values were tuned empirically.
@@ -29,7 +31,7 @@ const NOISE_RISE: f64 = 3.0;
 /// The degrees of freedom given to [`Rules::assumed_noise`] and to a run's own standard error. A
 /// run of five repeats has four.
 const ASSUMED_FREEDOM: f64 = 4.0;
-/// The noise between runs is assumed to be at least this multiple of the standard error within one
+/// The prior for the noise between runs is at least this multiple of the standard error within one
 /// run. The value was tuned empirically, and `make history-calibration` checks it.
 const ASSUMED_NOISE_PER_ERROR: f64 = 2.0;
 /// The lower limit of a standard error, as the logarithm of a ratio. It follows from the
@@ -74,13 +76,13 @@ pub(super) struct Recorded<'a> {
 pub(super) struct Baseline<'a> {
     /// The latest runs of the current baseline that did not fail.
     pub(super) runs: Vec<Sample<'a>>,
-    /// The median cost of `runs`.
+    /// The median of the `cost` (the logarithm of the value, negated for a rate) of `runs`.
     pub(super) level: f64,
     /// The residuals of the runs of earlier baselines, each from its own baseline's median. They
     /// are used only to estimate the noise.
     earlier_residuals: Vec<f64>,
-    /// The costs of the latest runs, including failed ones, among which a new run is ranked. Costs
-    /// from earlier baselines are shifted to the current one.
+    /// The `Sample::cost` of the latest runs, including failed ones, among which a new run is
+    /// ranked. Values from earlier baselines are shifted to the current one.
     pub(super) ranked: Vec<f64>,
     /// The variance between runs, and its degrees of freedom.
     variance: f64,
@@ -144,7 +146,8 @@ impl<'a> Baseline<'a> {
         self.runs.iter().map(|run| run.cost - self.level)
     }
 
-    /// Returns the standard deviation of the cost between runs, or `None` with only one run.
+    /// Returns the standard deviation of the metric's logarithm between runs, or `None` with only
+    /// one run.
     pub(super) fn noise(&self) -> Option<f64> {
         (self.freedom > 0.0).then(|| self.variance.sqrt())
     }
@@ -185,8 +188,9 @@ impl<'a> Baseline<'a> {
         (self.freedom * self.variance + freedom * noise.powi(2)) / (self.freedom + freedom)
     }
 
-    /// Returns the ranked costs, with the longest streak of slow runs reduced to its first run.
-    /// That streak may have been a regression that was fixed, rather than noise.
+    /// Returns the values in `ranked`, with the longest streak of runs beyond the regression limit
+    /// reduced to its first run. That streak may have been a regression that was fixed, rather than
+    /// noise.
     fn ordinary_costs(&self, rules: &Rules) -> Vec<f64> {
         let is_slow = |cost: &f64| cost - self.level > rules.allowed;
         let mut series: Vec<_> = self.ranked.chunk_by(|a, b| is_slow(a) && is_slow(b)).collect();
@@ -196,8 +200,8 @@ impl<'a> Baseline<'a> {
         series.concat()
     }
 
-    /// Returns the fraction of the ranked runs that lay about as far from the baseline as `excess`,
-    /// on the same side, with a continuity correction.
+    /// Returns the fraction of the recent runs in `ranked` that lay about as far from the baseline
+    /// as `excess` or further, on the same side, with a continuity correction.
     fn fraction_reaching(&self, excess: f64, rules: &Rules) -> f64 {
         let reach = rules.allowed + TIE_FRACTION * (excess.abs() - rules.allowed);
         let costs = self.ordinary_costs(rules).into_iter();

@@ -29,7 +29,7 @@ pub struct Entry {
     pub history_version: u32,
     /// The result's UUID; no run is in a history twice.
     pub run_id: String,
-    /// UTC, RFC 3339, to the second.
+    /// The run's start time in UTC, in RFC 3339 format, to the second.
     pub started_at: String,
     /// The measured commit.
     pub commit: String,

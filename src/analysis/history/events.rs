@@ -12,7 +12,8 @@ use super::timeline::Timeline;
 use super::titles::{self, Title};
 use super::trend::{Drift, StepRange, Trend};
 
-/// The length, in runs, below which a drift may be a step that noise has blurred.
+/// The length, in runs, below which a drift (a gradual change) may really be a step that noise has
+/// blurred.
 const BLURRED_STEP_RUNS_MAX: usize = 2 * RUNS_MIN;
 
 /// The series of a history with their common axis, their titles and their events.
@@ -36,9 +37,11 @@ pub(super) struct Event<'a> {
 pub(super) struct Finding<'a> {
     /// The index of the series.
     pub(super) series: usize,
-    /// The slots of the timeline in which the change may lie, or over which a drift extends.
+    /// The positions (slots) on the time axis shared by all series in which the change may lie, or
+    /// over which a drift extends.
     pub(super) slots: RangeInclusive<usize>,
-    /// The most likely slot, or the first of a drift.
+    /// The most likely position of the change on the shared time axis, or the first position of a
+    /// drift.
     pub(super) slot: usize,
     pub(super) kind: Kind<'a>,
 }
@@ -49,7 +52,8 @@ pub(super) enum Kind<'a> {
     Drift(&'a Drift),
     /// A change of the environment: its description, and the step that coincides with it, if any.
     Environment(&'a str, Option<&'a Step>),
-    /// A change of method: the old method and the new one.
+    /// A change of the measurement method, such as the log layout or the batching: the old method
+    /// and the new one.
     Method(&'a str, &'a str),
 }
 
@@ -169,7 +173,8 @@ impl Movement {
 
 /// Lists the changes of one series, whose points lie in `slots`.
 fn findings<'a>(series: usize, trend: &'a Trend, slots: &[usize]) -> Vec<Finding<'a>> {
-    // A series may skip slots, and a change that its point `at` shows may lie in any of those.
+    // A series may have no point at some positions (slots) of the shared time axis, and a change
+    // that its point `at` shows may lie at any of those just before it.
     let after_point_before = |at: usize| at.checked_sub(1).map_or(0, |before| slots[before] + 1);
     let finding = |first: usize, at: usize, last: usize, kind| {
         let (slot, last) = (*slots.get(at)?, *slots.get(last)?);

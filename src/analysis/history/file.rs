@@ -164,8 +164,8 @@ pub fn append_with_machine(
     append_run(folder, Run { machine_facts, ..entry.clone().into() })
 }
 
-/// Appends `run` as [`append`] does. If a run that is already recorded is now accepted, its line is
-/// appended again with the flag set.
+/// Appends `run` as [`append`] does. If a run that is already recorded is now accepted by the user
+/// as an intended change, its line is appended again with `accepted` set.
 pub(crate) fn append_run(folder: &Path, run: Run) -> Result<bool, HistoryError> {
     results::folder::create(folder).map_err(failed("create", folder))?;
     let file = path(folder, &run.entry.workload);

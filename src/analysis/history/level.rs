@@ -28,18 +28,22 @@ use super::baseline::{Baseline, ERROR_MIN, Recorded, Rules, Sample, WINDOW};
 use super::changes::SEGMENT_MIN;
 use super::young;
 
-/// A slowdown counts as lasting if this many of the latest [`LASTING_WINDOW`] runs are slow. Both
-/// values were tuned empirically.
+/// A slowdown counts as lasting, and fails whatever the noise, if this many of the latest
+/// [`LASTING_WINDOW`] runs are worse than the baseline by more than the limit. Both values were
+/// tuned empirically.
 pub(super) const LASTING_RUNS: usize = 20;
 const LASTING_WINDOW: usize = 25;
-/// The CUSUM allowance, which each run subtracts from the accumulated evidence. An unchanged run
-/// adds 1 on average. The value was tuned empirically.
+/// The CUSUM allowance, which each run subtracts from the accumulated evidence of a regression. A
+/// run's evidence is the negative logarithm of its p-value, which is 1 on average for an unchanged
+/// run. The value was tuned empirically.
 const CUSUM_ALLOWANCE: f64 = 1.4;
-/// The fraction of the accumulated evidence that is kept after a run that is not slow. The value
-/// was tuned empirically.
+/// The fraction of the accumulated evidence of a regression (the CUSUM statistic) that is kept
+/// after a run that is not beyond the regression limit. A baseline of very few runs keeps none. The
+/// value was tuned empirically.
 const EVIDENCE_KEPT_FRACTION: f64 = 0.5;
-/// The cap on the accumulated evidence, as a multiple of the threshold at which a run fails. It was
-/// tuned so that a fixed regression is forgotten after a few runs.
+/// The cap on the accumulated evidence of a regression (the CUSUM statistic), as a multiple of the
+/// threshold at which a run fails. It was tuned so that a fixed regression is forgotten after a few
+/// runs.
 const EVIDENCE_MAX: f64 = 3.0;
 /// The evidence needed to adopt a better baseline, as a multiple of the threshold at which a run
 /// fails. A wrongly adopted baseline would fail every later run, so this takes [`SEGMENT_MIN`]
@@ -48,8 +52,9 @@ const IMPROVEMENT_EVIDENCE: f64 = SEGMENT_MIN as f64 - 0.5;
 /// The minimum number of consecutive fast runs that replace a baseline of fewer runs. Six runs are
 /// the fewest that give their median a 95 % confidence interval.
 const OUTNUMBERING_MIN: usize = 6;
-/// The p-value below which an accepted run counts as a change. It is the conventional 1 %, and is
-/// not divided among the metrics because the user has announced a change.
+/// The p-value below which a run that the user accepted counts as a change of this metric, and
+/// starts a new baseline. It is the conventional 1 %, and is not divided among the metrics because
+/// the user has announced a change.
 const ACCEPTED_SIGNIFICANCE: f64 = 0.01;
 
 /// The judgement of one run against the baseline.
@@ -60,10 +65,10 @@ pub(super) struct Assessment<'a> {
     pub(super) level: f64,
     /// The number of runs in the baseline.
     pub(super) runs: usize,
-    /// The standard deviation of the cost between runs; `None` with only one run.
+    /// The standard deviation of the metric's logarithm between runs; `None` with only one run.
     pub(super) noise: Option<f64>,
-    /// The first commit of the streak of slow runs that this run continues. After a creep, it is
-    /// the first commit of the best baseline.
+    /// The first commit of the streak of slow runs that this run continues. After a gradual
+    /// slowdown (`has_crept`), it is the first commit of the best earlier baseline.
     pub(super) since: Option<&'a str>,
     /// Whether the run fails only against the best earlier baseline, which `level` and `runs` then
     /// describe.
@@ -94,11 +99,13 @@ pub(super) struct MetricGate<'a> {
     rules: Rules,
     baseline: Baseline<'a>,
     best: Option<Best<'a>>,
-    /// The cost of every run since the current baseline began.
+    /// The `Sample::cost` (the logarithm of the value) of every run since the current baseline
+    /// began.
     costs: Vec<f64>,
     /// The latest runs, which stay out of the baseline while they may be a change.
     pending: Vec<Recorded<'a>>,
-    /// The evidence of a regression that the pending runs have accumulated.
+    /// The evidence of a regression (the CUSUM statistic) that the runs in `pending` have
+    /// accumulated.
     evidence: f64,
 }
 
@@ -222,7 +229,8 @@ impl<'a> MetricGate<'a> {
     }
 
     /// Returns whether the baseline has enough runs to be trusted. A baseline of very few runs may
-    /// have been luck, so a single return to it discards the evidence of the slow runs.
+    /// have been luck, so a single run that is not slow then discards the accumulated evidence of a
+    /// regression.
     fn is_established(&self) -> bool {
         self.baseline.runs.len() >= SEGMENT_MIN
     }
@@ -248,7 +256,8 @@ impl<'a> MetricGate<'a> {
         self.pending.rsplit(|run| self.side(&run.sample) != side).next().unwrap_or_default()
     }
 
-    /// Returns the amount of evidence above which a run fails.
+    /// Returns the amount of evidence (the negative logarithm of a p-value) above which a run
+    /// fails.
     fn threshold(&self) -> f64 {
         -self.rules.significance.ln()
     }
@@ -257,9 +266,9 @@ impl<'a> MetricGate<'a> {
         -self.baseline.chance(sample, &self.rules).ln()
     }
 
-    /// Returns the evidence that `sample` adds for later runs. It is capped, because one spike says
-    /// little about the next run, and reduced if the baseline has few runs, because all later runs
-    /// share the baseline's error.
+    /// Returns the evidence of a regression that `sample` adds to the CUSUM statistic for later
+    /// runs. It is capped, because one spike says little about the next run, and reduced if the
+    /// baseline has few runs, because all later runs share the baseline's error.
     fn gain(&self, sample: &Sample<'_>) -> f64 {
         let weight = self.baseline.runs.len() as f64 / WINDOW as f64;
         let capped = self.evidence_of(sample).min(self.threshold());
@@ -284,7 +293,8 @@ impl<'a> MetricGate<'a> {
         fast.len() >= outnumbering || evidence > IMPROVEMENT_EVIDENCE * self.threshold()
     }
 
-    /// Returns the commit of the first pending run that is nearer to `sample` than to the baseline.
+    /// Returns the commit of the first pending run (one not yet in the baseline) that is worse than
+    /// the midpoint between the baseline and `sample`.
     fn slow_since(&self, sample: &Sample<'_>) -> Option<&'a str> {
         let middle = f64::midpoint(self.baseline.level, sample.cost);
         self.pending.iter().find(|run| run.sample.cost > middle).map(|run| run.sample.commit)

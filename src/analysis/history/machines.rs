@@ -22,7 +22,8 @@ const PAGE_BYTES: usize = 4096;
 const MEMORY_DRIFT_BYTES: u64 = 16 << 20;
 const FNV_OFFSET_BASIS: u64 = 0xcbf2_9ce4_8422_2325;
 
-/// Gives each entry the [`Entry::machine`] of the first line from the same machine and cluster.
+/// Gives each entry the [`Entry::machine`] of the first line from the same machine and cluster. An
+/// entry whose machine cannot be identified is left unchanged.
 pub(super) fn unify(lines: &mut [Run]) {
     let indices = machine_of_each(lines);
     let mut first: BTreeMap<usize, String> = BTreeMap::new();

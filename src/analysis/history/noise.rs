@@ -19,8 +19,8 @@ pub(super) const NOISE_MIN: f64 = 0.001;
 /// The number of candidate standard deviations of the noise. Each is the square root of two times
 /// the previous one. The value was tuned empirically.
 const CANDIDATE_DEVIATIONS: usize = 21;
-/// The cap on the misfit of a step or a spike, in squared standard deviations. The value was tuned
-/// empirically.
+/// The cap on the penalty for an outlying difference between consecutive runs, such as a step or a
+/// spike, in squared standard deviations. The value was tuned empirically.
 const OUTLIER_COST: f64 = 9.0;
 /// The penalty for a change of the noise's standard deviation, in squared standard deviations. The
 /// value was tuned empirically.
@@ -34,10 +34,12 @@ const GAP_DEVIATIONS: f64 = 4.0;
 /// A *stay* (consecutive runs in one mode) in the rarer mode counts as a real step if it is more
 /// than this many times as long as the median stay. The value was tuned empirically.
 const STAY_FACTOR: f64 = 10.0;
-/// The maximum number of runs on each side of a stay in one mode that the stay is compared with.
+/// The maximum number of runs on each side that a *stay* (consecutive runs in one mode of a bimodal
+/// series) is compared with.
 const NEIGHBOURS_MAX: usize = 12;
-/// A stay whose median is more than this many standard errors away from the rarer mode counts as a
-/// real step.
+/// A *stay* (consecutive runs in one mode of a bimodal series) counts as a real step if it is long
+/// enough and its median is more than this many standard errors away from where the rarer mode
+/// should lie.
 const MISS_DEVIATIONS: f64 = 3.0;
 
 /// Returns the noise's standard deviation at each run. `logs` must have at least two values.
@@ -77,8 +79,8 @@ fn typical(logs: &[f64]) -> f64 {
     deviation(&distances(logs)) / SQRT_2
 }
 
-/// Returns `logs` with the runs of the rarer mode shifted onto the other mode, or `None` if the
-/// series does not keep switching between two modes.
+/// Returns `logs` with the brief visits to the rarer of two modes shifted onto the other mode, or
+/// `None` if the series does not keep switching between two modes.
 pub(super) fn in_one_mode(logs: &[f64]) -> Option<Vec<f64>> {
     let (gap, within) = gap_between_modes(logs)?;
     let modes = cheapest_path(logs.len() - 1, 2, &|at, from, to| {
@@ -111,8 +113,8 @@ pub(super) fn in_one_mode(logs: &[f64]) -> Option<Vec<f64>> {
     Some(moved)
 }
 
-/// Returns whether the runs of `stay`, shifted by `shift`, would still lie clearly above or below
-/// the runs on all `sides`.
+/// Returns whether the runs of `stay`, which are consecutive runs in one mode, would still lie
+/// clearly above or below the runs on all `sides` after being shifted by `shift`.
 ///
 /// Such runs are a real step, and shifting them could turn a regression into an improvement.
 /// `within` is the standard deviation of the difference between two runs of one mode.

@@ -143,8 +143,9 @@ impl Run {
         )
     }
 
-    /// Returns the excuse for `figure` of `cell`, if ackmark has changed the load since `before`, a cell of
-    /// `earlier`, in a way that can move it.
+    /// Returns the slowdown of `figure` of `cell` that the regression gate tolerates, if an upgrade
+    /// of ackmark has changed the load since `before`, a cell of `earlier`, in a way that can move
+    /// that metric.
     pub(super) fn excuse(
         &self,
         cell: &EntryCell,
@@ -153,8 +154,8 @@ impl Run {
     ) -> Option<Excuse> {
         let is_reread = before.settings != cell.settings && self.continues(earlier);
         let mut loads = [earlier.load(before), self.load(cell)];
-        // A line without the sent load comes from a release that decided by the method's marks
-        // alone, so the same is done here.
+        // A history line that does not record the sent load comes from a release that compared only
+        // the cells' `method` texts, so the same is done here.
         if !self.records_sent_load() {
             loads = loads.map(|load| Load { sent: SentLoad::default(), ..load });
         }
@@ -163,8 +164,9 @@ impl Run {
             .filter(|excuse| excuse.moves_rate || !is_fixed_rate)
     }
 
-    /// Returns whether the line has the load that was sent. Releases up to 2afb42f6 did not record it, and
-    /// their excuses had no bound.
+    /// Returns whether this history line records the load that was sent. Releases up to 2afb42f6
+    /// did not record it, and their regression gate tolerated any slowdown after an upgrade had
+    /// changed the load.
     pub(super) fn records_sent_load(&self) -> bool {
         !self.sent_loads.is_empty()
     }

@@ -29,10 +29,11 @@ const STAIR_COST: f64 = 1.0;
 /// The smallest median jump, in standard deviations, at which a staircase may replace a drift.
 /// Lower stairs also fit a drift. The value was tuned empirically.
 const STAIR_DEVIATIONS: f64 = 2.5;
-/// The minimum number of runs in a ramp, because a shorter one is hard to tell from a step in
-/// noise. The value was tuned empirically.
+/// The minimum number of runs in a ramp (a slope that joins constant segments without jumps),
+/// because a shorter one is hard to tell from a step in noise. The value was tuned empirically.
 const RAMP_RUNS_MIN: usize = 20;
-/// The maximum number of segments that one ramp replaces. The value was tuned empirically.
+/// The maximum number of segments that one ramp (a slope that joins constant segments without
+/// jumps) replaces. The value was tuned empirically.
 const RAMP_SEGMENTS_MAX: usize = 4;
 /// A shorter series gets the penalties of a series with this many runs, because its noise is poorly
 /// known. The value was tuned empirically.
@@ -43,8 +44,8 @@ const PENALTIES: [f64; 7] = [0.5, 1.0, 2.0, 4.0, 10.0, 30.0, 200.0];
 /// A run counts as a spike if it is more than this many standard deviations from the running
 /// median. The value was tuned empirically.
 const SPIKE_DEVIATIONS: f64 = 3.5;
-/// The weight, in runs, that the whole series' noise gets in the noise estimate of one period. The
-/// value was tuned empirically.
+/// The weight, in runs, that the whole series' noise gets in the noise estimate of one period of
+/// equally noisy runs. The value was tuned empirically.
 const POOLED_RUNS: f64 = 2.0;
 const CORRELATION_MAX: f64 = 0.95;
 /// The maximum number of candidate boundaries. Partitioning takes quadratic time in their number,

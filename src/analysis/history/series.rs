@@ -71,7 +71,8 @@ pub struct Series {
     pub points: Vec<Point>,
     /// The steps, oldest first.
     pub steps: Vec<Step>,
-    /// The changes of method, oldest first. Steps are searched for between them, not across them.
+    /// The changes of measurement method (such as the log layout), oldest first. Steps are searched
+    /// for between them, not across them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub method_changes: Vec<MethodChange>,
 }

@@ -1,4 +1,5 @@
-//! Describes a history's events in words, for the terminal and for the top of the HTML report.
+//! Describes a history's events (changes, each with all the metrics that it moved) in words, for
+//! the terminal and for the top of the HTML report.
 
 use crate::analysis::report::document::{self, Block, UNLIMITED};
 use crate::analysis::report::numbers;
@@ -15,8 +16,8 @@ use super::trend::{StepRange, Trend};
 const COMMIT_WIDTH: usize = 12;
 /// The minimum number of hex digits of a full commit id, which is the length of a SHA-1 hash.
 const COMMIT_ID_DIGITS: usize = 40;
-/// The maximum numbers of metrics and of cells that an event's line names. The event's details list
-/// all of them.
+/// The numbers of metrics and of cells that an event's line names before it counts the rest. A
+/// single remaining one is named too. The event's details list all of them.
 const METRICS_NAMED_MAX: usize = 6;
 const CELLS_NAMED_MAX: usize = 3;
 
@@ -196,8 +197,8 @@ fn commits(step: &Step, range: &StepRange) -> String {
     }
 }
 
-/// Joins the distinct `names` into a list. If two or more exceed `most`, they are counted instead
-/// of named.
+/// Joins the distinct `names` into a list. If there are at least two more than `most`, those beyond
+/// the first `most` are counted instead of named.
 fn listed<'a>(names: impl Iterator<Item = &'a String>, most: usize, noun: &str) -> String {
     let mut distinct: Vec<&str> = Vec::new();
     for name in names {

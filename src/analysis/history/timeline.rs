@@ -9,9 +9,9 @@ use super::trend::Trend;
 /// The runs of a history in order. Each run has a *slot* of its own, except that consecutive runs
 /// of one commit share a slot if they have no series in common, as the jobs of a matrix do.
 pub(super) struct Timeline<'a> {
-    /// The first point of each slot.
+    /// The first point of each slot (position on the time axis).
     pub(super) slots: Vec<&'a Point>,
-    /// For each series, the slot of each of its points.
+    /// For each series, the slot (position on the time axis) of each of its points.
     pub(super) slots_of: Vec<Vec<usize>>,
 }
 

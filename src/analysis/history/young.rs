@@ -14,7 +14,8 @@ use std::f64::consts::LN_2;
 use super::baseline::{Baseline, Recorded, Rules, Sample, WINDOW};
 use super::changes::RUNS_MIN;
 
-/// The slowdown factor that a young history is designed to fail in nine of ten cases.
+/// The slowdown factor that the regression gate is designed to catch in nine of ten cases while the
+/// history is too short to show the metric's noise.
 const GROSS_FACTOR: f64 = 3.0;
 /// The standard normal distribution's 90 % quantile, which gives that detection rate of nine in
 /// ten.
@@ -23,33 +24,37 @@ const POWER_QUANTILE: f64 = 1.28;
 /// were tuned empirically. The weight is small, so that the second run already outweighs the prior.
 const PRIOR_NOISE: f64 = 0.26;
 const PRIOR_FREEDOM: f64 = 0.3;
-/// The lowest multiple of the baseline's median that can count as a gross slowdown. The value was
-/// tuned: a lower threshold fails over 3 % of the unchanged runs, and a higher one passes over 10 %
-/// of the tripled ones.
+/// The lowest multiple of the baseline's median that can count as a gross slowdown, which fails
+/// even in a short history. The value was tuned: a lower threshold fails over 3 % of the unchanged
+/// runs, and a higher one passes over 10 % of the tripled ones.
 const FACTOR_MIN: f64 = 1.9;
 /// The cap on the slowdown factor that is derived from `GROSS_FACTOR`, which a very steady metric
 /// would otherwise raise to nearly 3. The value was tuned so that few spikes are higher.
 const FACTOR_MAX: f64 = 2.6;
-/// A gross slowdown must exceed this many within-run standard errors. The value was tuned
-/// empirically.
+/// A gross slowdown, which fails even in a short history, must exceed this many within-run standard
+/// errors. The value was tuned empirically.
 const ERRORS_MIN: f64 = 1.5;
-/// A gross slowdown of a tail percentile must exceed this many of the run's own standard errors.
-/// The 95 % interval of five repeats then excludes the baseline, so one stalled repeat does not
-/// explain it.
+/// A gross slowdown (one that fails even in a short history) of a tail percentile must exceed this
+/// many of the run's own standard errors. The 95 % interval of five repeats then excludes the
+/// baseline, so one stalled repeat does not explain it.
 const TAIL_ERRORS_MIN: f64 = 2.78;
-/// A gross slowdown must be at least this multiple of the slowest ordinary run (see
-/// `slowest_ordinary_cost`). The value was tuned empirically.
+/// A gross slowdown, which fails even in a short history, must be at least this multiple of the
+/// slowest earlier run that counts as noise (see `slowest_ordinary_cost`). The value was tuned
+/// empirically.
 const SLOWEST_FACTOR_MIN: f64 = 1.2;
-/// After [`FIRST_RUNS`] runs, the required multiple of the slowest ordinary run grows from 1 and
-/// doubles every [`DOUBLING_RUNS`] runs, so that the t-test takes over gradually.
+/// After [`FIRST_RUNS`] runs, the factor by which a run must exceed the slowest earlier run that
+/// counts as noise, to fail without the t-test, grows from 1 and doubles every [`DOUBLING_RUNS`]
+/// runs. The t-test thus takes over gradually.
 const FIRST_RUNS: usize = 5;
 const DOUBLING_RUNS: f64 = 10.0;
-/// A history counts as quiet if the range of its costs is below this multiple of
-/// [`Rules::assumed_noise`] for each run after the second. The value was tuned empirically.
+/// A short history counts as quiet enough for the t-test if the range of its values, as logarithms,
+/// is below this multiple of [`Rules::assumed_noise`] for each run after the second. The value was
+/// tuned empirically.
 const QUIET_RANGE_PER_RUN: f64 = 0.45;
 
-/// Returns the cost above which a slow run with the standard error of `sample` fails, whatever the
-/// t-test says. The cost is infinite once the history has [`WINDOW`] runs.
+/// Returns the cost (the logarithm of the value, negated for a rate) above which a slow run with
+/// the standard error of `sample` fails, whatever the t-test says. The cost is infinite once the
+/// history has [`WINDOW`] runs.
 pub(super) fn gross_cost<'a>(
     baseline: &Baseline<'a>,
     pending: &[Recorded<'a>],
@@ -59,8 +64,8 @@ pub(super) fn gross_cost<'a>(
     if baseline.ranked.len() >= WINDOW {
         return f64::INFINITY;
     }
-    // The pending runs are included, or a first run that was fast by chance would remain the only
-    // run in the baseline.
+    // The runs that are not yet in the baseline are included unless one of them failed. Otherwise a
+    // first run that was fast by chance would remain the only run in the baseline.
     let mut known = baseline.clone();
     if !pending.iter().any(|run| run.has_failed) {
         known.extend(pending, rules);
@@ -97,16 +102,17 @@ pub(super) fn knows_enough(
             && is_quiet(extremes(pending.iter().map(|run| run.sample.cost))))
 }
 
-/// Returns the cost a third of the way from the fastest run to the slowest, by rank. Spikes are mostly
-/// slow, and one or two of them already move the median of a few runs.
+/// Returns the `Sample::cost` of the baseline's run that ranks a third of the way from the fastest
+/// to the slowest. Spikes are mostly slow, and one or two of them already move the median of a few
+/// runs.
 fn undisturbed_level(baseline: &Baseline<'_>) -> f64 {
     let mut costs: Vec<f64> = baseline.runs.iter().map(|run| run.cost).collect();
     costs.sort_unstable_by(f64::total_cmp);
     costs.get(costs.len().saturating_sub(1) / 3).copied().unwrap_or(baseline.level)
 }
 
-/// Returns the highest cost of a run that did not fail, or that two separate streaks of slow runs
-/// have reached. A failure that happened once may have been a regression that was fixed.
+/// Returns the highest `Sample::cost` of a run that did not fail, or that two separate streaks of
+/// slow runs have reached. A failure that happened once may have been a regression that was fixed.
 fn slowest_ordinary_cost(baseline: &Baseline<'_>, rules: &Rules) -> f64 {
     let is_slow = |cost: &f64| cost - baseline.level > rules.allowed;
     let series = baseline.ranked.chunk_by(|one, next| is_slow(one) && is_slow(next));

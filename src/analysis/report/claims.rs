@@ -22,8 +22,9 @@ pub(crate) fn share(share: f64) -> String {
     format!("{} %", (1e3 * share).round() / 10.0)
 }
 
-/// Evaluates `figure` on each pair of repeats of `cell` and `twin`. `figure` receives copies of the
-/// cells that hold only one repeat and its acknowledgement latency.
+/// Evaluates `figure` on each pair of repeats of `cell` and `twin`, the cell that it is compared
+/// with. `figure` receives copies of the cells that hold only one repeat and its acknowledgement
+/// latency.
 pub(crate) fn paired(
     cell: &Cell,
     twin: &Cell,

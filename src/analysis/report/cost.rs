@@ -172,16 +172,16 @@ pub struct Month {
     pub direct: f64,
 }
 
-/// Returns the cell's monthly cost, or `None` if its cross-zone traffic or its actual settings are
-/// unknown.
+/// Returns the cell's monthly replication cost. Returns `None` if its cross-zone traffic or its
+/// actual settings are unknown, or if it has `republish=optimized`.
 pub fn month(result: &RunResult, cell: &Cell, list: &PriceList) -> Option<Month> {
     let (cluster, factors) = (&result.workload.cluster, &cell.factors);
     let number = |key: &str| cluster.get(key)?.as_f64();
     let warmup = result.workload.load.get("warmup")?.as_str()?;
     let warmup_s = cell.warmup_s().unwrap_or(units::duration_from_str(warmup).ok()?.as_secs_f64());
     let seconds: f64 = cell.repeats.iter().map(|repeat| warmup_s + repeat.measured_s).sum();
-    // Objects that are republished to a slower tier are kept, so their cost grows with each month
-    // and no single monthly cost exists.
+    // With `republish=optimized`, objects are copied to a slower storage tier and kept, so their
+    // cost grows with each month and no single monthly cost exists.
     let is_tiered = factors.republish == Republish::Optimized.name();
     if !has_zones(cell) || seconds <= 0.0 || is_tiered || cell.differs_in("replication") {
         return None;

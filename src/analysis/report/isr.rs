@@ -48,7 +48,8 @@ pub fn changes(isr: &Isr) -> (u64, u64, u64) {
 /// Returns the median stall of an ISR expansion that opens the min-ISR gate, divided by its
 /// expected minimum: the median AlterPartition round trip plus the median fetch round trip.
 ///
-/// Returns `None` unless the cell's gate is `kip966` and waits for the controller.
+/// Returns `None` unless the cell has the `kip966` gate and its leaders wait for the controller to
+/// commit ISR changes.
 pub fn stall_ratio(result: &RunResult, cell: &Cell) -> Option<f64> {
     let isr = cell.isr.as_ref()?;
     let waits = cell.factors.hwm_gate == "kip966" && cell.factors.isr_wait == "controller";

@@ -1,4 +1,5 @@
-//! Formats the latency that a replication rule adds, in the same way for all reports.
+//! Formats the latency that a replication rule (the min-ISR gate, or the wait for the controller)
+//! adds, in the same way for all reports.
 
 use crate::analysis::results::rule_costs::{Added, Finding};
 

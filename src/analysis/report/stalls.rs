@@ -67,7 +67,8 @@ pub(crate) fn blocks(cells: &[(&str, &Cell)], rows: usize) -> Vec<Block> {
 }
 
 /// Lists the percentage of `records` due to each cause, as far as fits in one line, and the
-/// remainder as "other". Returns `None` if no cause reaches 1 %.
+/// remainder as "other". `records` is the label that begins the line. Returns `None` if no cause
+/// reaches 1 %.
 pub(crate) fn shares_text(records: &str, shares: &Shares) -> Option<String> {
     let (mut parts, mut sum, mut line) = (Vec::new(), 0.0_f64, None);
     for (cause, share) in shares.0.iter().filter(|(_, share)| *share >= 0.01) {

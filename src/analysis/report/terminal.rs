@@ -24,7 +24,7 @@ pub(crate) fn events(results: &[RunResult]) -> String {
             doubts.extend(marked.map(|seen| format!("{name}, {}: {}", cell.name, seen.warning())));
         }
     }
-    // The extra width keeps entries with long lower bounds from splitting the table.
+    // The extra width keeps long entries such as `>=1234` from splitting the table.
     document::text(&[section, Block::Warnings(doubts)], WIDTH + 10)
 }
 

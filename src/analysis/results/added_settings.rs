@@ -30,7 +30,8 @@ const FACTORS: &str = "\
     partitions rate_per_s rate_percent record_bytes replication republish serve_followers shards \
     store_profile system upload_interval";
 
-/// Returns the added keys that have their default value, as `table.key` or `factors.key`.
+/// Returns the keys added after release e2c5aed that have their default value, and `linger_scope`
+/// whatever its value, as `table.key` or `factors.key`.
 pub(crate) fn at_default(workload: &Workload, factors: &Factors) -> BTreeSet<String> {
     let Some(defaults) = defaults() else { return BTreeSet::new() };
     let actual = tables(workload, factors);
@@ -50,9 +51,9 @@ pub(crate) fn at_default(workload: &Workload, factors: &Factors) -> BTreeSet<Str
     keys
 }
 
-/// Returns the added `cluster` and `load` keys with their defaults, which are the values that a
-/// result without those keys ran with. Keys that had no equivalent in earlier releases are left
-/// out.
+/// Returns the `cluster` and `load` keys added after release e2c5aed, with their defaults, which
+/// are the values that a result without those keys ran with. Keys that had no equivalent in earlier
+/// releases are left out.
 pub(crate) fn implied() -> Vec<(String, Value)> {
     const OPEN: [&str; 5] =
         ["segment_preparation", "log_layout", "retention_bytes", "consumer_thread", "linger_scope"];

@@ -10,8 +10,8 @@ pub(crate) struct CapacityFigure {
     /// The settings that must be equal for two searches to be comparable. None depends on a rate
     /// that was tried.
     pub(crate) settings: BTreeMap<String, String>,
-    /// The highest rate that held, and the lowest that failed, if any did. If even the lightest
-    /// load failed, both are that load.
+    /// The highest rate at which the verdict was HOLDS, and the lowest that failed, if any did. If
+    /// even the lightest load failed, both are that load.
     pub(crate) holds_per_s: f64,
     pub(crate) fails_per_s: Option<f64>,
 }

@@ -15,8 +15,8 @@ pub(crate) const REUSED_BODIES: &str = "compressed_bodies";
 /// The observation that marks a cell whose number of load generator threads was derived from its
 /// load, and not from the machine's cores alone.
 pub(crate) const SIZED_THREADS: &str = "sized_threads";
-/// The observation that marks a share (`--share`) that wrote to all partitions of an existing
-/// topic.
+/// The observation that marks a cell in which one of several load generators (`--share`) wrote to
+/// all partitions of an existing topic.
 pub(crate) const ALL_PARTITIONS: &str = "share_partitions";
 
 impl RunResult {

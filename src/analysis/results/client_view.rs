@@ -42,8 +42,8 @@ pub(crate) struct ClientView {
     /// The mean number of CPUs that the load generator's producer and consumer threads used.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) driver_cpus: Option<f64>,
-    /// The number of acknowledged records in partitions that other shares (`--share`) consume.
-    /// The end-to-end latency of those records was not measured.
+    /// The number of acknowledged records in partitions that other load generators (`--share`)
+    /// consume. The end-to-end latency of those records was not measured.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) records_for_other_readers: Option<u64>,
 }
@@ -68,7 +68,8 @@ pub(crate) struct BrokerView {
     /// The fraction of the run (0 to 1) that was spent in silences. A silence is a wait for a
     /// probe's response that lasts over half of `late_limit_ms`.
     pub(crate) silent_share: f64,
-    /// The length of the longest silence, in milliseconds.
+    /// The longest wait for a probe's response that lasted over half of `late_limit_ms`, in
+    /// milliseconds.
     pub(crate) longest_silence_ms: f64,
     /// The time at which the broker began to refuse connections, in seconds since the measured
     /// period began.

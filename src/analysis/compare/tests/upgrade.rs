@@ -1,5 +1,5 @@
-//! Tests how much of a slowdown against a stored baseline is excused when an upgrade changed the
-//! load.
+//! Tests how much of a slowdown against a stored baseline the regression gate tolerates when an
+//! upgrade of ackmark changed the load.
 
 use serde_json::json;
 

@@ -91,7 +91,8 @@ struct Change {
     /// Whether the run was accepted as this metric's new baseline.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     accepted: bool,
-    /// Whether a change of the load excuses the run.
+    /// Whether a slowdown in this run is not counted as a regression, because an upgrade of ackmark
+    /// changed the load.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     excused: bool,
     /// Whether the run is slower than the noise seen so far explains.
@@ -312,11 +313,13 @@ fn row(
     }
 }
 
-/// Adds the `earlier` runs of the metric `name` to `level`. Returns the latest run with the load of the
-/// baseline, unless that run failed: a change of the load excuses no regression that preceded it.
+/// Adds the `earlier` runs of the metric `name` to the regression gate `level`. Returns the latest
+/// run that sent the same load as the baseline, unless that run failed: a later change of the load
+/// must not hide a regression that preceded it.
 ///
-/// A run that exceeds its excuse leaves the baseline as it is, so the next run has the same excuse and the
-/// same bound. A baseline that an earlier release started always stays, since later runs relied on it.
+/// If an upgrade of ackmark changed the load and a run is slower than that change can explain, the
+/// baseline stays as it is, so the next run gets the same allowance. A baseline that an earlier
+/// release started always stays, since later runs relied on it.
 fn replay<'a>(
     level: &mut MetricGate<'a>,
     name: &str,

@@ -152,8 +152,8 @@ fn curve<'a>(
     }
 }
 
-/// Returns the left edge of `slot` as a fraction of the plot's width. If `axis` lacks the slot, the
-/// next one is used.
+/// Returns the left edge of `slot`, a position on the shared time axis, as a fraction of the plot's
+/// width. If `axis` lacks the slot, the next one is used.
 fn left_edge(axis: &[usize], slot: usize) -> f64 {
     axis.partition_point(|&earlier| earlier < slot) as f64 / axis.len() as f64
 }

@@ -114,7 +114,8 @@ fn latest_runs(overview: &Overview<'_>, metric: &[usize]) -> Block {
     Block::folded("Latest runs", vec![table.into()])
 }
 
-/// Returns the slots of the timeline in which any of `series` has a point, in ascending order.
+/// Returns the positions (slots) on the shared time axis at which any of `series` has a point, in
+/// ascending order.
 fn slots(overview: &Overview<'_>, series: &[usize]) -> Vec<usize> {
     let mut is_used = vec![false; overview.timeline.slots.len()];
     for &slot in series.iter().flat_map(|&series| &overview.timeline.slots_of[series]) {

@@ -1,4 +1,5 @@
-//! Tests how much of a slowdown against a history is excused when an upgrade changed the load.
+//! Tests how much of a slowdown against a history the regression gate tolerates when an upgrade of
+//! ackmark changed the load.
 
 use super::gate::{job, jobs, judged, run, steady};
 use crate::analysis::compare::gate::Decision::{self, Inconclusive, Pass, Regression};

@@ -63,7 +63,8 @@ fn legend(kind: Kind) -> &'static str {
     }
 }
 
-/// Returns the stacked bars of the cells of `slice`, or `None` if no cell has stage timings.
+/// Returns the stacked bars of the cells of `slice`, which share one offered load, or `None` if no
+/// cell has stage timings.
 pub fn stacks(slice: &Slice<'_>) -> Option<Block> {
     let mut blocks: Vec<_> = BREAKDOWN_PERCENTILES
         .into_iter()

@@ -1,7 +1,7 @@
 //! Groups cells into charts.
 //!
-//! One factor distinguishes a chart's lines (durability if it varies, or else another that does).
-//! The offered rate forms the load curve, and the remaining factors form the groups.
+//! Durability distinguishes a chart's lines if it varies, and otherwise all the factors that vary
+//! do. The offered rate forms the load curve, and the remaining factors form the groups.
 
 use crate::analysis::results::schema::Cell;
 use crate::config::keys::factors;
@@ -10,8 +10,8 @@ use crate::config::keys::replication::factors::Factors;
 /// A factor that distinguishes cells.
 type Factor = crate::config::keys::factor::Factor<Factors>;
 
-/// The cells that share a set of charts, because they differ only in their rate and in the factor
-/// that distinguishes the lines.
+/// The cells that share a set of charts, because they differ only in their rate and in the factors
+/// that distinguish the lines.
 pub struct Group<'a> {
     /// The group's factors in words, such as `acks=all, 12 partitions`.
     pub label: String,

@@ -20,7 +20,8 @@ const RUNGS: [(&str, u8); 6] = [
     ("direct-dsync", SYNCED),
 ];
 
-/// The rung of the modes that flush the device before they acknowledge.
+/// The rung (rank of the durability guarantee) of the modes that flush the device before they
+/// acknowledge.
 const SYNCED: u8 = 3;
 
 const TITLE: &str =
@@ -30,8 +31,8 @@ const LEGEND: &str = "Modes are grouped by durability guarantee and compared wit
     of the next weaker group. Grey: that mode's p50. ≈: single repeats of the two modes overlap, so \
     the difference may be noise.";
 
-/// Returns the rung of the mode `durability`, or `None` for an unknown mode, such as one of a later
-/// release.
+/// Returns the rung (rank of the guarantee, weakest first) of the mode `durability`, or `None` for
+/// an unknown mode, such as one of a later release.
 pub fn rung(durability: &str) -> Option<u8> {
     RUNGS.iter().find(|(name, _)| *name == durability).map(|(_, rung)| *rung)
 }
@@ -41,8 +42,8 @@ pub fn is_synced(durability: &str) -> bool {
     rung(durability) == Some(SYNCED)
 }
 
-/// Returns the ladder of `slice`, or `None` if it has fewer than two modes with a median or they
-/// ran at different rates.
+/// Returns the table that orders the durability modes of `slice` by their guarantee, or `None` if
+/// it has fewer than two modes with a median or they ran at different rates.
 pub fn table(slice: &Slice<'_>) -> Option<Block> {
     if !slice.is_of_one_rate() {
         return None;

@@ -1,4 +1,5 @@
-//! Charts of latency against the offered rate, with the knee of each line.
+//! Charts of latency against the offered rate, with the *knee* of each line: the rate with the
+//! highest ratio of throughput to mean latency.
 
 use crate::analysis::report::document::{Block, Picture};
 use crate::analysis::report::numbers;
@@ -24,7 +25,8 @@ struct Point {
 }
 
 /// Returns the charts of latency against offered rate for `group`, or `None` if it has fewer than
-/// two rates. The result's `sweeps` supply the knees.
+/// two rates. The result's `sweeps` supply the knees, the rates beyond which latency grows faster
+/// than throughput.
 pub fn section(group: &Group<'_>, sweeps: &[Sweep]) -> Option<Block> {
     let series: Vec<Vec<Point>> =
         (0..group.series.len()).map(|series| points(group, series)).collect();
@@ -52,7 +54,8 @@ pub fn section(group: &Group<'_>, sweeps: &[Sweep]) -> Option<Block> {
     Some(Block::section("Latency against offered rate", vec![Block::Gallery(pictures.collect())]))
 }
 
-/// Returns the name of each line that has a knee, with the rate at the knee in records per second.
+/// Returns the name of each line that has a knee (a rate beyond which latency grows faster than
+/// throughput), with that rate in records per second.
 pub fn knees<'a>(group: &'a Group<'_>, sweeps: &[Sweep]) -> Vec<(&'a str, u64)> {
     let knees = group.series.iter().enumerate().filter_map(|(index, series)| {
         Some((series.name.as_str(), sweep_of(&points(group, index), sweeps)?.knee?.rate_per_s))

@@ -38,8 +38,8 @@ pub struct Source<'a> {
     pub result: &'a RunResult,
 }
 
-/// The largest number of rates in a group for which all sections start expanded. With more rates,
-/// only the first section does.
+/// The largest number of offered rates in a group of cells for which every rate's section starts
+/// expanded. With more rates, only the first section does.
 const SLICES_OPEN_MAX: usize = 2;
 
 /// The largest number of cells for which the topics under "Details" start expanded.
@@ -108,8 +108,8 @@ fn sections(run: &str, result: &RunResult) -> Vec<Section> {
         let text = summary::sentences(group, &load::knees(group, &result.sweeps)).join(" ");
         Block::section(&group.label, vec![Block::Paragraph(text)])
     });
-    // The summaries of the groups describe a steady load, so a run with faults also gets its
-    // conclusion.
+    // The summaries of the groups of cells describe a steady load, so a run with faults also gets
+    // the conclusion of the terminal report.
     let mut summary = conclusion::of(result);
     summary.retain(|_| !result.workload.fault.is_empty());
     summary.extend(summaries.chain([cells::eventful(run, result)]));

@@ -137,7 +137,8 @@ fn as_noun(label: &str) -> String {
     }
 }
 
-/// States the rate at the knee of each line. Lines with the same knee share a clause.
+/// States each line's knee, the rate beyond which latency grows faster than throughput. Lines with
+/// the same knee share a clause.
 fn scaling(knees: &[(&str, u64)]) -> Option<String> {
     let mut clauses: Vec<(u64, Vec<&str>)> = Vec::new();
     for &(name, knee_per_s) in knees {

@@ -15,8 +15,9 @@ use super::figure::micros;
 /// The maximum number of points in a line, beyond which they could not be told apart.
 const POINTS_MAX: usize = 120;
 
-/// The budget of points per line for all cells together, which keeps a report of many cells small,
-/// and the minimum that each cell gets regardless.
+/// The budget of points for one kind of line, such as the p99, summed over the charts of all cells,
+/// which keeps a report of many cells small. `POINTS_MIN` is the minimum that each cell gets
+/// regardless.
 const POINTS_OF_ALL_MAX: usize = 4_000;
 const POINTS_MIN: usize = 24;
 

@@ -1,5 +1,5 @@
-//! Reports the delay that each replication rule adds to an event, as the difference between the
-//! cells with and without the rule.
+//! Reports the delay that each replication rule (the min-ISR gate, the wait for the controller)
+//! adds to an event, as the difference between the cells with and without the rule.
 
 use super::{Group, Row};
 use crate::analysis::report::document::Table;
@@ -20,8 +20,8 @@ fn added(group: &Group<'_>, rule: Rule, client: Client) -> Option<Added> {
     added.added_ms.map(|_| added)
 }
 
-/// Returns the table of the delay that each rule adds. It is empty unless some cells ran without a
-/// rule.
+/// Returns the table of the delay that the min-ISR gate and the wait for the controller each add.
+/// It is empty unless some cells ran without one of these rules.
 pub(super) fn table(groups: &[Group<'_>]) -> Table {
     let note = format!(
         "Each value is KIP-966 minus the same cluster without that rule, timed from the leader's \
@@ -48,12 +48,14 @@ pub(super) fn table(groups: &[Group<'_>]) -> Table {
     table
 }
 
-/// Returns a paragraph for each rule that was switched off, with the most that it adds to any event.
+/// Returns a paragraph for each replication rule (the min-ISR gate, the wait for the controller)
+/// that was switched off in some cells, with the most that it adds to any event.
 pub(super) fn sentences(groups: &[Group<'_>]) -> Vec<String> {
     Rule::ALL.into_iter().filter_map(|rule| largest_cost(groups, rule)).collect()
 }
 
-/// States the largest cost of `rule`, or else its largest undecided value.
+/// States the largest delay that `rule` was shown to add to an event or, if none was shown, its
+/// largest inconclusive estimate or that it adds nothing.
 fn largest_cost(groups: &[Group<'_>], rule: Rule) -> Option<String> {
     let values = groups.iter().flat_map(|group| {
         Client::ALL.into_iter().filter_map(move |client| {

@@ -1,5 +1,6 @@
 //! Reports how long each injected event delayed `acks=1` and `acks=all` clients, with and without
-//! each replication rule.
+//! each *replication rule*: the min-ISR gate, and the wait for the controller to commit an ISR
+//! change.
 
 mod differences;
 pub(crate) mod pictures;
@@ -40,8 +41,8 @@ const SHOWN: [&str; 8] = [
     "zone_rtt",
 ];
 
-/// The table rows of one kind of event under one set of conditions, with a row for each variant of
-/// the replication rules.
+/// The table rows of one kind of event under one set of conditions, with a row for each combination
+/// of the replication rules (the min-ISR gate and the wait for the controller).
 struct Group<'a> {
     event: &'a str,
     conditions: Vec<String>,
@@ -69,8 +70,8 @@ pub(crate) fn section(results: &[&RunResult]) -> Block {
     Block::section([TITLE, if has_controls { CONTROLS } else { "" }].concat(), blocks)
 }
 
-/// Returns a paragraph for each replication rule that `results` ran with and without, stating the
-/// delay that the rule adds.
+/// Returns a paragraph for each replication rule (the min-ISR gate, the wait for the controller)
+/// that `results` ran with and without, stating the delay that the rule adds.
 pub(crate) fn rule_sentences(results: &[&RunResult]) -> Vec<String> {
     differences::sentences(&results.iter().copied().flat_map(groups).collect::<Vec<_>>())
 }
@@ -130,7 +131,7 @@ fn conditions(result: &RunResult, cell: &Cell) -> Vec<String> {
     let time = |value: &str, name: &str| (value != "0s").then(|| format!("{name} {value}"));
     let voters = workload.cluster.get("controllers").and_then(|value| value.as_u64());
     let compat = workload.election.get("compat").and_then(|value| value.as_str());
-    // A refusal hits a whole batch, so the linger decides how many records are refused.
+    // A produce error rejects a whole batch, so the linger decides how many records are refused.
     let linger = workload.load.get("linger").and_then(|value| value.as_str());
     let always = [
         Some(factors.durability.clone()),

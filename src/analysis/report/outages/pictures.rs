@@ -1,4 +1,5 @@
-//! Draws the timelines of an event, with a line for each variant of the replication rules.
+//! Draws the timelines of an event, with a line for each combination of the replication rules (the
+//! min-ISR gate and the wait for the controller).
 
 use super::{Group, Row};
 use crate::analysis::report::document::{Block, Picture};

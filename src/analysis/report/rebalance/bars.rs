@@ -101,9 +101,9 @@ fn transferred(cell: &Cell) -> Option<Bar> {
     Some(TARGETS.group.transferred.judge(&cell.name, Measured::Repeats(ratio, &ratios), measured))
 }
 
-/// Judges the targets of `coop-deferred` in rolling events. The policy is compared with `eager`
-/// only if members leave silently: after a clean leave, `eager` reassigns at once and loses
-/// nothing.
+/// Judges the targets of the rebalance policy `coop-deferred` in rolling restarts of the members.
+/// The policy is compared with `eager` only if members leave silently: after a clean leave, `eager`
+/// reassigns at once and loses nothing.
 fn rolling(row: &EventRow<'_>, rows: &[EventRow<'_>]) -> Vec<Bar> {
     if !row.kind.starts_with("rolling") || policy(row.cell) != "coop-deferred" {
         return Vec::new();

@@ -15,7 +15,8 @@ const STAGE_FRACTION_MIN: f64 = 0.04;
 /// which the report points it out. Medians need not add up.
 const MEDIANS_OFF_PERCENT: f64 = 5.0;
 
-/// The symbols of floor formulas and their meanings.
+/// The symbols, and their meanings, in the formulas of latency floors (lower bounds measured on the
+/// hardware).
 const FLOOR_SYMBOLS: [(&str, &str); 8] = [
     ("R", "loopback round trip"),
     ("R(n)", "loopback round trip to n peers in parallel"),
@@ -163,7 +164,8 @@ fn floor_symbols(formula: &str) -> impl Iterator<Item = String> {
 /// Lists what an acknowledgement guarantees under each durability mode.
 pub(super) fn guarantees(result: &RunResult) -> Block {
     let mut seen = BTreeSet::new();
-    // If any cell of a mode has a weaker guarantee, that one is shown for the mode.
+    // If any cell of a durability mode was not shown to survive power loss, that cell's guarantee
+    // is shown for the mode.
     let doubted = result.cells.iter().filter(|cell| cell.power_loss_doubt.is_some());
     let lines = doubted
         .chain(&result.cells)

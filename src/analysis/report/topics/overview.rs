@@ -110,7 +110,7 @@ pub(super) fn rate(cell: &Cell) -> Entry {
     entry
 }
 
-/// Explains the marks that occur in the [`table`].
+/// Explains the marks (`!`, `*`, `?` and `n/a`) that occur in the [`table`].
 pub(crate) fn legend(result: &RunResult) -> Block {
     let explain = |has_mark: fn(&Cell) -> bool, meaning: &str| {
         Block::note(if result.cells.iter().any(has_mark) { meaning } else { "" })

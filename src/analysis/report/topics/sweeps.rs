@@ -1,5 +1,5 @@
 //! Reports load sweeps in a table: each mode's highest sustained rate, and its latency at the
-//! lowest rate and at the knee.
+//! lowest rate and at the knee, beyond which latency grows faster than throughput.
 
 use super::overview::rate;
 use crate::analysis::report::document::{Block, Entry, Table};

@@ -78,8 +78,9 @@ fn whose(cells: &[&Cell], all: usize) -> String {
     }
 }
 
-/// Finds the repeats whose contamination value `key` exceeds `above`. Returns the name of the
-/// worst, its value and their number, or `None` if there are none.
+/// Finds the repeats whose `contamination[key]`, a measure of interference such as CPU steal,
+/// exceeds `above`. Returns the name of the worst, its value and their number, or `None` if there
+/// are none.
 fn worst(result: &RunResult, key: &str, above: f64) -> Option<(String, f64, usize)> {
     let value = |repeat: &Repeat| repeat.contamination.get(key).and_then(|value| value.as_f64());
     let all = result.cells.iter().flat_map(|cell| {

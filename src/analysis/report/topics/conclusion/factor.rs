@@ -1,4 +1,4 @@
-//! Finds the one factor in which a run's cells differ.
+//! Finds a factor that tells a run's cells apart.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,8 @@ use crate::analysis::report::numbers;
 use crate::analysis::results::schema::{Cell, Factors};
 use crate::config::keys;
 
-/// Cells that differ in one factor only, in the order of the matrix.
+/// Cells that each have a different value of one factor, in the order of the matrix. Other factors
+/// may vary with it.
 pub(super) struct Comparison<'a> {
     /// The value of `acks` that the cells share, such as `acks=all`. It is empty if the run has
     /// only this comparison.
@@ -20,8 +21,11 @@ pub(super) struct Side<'a> {
     pub(super) cell: &'a Cell,
 }
 
-/// Returns one comparison if one factor varies, and one for each value of `acks` if that varies too.
-/// Returns none for a single cell, or if more factors vary.
+/// Returns one comparison of all `cells` if some factor has a different value in each, even if
+/// other factors vary too.
+///
+/// Otherwise returns one comparison for each value of `acks`, provided that some factor tells apart
+/// the cells of every such value. Returns none in all other cases, including a single cell.
 pub(super) fn comparisons(cells: &[Cell]) -> Vec<Comparison<'_>> {
     if let Some(sides) = sides(&cells.iter().collect::<Vec<_>>()) {
         return vec![Comparison { condition: String::new(), sides }];

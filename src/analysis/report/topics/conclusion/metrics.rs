@@ -8,8 +8,8 @@ use crate::analysis::statistics::median::median;
 /// A consumer counts as having fallen behind if it received less than this fraction of the
 /// acknowledged records.
 const CONSUMED_FRACTION_MIN: f64 = 0.9;
-/// A p99 counts as distorted by the machine's pauses if, without them, it would be below this
-/// fraction of its value.
+/// A p99 counts as distorted by pauses of the whole machine if, without them, it would be below
+/// this fraction of its value.
 const UNPAUSED_FRACTION_MIN: f64 = 0.8;
 
 /// Reads a value from one repeat of a cell, or from all of them if no repeat is given.

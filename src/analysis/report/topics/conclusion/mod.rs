@@ -1,8 +1,9 @@
 //! The conclusion with which a run's report begins.
 //!
-//! If the matrix varies one `factor`, alone or beside `acks`, the conclusion compares that factor's
-//! values, and `metrics` chooses what is compared. If it switches a rule of the ISR off, the conclusion
-//! first says what that rule adds to an outage. With neither, it gives the range over all cells.
+//! If one `factor` tells all cells apart, or all cells with the same `acks`, the conclusion
+//! compares that factor's values, and `metrics` chooses what is compared. If some cells switch off
+//! the min-ISR gate or the wait for the controller, the conclusion first says what that rule adds
+//! to an outage. With neither, it gives the range over all cells.
 
 mod factor;
 mod metrics;
@@ -15,11 +16,11 @@ use crate::analysis::report::document::Block;
 use crate::analysis::report::{numbers, outages};
 use crate::analysis::results::schema::{Cell, RunResult, Status};
 
-/// The largest number of values of a factor for which several metrics are compared. With more
-/// values, only the first metric is.
+/// The largest number of values of a factor for which the conclusion compares several metrics. With
+/// more values, it compares only one.
 const SIDES_IN_ALL_METRICS_MAX: usize = 3;
-/// The largest number of values of a factor that are all named. With more, only the first, the
-/// lowest and the highest are.
+/// The largest number of values of a factor that the conclusion names. With more, it names only the
+/// first, and those with the lowest and the highest measurement.
 const SIDES_NAMED_MAX: usize = 6;
 /// The smallest ratio that is written as a decimal. A smaller one is written as a fraction such as
 /// `1/25`, which keeps its precision.
@@ -56,8 +57,8 @@ fn is_complete(cell: &Cell) -> bool {
     cell.status == Status::Complete
 }
 
-/// Compares the values of the one factor that varies. Returns `None` unless the cells differ in
-/// exactly one factor, alone or beside `acks`.
+/// Compares the cells by the factor that tells them apart. Returns `None` unless one factor has a
+/// different value in every cell, or in every cell with the same `acks`.
 fn factor_compared(result: &RunResult) -> Option<Block> {
     let comparisons = factor::comparisons(&result.cells);
     let (metrics, count) = (metrics::of(result), metrics::count_shown(result, comparisons.len()));
@@ -95,8 +96,8 @@ fn sentences(
     metrics.iter().filter_map(sentence).take(count).collect::<Vec<_>>().join(" ")
 }
 
-/// States `metric` for each side, with its ratio to the first side. Returns `None` if no side has a
-/// value.
+/// States `metric` for the cell of each of `sides`, with its ratio to the first where that ratio is
+/// fair. Returns `None` if no cell has a value.
 fn compared(metric: &Metric, sides: &[Side<'_>]) -> Option<String> {
     let mut values: Vec<(f64, &Side<'_>)> =
         sides.iter().filter_map(|side| Some((metric.of_cell(side.cell)?, side))).collect();
@@ -124,8 +125,9 @@ fn compared(metric: &Metric, sides: &[Side<'_>]) -> Option<String> {
     })
 }
 
-/// Returns whether both cells ran on the same system, undistorted by the machine's pauses. Two systems
-/// have a table of their own, which gives a ratio only after further checks, such as Kafka's warm-up.
+/// Returns whether both cells ran on the same system, and pauses of the whole machine did not
+/// distort `metric`. Two systems have a table of their own, which gives a ratio only after further
+/// checks, such as Kafka's warm-up.
 fn has_fair_ratio(metric: &Metric, cells: [&Cell; 2]) -> bool {
     let is_sound = |cell: &Cell| (metric.unpaused)(cell).is_none();
     cells[0].factors.system == cells[1].factors.system && cells.into_iter().all(is_sound)
@@ -174,7 +176,8 @@ fn shown(metric: &Metric, value: f64, cell: &Cell) -> String {
     format!("{}{mark}{}", (metric.show)(value), unpaused.unwrap_or_default())
 }
 
-/// Says which cells the conclusion leaves out or marks.
+/// Says how many cells the conclusion leaves out as partial, and how many it marks because they did
+/// not run as labelled.
 fn limits(result: &RunResult) -> Block {
     let (complete, partial): (Vec<&Cell>, Vec<&Cell>) =
         result.cells.iter().partition(|cell| is_complete(cell));
