@@ -43,9 +43,9 @@ pub enum LastStopError {
 pub struct LastStop {
     /// The broker epoch of the previous process, if it shut down cleanly.
     pub previous_epoch: Option<BrokerEpoch>,
-    /// Replicas whose files changed after the shutdown.
+    /// The replicas whose files no longer match what the clean shutdown marker recorded.
     pub damaged: Vec<TopicPartition>,
-    /// The differences found in those replicas.
+    /// The differences found between the logs' files and the marker.
     pub damages: Vec<Damage>,
     /// The file and the reason, if a marker exists but is invalid.
     pub unusable_marker: Option<String>,
@@ -182,7 +182,8 @@ fn partition_of(log_dir: &Path, name: &str) -> Option<TopicPartition> {
     Some(TopicPartition { topic: storage::topic_of(&log_dir.join(name))?, partition })
 }
 
-/// Returns the broker epoch in a version 0 marker, if `log_dir` was written by release 1722c1f.
+/// Returns the broker epoch in a version 0 marker, if `log_dir` has the `directory.id` file that
+/// brokers of the early release 1722c1f wrote. Returns `None` otherwise.
 fn legacy_epoch(log_dir: &Path, bytes: &[u8]) -> Option<BrokerEpoch> {
     if !log_dir.join(LEGACY_ID_FILE).exists() || json_version(bytes) != Some(0) {
         return None;

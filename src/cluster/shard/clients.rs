@@ -24,7 +24,8 @@ use crate::runtime::engine::{ConnectionId, Io};
 /// reading the client's requests.
 pub(super) const UNSENT_BYTES_MAX: usize = 8 << 20;
 
-/// What is needed to respond to a request. Responding consumes it.
+/// What is needed to respond to a request: the client, the request's place in the response order,
+/// the memory charged for it and its header. Responding consumes it.
 #[derive(Debug)]
 pub(super) struct RequestContext {
     client: Slot,
@@ -100,7 +101,7 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    /// Adds a connection, or closes it if this shard already has its part of the broker's
+    /// Adds a connection, or closes it if this shard already has its equal share of the broker's
     /// connection limit. Another connection would take a file descriptor that replicas may need.
     pub(super) fn accept<P: ShardEnv>(
         &mut self,
@@ -194,8 +195,8 @@ impl Clients {
         }
     }
 
-    /// Sends a response of a fetch stream at once, outside the response order. Returns its size in
-    /// bytes.
+    /// Sends a response of a fetch stream (in which the leader pushes records to a follower without
+    /// a request for each response) at once, outside the response order. Returns its size in bytes.
     pub(super) fn send_streamed(
         &mut self,
         io: &mut dyn Io,
@@ -247,8 +248,9 @@ impl Clients {
         client.responses.complete(request.turn, pieces, send);
     }
 
-    /// Stops reading from the client if it has held requests or is at a limit, or if the shard's
-    /// `undurable_bytes` exceed their limit.
+    /// Stops reading from the client if it has held-back requests or is at a limit on requests in
+    /// flight or unsent responses, or if the shard's `undurable_bytes` exceed
+    /// `undurable_bytes_max`.
     pub(super) fn pause_if_needed<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -301,7 +303,8 @@ impl Clients {
         self.slots.get_mut(slot)?.held.pop_front()
     }
 
-    /// Whether [`Clients::resume_paused`] has found a held request that may start.
+    /// Whether [`Clients::resume_paused`] has found a request that was held back by its client's
+    /// limits and may start now.
     pub(super) fn has_ready(&self) -> bool {
         self.has_ready
     }

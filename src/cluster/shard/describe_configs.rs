@@ -22,7 +22,7 @@ const INT: i8 = 3;
 const LONG: i8 = 5;
 const LIST: i8 = 7;
 
-/// Kafka's broker-level names for two settings of the node file.
+/// Kafka's broker-level names for two settings of the broker's configuration file.
 const BROKER_MESSAGE_BYTES_MAX: &str = "message.max.bytes";
 const BROKER_SEGMENT_BYTES: &str = "log.segment.bytes";
 
@@ -93,7 +93,8 @@ impl Shard {
             .collect())
     }
 
-    /// The value of `key` in this broker's node file.
+    /// Returns the value that this broker's configuration file gives the Kafka config `key`, or
+    /// `None` if the file has no such setting.
     fn value_of_file(&self, key: &str) -> Option<String> {
         use log_policy::{FLUSH_MESSAGES, FLUSH_MS, MESSAGE_BYTES_MAX, SEGMENT_BYTES};
         let log = &self.config.log;

@@ -90,26 +90,30 @@ pub trait ShardEnv {
     /// since the last call, or is `None` if a snapshot has replaced them. Called only on shard 0.
     fn copy_metadata(&mut self, _metadata: &ClusterMetadata, _added: Option<&[(Offset, Record)]>) {}
 
-    /// Durably records that the logs are ahead of the stored copy of the metadata. Called only on
-    /// shard 0.
+    /// Durably records that the broker's logs are ahead of its stored copy of the cluster metadata.
+    /// Called only on shard 0.
     fn set_metadata_outdated(&mut self) {}
 
-    /// Permanently sets aside the stored logs of all shards, except those for which `keeps` returns
-    /// true, which are marked as superseded instead. Called only on shard 0, before any shard lists
-    /// its logs.
+    /// Handles the stored logs of all shards after the controllers were rebuilt from metadata that
+    /// lacks this broker's last changes. Each log is moved aside for good, unless `keeps` returns
+    /// true for it. A kept log is marked as superseded: it may be elected, but must not follow a
+    /// leader. Called only on shard 0, before any shard lists its logs.
     #[doc(hidden)]
     fn yield_logs(&mut self, _keeps: &dyn Fn(TopicPartition) -> bool) -> Result<(), HostError> {
         let what = "set the logs aside".to_owned();
         Err(HostError::Place { what, source: io::ErrorKind::Unsupported.into() })
     }
 
-    /// Whether the log of `id` is marked as superseded. Deleting such a log only sets it aside.
+    /// Whether the log of `id` is marked as superseded, which means that it predates a rebuild of
+    /// the controllers' metadata that this broker missed. Deleting a marked log only moves it
+    /// aside.
     #[doc(hidden)]
     fn is_superseded(&self, _id: TopicPartition) -> bool {
         false
     }
 
-    /// Durably removes the superseded mark from the log of `id`.
+    /// Makes the log of `id` an ordinary log again, by durably removing the mark which says that it
+    /// predates a rebuild of the controllers' metadata.
     #[doc(hidden)]
     fn adopt_log(&mut self, _id: TopicPartition) -> Result<(), StorageError> {
         Ok(())
@@ -121,8 +125,9 @@ pub trait ShardEnv {
         false
     }
 
-    /// Records the heartbeat that was just sent, with the controller's address, so that it can be
-    /// repeated. `None` means that the connection has ended. Called only on shard 0.
+    /// Records the heartbeat that was just sent, with the controller's address, so that another
+    /// thread can repeat it while a write blocks the event loop. `None` means that the connection
+    /// has ended. Called only on shard 0.
     #[doc(hidden)]
     fn set_last_heartbeat(&mut self, _heartbeat: Option<(SocketAddr, Bytes)>) {}
 
@@ -141,8 +146,8 @@ pub trait ShardEnv {
         log.start_writes(io, next_operation)
     }
 
-    /// Commits what the logs have queued, and pushes those that need [`ShardEnv::start_writes`] again
-    /// to `ready`.
+    /// Starts the writes that the logs have queued to be committed together, and pushes the logs
+    /// that need [`ShardEnv::start_writes`] again to `ready`.
     ///
     /// # Errors
     /// See [`Log`].
@@ -460,7 +465,8 @@ pub trait Log {
     }
     /// Returns the offset below which every record is as safe as the durability mode promises.
     fn durable_offset(&self) -> Offset;
-    /// Ages the producer state by one hour. See [`crate::kafka::record::Producers::age`].
+    /// Ages the state of the log's idempotent producers by one hour, so that idle producers are
+    /// eventually forgotten. See [`crate::kafka::record::Producers::age`].
     fn age_producers(&mut self);
     /// Declares that producers with ids from `first_unissued` on are new. Without this bound, a log
     /// whose earlier records were deleted assumes that every unknown producer is one whose state it

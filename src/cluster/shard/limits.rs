@@ -17,8 +17,8 @@ const FETCH_WAIT_MS_MAX: i32 = 600_000;
 /// The most entries of a request that may repeat an earlier entry. Each repeat duplicates its part
 /// of the response, so a small request could otherwise demand a huge response.
 pub(super) const REPEATS_MAX: usize = 16;
-/// The most topics and partitions that a request may have for its lists to be reused. The lists of
-/// a larger request are freed.
+/// The most topics and partitions that a request may have for the vectors that held them to be
+/// reused by a later request. The vectors of a larger request are freed.
 pub(super) const REUSED_ENTRIES_MAX: usize = 1 << 14;
 
 /// The total size in bytes of a connection's requests in flight at which its next request waits.
@@ -31,8 +31,8 @@ const IN_FLIGHT_RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// The memory, in bytes, charged for each topic and partition of a request until the request
 /// completes.
 const ENTRY_BYTES: usize = 256;
-/// The size in bytes charged for a response whose size cannot be derived from its request. Four
-/// such requests reach the connection's limit.
+/// The size in bytes charged against a connection's limit on pending responses for a response whose
+/// size cannot be derived from its request. Four such requests reach that limit.
 const UNKNOWN_RESPONSE_BYTES: usize = IN_FLIGHT_RESPONSE_BYTES_MAX / 4;
 
 /// Lowers the size and the wait that a fetch asks for to the broker's limits.
@@ -56,8 +56,8 @@ impl Cost {
                 fetch.topics.entries() * ENTRY_BYTES + record_bytes(fetch, config)
             }
             Decoded::Other(other) => match **other {
-                // Clients pipeline these requests, so they are charged by size instead of the flat
-                // amount. An entry takes at least eight bytes on the wire.
+                // Clients pipeline these requests, so they are charged by size instead of
+                // `UNKNOWN_RESPONSE_BYTES`. An entry takes at least eight bytes on the wire.
                 Request::OffsetCommit(_) | Request::Heartbeat(_) => request_bytes * ENTRY_BYTES / 8,
                 _ => UNKNOWN_RESPONSE_BYTES,
             },

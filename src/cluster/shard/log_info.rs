@@ -87,8 +87,9 @@ fn error_entry(partition: PartitionId, error: ErrorCode) -> ReplicaLogInfo {
     }
 }
 
-/// Replaces the last written leader epoch in `info`, the entry of a superseded log, by
-/// [`SupersededLog::ranked_epoch`].
+/// Lowers the last written leader epoch in `info` where [`SupersededLog::ranked_epoch`] says so.
+/// `info` describes a log from before a rebuild of the controllers' metadata, whose epochs must not
+/// outrank those of the partition's candidates in an unclean recovery.
 pub(super) fn rank_superseded(shard: &Shard, id: TopicPartition, info: &mut ReplicaLogInfo) {
     if let Some(partition) = shard.metadata.partition(id)
         && let Some(written) = &mut info.last_written_leader_epoch

@@ -142,7 +142,8 @@ impl<P: ShardEnv> Host<P> {
         match part.sender {
             Sender::Client => self.requests.forwarded(cx, &mut self.clients, part, response),
             Sender::Coordinator => self.requests.offsets_topic.created(cx, response.as_ref()),
-            // The remote WAL needs no response: its next attempt checks the metadata for the
+            // The remote WAL's request to create, delete or elect a leader of the topic that
+            // announces its objects needs no response: its next attempt checks the metadata for the
             // outcome.
             Sender::Store => {}
             Sender::Produce | Sender::FullFetch | Sender::FetchSession => {

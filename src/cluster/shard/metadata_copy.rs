@@ -18,8 +18,9 @@ pub(crate) use crate::cluster::storage::{
 
 const VERSION_LINE: &str = "0\n";
 
-/// Returns the timelines of a broker's copy of the metadata, which its probe fetch carries as
-/// numbers in the list of forgotten partitions.
+/// Returns the encoded history of a broker's copy of the metadata: which active controller wrote
+/// which part of it. The broker's probe (a metadata fetch that does not wait) carries these numbers
+/// in its list of forgotten partitions.
 pub(crate) fn lineage_words(probe: &wire::FetchRequest) -> Vec<i32> {
     probe.forgotten.iter().flat_map(|topic| &topic.partitions).map(|word| word.0).collect()
 }

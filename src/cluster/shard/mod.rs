@@ -120,7 +120,8 @@ pub struct Host<P: ShardEnv> {
     fetches: Fetches,
     requests: Requests,
     replicas: Replicas<P::Log>,
-    /// The remote WAL. `None` unless followers replicate through an object store.
+    /// The remote WAL, which uploads the leaders' appends to an object store for followers to read.
+    /// `None` unless followers replicate that way.
     remote_wal: Option<RemoteWal<P::Log>>,
     roles: Roles,
     following: Following,

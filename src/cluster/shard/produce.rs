@@ -167,8 +167,9 @@ impl PendingProduce {
         self.response.push_topic(Topic { name: start..self.names.len(), id });
     }
 
-    /// Corrects unknown-topic errors with `Shard::refine_error`, and sets the `answered` timestamp
-    /// of each traced batch.
+    /// Turns unknown-topic errors for partitions that exist on other brokers into
+    /// NOT_LEADER_OR_FOLLOWER (see `Shard::refine_error`), and sets the `answered` timestamp of
+    /// each traced batch.
     fn finish_response<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         let mut now = None;
         for (topic, partitions) in self.response.iter_mut() {

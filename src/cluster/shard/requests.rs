@@ -57,7 +57,8 @@ impl<P: ShardEnv> Host<P> {
         clients.pause_if_needed(cx, slot, replicas.overview.undurable_bytes);
     }
 
-    /// Starts the held requests of clients that are below their limits again.
+    /// Starts the requests that were held back because their client was at a limit, for the clients
+    /// that are below their limits again.
     pub(super) fn start_held_requests(&mut self, io: &mut dyn Io) {
         let mut index = 0;
         while let Some(slot) = self.clients.paused(index) {
@@ -71,8 +72,9 @@ impl<P: ShardEnv> Host<P> {
         }
     }
 
-    /// Starts the held Produce requests of a connection that has closed. They must not be dropped,
-    /// because a producer with `acks=0` may disconnect as soon as it has sent its last batch.
+    /// Starts the Produce requests that backpressure had held back on a connection that has now
+    /// closed. They must not be dropped, because a producer with `acks=0` may disconnect as soon as
+    /// it has sent its last batch.
     pub(super) fn start_held_produces(&mut self, io: &mut dyn Io, connection: ConnectionId) {
         let Some(slot) = self.clients.slot(connection) else { return };
         while let Some((frame, received)) = self.clients.next_held(slot) {

@@ -57,7 +57,7 @@ pub struct Shard {
     pub(super) config: Arc<BrokerConfig>,
     pub(super) clock: ClockId,
     /// The latest reading of the clock in this batch of events. It is precise enough for timeouts,
-    /// but a stage timestamp needs [`Context::read_clock`].
+    /// but a timestamp that traces a record's latency needs [`Context::read_clock`].
     pub(super) now: MonotonicTime,
     /// The client id that this broker sends in requests to leaders and to the controller.
     pub(super) client_id: String,
@@ -74,8 +74,9 @@ pub struct Shard {
     /// The broker epoch of the last clean shutdown, if there is no stored copy of the metadata to
     /// check the controllers against. Set only on shard 0.
     pub(super) unverified_stop: Option<BrokerEpoch>,
-    /// Whether the stored logs belong to metadata that a rebuild of the controllers has superseded.
-    /// Set only on shard 0.
+    /// Whether the controllers were rebuilt from metadata that lacks this broker's last changes, so
+    /// that each stored log must be moved aside once another replica leads its partition. Set only
+    /// on shard 0.
     pub(super) yields_logs: bool,
     pub(super) damaged: DamagedLogs,
     pub(super) unwritable: UnwritableLogs,
@@ -186,7 +187,8 @@ impl Shard {
         }
     }
 
-    /// Sends the controller a notice about a partition.
+    /// Sends the controller a notice about this broker's replica of `id`, such as that it is
+    /// damaged or offers its leadership. The notice travels as an ISR proposal, through shard 0.
     #[cold]
     pub(super) fn notify(&mut self, id: TopicPartition, notice: IsrProposal) {
         self.post(ShardId::FIRST, Message::ToController(ToController::Propose(id, notice)));

@@ -12,7 +12,8 @@ use crate::kafka::protocol::broker::VouchedLog;
 #[derive(Default)]
 pub(super) struct Stopping {
     state: State,
-    /// The closed logs, for the marker. Shard 0 also collects those of the other shards.
+    /// The closed logs, to be listed in the clean shutdown marker. Shard 0 also collects those of
+    /// the other shards.
     closed_logs: Vec<VouchedLog>,
     /// The number of other shards that have closed their logs. They may do so before this shard
     /// does.
@@ -31,8 +32,8 @@ enum State {
 }
 
 impl Stopping {
-    /// Starts draining this shard. Shard 0 gets here once the controller has approved the shutdown,
-    /// and tells the other shards to stop too.
+    /// Starts draining this shard. Shard 0 gets here once the controller has approved the shutdown
+    /// or the broker has given up waiting for that, and tells the other shards to stop too.
     pub(super) fn begin(&mut self, shard: &mut Shard) {
         if self.state == State::Running {
             if shard.is_first() {
@@ -43,8 +44,8 @@ impl Stopping {
         }
     }
 
-    /// Whether the logs are closed. None may be reopened, since the marker describes them as
-    /// closed.
+    /// Whether the logs are closed. None may be reopened, since the clean shutdown marker describes
+    /// them as closed.
     pub(super) fn has_closed(&self) -> bool {
         matches!(self.state, State::Closing | State::Finished)
     }
@@ -71,8 +72,8 @@ impl Stopping {
         let closed = replicas.close(cx);
         self.closed_logs.extend(closed);
         if cx.shard.failure.is_some() {
-            // Shard 0 never gets this shard's `Stopped`, or has failed itself, so no marker is
-            // written.
+            // Shard 0 never gets this shard's `Stopped`, or has failed itself, so no clean shutdown
+            // marker is written.
             return;
         }
         if cx.shard.is_first() {
@@ -85,8 +86,8 @@ impl Stopping {
         }
     }
 
-    /// Records, on shard 0, that another shard has closed its `logs`, and writes the marker if that
-    /// was the last shard.
+    /// Records, on shard 0, that another shard has closed its `logs`, and writes the clean shutdown
+    /// marker if that was the last shard.
     pub(super) fn other_stopped<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -103,7 +104,8 @@ impl Stopping {
             return;
         }
         self.state = State::Finished;
-        // A halted broker has not opened all its logs, so it writes no marker.
+        // A halted broker (one without metadata that it may act on) has not opened all its logs, so
+        // it writes no clean shutdown marker.
         if let Some(epoch) = cx.shard.epoch.filter(|_| !cx.shard.is_halted)
             && let Err(error) = cx.env.mark_clean(epoch, &self.closed_logs)
         {

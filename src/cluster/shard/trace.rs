@@ -20,8 +20,8 @@ struct Batch {
 }
 
 /// The most unacknowledged fetch responses that are remembered per follower. The limit is high
-/// because a fetch stream sends one response per batch of events, and each stays in flight for a
-/// round trip and a sync.
+/// because a leader that streams to a follower sends one response per event loop iteration, and
+/// each stays in flight for a round trip and a sync.
 const SERVED_MAX: usize = 16_384;
 
 struct Follower {

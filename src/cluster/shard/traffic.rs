@@ -67,7 +67,8 @@ impl<P: ShardEnv> Context<'_, P> {
     }
 
     /// Adds the broker's status to `response`, if `request` asks for it. The status holds the
-    /// broker's settings, under their workload keys, and the health of its object store.
+    /// broker's settings, under the keys that set them in a workload file, and the health of its
+    /// object store.
     pub(super) fn with_status(
         &self,
         request: &DescribeClusterRequest,

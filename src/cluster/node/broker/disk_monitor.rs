@@ -21,8 +21,9 @@ pub(super) struct DiskMonitor {
     data: Option<CompletionCounters>,
     journal: Option<CompletionCounters>,
     faults: Option<Arc<DiskFaults>>,
-    /// The completion counter of an emulated slow disk. Each read increments it, so that a slow
-    /// disk always shows progress.
+    /// The I/O completion counter that is reported while a sync delay is injected. Each poll of the
+    /// counters increments it, so that the slow disk always shows progress and is not taken for
+    /// hung.
     emulated_completions: u64,
 }
 

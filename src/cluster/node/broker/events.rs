@@ -16,7 +16,8 @@ use crate::cluster::shard::IsrEvents;
 use crate::runtime::measure::isr::IsrEvent;
 use crate::runtime::measure::threads;
 
-/// The channel's capacity in events, chosen so that all partitions of a broker can change at once.
+/// The channel's capacity in events, which leaves room for thousands of partitions to change their
+/// ISR at once.
 const EVENTS_MAX: usize = 4096;
 
 pub(super) struct EventSink {

@@ -109,7 +109,8 @@ impl ZoneTraffic {
         family
     }
 
-    /// The number of object slices that failed verification.
+    /// Returns the number of slices (byte ranges of remote WAL objects) that this broker read from
+    /// the object store and that failed verification.
     fn damaged_slices(&self) -> u64 {
         let exchanges = self.traffic.exchanges().into_iter();
         let damaged = exchanges.filter(|one| one.purpose == Purpose::Damaged);

@@ -32,7 +32,8 @@ impl Mailbox {
         Mailbox { needs_wake: Some(Arc::default()), ..self.clone() }
     }
 
-    /// Sends a message and wakes the shard. The message is dropped if the shard has exited.
+    /// Sends a message and wakes the shard, or, on a batching handle, leaves the wake-up to the
+    /// next `flush`. The message is dropped if the shard has exited.
     pub(super) fn send(&self, message: Message) {
         match (self.sender.send(message), &self.needs_wake) {
             (Ok(()), Some(needs_wake)) => needs_wake.store(true, Ordering::Relaxed),

@@ -60,8 +60,8 @@ use crate::runtime::measure::{clock, threads};
 /// The value exceeds the long poll of a metadata fetch, so an idle fetch does not time out.
 const CONTROLLER_SILENCE_MAX: Duration = Duration::from_secs(2);
 
-/// The most log memory, in bytes over all shards, that a broker allocates and touches at startup.
-/// Any further memory is allocated on demand.
+/// The most memory for caching the logs' batches, in bytes over all shards, that a broker allocates
+/// and touches at startup. Any further memory is allocated on demand.
 const POOL_BYTES_MAX: usize = 2 << 30;
 
 /// Why a broker failed.
@@ -286,7 +286,8 @@ fn run_shard(shard: Shard, config: &BrokerConfig, cpu: Option<usize>) -> Result<
     Ok(shard.into_result()?)
 }
 
-/// Builds the broker's registration from the clean shutdown marker.
+/// Builds the broker's registration with the controller, including the previous broker epoch and
+/// the damaged replicas that the check of the clean shutdown marker finds.
 fn registration_of(
     config: &BrokerConfig,
     data_directory: DirectoryId,

@@ -206,8 +206,8 @@ impl ShardEnv for Process {
         &mut self,
         is_own: &dyn Fn(&str, TopicPartition) -> bool,
     ) -> Result<Vec<TopicPartition>, HostError> {
-        // The marker is removed here because shard 0 makes this call before any shard changes a
-        // log. A broker that halts earlier keeps its marker.
+        // The clean shutdown marker is removed here because shard 0 makes this call before any
+        // shard changes a log. A broker that halts earlier keeps its marker.
         clean_shutdown::remove_marker(&self.config.data_dir)
             .map_err(|source| self.directory_error(source))?;
         self.storage.stored_logs(is_own)
@@ -283,7 +283,8 @@ impl ShardEnv for Process {
     }
 
     fn mark_clean(&mut self, epoch: BrokerEpoch, logs: &[VouchedLog]) -> Result<(), HostError> {
-        // The marker cannot cover logs that were never opened.
+        // No clean shutdown marker is written while some logs have not been opened, because it
+        // could not cover them.
         if !self.storage.open_replicas().are_complete() {
             return Ok(());
         }

@@ -94,8 +94,8 @@ pub(super) async fn serve(mut stream: TcpStream, service: Rc<Service>) -> Result
             return Ok(());
         };
         if is_raft_frame(&frame) {
-            // A follower sends nothing until the next election, so its connection never counts as
-            // idle.
+            // A voter that has become a follower sends no Raft request until the next election, so
+            // a connection between voters is never closed as idle.
             idle_max = Duration::MAX;
             let answer = service.quorum.respond(&frame).await.ok_or(Closed::Voter)?;
             write_frame(&mut stream, &[answer]).await?;

@@ -29,8 +29,8 @@ fn latency() -> Histogram {
 pub(super) enum Stage {
     /// The time from entering the queue to the controller's decision.
     Queue,
-    /// The time from the decision to its commit, which covers the linger, the sync and replication
-    /// to the other voters.
+    /// The time from the controller's decision to its commit, which covers any wait to batch it
+    /// with other decisions, the sync and replication to the other voters.
     Commit,
     /// The time from entering the queue to the commit.
     Total,

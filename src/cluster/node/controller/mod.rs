@@ -184,7 +184,8 @@ async fn serve(
         None => Ok(()),
     };
     if let Some(rebuild) = Rebuild::find(&config).map_err(QuorumError::from)? {
-        // A rebuild waits for brokers, which the caller may start only after the announcement.
+        // A rebuild of the metadata log from a broker's copy waits to hear from the brokers, which
+        // the caller may start only after the listen address has been announced.
         announce_once(Recovery { truncated_bytes: 0, end_offset: Offset::ZERO })?;
         tokio::select! {
             rebuilt = rebuild.run(&listener) => rebuilt.map_err(QuorumError::from)?,

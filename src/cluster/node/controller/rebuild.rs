@@ -1,7 +1,8 @@
 //! Rebuilds a lost metadata log from a broker's copy of the metadata, which the operator has put
 //! into the controller's data directory.
 //!
-//! Nothing is written or served before the copy has passed its [`CopyCheck`]. Until then the
+//! Unless the copy is marked as outdated, nothing is written or served before it has passed its
+//! [`CopyCheck`], a comparison with the metadata that the brokers have acted on. Until then the
 //! controller reads the first request of each connection and closes it, so that brokers try every
 //! voter.
 
@@ -27,7 +28,8 @@ use crate::kafka::wire::{self, Listener, Request};
 use crate::runtime::measure::clock;
 
 const MANUAL: &str = "see docs/reference/operations.md, Restoring the controllers";
-/// How often the copy check is re-evaluated while no request arrives.
+/// How often the comparison of the metadata copy with the brokers' reports is re-evaluated while no
+/// request arrives.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) struct Rebuild<'a> {
@@ -144,8 +146,8 @@ impl<'a> Rebuild<'a> {
             Request::BrokerRegistration(request) if request.cluster_id.as_str() == cluster_id => {
                 Some((BrokerId(request.broker_id.0), Lineage::EMPTY.mark(), Vec::new()))
             }
-            // Only a fetch that does not wait (a probe) is used. A broker's long poll names only
-            // its last timeline, and may name an earlier offset.
+            // Only a fetch that does not wait (a probe) is used. A broker's long poll describes
+            // only the latest part of its metadata history, and may name an earlier offset.
             Request::Fetch(probe)
                 if probe.max_wait_ms == 0 && probe.cluster_id.as_ref()?.as_str() == cluster_id =>
             {

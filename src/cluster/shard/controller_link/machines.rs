@@ -34,8 +34,9 @@ impl ControllerLink {
                 let request = Request::BrokerRegistration(to_registration(&registration));
                 self.send(cx, Pending::Registration, &request);
             }
-            // While the disk is hung, the heartbeat is withheld. The lifecycle is told that it was
-            // lost, so the next one is due after the usual interval.
+            // While the disk is hung, the heartbeat is withheld, so that the controller fences this
+            // broker. The lifecycle state machine is told that it was lost, so the next one is due
+            // after the usual interval.
             LifecycleOutput::Heartbeat(heartbeat)
                 if cx.env.is_drive_hung() && !heartbeat.want_shut_down =>
             {

@@ -1,6 +1,9 @@
 //! Follows the metadata log with long-polled fetches, and reloads it from the controller's snapshot
-//! after falling behind its start. Each fetch names the timeline of the last record read, so that a
-//! controller whose log does not continue that record serves nothing.
+//! after falling behind its start.
+//!
+//! A *timeline* is the run of records that one active controller wrote. Except during a reload,
+//! each fetch names the timeline of the last record read, so that a controller whose log does not
+//! continue that record serves nothing.
 
 use bytes::Bytes;
 
@@ -23,7 +26,8 @@ const VERSION: i16 = 17;
 pub(super) struct Position {
     /// Offset after the last record passed to the shards.
     pub(super) end: Offset,
-    /// The timeline of the last record passed to the shards.
+    /// The timeline of the last record passed to the shards: the id of the run of records that one
+    /// active controller wrote.
     timeline: Timeline,
     /// The records fetched so far from the beginning of the log, or `None` unless a reload is in
     /// progress.
@@ -86,7 +90,7 @@ pub(super) enum FetchOutcome {
     /// The controller's log does not continue what this broker has read.
     Diverged,
     /// The controller's log does not continue what this broker has read, because the controllers
-    /// were rebuilt without this broker.
+    /// were rebuilt from a copy of the metadata that lacks this broker's last changes.
     Superseded,
     /// A malformed response, or an unexpected error.
     Invalid,
@@ -101,8 +105,9 @@ pub(super) fn request(shard: &Shard, position: &Position) -> Bytes {
 /// Encodes a probe: a fetch that does not wait, sent only so that the controller checks the cluster
 /// id and the broker's position in the metadata log.
 ///
-/// A controller that is being rebuilt also needs the broker's earlier timelines. They are sent in
-/// the list of forgotten partitions, which has no other meaning outside a fetch session.
+/// A controller that is being rebuilt also needs `lineage`, the history of which active controller
+/// wrote which part of the broker's metadata. It is sent in the list of forgotten partitions, which
+/// has no other meaning outside a fetch session.
 pub(super) fn probe(shard: &Shard, lineage: &Lineage) -> Bytes {
     let (mark, topic) = (lineage.mark(), TopicRef::by_id(TopicId::METADATA));
     let partitions = lineage.to_words().into_iter().map(PartitionId).collect();

@@ -51,11 +51,11 @@ pub struct ControllerLink {
     /// The addresses that have already been logged as belonging to another cluster's controller.
     foreign: BTreeSet<SocketAddr>,
     earlier_run: EarlierRun,
-    /// The end offset of the broker's metadata that the last probe sent to the controller for
-    /// checking.
+    /// The end offset of the broker's metadata that was sent in the last probe: the fetch with
+    /// which a new connection checks that the controller's log continues that metadata.
     probed_end: Offset,
-    /// Whether a divergence of the controllers' metadata log has been logged, and no probe has
-    /// succeeded since.
+    /// Whether it has been logged that the controllers' metadata log does not continue this
+    /// broker's copy, and no check of a new connection has succeeded since.
     has_diverged: bool,
     has_asked_for_restart: bool,
     /// The last registration or heartbeat, kept to resend it after NOT_CONTROLLER.
@@ -213,8 +213,9 @@ impl ControllerLink {
         if self.requests.id() == Some(connection) {
             let lineage = self.acted_on(cx.shard);
             if lineage.end == Offset::ZERO && cx.shard.epoch.is_none() {
-                // A broker without metadata has nothing to probe. The registration itself checks
-                // the cluster id.
+                // An unregistered broker without metadata has nothing to compare with the
+                // controller's log, so it sends no probe fetch. The registration itself checks the
+                // cluster id.
                 return self.open_requests(cx, connection);
             }
             self.probed_end = lineage.end;
@@ -234,8 +235,8 @@ impl ControllerLink {
                 self.in_flight.push_back(pending);
                 cx.send_to_controller(connection, self.lifecycle_frame.clone());
             }
-            // Tell the lifecycle that any request that it produced while disconnected was never
-            // sent.
+            // Tell the state machine for registration and heartbeats that any request that it
+            // produced while disconnected was never sent.
             None => self.step_lifecycle(cx, LifecycleInput::Disconnected),
         }
         self.step_proposals(cx, IsrProposalsInput::Connected);
@@ -319,7 +320,8 @@ impl ControllerLink {
         }
     }
 
-    /// Starts a controlled shutdown, which moves leaderships first. A second call stops at once.
+    /// Starts a controlled shutdown, which moves leaderships first. The broker stops at once
+    /// instead on a second call, or if no controller is connected.
     pub(super) fn begin_shutdown<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         if self.shutdown_deadline.is_some() || self.requests.up().is_none() {
             return cx.shard.post(ShardId::FIRST, Message::Close);

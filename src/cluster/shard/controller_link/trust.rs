@@ -29,7 +29,9 @@ impl ControllerLink {
         ControllerLink { earlier_run, ..self }
     }
 
-    /// Returns the lineage of the latest metadata that this process or an earlier one has acted on.
+    /// Returns the lineage (the end offset, and the history of active controllers) of the latest
+    /// metadata that this process or an earlier one has acted on. Once the broker has registered
+    /// with rebuilt controllers, only this process counts.
     pub(super) fn acted_on(&self, shard: &Shard) -> Lineage {
         match &self.earlier_run {
             _ if shard.yields_logs && shard.epoch.is_some() => shard.metadata.lineage(),
@@ -40,7 +42,8 @@ impl ControllerLink {
         }
     }
 
-    /// Handles the response to a probe. Returns whether the connection stays open.
+    /// Handles the response to the probe fetch that checks a new connection's controller against
+    /// this broker's cluster id and metadata. Returns whether the connection may be used.
     pub(super) fn probed<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -78,8 +81,9 @@ impl ControllerLink {
         self.requests.up().is_some()
     }
 
-    /// Accepts a rebuild that this broker missed. The registration starts over as unclean, since
-    /// the clean shutdown marker no longer vouches for the logs.
+    /// Accepts that the controllers were rebuilt from metadata that lacks this broker's last
+    /// changes. The registration starts over as unclean, since the clean shutdown marker no longer
+    /// vouches for the logs.
     fn accept_rebuild<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         if std::mem::replace(&mut cx.shard.yields_logs, true) {
             return;
@@ -96,8 +100,9 @@ impl ControllerLink {
         self.lifecycle = Some(Lifecycle::new(registration, self.heartbeat_interval, cx.io.now()));
     }
 
-    /// Logs, once, that the broker must be restarted to accept a rebuild that it missed. A running
-    /// broker cannot set aside the logs that it has open.
+    /// Logs, once, that the broker must be restarted because the controllers were rebuilt from
+    /// metadata that lacks its last changes. Its logs must then be moved aside, which a running
+    /// broker cannot do while it has them open.
     pub(super) fn ask_for_restart<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         if !std::mem::replace(&mut self.has_asked_for_restart, true) {
             cx.env.log(format_args!(

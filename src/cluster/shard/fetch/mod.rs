@@ -180,7 +180,8 @@ fn send_response<P: ShardEnv>(
     recycle(cx.shard, response);
 }
 
-/// Clears `response`, and returns its lists to the shard.
+/// Clears `response`, and returns its vectors of records and high watermark timestamps to the
+/// shard's pools for reuse.
 fn recycle(shard: &mut Shard, response: &mut FetchResponseTopics) {
     for partition in response.partitions_mut() {
         shard.spare_records.put(std::mem::take(&mut partition.records));

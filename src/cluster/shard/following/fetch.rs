@@ -80,7 +80,9 @@ impl FetchWriter {
         self.send_with(cx, connection, limits, None, &[]);
     }
 
-    /// Sends a request like [`FetchWriter::send`], with the extra fields of a stream's request.
+    /// Sends a request like [`FetchWriter::send`], with the extra fields of a fetch stream's
+    /// request: `stream_credit`, the total bytes that the leader may push, and the partitions to
+    /// drop from the stream.
     pub(super) fn send_with<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,

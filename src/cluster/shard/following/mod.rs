@@ -51,7 +51,8 @@ enum InFlight {
     /// A request that only acknowledges durable records. Its response is ignored.
     Acknowledgement,
     ListOffsets(OffsetLookup),
-    /// The request that opens a fetch stream. The stream's later requests get no responses.
+    /// The request that opens a fetch stream, in which the leader pushes records without being
+    /// asked for each response. The stream's later requests get no responses.
     OpenStream,
 }
 
@@ -75,7 +76,8 @@ struct Fetcher {
 pub(super) struct Following {
     by_leader: BTreeMap<BrokerId, Fetcher>,
     last_object_read: u64,
-    /// The earliest time at which a backoff ends or a stream must be renewed.
+    /// The earliest time at which a reconnect or a partition's retry is due, or at which a fetch
+    /// stream needs a request to keep the leader sending.
     deadline: Option<MonotonicTime>,
     /// Lists that are reused for decoding responses.
     response: FetchedTopics,
@@ -181,8 +183,8 @@ impl Fetcher {
         None
     }
 
-    /// Sends an offset lookup or the session's next fetch, if one is due. Returns when the earliest
-    /// backoff of a partition ends.
+    /// Sends an offset lookup or the session's next fetch, if one is due. Returns the earliest time
+    /// at which a partition that is waiting to retry may fetch again.
     fn send_next<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,

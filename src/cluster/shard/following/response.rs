@@ -22,7 +22,7 @@ use crate::kafka::wire;
 use crate::runtime::engine::ConnectionId;
 
 /// How long a follower fetches records directly from its leader after it failed to read an object
-/// (`bucket.retry`).
+/// from the object store. The specification calls this `bucket.retry`.
 const BUCKET_RETRY: Duration = Duration::from_secs(1);
 
 impl Following {

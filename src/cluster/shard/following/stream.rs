@@ -1,5 +1,7 @@
-//! The follower's side of a fetch stream (`fetch_depth` above 1). In steady state, the only
-//! requests are acknowledgements, one for each batch of events in which records became durable.
+//! The follower's side of a fetch stream (`fetch_depth` above 1), in which the leader pushes
+//! records without being asked for each response. In steady state, the requests are
+//! acknowledgements, one for each batch of events in which records became durable, and periodic
+//! renewals that keep the leader sending.
 
 use std::time::Duration;
 
@@ -80,8 +82,8 @@ impl Fetcher {
         let Streaming::Open(OpenStream { stream, renew_at, due }) = &mut self.streaming else {
             return None;
         };
-        // Fetches may always run ahead of the disk here, because the stream's credit bounds the
-        // memory.
+        // Fetches may always run ahead of the disk here, because the stream's credit (the bytes
+        // that the leader is allowed to push) bounds the memory.
         let backoff_end = take_due_fetches(now, replicas, leader, true, due);
         for (id, fetch) in due.drain(..) {
             if let Some(replica) = replicas.slot(id).and_then(|slot| replicas.get_mut(slot)) {
@@ -103,8 +105,8 @@ impl Fetcher {
                 self.writer.add(cx.shard, replica, &fetch, &acknowledging);
             }
         }
-        // Other requests do not postpone the renewal, because that would move the event loop's
-        // timer with every request.
+        // Other requests do not postpone the periodic request that keeps the stream alive, because
+        // that would move the event loop's timer with every request.
         let renews = *renew_at <= now && !stream.is_empty();
         if renews {
             *renew_at = now.plus(wait / 2);

@@ -78,7 +78,8 @@ impl Groups {
         fetched: Fetched,
     ) {
         if fetched.answer.error != ErrorCode::None {
-            // Leadership is moving or the disk has failed. In both cases other code ends this load.
+            // Leadership is moving or the disk has failed. No further fetch is sent: the next
+            // change of this replica's role ends the load.
             return;
         }
         for chunk in &fetched.records {

@@ -277,9 +277,9 @@ impl Leading {
         (self.log_end.0 - self.high_watermark.0).max(0).unsigned_abs()
     }
 
-    /// Tracks the min-ISR gate, which holds the high watermark while the ISR is below min ISR. When
-    /// the gate closes, a new stall begins, and the event of any stall that was in progress is
-    /// returned.
+    /// Tracks the min-ISR gate, the rule that holds the high watermark while the ISR is below min
+    /// ISR. When the rule starts to hold it, a new stall of the high watermark begins, and the
+    /// event of any stall that was in progress is returned.
     fn follow_min_isr_gate(
         &mut self,
         now: MonotonicTime,

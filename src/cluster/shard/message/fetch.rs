@@ -31,7 +31,8 @@ pub struct FetchPart {
     pub(in crate::cluster::shard) wants_steps: bool,
     /// Whether the follower accepts the locations of stored objects instead of records.
     pub(in crate::cluster::shard) takes_objects: bool,
-    /// Whether the sender expects a result. It does not for a fetch stream's acknowledgement.
+    /// Whether the sender expects a result. It does not when a streaming follower only acknowledges
+    /// records, because that request gets no response.
     pub(in crate::cluster::shard) needs_result: bool,
 }
 

@@ -199,11 +199,12 @@ pub enum Message {
     Forwarded(Part, Option<Box<Response>>),
     /// A response from the object store.
     Store(object_storage::Answer),
-    /// An event for the remote WAL.
+    /// An event for the remote WAL, the component that replicates through an object store.
     Objects(StoreEvent),
     /// Begins a controlled shutdown: to shard 0 on a signal, then from shard 0 to the others.
     Stop,
-    /// Within shard 0: the controller allows the shutdown.
+    /// Within shard 0: the shutdown goes ahead, because the controller allows it or the broker has
+    /// given up waiting for the controller.
     Close,
     /// To shard 0: a shard's logs are closed.
     Stopped(Vec<VouchedLog>),

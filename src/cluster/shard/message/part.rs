@@ -22,7 +22,7 @@ pub(in crate::cluster::shard) enum Sender {
     Client,
     /// A group coordinator.
     Coordinator,
-    /// The remote WAL.
+    /// The remote WAL, which appends to the topic that announces its uploaded objects.
     Store,
 }
 

@@ -1,4 +1,5 @@
-//! Copies existing records from a leader's log to the store: for republishing and to the slow tier.
+//! Copies existing records from a leader's log to the object store: to upload earlier leaders'
+//! records again (republishing), and to fill the slow tier, the bucket for long-term storage.
 //! `protocol::remote_wal` chooses the ranges.
 
 use std::io;
@@ -20,7 +21,7 @@ use crate::kafka::protocol::remote_wal::{Copy, Led, Notice, Owner, Purpose, Slic
 use crate::kafka::types::{Offset, Replication, Republish, TopicId, TopicPartition};
 use crate::runtime::engine::OperationId;
 
-/// Batches that are being read for a copy.
+/// Batches that are being read from a leader's log to be copied to the object store.
 pub(super) struct Copying<L: Log> {
     copy: Copy,
     read: Vec<Bytes>,
@@ -29,7 +30,8 @@ pub(super) struct Copying<L: Log> {
     from_disk: Option<(OperationId, L::DiskRead)>,
 }
 
-/// The slow tier's PUT in flight, and whether the last one failed.
+/// The PUT in flight to the slow tier (the bucket for long-term storage), and whether the last one
+/// failed.
 #[derive(Default)]
 pub(super) struct Tiering {
     in_flight: Option<(Copy, Tiered)>,
@@ -42,7 +44,8 @@ fn led<L: Log>(replicas: &Replicas<L>, id: TopicPartition) -> Option<&Replica<L>
 }
 
 impl<L: Log> RemoteWal<L> {
-    /// Starts the next copy that is due.
+    /// Starts copying the next due range of a leader's log to the object store, if the store is
+    /// healthy and the upload queue has room.
     pub(super) fn copy_next<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -146,13 +149,14 @@ impl<L: Log> RemoteWal<L> {
         self.store_copy(cx, copying.copy, copying.read, replica.is_some());
     }
 
-    /// Returns whether the disk read `operation` belongs to a copy.
+    /// Returns whether the disk read `operation` belongs to a copy of log records to the object
+    /// store.
     pub(in crate::cluster::shard) fn is_reading(&self, operation: OperationId) -> bool {
         let read = self.copying.as_ref().and_then(|copying| copying.from_disk.as_ref());
         read.is_some_and(|(pending, _)| *pending == operation)
     }
 
-    /// Continues a copy after its disk read.
+    /// Continues a copy of log records to the object store after its disk read.
     pub(in crate::cluster::shard) fn read_done<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -223,7 +227,7 @@ impl<L: Log> RemoteWal<L> {
         cx.env.ask_store(Request::Put { number, zone, key, object: read });
     }
 
-    /// Handles the result of a PUT to the slow tier.
+    /// Handles the result of a PUT to the slow tier, the bucket for long-term storage.
     pub(super) fn tiered<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,

@@ -63,9 +63,11 @@ pub enum StoreEvent {
     /// A follower's fetch is ready to return these records, and the follower accepts their
     /// locations in the store instead.
     Locate(TopicPartition, RequestId, FetchAnswer),
-    /// A request to the store, or an announcement, has completed.
+    /// A request to the object store has completed, or an append to the topic that announces
+    /// uploaded objects has.
     Replied(Reply),
-    /// Announcements from other brokers.
+    /// Other brokers' announcements of the objects that they have stored or released, read from the
+    /// announcement topic.
     Heard(Arc<Vec<Event>>),
     /// To shard 0: the store has recovered for this shard (`Ok`), or has failed for the given
     /// reason.
@@ -84,12 +86,13 @@ pub(super) struct RemoteWal<L: Log> {
     object_events: ObjectEvents,
     tiering: Tiering,
     copying: Option<Copying<L>>,
-    /// The time up to which the current period of republishing has been added to the metrics, or
-    /// `None` if nothing is being republished.
+    /// The time up to which the current period of republishing (uploading earlier leaders' records
+    /// again) has been added to the metrics, or `None` if nothing is being republished.
     republishing_since: Option<MonotonicTime>,
     /// The store's health across all shards. Used only on shard 0.
     outage: Outage,
-    /// The slice locations of uploads in flight, by sequence number.
+    /// Where each partition's batches lie in the objects whose uploads are in flight, by the
+    /// object's sequence number.
     laid_out: BTreeMap<u64, Vec<Location>>,
     /// Fetches that wait for an upload, with their deadlines.
     waiting: BTreeMap<RequestId, (Slot, MonotonicTime)>,

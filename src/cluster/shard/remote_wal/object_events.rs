@@ -47,7 +47,8 @@ const FRAMING_BYTES_MAX: usize = 32;
 /// One shard's writer of the announcement topic.
 #[derive(Default)]
 pub(super) struct ObjectEvents {
-    /// The pending notices: everything to be announced other than new objects.
+    /// The pending notices: everything to be announced other than newly uploaded objects, namely
+    /// ranges that are void, no longer needed, or copied to the slow tier.
     notices: Vec<Notice>,
     in_flight: Option<Announcement>,
     retry_at: Option<MonotonicTime>,
@@ -66,7 +67,7 @@ struct Announcement {
 }
 
 impl ObjectEvents {
-    /// When the backoff ends.
+    /// Returns when a failed announcement may be retried, if one is waiting.
     pub(super) fn deadline(&self) -> Option<MonotonicTime> {
         self.retry_at
     }
@@ -75,8 +76,8 @@ impl ObjectEvents {
         self.notices.extend(notices);
     }
 
-    /// Creates the topic if it is missing. Called when this broker leads a partition, so that the topic
-    /// is ready for the first object.
+    /// Creates the topic that announces uploaded objects, if it is missing. Called when this broker
+    /// leads a partition, so that the topic is ready for the first object.
     pub(super) fn create_topic<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         let now = cx.io.now();
         let is_pending = self.creation_sent.is_some_and(|sent| now < sent.plus(RETRY_PAUSE));
@@ -86,7 +87,8 @@ impl ObjectEvents {
         }
     }
 
-    /// Announces pending objects and notices, unless an announcement is in flight or backing off.
+    /// Announces the newly stored objects and the pending notices to the other brokers, unless an
+    /// announcement is in flight or a failed one is waiting to be retried.
     pub(super) fn announce<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -322,7 +324,8 @@ fn creation(shard: &Shard) -> CreateTopicsRequest {
     CreateTopicsRequest::default().with_topics(vec![topic])
 }
 
-/// Whether the partition belongs to the announcement topic.
+/// Whether the partition belongs to the internal topic through which brokers announce their
+/// uploaded objects.
 pub(in crate::cluster::shard) fn is_of_topic(shard: &Shard, id: TopicPartition) -> bool {
     shard.config.replication == Replication::RemoteWalTopic
         && shard.metadata.topic_id(METADATA_TOPIC) == Some(id.topic)

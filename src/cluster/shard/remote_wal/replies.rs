@@ -6,9 +6,11 @@ use bytes::Bytes;
 use crate::cluster::object_storage::{Answer, StoreError};
 use crate::kafka::protocol::remote_wal::Waste;
 
-/// The request number of a PUT to the slow tier. Other PUTs use their object's sequence number.
+/// The request number of a PUT to the slow tier, the bucket for long-term storage. Other PUTs use
+/// their object's sequence number.
 pub(super) const TIER_PUT: u64 = u64::MAX;
-/// The lowest request number of a probe's GET. GETs with lower numbers are followers' reads.
+/// The lowest request number of a probe, a leader's GET that tests whether another zone's bucket is
+/// readable. GETs with lower numbers are followers' reads.
 pub(super) const FIRST_PROBE: u64 = 1 << 63;
 
 /// The outcome of a request that a leader's remote WAL has made.
@@ -16,7 +18,7 @@ pub(super) const FIRST_PROBE: u64 = 1 << 63;
 pub enum Reply {
     /// The result of an object's PUT.
     Uploaded { sequence: u64, result: Result<(), StoreError> },
-    /// The result of a copy to the slow tier.
+    /// The result of a copy to the slow tier, the bucket for long-term storage.
     Tiered(Result<(), StoreError>),
     /// The result of a test read of another zone's bucket.
     Probed { number: u64, is_readable: bool },

@@ -20,7 +20,8 @@ use crate::kafka::types::{LeaderEpoch, MonotonicTime, Offset, TopicPartition};
 use crate::runtime::engine::OperationId;
 use crate::runtime::measure::storage::{Counter, StorageCounters};
 
-/// Probes in flight, each with its zone.
+/// The test reads in flight that check whether another zone's bucket is readable, each with its
+/// zone.
 #[derive(Default)]
 pub(super) struct Probes {
     count: u64,
@@ -80,7 +81,8 @@ impl<L: Log> RemoteWal<L> {
         cx.env.ask_store(Request::Get { number, zone, key, range: from..from + 1 });
     }
 
-    /// Checks the buckets of the leaders that this broker has replaced.
+    /// Starts a test read of the buckets of the leaders that this broker has replaced, to learn
+    /// whether they are still readable.
     pub(super) fn probe_predecessors<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         for zone in self.uploads.catalogue.predecessors.take_checks() {
             let (number, key) =
@@ -89,7 +91,8 @@ impl<L: Log> RemoteWal<L> {
         }
     }
 
-    /// Handles the response to a probe.
+    /// Handles the response to a test read of another zone's bucket. `is_there` says whether the
+    /// read succeeded.
     pub(super) fn probed(&mut self, now: MonotonicTime, number: u64, is_there: bool) {
         let catalogue = &mut self.uploads.catalogue;
         match self.probes.in_flight.remove(&number) {
@@ -146,8 +149,8 @@ impl<L: Log> RemoteWal<L> {
         self.start_requests(cx);
     }
 
-    /// Queues `batches` for republishing and adds them to the metrics. Returns whether the queue
-    /// had room for them.
+    /// Queues earlier leaders' `batches` to be uploaded again, and adds them to the metrics.
+    /// Returns whether the queue had room for them.
     pub(super) fn upload_again(
         &mut self,
         now: MonotonicTime,
@@ -163,8 +166,8 @@ impl<L: Log> RemoteWal<L> {
         is_queued
     }
 
-    /// Adds the time since the last call to the republishing metric, if batches were being
-    /// republished.
+    /// Adds the time since the last call to the `RepublishNs` counter, if earlier leaders' batches
+    /// were being uploaded again.
     pub(super) fn count_republishing(&mut self, now: MonotonicTime) {
         let Some(since) = self.republishing_since else { return };
         StorageCounters::global().add(Counter::RepublishNs, now.0.saturating_sub(since.0));

@@ -115,8 +115,8 @@ impl<L: Log> Replicas<L> {
         let replica = self.get_mut(slot).ok_or(ErrorCode::UnknownTopicOrPartition)?;
         let admitted = replica.retention.admit(cx.shard.config.log.message_bytes_max);
         if admitted.is_err() && replica.machine.is_leader() {
-            // This leader cannot honour the topic's flush settings, so look for a successor:
-            // another broker may have a durability mode that can.
+            // This leader cannot honour the topic's flush settings, so look for an in-sync replica
+            // to hand leadership to: another broker may have a durability mode that can.
             replica.seek_successor(cx, Unable::Append);
         }
         let bytes_max = admitted?;

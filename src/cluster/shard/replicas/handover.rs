@@ -10,7 +10,8 @@ use crate::kafka::protocol::partition::Fetcher;
 use crate::kafka::types::MonotonicTime;
 
 impl<L: Log> Replica<L> {
-    /// Begins a search for a successor, if this replica leads and no search is under way.
+    /// Begins a search for an in-sync replica to hand leadership to, if this replica leads and no
+    /// search is under way. `unable` says whether this replica cannot append or cannot read.
     #[cold]
     pub(in crate::cluster::shard) fn seek_successor<P: ShardEnv>(
         &self,
@@ -34,8 +35,8 @@ impl<L: Log> Replica<L> {
         }
     }
 
-    /// Offers the partition to the follower that sent a fetch, if that follower qualifies as the
-    /// successor.
+    /// Asks the controller to move leadership to the follower that sent a fetch, if that follower
+    /// is in sync and has shown that it is alive and holds the required records.
     #[cold]
     pub(super) fn consider_successor(
         &self,

@@ -113,8 +113,8 @@ impl Overview {
         self.tally
     }
 
-    /// Evicts the oldest batches from the replicas round robin, until together they hold at most
-    /// `bytes_max` bytes.
+    /// Evicts the oldest batches from the replicas' memory round robin, until together they hold at
+    /// most `bytes_max` bytes or `FAILED_EVICTIONS_MAX` attempts have freed nothing.
     pub(super) fn limit_memory<L: Log>(
         &mut self,
         replicas: &mut Slots<Replica<L>>,

@@ -52,8 +52,8 @@ impl<L: Log> Replicas<L> {
             (fetched.objects, end) = (objects, objects_end);
         } else if answer.offset < answer.until {
             let operation = self.serving.next_read();
-            // If the response's budget is spent, no records are returned, and the partition comes
-            // first in the next response.
+            // If the response's size limit is used up, no records are returned, and the partition
+            // comes first in the next response.
             if let Some(replica) = self.readable(slot, &mut fetched.answer)
                 && let Some(mut reservation) =
                     active.fetch.budget.reserve(active.fetch.bytes_max.max(1))
@@ -77,8 +77,8 @@ impl<L: Log> Replicas<L> {
                         }
                     }
                     Some(LogRead::Started(read)) => {
-                        // If the reservation cannot grow now, it is tried again when the disk read
-                        // completes.
+                        // The reservation is this read's share of the response's size limit. If it
+                        // cannot grow now, that is tried again when the disk read completes.
                         reservation.resize(replica.log.disk_read_bytes(&read).unwrap_or(bytes_max));
                         let waiting = DiskFetch { request, answer, slot, read, reservation };
                         self.serving.disk_reads.insert(operation, waiting);

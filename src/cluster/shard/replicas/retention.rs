@@ -63,8 +63,8 @@ impl Retention {
         Ok(of_topic.map_or(bytes_max, |bytes| bytes_max.min(bytes as usize)))
     }
 
-    /// Refuses a batch whose timestamp is too far in the future, because it would keep all later
-    /// batches from expiring.
+    /// Refuses a batch whose timestamp is more than `TIMESTAMP_AHEAD_MS_MAX` in the future, because
+    /// it would keep all later batches from expiring.
     pub(super) fn check_timestamps(
         &mut self,
         header: &BatchHeader,

@@ -194,8 +194,8 @@ impl<L: Log> Replicas<L> {
         request: RequestId,
         answer: FetchAnswer,
     ) {
-        // There is no active read if it needs no result, or if it was repeated for an object and
-        // has been answered already.
+        // There is no active read if the fetch only acknowledges and needs no result, or if it was
+        // retried while it waited for an upload to the object store and has been answered already.
         let Some(read) = self.serving.active.get_mut(&request) else { return };
         let is_follower = read.fetch.fetch.fetcher != Fetcher::Consumer;
         let overtakes_write = is_follower && writes_block(cx.shard);
@@ -258,12 +258,12 @@ impl<L: Log> Replicas<L> {
     }
 }
 
-/// Adapts a fetch session's read. If it may wait at all, its deadline is extended to at least
-/// `parked_max` after its request.
+/// Adapts a fetch session's read. If it may wait at all and the state machine lets it stay parked,
+/// its deadline is extended to at least `parked_max` after its request.
 ///
-/// The read is then repeated, which shows the leader that its follower is alive. A repeated read
-/// gets the latest acknowledged offset, so that it does not take back what the follower
-/// acknowledged meanwhile.
+/// After the deadline the session repeats the read, which shows the leader that its follower is
+/// alive. A repeated read gets the latest acknowledged offset, so that it does not take back what
+/// the follower acknowledged meanwhile.
 fn adapt_to_session(
     machine: &Partition,
     fetch: &mut FetchPart,

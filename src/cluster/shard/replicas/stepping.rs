@@ -233,8 +233,8 @@ impl<L: Log> Replicas<L> {
 
     fn want_acknowledgement(&mut self, slot: Slot, fetch: FollowerFetch) {
         let Some(replica) = self.get_mut(slot) else { return };
-        // If a fetch is still unsent, it carries the acknowledgement. A classic fetch has no
-        // durable offset, and must not gain one.
+        // If a fetch is still unsent, it carries the acknowledgement. A fetch that is not pipelined
+        // acknowledges by its fetch offset, as in Kafka, and must not gain a durable offset.
         match &mut replica.next_fetch {
             Some(unsent) => {
                 unsent.durable_offset = unsent.durable_offset.and(fetch.durable_offset);

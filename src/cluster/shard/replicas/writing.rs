@@ -17,7 +17,8 @@ use crate::kafka::types::{ErrorCode, FollowerStamps, MonotonicTime, Offset, Topi
 use crate::runtime::engine::OperationId;
 
 impl<L: Log> Replica<L> {
-    /// Creates the log's files if it has none. If a limit prevents that, only this partition fails.
+    /// Creates the log's files if it has none. If a resource limit prevents that, only this
+    /// partition fails, with KAFKA_STORAGE_ERROR.
     pub(in crate::cluster::shard) fn require_files<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,

@@ -64,8 +64,9 @@ impl<L: Log> Replica<L> {
     }
 }
 
-/// Asks the controller to remove from their ISRs the damaged replicas that can be spared. A leader
-/// has to hand over first.
+/// Asks the controller to remove from their ISRs the replicas whose logs are damaged and that the
+/// ISR can do without. A damaged leader first looks for another replica to take over its
+/// leadership.
 pub(super) fn send_notices<P: ShardEnv>(cx: &mut Context<'_, P>, replicas: &Replicas<P::Log>) {
     for id in cx.shard.damaged.spared(&cx.shard.metadata) {
         if let Some(leader) = replicas.find(id).filter(|replica| replica.machine.is_leader()) {

@@ -19,7 +19,8 @@ pub(in crate::cluster::shard) const NO_EPOCH: BrokerEpoch = BrokerEpoch(-1);
 pub(in crate::cluster::shard) const RESTORE_MANUAL: &str =
     "see docs/reference/operations.md, Restoring the controllers";
 
-/// Halts all shards.
+/// Makes all shards stop serving: they take no roles and close their clients' connections, but the
+/// process stays up.
 pub(in crate::cluster::shard) fn halt(shard: &mut Shard) {
     shard.is_halted = true;
     shard.remote_mail.retain(|(_, message)| !matches!(message, Message::Metadata(_)));
@@ -42,7 +43,8 @@ pub(in crate::cluster::shard) fn halt_outdated<P: ShardEnv>(
     halt(cx.shard);
 }
 
-/// Halts if `log` has a later leader epoch than its partition.
+/// Halts the broker, so that it serves nothing, if `log` has a later leader epoch than the metadata
+/// gives its partition. That shows that the controllers' metadata is older than the log.
 pub(super) fn halt_if_ahead<P: ShardEnv>(
     cx: &mut Context<'_, P>,
     id: TopicPartition,
@@ -68,7 +70,7 @@ impl<P: ShardEnv> Host<P> {
     }
 
     /// Returns whether a frame on `connection` should close it, which is so for clients and leaders
-    /// while the broker is halted.
+    /// while the broker has halted for lack of metadata that it may act on.
     pub(in crate::cluster::shard) fn must_close(&self, connection: ConnectionId) -> bool {
         self.shard.is_halted
             && (self.clients.owns(connection) || self.following.leader_of(connection).is_some())

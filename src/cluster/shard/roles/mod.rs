@@ -31,7 +31,8 @@ use crate::kafka::types::{BrokerEpoch, Offset, PartitionId, Replication, TopicId
 #[derive(Default)]
 pub(super) struct Roles {
     /// The partitions and settings that metadata records have changed and that are not yet applied
-    /// to the replicas. They accumulate until `has_roles` is set.
+    /// to the replicas. They accumulate until this process's own registration has been applied
+    /// (`has_roles`).
     touched: Touched,
     /// For each replica that was removed from this broker, the offset of the last such record.
     /// Collected only until `has_roles` is set.
@@ -42,7 +43,8 @@ pub(super) struct Roles {
     /// Whether this process's own registration has been applied. Only then does the shard host
     /// replicas.
     has_roles: bool,
-    /// Requests that arrived before `has_roles`.
+    /// The client requests that arrived before this process's own registration had been applied
+    /// (`has_roles`).
     held: HeldRequests,
     /// Deleted replicas whose writes were in flight: their directories may still exist.
     deleting: Vec<(PartitionId, Slot)>,
@@ -91,16 +93,17 @@ impl Roles {
             return cx.shard.fail(error);
         }
         let begins = !self.has_roles && may_take_roles(&cx.shard.metadata, own, cx.shard.epoch);
-        // Mark the superseded logs before the stored copy of the metadata is replaced. If the
-        // broker crashes in between, the next start still finds the old copy and repeats this step.
+        // The controllers were rebuilt without this broker's last changes. Mark its logs as
+        // predating that rebuild before the stored copy of the metadata is replaced. If the broker
+        // crashes in between, the next start still finds the old copy and repeats this step.
         if begins
             && cx.shard.yields_logs
             && let Err(error) = superseded::mark_logs(cx)
         {
             return cx.shard.fail(error);
         }
-        // Store the copy before acting on the records. The other shards get them only after this
-        // call.
+        // Store the broker's copy of the metadata on disk before acting on the records. The other
+        // shards get them only after this call.
         if cx.shard.is_first() && (begins || self.has_roles) {
             cx.env.copy_metadata(&cx.shard.metadata, (!begins && !is_snapshot).then_some(records));
         }

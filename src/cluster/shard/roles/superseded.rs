@@ -1,6 +1,11 @@
-//! Handles the superseded logs of a broker that has missed a rebuild of the controllers. Each such
-//! log is either set aside (it *yields*) once another replica leads, or adopted if this replica is
-//! elected. The rules are in `protocol::broker::SupersededLog`.
+//! Handles the partition logs of a broker after the controllers were rebuilt from a copy of the
+//! metadata that lacks this broker's last changes.
+//!
+//! These logs are called *superseded*. Their leader epochs may denote other records on other
+//! replicas, so they must not follow a leader, but they may hold the only copy of their records.
+//! Each is kept while its partition has no leader, and becomes an ordinary log again if this
+//! replica is elected. It is moved aside if another replica leads or the partition is no longer
+//! assigned to this broker. The rules are in `protocol::broker::SupersededLog`.
 
 use super::halt_if_ahead;
 use crate::cluster::shard::env::ShardEnv;
@@ -18,13 +23,14 @@ fn fate(shard: &Shard, id: TopicPartition) -> SupersededLog {
     })
 }
 
-/// Sets aside the stored logs that must already yield, and marks the others as superseded.
+/// Moves aside each stored log whose partition has another leader or is not assigned to this
+/// broker, and marks the other logs as predating the rebuild of the controllers (superseded).
 pub(super) fn mark_logs<P: ShardEnv>(cx: &mut Context<'_, P>) -> Result<(), HostError> {
     cx.env.yield_logs(&|id| fate(cx.shard, id) != SupersededLog::Yields)
 }
 
-/// Returns the partition and its state if its log is marked as superseded and must now be set
-/// aside.
+/// Returns the partition and its state if its log predates a rebuild of the controllers and must
+/// now be moved aside, because another replica leads or the partition is no longer assigned here.
 pub(super) fn to_yield<P: ShardEnv>(
     cx: &Context<'_, P>,
     id: TopicPartition,
@@ -35,7 +41,8 @@ pub(super) fn to_yield<P: ShardEnv>(
     Some((id, cx.shard.metadata.partition(id)?.to_partition_metadata()))
 }
 
-/// Removes the superseded mark from the log of `id` if this replica is about to lead.
+/// Makes the log of `id` an ordinary log again, if it was marked as predating a rebuild of the
+/// controllers and this replica is about to lead.
 pub(super) fn adopt_if_elected<P: ShardEnv>(
     cx: &mut Context<'_, P>,
     replicas: &Replicas<P::Log>,

@@ -28,7 +28,8 @@ impl<P: ShardEnv> Host<P> {
         self.roles.has_roles = true;
     }
 
-    /// Whether a frame on this connection is a request that has to wait.
+    /// Whether a frame on this connection is a client's request that has to wait, because the shard
+    /// has not caught up with the metadata log or still holds earlier requests.
     pub(in crate::cluster::shard) fn must_hold(&self, connection: ConnectionId) -> bool {
         (!self.roles.has_roles || !self.roles.held.is_empty()) && self.clients.owns(connection)
     }
@@ -56,8 +57,8 @@ impl<P: ShardEnv> Host<P> {
         self.groups.follow_roles(cx, &self.replicas);
     }
 
-    /// Tries to open the unserved partitions round robin, and stops at the first that fails again.
-    /// The environment limits the rate of attempts.
+    /// Tries again to open the partitions that a limit such as a full disk has kept closed, round
+    /// robin, and stops at the first that fails again. The environment limits the rate of attempts.
     fn retry_unserved(&mut self, io: &mut dyn Io) {
         loop {
             let Roles { unserved, retried, .. } = &mut self.roles;
@@ -72,8 +73,9 @@ impl<P: ShardEnv> Host<P> {
         }
     }
 
-    /// Opens the postponed and unserved partitions that can now be opened, and handles the held
-    /// requests once the shard has its roles.
+    /// Opens the partitions that were waiting for a directory to be deleted or for a resource
+    /// limit, where that is now possible. Handles the held-back client requests once the shard has
+    /// caught up with the metadata log.
     pub(in crate::cluster::shard) fn resume_waiting(&mut self, io: &mut dyn Io) {
         if !self.roles.postponed.is_empty() {
             let partitions = std::mem::take(&mut self.roles.postponed);

@@ -13,9 +13,9 @@ use super::{Node, NodeId};
 /// only once and checks it on a fixed tick, so two candidates that split one vote would keep
 /// splitting.
 ///
-/// A candidate with a shorter log is left to openraft's backoff. It cannot win, and voters with
-/// longer logs do not adopt its term, so frequent retries would keep its term ahead of the only
-/// possible winner.
+/// A candidate that has learnt of a longer log than its own is not restarted here, but left to
+/// openraft's slower timer. It cannot win, and voters with longer logs do not adopt its term, so
+/// frequent retries would keep its term ahead of the only possible winner.
 pub(super) async fn retry_split_elections(quorum: Quorum, election_timeout: Duration) {
     let mut role = quorum.raft.server_metrics();
     loop {

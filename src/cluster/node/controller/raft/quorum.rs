@@ -58,8 +58,8 @@ pub struct VoterView {
     pub address: SocketAddr,
     /// The voter's known log end offset; `None` unless the queried voter is the leader.
     pub log_end: Option<i64>,
-    /// Milliseconds since the voter last accepted an append; `None` if it never has or is the
-    /// leader.
+    /// Milliseconds since the queried voter, as leader, sent the last append that this voter
+    /// accepted. `None` if there is no such append, as for the queried voter itself.
     pub heard_ms_ago: Option<u64>,
 }
 
@@ -128,7 +128,7 @@ impl Watch {
 
 impl Quorum {
     /// Opens the stored state and joins the quorum. On the first start, the voter with the lowest
-    /// id initialises the membership; the others do so only if it fails to appear.
+    /// id initialises the membership at once; the others try only after two election timeouts.
     pub(in crate::cluster::node::controller) async fn start(
         config: &ControllerConfig,
     ) -> Result<(Quorum, Recovery), QuorumError> {
@@ -282,8 +282,8 @@ impl Quorum {
         if cluster != self.cluster || to.is_some_and(|to| to != self.voter.node) {
             return None;
         }
-        // The receiver applies the emulated delay of both directions, because the leader's sync
-        // would keep it from sending on time.
+        // The receiver applies the emulated network delay of both directions, because the leader
+        // blocks in its sync and could not send a delayed message on time.
         let caller = call.caller().and_then(|caller| self.addresses.get(&caller).copied());
         if let Some(caller) = caller {
             delay::cross(caller).await.ok()?;

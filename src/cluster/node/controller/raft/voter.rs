@@ -113,7 +113,9 @@ impl Voter {
         Ok(())
     }
 
-    /// See [`ClusterMetadata::diverging_epoch`].
+    /// Returns the diverging epoch to report to a broker whose copy of the metadata, identified by
+    /// `mark` and its encoded history `words`, is not continued by this log. See
+    /// [`ClusterMetadata::diverging_epoch`].
     pub(in crate::cluster::node::controller) fn diverging_epoch(
         &self,
         mark: MetadataMark,

@@ -82,7 +82,8 @@ struct Waiting {
 }
 
 impl Shell {
-    /// Creates an inactive shell.
+    /// Creates the runner of the controller's state machine. The state machine itself starts only
+    /// when this voter becomes the active controller.
     pub(super) fn new(
         config: &ControllerConfig,
         quorum: Quorum,

@@ -45,7 +45,8 @@ fn a_lone_voter_purges_its_log_and_restarts_from_the_snapshot() {
     let mut client = process.connect();
     assert_eq!(client.metadata(), before);
     assert!(log_start(&process) > 0);
-    // Three records are added: the new timeline, its start time, and then the registration.
+    // Three records are added: the restarted controller's timeline id (which identifies the records
+    // that it writes), its start time, and then the registration.
     client.register(brokers + 1, 1).unwrap();
     assert_eq!(client.metadata().end_offset(), before.end_offset().plus(3));
     process.crash();

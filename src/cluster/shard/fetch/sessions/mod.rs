@@ -40,7 +40,8 @@ pub(in crate::cluster::shard) struct FetchSessions {
     timers: Timers,
     /// Sessions whose waiting request may be complete.
     changed: Vec<Slot>,
-    /// The streams whose next response waits for their socket to drain.
+    /// The fetch streams (sessions in which the leader pushes responses to a follower) whose next
+    /// response waits for their socket to drain.
     blocked: Vec<Slot>,
     next_read: u64,
     /// The lists of a response, which are reused to avoid allocating.
@@ -62,8 +63,8 @@ struct WaitingRequest {
     params: FetchParams,
     deadline: MonotonicTime,
     /// The numbers of the reads whose results must arrive before responding; `missing` counts those
-    /// still outstanding. Only a request that does not wait for records has any: it needs every
-    /// read that it starts.
+    /// still outstanding. The range is empty unless the request does not wait for records, in which
+    /// case it covers every read that the request starts.
     required: Range<u64>,
     missing: u64,
     accumulator: Option<Accumulator<TopicPartition>>,
@@ -212,7 +213,8 @@ impl FetchSessions {
         }
     }
 
-    /// Handles [`Message::Moved`].
+    /// Records a partition's new high watermark and log start offset, which [`Message::Moved`]
+    /// reports while the session's read is parked.
     pub(in crate::cluster::shard) fn update_offsets(
         &mut self,
         read: SessionRead,

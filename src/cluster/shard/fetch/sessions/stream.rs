@@ -38,9 +38,9 @@ pub(super) struct Stream {
 }
 
 impl Stream {
-    /// Returns whether the stream must wait for its socket to drain, whatever its credit. It stops
-    /// at half of the connection's limit on unsent bytes, because at the limit the follower's
-    /// acknowledgements would no longer be read.
+    /// Returns whether the stream must wait for its socket to drain, even if the follower allows it
+    /// more bytes. It stops at half of the connection's limit on unsent bytes, because at the limit
+    /// the follower's acknowledgements would no longer be read.
     fn is_socket_full(&self, io: &dyn Io) -> bool {
         io.unsent_bytes(self.connection) > UNSENT_BYTES_MAX / 2
     }
@@ -168,8 +168,8 @@ impl FetchSessions {
         slot
     }
 
-    /// Sends a stream's next response if one is due and there is credit, and then starts the reads
-    /// for further records.
+    /// Sends a stream's next response if one is due and the follower's credit (the bytes that it
+    /// allows the leader to send) is not used up, and then starts the reads for further records.
     pub(super) fn continue_stream<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,

@@ -140,7 +140,7 @@ impl Case {
             shards: self.shards,
             log: LogConfig { memory_bytes, ..config.log },
             // The limit is per shard, so it is divided to keep a broker's total independent of the
-            // shard count. Half of the memory is for frames in flight.
+            // shard count. The factor of 2 leaves half of the memory for frames in flight.
             memory_bytes_max: 2 * PARTITIONS * memory_bytes / self.shards,
             ..config
         }
