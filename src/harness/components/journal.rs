@@ -25,8 +25,8 @@ const VALUE_BYTES: usize = 1024;
 /// The unmeasured time at the start, during which the logs' directories are created.
 const WARM_UP: Duration = Duration::from_secs(2);
 
-/// The configuration of every log. With the inline route, the writing thread makes the write and
-/// sync system calls itself, as a caller of `raft-engine` does.
+/// The configuration of every log. With the inline commit route, the writing thread makes the write
+/// and sync system calls itself, as a caller of `raft-engine` does.
 const CONFIG: LogConfig = LogConfig {
     durability: DurabilityMode::Fsync,
     commit_route: CommitRoute::Inline,
@@ -144,8 +144,8 @@ impl App for Writer {
         self.started = io.now();
     }
 
-    /// Ignores the event: the inline route has no I/O completions, and `on_batch_end` resumes
-    /// writing after a wake-up.
+    /// Ignores the event: writes and syncs are blocking calls (`CommitRoute::Inline`) without I/O
+    /// completions, and `on_batch_end` resumes writing after a wake-up.
     fn on_event(&mut self, _: &mut dyn Io, _: Event) {}
 
     fn on_batch_end(&mut self, io: &mut dyn Io) {

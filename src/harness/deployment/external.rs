@@ -69,8 +69,8 @@ pub(crate) struct ExternalLoad {
     pub(crate) fetch_connections: usize,
     /// The end offsets of the run's topic, if it exists already.
     pub(crate) end_offsets: Option<Vec<i64>>,
-    /// A number that is added to each cell's seed, so that different runs on the same topic give
-    /// their records different marks.
+    /// A number that is added to each cell's seed, so that consumers can tell this run's records
+    /// from those of other runs on the same topic.
     pub(crate) seed_offset: u64,
     /// Whether no consumer runs, because the principal may not read the topic.
     pub(crate) skips_reads: bool,
@@ -78,8 +78,8 @@ pub(crate) struct ExternalLoad {
     pub(crate) is_among_others: bool,
     /// The partitions of an existing topic that the consumers read.
     pub(crate) read_partitions: Stripe,
-    /// The seed of the record keys, if other shares (`--share`) write to the same topic. All shares
-    /// then use the same keys.
+    /// The seed of the record keys, if other load generators (`--share`) write to the same topic.
+    /// All of them then use the same keys.
     pub(crate) key_seed: Option<u64>,
     /// The time at which the warm-up must begin, if one was agreed. No record is sent earlier, and
     /// a load that misses this time does not start.

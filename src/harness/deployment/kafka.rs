@@ -261,7 +261,8 @@ impl Nodes<'_> {
             // By default segments outlive retention.bytes by up to six minutes.
             ("log.retention.check.interval.ms", deletion_delay("300000")),
             ("log.initial.task.delay.ms", deletion_delay("30000")),
-            // Freeing a finished cell's files would stall the disk during a later cell.
+            // Without a retention limit, delay deletions by a day: freeing a finished cell's files
+            // would stall the disk during a later cell.
             ("log.segment.delete.delay.ms", deletion_delay("86400000")),
             ("message.max.bytes", settings.message_bytes_max.to_string()),
             ("replica.lag.time.max.ms", ms(settings.replica_lag_time_max)),

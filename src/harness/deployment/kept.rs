@@ -184,7 +184,7 @@ impl LocalCluster {
     ///
     /// Clients are served from then on, because the metadata records that unfence the brokers also
     /// elect the leaders. After an unclean shutdown, the controller must first expire the sessions
-    /// of the previous broker processes (`session_timeout`, 9 s).
+    /// of the previous broker processes (`session_timeout`, 9 s by default).
     ///
     /// # Errors
     /// [`ChildError::Ended`] if a node exits during the wait.

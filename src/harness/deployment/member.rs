@@ -246,8 +246,10 @@ impl Member {
         }
     }
 
-    /// Sends a command, waits for its acknowledgement and returns the time. A node that has just
-    /// started must first announce its address.
+    /// Sends a command to a running node, waits for its acknowledgement and returns the time. A
+    /// node that has just started must first announce its address.
+    ///
+    /// The command is queued if the node is paused, and discarded if the node is stopping or down.
     pub fn order(&mut self, line: &str) -> Result<MonotonicTime, ChildError> {
         self.listen(COMMAND_TIMEOUT)?;
         match &mut self.state {

@@ -95,7 +95,7 @@ impl Round {
         let (cycle, index) = (self.number / MODES.len() as u64, self.number % MODES.len() as u64);
         let mode = MODES[index as usize];
         // Each durability mode meets every storage layout within 30 rounds, and every combination
-        // of the three settings below within 48 rounds.
+        // of `controllers`, `fetch_pipeline` and `serve_followers` within 48 rounds.
         let turn = cycle + index;
         let controllers = [1, 3][(turn % 2) as usize];
         let fetch_pipeline = ["classic", "pipelined"][(turn / 2 % 2) as usize];

@@ -7,7 +7,8 @@ use super::state::State;
 pub(super) enum Terminal {}
 
 impl Terminal {
-    /// Prints a notice where the view would have appeared.
+    /// Returns `None`, because this build has no terminal view. Prints a notice if standard output
+    /// and standard error are both terminals.
     pub(super) fn take() -> Option<Terminal> {
         if io::stderr().is_terminal() && io::stdout().is_terminal() {
             let _ = writeln!(

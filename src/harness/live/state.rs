@@ -41,7 +41,8 @@ pub(super) struct State {
     pub(super) totals: Totals,
 }
 
-/// Counters over the whole run, which never decrease. Only records of measured periods count.
+/// Counters over the whole run, which never decrease. The record counters cover only the measured
+/// periods.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Totals {
     pub(super) cells_finished: u64,

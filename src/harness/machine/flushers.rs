@@ -34,8 +34,8 @@ pub(crate) fn start(folders: impl IntoIterator<Item = PathBuf>) -> io::Result<Pe
 /// Syncs every file at or below `path` from this thread, so that the I/O limits of this process's
 /// cgroup apply.
 ///
-/// Errors are ignored because brokers rename files meanwhile. The host's monitor detects failed
-/// writes separately.
+/// Errors are ignored because brokers rename files meanwhile. `samplers::monitor` detects failed
+/// writes separately, with syncfs(2).
 fn flush(path: &Path) {
     if path.is_dir() {
         entries(path).iter().for_each(|entry| flush(entry));

@@ -17,9 +17,9 @@ use super::system_calls::write_range_back;
 use crate::runtime::measure::threads;
 use crate::runtime::measure::write_back::{FinalSync, LogWriteBack};
 
-/// The number of pieces in which a large file is written back. Not even SIGKILL interrupts a sync,
-/// so small pieces keep the run responsive. Several pieces are in flight at once to keep the disk's
-/// queue full.
+/// The approximate number of pieces in which a large file is written back. Not even SIGKILL
+/// interrupts a sync, so small pieces keep the run responsive. Several pieces are in flight at once
+/// to keep the disk's queue full.
 const PIECES: u64 = 32;
 const PIECES_AHEAD: u64 = 2;
 const PIECE_BYTES_MIN: u64 = 2 << 20;

@@ -154,7 +154,8 @@ impl Environment {
                 "offset_align_bytes": direct.offset_align,
                 "memory_align_bytes": direct.memory_align,
                 "block_bytes": direct.block_bytes,
-                // Deprecated: whether the kernel reports the alignment.
+                // The deprecated key `verified` says whether the kernel reports the `O_DIRECT`
+                // alignment.
                 "verified": self.filesystem.direct_offset_align_bytes.is_some(),
             }),
             Err(unavailable) => {

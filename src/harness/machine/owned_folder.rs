@@ -50,8 +50,8 @@ impl OwnedFolder {
     }
 }
 
-/// A temporary folder whose owner has exited. This value holds the marker's lock, so that no other
-/// run claims the folder.
+/// A temporary folder whose owner has exited. This value holds the lock on the folder's marker file
+/// (`.ackmark-owner`), so that no other run claims the folder.
 #[derive(Debug)]
 pub(crate) struct Leftover {
     pub(crate) path: PathBuf,
@@ -80,7 +80,8 @@ impl Leftover {
         let marker = open(true).or_else(|_| open(false)).ok()?;
         let text = io::read_to_string((&marker).take(MARKER_BYTES_MAX)).ok()?;
         let kernel = text.strip_prefix(&identity(&path, &marker).ok()?)?;
-        // A network file system may not show the locks of another machine.
+        // Skip a folder that another kernel created on a file system that is not known to be local,
+        // because a network file system may not show another machine's locks.
         if kernel.trim_end() != kernel_id() && !is_local(&path) {
             return None;
         }
@@ -98,7 +99,8 @@ impl Leftover {
     }
 }
 
-/// Deletes everything in `folder` except its marker and mounts. A folder that is gone counts as empty.
+/// Deletes everything in `folder` except its marker file (`.ackmark-owner`) and mount points. A
+/// folder that is gone counts as empty.
 pub(crate) fn clear(folder: &Path) -> io::Result<()> {
     let entries = match fs::read_dir(folder) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),

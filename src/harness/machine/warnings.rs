@@ -117,15 +117,15 @@ impl Warning {
                 with(Severity::SlowCpus).with_brief(format!("CPU frequency governor `{governor}`"))
             }
             Warning::DebugBuild => with(Severity::SlowCpus).with_brief("debug build"),
-            // These five are only caveats, because a cell that syncs also gets a `power_loss_doubt`
-            // for each, and the summary shows that.
+            // These five get only the severity `Caveat`, because the summary already shows a
+            // `power_loss_doubt` for each of them in every cell that syncs.
             Warning::NoBarrier { .. }
             | Warning::Memory { .. }
             | Warning::Overlay
             | Warning::Remote { .. }
             | Warning::DeviceUnknown { .. }
-            // These two are only caveats, because the summary covers them in its lines "CPUs" and
-            // "Untested".
+            // These two get only the severity `Caveat`, because the summary covers them in its
+            // lines "CPUs" and "Untested".
             | Warning::Oversubscribed { .. }
             | Warning::VirtualMachine => with(Severity::Caveat),
             Warning::VolatileWriteCache { .. }

@@ -13,8 +13,8 @@
 //! 6. `audit` reads the replicas back and checks for lost records.
 //! 7. `result` collects the measurements and builds the result.
 //!
-//! `session` takes the same steps one repeat at a time, for the survey. [`progress`] feeds the live
-//! view.
+//! `session` takes the same steps one repeat at a time, for the commands in `crate::survey`.
+//! [`progress`] feeds the live view.
 
 mod audit;
 mod deploy;

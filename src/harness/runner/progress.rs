@@ -32,7 +32,8 @@ pub enum Update {
     Note(String),
     /// A cell begins.
     CellBegins(CellId),
-    /// A snapshot of the running cell. Sent only if the run is watched.
+    /// A snapshot of the running cell. Sent only if the run has a terminal view or a metrics
+    /// endpoint.
     CellGoesOn(Snapshot),
     /// A repeat of a cell has ended.
     CellIsOver {
@@ -41,9 +42,11 @@ pub enum Update {
         /// The median acknowledgement latency, or `None` with too few samples.
         p50: Option<Duration>,
     },
-    /// The state of the running cell's partitions. Sent only if the run is watched.
+    /// The state of the running cell's partitions. Sent only if the run has a terminal view or a
+    /// metrics endpoint.
     Partitions(Vec<Partition>),
-    /// A description of the consumer group's state. Sent only if the run is watched.
+    /// A description of the consumer group's state. Sent only if the run has a terminal view or a
+    /// metrics endpoint.
     Group(String),
     /// A fault that was injected or detected.
     Event(String),
@@ -116,7 +119,8 @@ impl Progress {
         self.publish(Update::Event(text.to_owned()));
     }
 
-    /// Reports the consumer group's state. The closure is called only if the run is watched.
+    /// Reports the consumer group's state. The closure is called only if the run has a terminal
+    /// view or a metrics endpoint.
     pub fn group(&self, describe: impl FnOnce() -> Option<String>) {
         if self.is_watched
             && let Some(text) = describe()
@@ -131,7 +135,8 @@ impl Progress {
         self.publish(Update::CellBegins(self.cell(name, repeat)));
     }
 
-    /// Polls and reports the partitions of the cell's topic until the cell ends.
+    /// Starts polling and reporting the partitions of the cell's topic until the cell ends. Does
+    /// nothing unless the run has a terminal view or a metrics endpoint.
     pub fn watch_partitions(&mut self, bootstrap: SocketAddr, cell: &CellSpec) {
         if self.is_watched {
             self.partitions = Watch::start(bootstrap, cell, self.updates.clone());

@@ -61,8 +61,8 @@ pub(crate) struct Measurements {
     saturations: Vec<(Cell, Saturation)>,
     /// For each cell, the reason why a repeat is missing, if one is.
     pub(crate) failures: Vec<Option<String>>,
-    /// How the first node that exited unexpectedly ended. It is recorded here because no cell may
-    /// have lost a repeat to it.
+    /// The description of the first unexpected exit of a node. It is stored apart from `failures`,
+    /// because the exit may not have cost any cell a repeat.
     pub(crate) death: Option<String>,
     /// Why syncs in the data directory may not reach stable storage, if there is doubt.
     pub(crate) power_loss_doubt: Option<String>,
@@ -73,7 +73,8 @@ pub(crate) struct Measurements {
     /// The name of the measurement method, or `None` for the default method, in which each repeat
     /// creates a topic.
     pub(crate) method: Option<&'static str>,
-    /// The indexes of the cells that the method does not measure. The result omits them.
+    /// The indexes of the cells that are deliberately not measured (see `Method::measures`). The
+    /// result omits them.
     pub(crate) skipped_cells: Vec<usize>,
     pub(crate) warnings: Vec<Warning>,
 }
@@ -201,8 +202,8 @@ impl Measurements {
                 100.0 * slowdown
             )
         });
-        // These warnings are only background, because the summary takes each doubt from the cells
-        // that it concerns.
+        // These warnings about power loss get the lowest severity, because the summary already
+        // shows each doubt with the cells that it concerns.
         let mut warnings: Vec<Warning> = doubts.into_iter().map(Warning::background).collect();
         warnings.extend(injected.map(|text| Warning::new(Severity::Distortion, text)));
         warnings.extend(workload.notes.iter().map(|note| engines::typed_note(note)));

@@ -1,5 +1,6 @@
-//! Runs a whole workload: the floors, each block in turn, then the floors again. Managed and
-//! external clusters take the same path.
+//! Runs a whole workload: each block of cells in turn, with the floors (lower bounds on latency)
+//! optionally measured before and after. Clusters that the run starts and external ones take the
+//! same path.
 //!
 //! An interrupt or a failed node leaves partial cells but never discards earlier measurements. Only
 //! files that this run created are removed.
@@ -207,8 +208,8 @@ pub(crate) fn run_on(
         Target::External(external) => {
             subject::check_factors(workload, external)?;
             cluster = Some(identity::of(external.bootstrap(), external.access())?);
-            // Do not report omitted settings for a verdict unless some are Kafka's, because a
-            // verdict needs none of ackmark's own topic settings.
+            // In a verdict (`unbroken`), report the topic settings that the cluster rejected only
+            // if some are Kafka's, because a verdict needs none of ackmark's own.
             if unbroken.is_none() || external.has_topic_policy() {
                 subject::left_out(external).iter().for_each(|words| progress.note(words));
             }
@@ -328,7 +329,8 @@ fn in_folder(
         match RunFloors::measure_observed(workload, &measurements.repeats, folder.path(), stop) {
             Ok(after) => before.merged(after),
             Err(FloorError::Stopped) => before,
-            // Keep the measured cells, even though the second measurement of the floors failed.
+            // Keep the measured cells, even though the lower bounds on latency (floors) could not
+            // be measured again after them.
             Err(error) => {
                 let reason = with_sources(&error);
                 measurements.warnings.push(Warning::background(format!(
@@ -340,7 +342,8 @@ fn in_folder(
     Ok((environment, floors))
 }
 
-/// Measures the floors before the first cell. They are empty if the run is stopped meanwhile.
+/// Measures the floors (lower bounds on latency) before the first cell. They are empty if the run
+/// is stopped meanwhile.
 fn floors_before(
     workload: &Workload,
     folder: &Path,
@@ -363,9 +366,9 @@ fn run_rounds(run: &mut Run<'_>) -> Result<(), RunError> {
                 return Ok(());
             }
             let Err(error) = run_block(run, block, index, round.repeat) else { continue };
-            // Before the first measurement, a permanent error fails the run; later it fails only
-            // the block. The signal that stops a run may also have killed its nodes, which is not a
-            // failure.
+            // Before the first measurement, an error fails the whole run, unless it is a lost ssh
+            // connection or the run was stopped (whose signal may also have killed the nodes).
+            // Otherwise the error fails only this block.
             if run.measurements.is_empty() && !run.is_stopped() && !error.is_connection_lost() {
                 return Err(error);
             }

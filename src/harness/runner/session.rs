@@ -40,14 +40,15 @@ use super::reason::with_sources;
 use super::result::{Measurements, Origin};
 use super::run::{RunError, Settings, run_block};
 
-/// The operations that a survey performs on a session. The survey's tests implement this trait with
-/// a simulation.
+/// The operations with which `crate::survey` advances a run one repeat at a time. The survey's
+/// tests implement this trait with a simulation.
 pub(crate) trait Repeats {
     /// Measures one more repeat of every cell. Call it on the main thread, and not again after a
     /// stop or an error.
     ///
-    /// A repeat that `stop` interrupts is discarded, unless it found wrong data or the method keeps
-    /// partial repeats. `say` is called with a message about each long wait.
+    /// A repeat that `stop` interrupts is discarded, unless the check for lost records has found a
+    /// violation or `Method::keeps_partial` is set. `say` is called with a message about each long
+    /// wait.
     fn repeat(&mut self, stop: &AtomicBool, say: &dyn Fn(&str)) -> Result<(), RunError>;
 
     /// Allows an average cool-down of `_time` before each cell of the next repeat. The time is used
@@ -78,7 +79,7 @@ pub(crate) trait Repeats {
     /// cluster is running.
     fn folders(&self) -> Vec<PathBuf>;
 
-    /// Stops the clusters, unless the method keeps them warm, and returns the result so far.
+    /// Stops the clusters, unless `Method::stays_warm` is set, and returns the result so far.
     /// Returns `None` if nothing was measured.
     fn result(&mut self) -> Option<RunResult>;
 }

@@ -1,9 +1,9 @@
-//! Compares the controller path with its lower bound on this machine: a write and sync of the same
-//! bytes, and a loopback round trip of the same frames.
+//! Compares a controller's AlterPartition latency with its lower bound on this machine: a write and
+//! sync of the same bytes, and a loopback round trip of the same frames.
 //!
 //! Controllers are child processes with real sockets and files. A single voter and a quorum of
-//! three run at the same time on one disk. The sides alternate in rounds, so that drift affects
-//! them alike, and a ratio is the median over the rounds.
+//! three run at the same time on one disk. The four measurements are interleaved in rounds, so that
+//! drift affects them alike, and a ratio is the median over the rounds.
 
 mod parts;
 mod render;
@@ -46,7 +46,8 @@ pub const CHANGES_PER_S_MIN: f64 = 5_000.0;
 pub const START_RATIO_MAX: f64 = 5.0;
 
 const CLUSTER_ID: &str = "bench-controller";
-/// The number of operations that each side performs in one round.
+/// The number of operations that are timed in one round for each of the four measurements: synced
+/// write, loopback round trip, one voter and three voters.
 const OPERATIONS_PER_ROUND: usize = 100;
 /// Unmeasured rounds before the first measured one.
 const WARM_UP_ROUNDS: usize = 1;
@@ -59,7 +60,7 @@ pub const SNAPSHOT_PARTITIONS: usize = 100_000;
 const STARTUP_ROUNDS: usize = 15;
 /// The bytes that an AlterPartition request for one partition appends to the metadata log. This
 /// size and the request and response sizes below were read from system call traces, taking the
-/// larger of the two kinds of change.
+/// larger of an ISR shrink and an ISR expansion.
 const APPENDED_BYTES: usize = 107;
 const REQUEST_BYTES: usize = 114;
 const ANSWER_BYTES: usize = 68;

@@ -77,16 +77,17 @@ pub struct BenchCell {
     pub mode: DurabilityMode,
     /// The size of one write, in bytes.
     pub write_bytes: usize,
-    /// How the log writer's commit groups reach the disk. Among a mode's cells, the default route
-    /// comes first.
+    /// How the log writer issues its writes and syncs, such as on the shard's own thread or on a
+    /// helper thread. Among a mode's cells, the default route comes first.
     pub route: CommitRoute,
     /// The log writer under `uring`.
     pub uring: Side,
     /// The measurements of fio.
     pub fio: Side,
-    /// The log writer under `glommio`; with the default route only.
+    /// The log writer's measurements on the `glommio` engine, which are taken only with the default
+    /// commit route and in builds with that feature.
     pub glommio: Option<Side>,
-    /// The log writer's IOPS on `uring` divided by fio's, as the median over the pairs.
+    /// The log writer's IOPS on `uring` divided by fio's, as the median over the rounds.
     pub iops_ratio: f64,
     /// The log writer's p99 on `uring` divided by fio's, or `None` if either has too few samples.
     pub p99_ratio: Option<f64>,
@@ -199,7 +200,7 @@ impl BenchFloor {
     }
 }
 
-/// One cell to be measured.
+/// One durability mode and write size to be measured, and the folder for the files.
 struct Cell<'a> {
     folder: &'a Path,
     mode: DurabilityMode,
@@ -210,8 +211,9 @@ impl Cell<'_> {
     fn measure(&self, pairs: usize) -> Result<Vec<(BenchCell, Ranges)>, BenchFloorError> {
         let job = self.fio_job();
         if is_page_cache(self.mode) {
-            // Discard one run. The first file may get memory pages that the machine has never used,
-            // whereas every later file reuses the pages that the previous one freed.
+            // Run fio once and discard the result. The first file may get memory pages that the
+            // machine has never used, whereas every later file reuses the pages that the previous
+            // one freed.
             run_fio(&job)?;
         }
         let routes = routes(self.mode);

@@ -65,8 +65,8 @@ pub enum WriterError {
 }
 
 /// The length of the warm-up in the direct and syncing modes, whose latency is steady after a few
-/// writes. The page-cache mode instead warms up for one whole pass, so that the measured passes
-/// reuse freed memory pages, as fio's do.
+/// writes. The page-cache mode instead warms up by filling the log once, so that the measured
+/// writes reuse freed memory pages, as fio's do.
 const WARM_UP_DURATION: Duration = Duration::from_millis(100);
 
 /// The size of the log's memory buffer in the page-cache mode, in bytes. Without fetches the buffer
@@ -110,13 +110,14 @@ struct Writer {
     pass_bytes: u64,
     duration: Duration,
     next_operation: u64,
-    /// Whether this is the first pass, which is not measured.
+    /// Whether the log is being filled for the first time, which is an unmeasured warm-up.
     is_warm_up: bool,
     pass_started: MonotonicTime,
     /// When the previous batch became durable, or the pass began. Each latency starts here, so it
     /// includes all work between batches and needs only one clock read.
     append_started: MonotonicTime,
-    /// The total time of the completed, measured passes.
+    /// The total time of the completed passes, without the warm-up. A pass is one filling of the
+    /// empty log.
     measured: Duration,
     latencies: Vec<Duration>,
     is_finished: bool,

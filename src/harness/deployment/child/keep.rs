@@ -27,26 +27,28 @@ use super::{end, end_with_parent, nat, signal};
 
 /// The interval between heartbeats.
 const BEAT_INTERVAL: Duration = Duration::from_secs(2);
-/// How long a keeper waits without input before it considers the connection lost.
+/// How long a remote node's supervisor (`ackmark keep`) waits without input before it considers the
+/// connection lost.
 pub const SILENCE_MAX: Duration = Duration::from_secs(15);
 
 /// The heartbeat line, which only shows that the connection is alive.
 pub(in crate::harness::deployment) const BEAT: &str = ":";
-/// The prefix of a usage request and its response. The request's number follows and, in the
-/// response, a space and JSON.
+/// The prefix of a request for the node's resource usage, and of its response. The request's number
+/// follows and, in the response, a space and JSON.
 pub(super) const USE: &str = ":use ";
 /// The prefix of a signal command, which the signal's number follows.
 pub(in crate::harness::deployment) const SIGNAL: &str = ":signal ";
-/// The command that makes the keeper kill its node and empty the node's data directory. The keeper
-/// responds with the same line, or with an error message.
+/// The command that makes the supervisor (`ackmark keep`) kill its node and empty the node's data
+/// directory. The response is the same line, or an error message.
 pub(in crate::harness::deployment) const REPLACE_DISK: &str = ":replace-disk";
-/// The message that a keeper or a monitor prints before it exits because the connection was lost.
+/// The message that `ackmark keep` or `ackmark monitor` prints before it exits because the ssh
+/// connection to the harness was lost.
 pub(in crate::harness::deployment) const LOST: &str = "the connection is lost";
 
 /// The nodes' subfolder in a host's run folder.
 pub const NODES: &str = "nodes";
 
-/// The command that makes the keeper send signal `number` to its node.
+/// Returns the command that makes the supervisor (`ackmark keep`) send signal `number` to its node.
 pub(super) fn signal_line(number: libc::c_int) -> String {
     format!("{SIGNAL}{number}")
 }
@@ -225,8 +227,8 @@ impl Keeper {
         }
     }
 
-    /// Returns the node's exit status as the keeper's. Death by a signal is also explained in a
-    /// message, since a status cannot express it.
+    /// Returns the status with which this supervisor exits: the node's, or 128 plus the signal that
+    /// killed the node. A signal is also explained on standard error.
     fn explained(&self, status: ExitStatus, before: OomKills) -> u8 {
         if let Some(number) = status.signal() {
             let how = end::explain(status, false, before, OomKills::counted());

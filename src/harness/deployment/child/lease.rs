@@ -38,12 +38,12 @@ impl Lease {
     }
 }
 
-/// Removes `folder` unless it is leased.
+/// Removes `folder` unless a process holds a `Lease` on it.
 pub(in crate::harness::deployment) fn remove_if_unused(folder: &Path) {
     remove(folder, |file| file.try_lock().is_ok());
 }
 
-/// Waits until `folder` is no longer leased, and removes it.
+/// Waits until no process holds a `Lease` on `folder`, and removes it.
 pub(in crate::harness::deployment) fn remove_once_unused(folder: &Path) {
     remove(folder, |file| file.lock().is_ok());
 }

@@ -17,7 +17,8 @@ use super::keep::{Line, USE};
 pub(super) struct Stdout {
     /// The lines that the node itself printed.
     pub(super) lines: Receiver<String>,
-    /// The keeper's responses to usage requests, each prefixed with its request's number.
+    /// The remote supervisor's responses to requests for the node's resource usage, each prefixed
+    /// with its request's number.
     usage: Receiver<String>,
     last_request: Cell<u64>,
 }
@@ -47,7 +48,8 @@ impl Stdout {
         Ok(Stdout { lines, usage, last_request: Cell::new(0) })
     }
 
-    /// Requests the node's resource usage from the keeper at the other end of `line`.
+    /// Requests the node's resource usage from its supervisor (`ackmark keep`) at the other end of
+    /// `line`.
     pub(super) fn usage(&self, line: &Line, timeout: Duration) -> Option<ProcessUse> {
         let number = self.last_request.get() + 1;
         self.last_request.set(number);

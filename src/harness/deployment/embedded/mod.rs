@@ -68,7 +68,7 @@ pub enum ClusterError {
     /// A loop disk, which can simulate power loss, could not be set up.
     #[error(transparent)]
     LoopDisk(#[from] LoopDiskError),
-    /// The relay could not be set up.
+    /// The TCP relay, through which the harness cuts and delays connections, could not be set up.
     #[error("the harness's TCP relay")]
     Relay(#[source] io::Error),
     /// Kafka's jars were not found.
@@ -180,7 +180,8 @@ impl Cluster {
         }
         cluster.look()?;
         if plan.hosts.is_some() {
-            // All brokers must be up, because their clocks are read before the first record.
+            // Wait for all brokers to join, because the remote hosts' clock offsets are measured
+            // through them before the first record is sent.
             cluster.await_complete(START_TIMEOUT)?;
         }
         Ok(cluster)
@@ -283,7 +284,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// The relay, if connections run through it.
+    /// Returns the TCP relay that can cut and delay links, if connections run through one.
     pub fn relay(&self) -> Option<&Relay> {
         self.relay.as_ref()
     }

@@ -64,13 +64,15 @@ pub(crate) enum HostRequest {
     Observe(Option<RunProcesses>),
     /// Ends the observation that `Observe` started, and responds with its result.
     Observed,
-    /// Starts [`flushers`] for the brokers.
+    /// Starts [`flushers`], the threads that periodically write back the brokers' dirty pages.
     Flush {
         prefix: String,
     },
-    /// Stops the flushers, and writes back the remaining dirty pages.
+    /// Stops the periodic write-back that `Flush` started, and writes back the remaining dirty
+    /// pages.
     WriteBack,
-    /// Stops the flushers, and starts a [`LogSync`].
+    /// Stops the periodic write-back that `Flush` started, and starts a [`LogSync`] of the brokers'
+    /// folders.
     SyncLogs {
         prefix: String,
     },

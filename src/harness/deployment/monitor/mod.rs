@@ -72,7 +72,7 @@ fn respond(agent: &mut Agent) -> io::Result<()> {
         Ok(Event::Said(line)) => Ok(line),
         _ => Err(io::Error::other(LOST)),
     };
-    // Skip the first line, in which a node's connection carries its configuration file.
+    // Skip the first line. It would carry a node's configuration file, and is empty for a monitor.
     next()?;
     loop {
         let line = next()?;

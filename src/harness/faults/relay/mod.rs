@@ -49,7 +49,7 @@ const CLIENT_ID_BYTES_MAX: usize = 256;
 const HEARTBEAT_APIS: [[u8; 2]; 2] = [[0, 62], [0, 63]];
 /// The position of a request's API key, after the length prefix.
 const API_KEY: std::ops::Range<usize> = 4..6;
-/// The delay before retrying a refused connection.
+/// The delay before retrying after a failure to connect to a target, or to accept a connection.
 const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(20);
 const CONNECT_ATTEMPTS: u32 = 3;
 /// The listen backlog.
@@ -159,8 +159,8 @@ impl Relay {
         Ok(address)
     }
 
-    /// Forwards the ports of `to` to `target`. Without a target they are closed, and connections
-    /// are refused.
+    /// Forwards the relay's ports for `to` to `target`. Without a target they are closed, and
+    /// connections are refused.
     ///
     /// # Errors
     /// A socket operation failed.
@@ -304,7 +304,8 @@ async fn pump(
 ) {
     let mut queue: VecDeque<(Hold, Vec<u8>)> = VecDeque::new();
     let mut timer = Timer::default();
-    // The first bytes show whether this is a heartbeat connection.
+    // The first bytes show whether this is a broker's heartbeat connection to a controller, which a
+    // fault can cut separately.
     let mut is_of_heartbeats = None;
     if !first.is_empty() {
         is_of_heartbeats = Some(begins_heartbeats(&first));

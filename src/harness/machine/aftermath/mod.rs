@@ -22,21 +22,24 @@ use super::probes::scratch::trial_path;
 use super::text;
 use crate::config::host_limits;
 
-/// The least amount of freed files or memory that requires a cool-down, in bytes. Freeing 1 GiB
-/// stalls a virtual disk for 200 ms, so this amount causes about the shortest stall that a
-/// cool-down detects.
+/// The least amount of freed files or memory after which the harness waits for disk stalls to end
+/// (a cool-down), in bytes. Freeing 1 GiB stalls a virtual disk for 200 ms, so this amount causes
+/// about the shortest stall that a cool-down detects.
 const DISTURBING_BYTES: u64 = 128 << 20;
-/// The stall-free time that ends a cool-down under free page reporting. Linux reports freed pages
-/// in bursts 2 s apart, so a longer gap means that the last burst is over.
+/// The stall-free time that ends a cool-down in a virtual machine that returns freed pages to its
+/// hypervisor (free page reporting). Linux reports them in bursts 2 s apart, so a longer gap means
+/// that the last burst is over.
 const QUIET_WITH_REPORTING: Duration = Duration::from_millis(2_200);
-/// The stall-free time that ends a cool-down without free page reporting. It can be short because
-/// discards begin with the sync that follows a deletion. The value is a convention.
+/// The stall-free time that ends a cool-down on a machine that does not return freed pages to a
+/// hypervisor. It can be short because discards begin with the sync that follows a deletion. The
+/// value is a convention.
 const QUIET: Duration = Duration::from_millis(500);
 /// The longest time after files or memory were freed for which a cool-down waits. Later stalls are
 /// attributed to the disk itself. The value is a convention.
 pub(crate) const COOL_DOWN_MAX: Duration = Duration::from_secs(15);
 const WRITE_INTERVAL: Duration = Duration::from_millis(25);
-/// Logs may stay in the page cache if the free memory is at least this multiple of their size.
+/// Large logs stay in the page cache after a load only if the free memory is at least this multiple
+/// of their size: see `release_cache`.
 const SPARE_MEMORY_FACTOR: u64 = 3;
 
 /// The time at which at least `DISTURBING_BYTES` were last freed, or `None` if a cool-down has
@@ -106,8 +109,8 @@ pub(crate) fn rest(directories: &[&Path], allowed: Duration, stop: &AtomicBool) 
     let Some(freed) = *freed_at() else { return Duration::ZERO };
     let quiet = quiet_time(directories.is_empty());
     let allowed = allowed.min(COOL_DOWN_MAX.saturating_sub(freed.elapsed()));
-    // Skip the cool-down, because one that is shorter than the quiet time would end just as the
-    // stalls begin.
+    // Skip the cool-down if less time is allowed than the stall-free period that it must observe
+    // (`quiet`). It would end just as the stalls begin.
     if allowed < quiet {
         return Duration::ZERO;
     }

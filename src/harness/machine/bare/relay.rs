@@ -50,7 +50,8 @@ pub(crate) struct Cost {
     p50_us: f64,
 }
 
-/// Runs the relay with its three logs in `directory`.
+/// Runs `load` through a minimal leader and two followers, with their three logs in `directory`,
+/// and returns the measured cost.
 pub(crate) fn run(directory: &Path, load: Load) -> io::Result<Cost> {
     let log = |name: &str| File::create(directory.join(name));
     let mut buffer = vec![0; READ_BYTES_MAX];

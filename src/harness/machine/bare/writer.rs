@@ -40,7 +40,7 @@ pub(crate) struct BareLoad {
 /// A completed write, as the number of records stored so far and the nanoseconds since the start.
 type Commit = (u64, u64);
 
-/// The writes of one replica, by shard.
+/// The completed writes of one replica, with one list for each of its writer threads.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ReplicaWrites(Vec<Vec<Commit>>);
 

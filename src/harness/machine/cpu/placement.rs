@@ -29,8 +29,9 @@ impl Placement {
 
     /// Divides `cores`, which must be ordered by NUMA node, among the processes.
     ///
-    /// Cores that no shard needs go to the load generator first. It gets up to two for each of its
-    /// producer `threads`, the second being for a consumer thread.
+    /// Cores beyond one for each shard and one for the controllers go to the load generator first,
+    /// up to two for each of its producer `threads` (the second is for a consumer thread). The
+    /// brokers divide further cores equally, and the load generator also gets the remainder.
     pub(crate) fn plan(cores: &[Core], brokers: usize, shards: usize, threads: usize) -> Placement {
         if cores.len() < Placement::cores_needed(brokers, shards) {
             return Placement::shared(cores, brokers, shards, threads);

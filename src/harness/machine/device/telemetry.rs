@@ -101,9 +101,9 @@ impl Sensors {
         names
     }
 
-    /// Returns the lowest devices in the stack that still count each byte of this file system once,
-    /// each with the file system's own redundancy. These devices also count the writes of other
-    /// volumes on them.
+    /// Returns the lowest devices in the stack whose counters include no RAID copies of this file
+    /// system's writes, each with the redundancy that the file system itself adds, as btrfs does.
+    /// These devices also count the writes of other volumes on them.
     pub(in crate::harness::machine) fn lowest_volumes(&self) -> Vec<(PathBuf, Redundancy)> {
         let volumes =
             self.pool.devices.iter().flat_map(|whole| Sysfs::mounted().lowest_volumes(whole));

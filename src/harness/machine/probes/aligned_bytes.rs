@@ -45,8 +45,8 @@ impl AlignedBytes {
         AlignedBytes { mapping: mapping.cast(), mapped_bytes, start, length }
     }
 
-    /// Returns a buffer filled with a xorshift sequence from `seed`, which no device can compress
-    /// or deduplicate (M35).
+    /// Returns a buffer filled with a xorshift sequence from `seed`, which a device cannot compress
+    /// (M35).
     pub(crate) fn random(length: usize, seed: u64) -> AlignedBytes {
         let mut bytes = AlignedBytes::zeroed(length);
         let mut state = seed | 1;

@@ -97,7 +97,8 @@ impl PatternFile {
         PatternFile { step_bytes: batch_bytes as u64, block_bytes: block_bytes as u64, ..self }
     }
 
-    /// Writes the next piece, syncs it if the mode requires that, and returns the durations.
+    /// Writes the next `write_bytes` of the pattern, syncs them if the mode requires that, and
+    /// returns the durations.
     pub(in crate::harness::machine) fn write_next(&mut self) -> io::Result<WriteTime> {
         let position = self.position - self.position % self.block_bytes;
         self.position = (self.position + self.step_bytes) % self.pattern.file_bytes;

@@ -34,7 +34,8 @@ impl CpuTicks {
                 Some((cpu.parse::<usize>().ok()?, numbers::<7>(ticks)))
             })
             .collect();
-        // LXCFS lists only a container's own CPUs, and numbers them from 0.
+        // Count every listed CPU as this process's own if no more are listed than it may use,
+        // because LXCFS lists only a container's CPUs and renumbers them from 0.
         let are_all_own = own.is_empty() || all.len() <= own.len();
         let mut sum = CpuTicks::default();
         for (cpu, [user, nice, system, idle, io_wait, irq, soft_irq]) in all {

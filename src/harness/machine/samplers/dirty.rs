@@ -12,11 +12,13 @@ use super::files::value;
 use crate::harness::machine::filesystem::for_each_file;
 use crate::harness::machine::{system_calls, text};
 
-/// The largest fraction of dirty bytes that may belong to other files for a container's or
-/// machine's total to be used. It matches the 10 % margin beyond which a verdict must be right.
+/// The dirty total of a container or machine stands in for the logs' own only if the bytes still
+/// dirty after their sync are below this fraction of those that it cleared. It matches the 10 %
+/// margin beyond which a verdict must be right.
 const FOREIGN_FRACTION_MAX: f64 = 0.1;
 
-/// One sample of the dirty bytes, from each of the sources.
+/// One sample of the bytes not yet written back, as counted for the folders' own files, for the
+/// container and for the whole machine.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct DirtyReading {
     at_s: f64,

@@ -15,8 +15,8 @@ const SECTOR_BYTES: u64 = 512;
 pub(super) struct DriveSet {
     /// The sysfs directories of the disks that keep I/O statistics.
     drives: Vec<PathBuf>,
-    /// The devices that count each written byte once, with their redundancy: see
-    /// [`Sensors::lowest_volumes`].
+    /// The devices whose counters include no RAID copies, each with the redundancy that its file
+    /// system adds: see [`Sensors::lowest_volumes`].
     volumes: Vec<(PathBuf, Redundancy)>,
     /// The `MAJOR:MINOR` numbers of the devices on which a cgroup may limit the directories'
     /// writes.

@@ -23,8 +23,8 @@ use crate::runtime::measure::threads;
 /// The period of the timer whose lateness reveals pauses of the host. It is long enough to let a
 /// CPU enter its idle states.
 const TIMER_PERIOD: Duration = Duration::from_millis(10);
-/// The period of that timer during a load at maximum throughput. The shorter period was measured to
-/// cost 0.5 % of the work of two virtual CPUs.
+/// The period of the timer that reveals pauses of the host, during a load at maximum throughput.
+/// `TIMER_PERIOD` was measured to cost 0.5 % of the work of two virtual CPUs.
 const MAX_THROUGHPUT_TIMER_PERIOD: Duration = Duration::from_millis(200);
 const PF_KTHREAD: u64 = 0x0020_0000;
 
@@ -193,7 +193,8 @@ impl Watch {
         Ok(Watch { drives, run, started: Instant::now(), before, running, timer })
     }
 
-    /// Stops the watch, and adds its measurements to the JSON object `contamination`.
+    /// Stops observing the other processes and the timer, and adds the measurements to the JSON
+    /// object `contamination`.
     fn finish(self, contamination: &mut Value) {
         drop(self.running);
         let late = self.timer.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));

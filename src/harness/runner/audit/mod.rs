@@ -63,8 +63,8 @@ pub enum AuditError {
 
 /// Returns the guarantees that must hold in `cell`, given the workload's faults.
 pub(crate) fn promise(workload: &Workload, cell: &Cell) -> Promise {
-    // A leader that does not wait for the controller can commit records that the next elected
-    // leader lacks.
+    // Records are guaranteed only if the leader waits for the controller to confirm an ISR change.
+    // Otherwise it can commit records that the next elected leader lacks.
     let waits = cell.isr_wait == IsrWait::Controller;
     let withstood = tolerated_lossy_crashes(workload, cell);
     let keeps = waits
@@ -112,9 +112,9 @@ fn lossy_crashes(workload: &Workload) -> usize {
     steps.iter().filter(|step| step.act == Act::Inject).count()
 }
 
-/// Returns how many lossy crashes the cell tolerates. With the ELR and the min-ISR gate on the high
-/// watermark, KIP-966 tolerates min ISR - 1, and otherwise none. The run's lowest min ISR and ELR
-/// level apply (spec/kip966.md 5.1).
+/// Returns how many crashes that lose unsynced data the cell tolerates. With the ELR and the rule
+/// that the high watermark stops below min ISR, KIP-966 tolerates min ISR - 1, and otherwise none.
+/// The run's lowest min ISR and ELR level apply (spec/kip966.md 5.1).
 fn tolerated_lossy_crashes(workload: &Workload, cell: &Cell) -> usize {
     let has_elr = lowest_elr_level(workload) > 0 && cell.hwm_gate == HwmGate::Kip966;
     if has_elr { lowest_min_isr(workload) - 1 } else { 0 }

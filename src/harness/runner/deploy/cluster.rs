@@ -68,7 +68,7 @@ impl<'a> Run<'a> {
         self.progress
             .note(&format!("starting {name} ({})", describe(&self.settings.workload, block)));
         let plan = self.plan(launch, folder.join(name), block);
-        // A lack of space is reported later, before the cell that needs it.
+        // Ignore a lack of space here. It is reported later, before a load that needs the space.
         let _ = self.make_room(2 * self.settings.workload.planned_bytes());
         let (mut standing, is_warm) = match self.take_standing(block) {
             Some(standing) => (standing, true),
@@ -120,15 +120,15 @@ impl<'a> Run<'a> {
     }
 
     /// Marks a stopped cluster's files as deletable by [`Run::make_room`]. Does nothing in a
-    /// session, which deletes its files itself.
+    /// `Session` (a run advanced one repeat at a time), which deletes its files itself.
     fn retire(&mut self, plan: &Plan<'_>, folder: &Path) {
         if self.slices.is_none() {
             self.stopped_folders.extend(on_each_device(plan, folder));
         }
     }
 
-    /// Returns the round-trip times between a cluster's remote hosts, which a session measures only
-    /// once. The list is empty for a local cluster.
+    /// Returns the round-trip times between a cluster's remote hosts. A `Session` measures them
+    /// once and reuses them. The list is empty for a local cluster.
     fn between(&mut self, cluster: &RunningCluster) -> Result<Vec<Link>, RunError> {
         let Some(hosts) = &cluster.hosts else { return Ok(Vec::new()) };
         if let Some(known) = self.slices.as_ref().and_then(|slices| slices.between.clone()) {
@@ -263,7 +263,8 @@ impl<'a> Run<'a> {
         Ok(space::require((launch, hosts), workload, bytes)?)
     }
 
-    /// Whether the next round reuses this cluster. Only Kafka's is reused, and only without faults.
+    /// Returns whether the next round reuses this cluster. Only Kafka's is reused, and only if the
+    /// workload has no faults and does not vary `zone_rtt`.
     fn is_reused(&self, block: &Block, repeat: usize) -> bool {
         let workload = &self.settings.workload;
         let is_last = repeat + 1 == workload.load.repeats || self.is_stopped();

@@ -200,8 +200,8 @@ fn load(
     Ok(outcome)
 }
 
-/// Acts as the operator that the Manual strategy waits for: elects the longest log in every
-/// leaderless partition, once all brokers are back.
+/// Acts as the operator that `unclean_recovery = "manual"` waits for: elects the replica with the
+/// longest log in every leaderless partition. Call it once all brokers are back.
 fn elect_manually(cluster: &Cluster, spec: &CellSpec, injector: &mut Injector<'_>) {
     let deadline = Instant::now() + OPERATOR_TIMEOUT;
     let leaderless = || {

@@ -44,9 +44,9 @@ impl BlockRun<'_, '_> {
         let workload = &self.run.settings.workload;
         let is_local = self.system.seen().is_some() && self.run.deployment.hosts().is_none();
         let pin = is_local && workload.cluster.pin;
-        // Count the CPUs that local nodes take from the load generator. With pinning there are
+        // Count the CPUs that local nodes take from the load generator. With pinning they take
         // none, since this thread is already confined to its own CPUs. Use the highest shard count
-        // of any cell, so that the load generator has the same size in all cells.
+        // of any cell, so that the load generator has the same number of threads in all cells.
         let shards = workload.matrix.shards.iter().copied().max().unwrap_or(1);
         let taken = if is_local && !pin { workload.cluster.brokers * shards + 1 } else { 0 };
         let cpus = allowed_cpus().map_or(1, |cpus| cpus.len());
@@ -135,7 +135,8 @@ impl BlockRun<'_, '_> {
         local.collect()
     }
 
-    /// Runs a probe of the saturation search, with the subscriptions but without a backlog.
+    /// Runs one trial load of the search for the saturation rate. The workload's additional
+    /// consumers run too, except those that drain a backlog.
     pub(crate) fn drive_probe(
         &mut self,
         spec: &CellSpec,
@@ -225,8 +226,8 @@ impl BlockRun<'_, '_> {
                     progress.event(&note);
                 }
                 if now.phase == Phase::WarmUp {
-                    // Restart the CPU samples during every warm-up, which drops those of a measured
-                    // window that was discarded.
+                    // Restart the CPU samples during every warm-up. This drops the samples of a
+                    // measured period that was not steady and so became part of the warm-up.
                     cpu.restart();
                 }
                 progress.cell_goes_on(now);

@@ -85,7 +85,7 @@ pub(crate) struct Run<'a> {
     /// The folders of stopped clusters, which have not been deleted yet.
     pub(crate) stopped_folders: Vec<PathBuf>,
     pub(crate) deleted_logs: DeletedLogs,
-    /// The session's state, if this run is one repeat of a session.
+    /// The state that lasts across repeats, if this run is one repeat of a `Session`.
     pub(crate) slices: Option<&'a mut Slices>,
     /// The callback that tells a session's user about a long wait.
     pub(crate) say: &'a dyn Fn(&str),
@@ -166,7 +166,8 @@ impl<'a, 'b> BlockRun<'a, 'b> {
     }
 
     /// Resolves the cell's rate and builds its specification for the load generator. Returns `None`
-    /// if the run was stopped or the cell has no usable rate.
+    /// if the run was stopped, or if the cell's rate is a percentage of saturation and no rate was
+    /// sustained or the disk lacks room for it.
     pub(crate) fn plan(&mut self, cell: &Cell) -> Result<Option<(Cell, CellSpec)>, RunError> {
         if self.run.is_stopped() || !self.find_saturation(cell)? {
             return Ok(None);
@@ -450,9 +451,10 @@ impl<'a, 'b> BlockRun<'a, 'b> {
     /// only a warning.
     ///
     /// Kafka's topics are deleted because a Kafka cluster lives for the whole run, to stay warm,
-    /// and its leaders read every partition of a fetch session for each fetch. A topic that
-    /// republishes its log is deleted because it would republish again at a later cell's fault, and
-    /// add to that cell's traffic.
+    /// and its leaders read every partition of a fetch session for each fetch. In a workload with
+    /// faults, a topic whose new leader uploads its log to the object store again (`republish`) is
+    /// deleted because a later cell's fault would repeat that upload, and add to that cell's
+    /// traffic.
     fn delete_finished_topic(&mut self, topic: &str) {
         let workload = &self.run.settings.workload;
         let republishes = !workload.faults.is_empty()

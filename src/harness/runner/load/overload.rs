@@ -12,8 +12,9 @@ use crate::load::driver::load::LoadMode;
 use crate::load::driver::spec::CellSpec;
 use crate::load::driver::{Phase, Progress};
 
-/// The number of consecutive bad seconds that end a load. The value is a convention: a pause of
-/// three seconds affects at most four one-second intervals, and so is not enough.
+/// The number of consecutive seconds of too few or too late acknowledgements that can end a load.
+/// The value is a convention: a pause of three seconds affects at most four one-second intervals,
+/// and so is not enough.
 const SECONDS_IN_A_ROW: u32 = 5;
 /// The backlog, in seconds of load, above which a load that keeps falling behind is ended. It is
 /// twice the backlog that a verdict attributes to a temporary stall.

@@ -11,15 +11,17 @@ use crate::harness::deployment::monitor::agent::HostRequest;
 use crate::harness::machine::aftermath;
 use crate::harness::runner::deploy::deployment::Deployment;
 
-/// The longest cool-down outside a session, as a multiple of one cell's warm-up plus measured
-/// period. Such a run has no time budget, and this limit keeps short runs short.
+/// The longest wait for disk stalls to end (cool-down) in an ordinary run, as a multiple of one
+/// cell's warm-up plus measured period. Unlike a `Session`, an ordinary run has no time budget, and
+/// this limit keeps short runs short.
 const COOL_DOWN_PER_LOAD: u32 = 2;
 
 pub(crate) fn cool_down_max(workload: &Workload) -> Duration {
     (workload.load.warmup + workload.load.duration) * COOL_DOWN_PER_LOAD
 }
 
-/// The cool-down budget for the remaining cells of a session's repeat.
+/// The time that the remaining cells of one repeat of a `Session` may spend waiting for disk stalls
+/// to end (cooling down).
 #[derive(Default)]
 pub(crate) struct CoolDownBudget {
     left: Duration,
@@ -31,8 +33,9 @@ impl CoolDownBudget {
         CoolDownBudget { left: for_each * cells, cells }
     }
 
-    /// Returns how long the next cell may cool down. That is the remaining budget minus `quiet` for
-    /// each later cell, but at least `quiet` if the budget allows it.
+    /// Returns how long the next cell may cool down. `quiet` is the stall-free time that ends a
+    /// cool-down. The result is the remaining budget minus `quiet` for each later cell, but at
+    /// least `quiet` if the budget allows it.
     fn allowed(&self, quiet: Duration) -> Duration {
         let for_later = quiet * self.cells.saturating_sub(1);
         self.left.saturating_sub(for_later).max(quiet).min(self.left)

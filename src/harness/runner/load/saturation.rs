@@ -23,7 +23,7 @@ use crate::config::workload::{Arrival, Pacing};
 use crate::load::driver::outcome::{CellOutcome, Counts};
 use crate::runtime::measure::evidence::LoadEvidence;
 
-/// The maximum number of open-loop probes.
+/// The most fixed-rate trial loads (probes) in one search for the saturation rate.
 const PROBES_MAX: usize = 9;
 /// The search ends when the failed rate is within this factor of the sustained one.
 const FINAL_RATIO: f64 = 1.05;
@@ -131,7 +131,7 @@ pub(crate) fn search<E>(
     Ok(Some(search.found()))
 }
 
-/// Returns the rate, in records per second, at which the allowed lag of a probe of `duration`
+/// Returns the rate, in records per second, at which `LAG_FRACTION_MAX` of a probe of `duration`
 /// amounts to one record.
 fn least_per_s(duration: Duration) -> u64 {
     let records = 1.0 / LAG_FRACTION_MAX;

@@ -40,8 +40,8 @@ const WARM_UP: Duration = Duration::from_millis(50);
 const WARM_UP_MAX: Duration = Duration::from_secs(2);
 /// The minimum number of warm-up records per partition. The first one creates the logs.
 const WARM_UP_RECORDS: f64 = 2.0;
-/// The backlog, in time behind the schedule, at which a fixed-rate load is abandoned. A long run
-/// may lag by 5 % of its duration if that is more.
+/// The backlog, in time behind the schedule, at which a fixed-rate load with a `Cutoff` is
+/// abandoned. The limit is 5 % of the load's duration, or `Cutoff::stall_max`, if either is more.
 const BACKLOG_MAX: Duration = Duration::from_secs(8);
 /// How long the backlog may drain after a run with continuous write-back. This is short because
 /// such a run is deliberately overloaded, and only its throughput matters.
@@ -60,8 +60,8 @@ pub(crate) struct Method {
     /// first measurement. This cannot be combined with faults, because the audit expects a log to
     /// hold only one repeat's records.
     pub(crate) warms_topics: bool,
-    /// The limits at which a load is abandoned. They are set if each cell is one long, unbroken run
-    /// instead of many short repeats.
+    /// The limits on backlog and records at which a load is abandoned. They are set if each cell is
+    /// measured in one long run instead of many short repeats.
     pub(crate) cutoff: Option<Cutoff>,
     /// The detector that ends a long run as soon as it has clearly failed, if that is wanted.
     pub(crate) overload: Option<Overload>,
@@ -92,11 +92,13 @@ pub(crate) struct Method {
     pub(crate) write_bytes_max: Option<f64>,
     /// The upper bound of the random delay that is added to each fault's planned time.
     pub(crate) fault_jitter: Duration,
-    /// Whether to skip the cells that disable both the min-ISR gate and the wait for the
-    /// controller, so that only one rule is disabled at a time.
+    /// Whether to skip the cells that disable two of KIP-966's rules at once: that the high
+    /// watermark stops below min ISR, and that a leader waits for the controller to confirm an ISR
+    /// change.
     pub(crate) drops_one_rule_at_a_time: bool,
-    /// Whether every topic keeps KIP-966's rules, whatever its cell specifies. The cells then do
-    /// not differ, which makes the comparison a null (A/A) test.
+    /// Whether every topic stops its high watermark below min ISR and waits for the controller's
+    /// ISR confirmation (KIP-966), whatever its cell specifies. The cells then do not differ, which
+    /// makes the comparison a null (A/A) test.
     pub(crate) keeps_all_rules: bool,
 }
 
@@ -251,7 +253,8 @@ impl BlockRun<'_, '_> {
         Ok(self.fit(spec, cell.durability))
     }
 
-    /// Creates the topics of a new cluster, and waits until every replica has stored a record.
+    /// Creates each cell's topic and sends a short `acks=all` load to all its partitions, so that
+    /// every replica has stored a record. Does nothing unless `Method::warms_topics` is set.
     pub(crate) fn warm_up(&mut self, block: &Block) -> Result<(), RunError> {
         if (self.is_warm && !self.method().stays_warm) || !self.method().warms_topics {
             return Ok(());
@@ -300,7 +303,8 @@ impl BlockRun<'_, '_> {
         Ok(())
     }
 
-    /// Starts continuous write-back. On remote hosts it runs until the logs are synced.
+    /// Starts continuous write-back of the brokers' files, if `Method::writes_back` is set. On
+    /// remote hosts it runs until the logs are synced.
     pub(crate) fn start_flushers(&self) -> Result<Option<Periodic>, RunError> {
         let Some(cluster) = self.system.seen().filter(|_| self.method().writes_back) else {
             return Ok(None);

@@ -70,8 +70,9 @@ impl<'a> Subscribers<'a> {
         self
     }
 
-    /// Runs the subscribers while `drive` runs the cell's load, and adds their measurements to its
-    /// outcome. The load must report to the same `Tap` as the subscribers.
+    /// Runs the additional consumers while `drive` runs the cell's load, and adds their
+    /// measurements to its outcome. The load generator must publish its progress to the same `Tap`
+    /// that these consumers read.
     pub(crate) fn beside(
         &self,
         drive: impl FnOnce() -> Result<LoadOutcome, RunError>,

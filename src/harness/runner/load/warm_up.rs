@@ -22,8 +22,8 @@ use crate::harness::runner::run::RunError;
 /// The number of consecutive load windows whose median latencies must agree for the latency to
 /// count as stable.
 const WINDOWS: usize = 3;
-/// The largest ratio between the highest and the lowest of those windows' medians that counts as
-/// agreement.
+/// Latency counts as stable if the highest median of the last `WINDOWS` warm-up loads is at most
+/// this multiple of the lowest.
 const MEDIAN_RATIO_MAX: f64 = 1.1;
 /// The most warm-up windows. If Kafka is not warm by then, the run continues with a warning, and
 /// reports show no ratios to Kafka.
@@ -52,8 +52,9 @@ struct Window {
 }
 
 impl BlockRun<'_, '_> {
-    /// Runs each kind of cell once, then closed-loop windows until Kafka is warm. A cluster that
-    /// was warmed up in an earlier round gets one window.
+    /// Warms up Kafka's JVMs: runs one cell for each durability mode and `acks`, then repeats a
+    /// short load (a window) until latency is stable and the JIT compilers are idle, or a limit is
+    /// reached. A cluster that was warmed up in an earlier round gets at most one window.
     pub(crate) fn warm_up_jvm(&mut self, block: &Block) -> Result<(), RunError> {
         let window = self.run.settings.workload.load.level_window;
         let has_stayed_warm = self.is_warm && self.method().stays_warm;
@@ -141,7 +142,7 @@ impl BlockRun<'_, '_> {
         let duration = workload.load.level_window;
         let spec = CellSpec { topic, warmup: WINDOW_WARMUP, duration, ..spec };
         let spec = self.fit(spec, cell.durability);
-        // A lack of space is reported before the cell that needs it.
+        // Ignore a lack of space here. It is reported before a measured load that needs the space.
         let _ = self.run.make_room(2 * workload.planned_cell_bytes(cell));
         let (compilers, began) = (self.compilers(), Instant::now());
         let driven = self.drive(&spec);
@@ -169,7 +170,8 @@ fn code_paths(cells: &[Cell]) -> Vec<Cell> {
     let mut paths: Vec<Cell> = Vec::new();
     for cell in cells {
         if !paths.iter().any(|path| (path.durability, path.acks) == (cell.durability, cell.acks)) {
-            // A percentage of the saturation rate cannot be resolved yet.
+            // Use a closed loop if the rate is a percentage of the saturation rate, which has not
+            // been searched for yet.
             let is_share = matches!(cell.pacing, Pacing::Share { .. });
             paths.push(Cell {
                 pacing: if is_share { Pacing::Closed } else { cell.pacing },

@@ -24,8 +24,9 @@ const FIRST_NOTICE: Duration = Duration::from_secs(3);
 const NOTICE_INTERVAL: Duration = Duration::from_secs(20);
 
 impl BlockRun<'_, '_> {
-    /// Returns the write-back state of the brokers' logs after a long, unbroken run. In the
-    /// page-cache mode, first syncs the logs, and also returns the period that the sync took.
+    /// Returns the write-back state of the brokers' logs after a cell that is measured in one long
+    /// run (`Method::cutoff`), and an empty state otherwise. In the page-cache mode, first syncs
+    /// the logs, and also returns the period that the sync took.
     pub(super) fn finish_write_back(
         &self,
         cell: &Cell,
@@ -73,8 +74,8 @@ impl BlockRun<'_, '_> {
                 notice_at += NOTICE_INTERVAL;
                 (self.run.say)(&notice(&logs));
             }
-            // Pause for at least four times as long as the poll took, because sampling many files
-            // uses CPU time that the write-back needs.
+            // Pause for four times as long as the poll took if that is longer, up to `PAUSE_MAX`,
+            // because sampling many files uses CPU time that the write-back needs.
             let pause = (began.elapsed() / READINGS_PER_WAIT).max(4 * polled.elapsed());
             thread::sleep(pause.clamp(PAUSE_MIN, PAUSE_MAX));
         }

@@ -135,7 +135,8 @@ fn reply_of(error: &ClientError) -> Option<Reply> {
 
 impl BrokerProbes {
     /// Starts one probe thread for each of `brokers`. `late_limit` is the latency above which a
-    /// record is late, and silences shorter than half of it are ignored.
+    /// record is late. Periods without a response are ignored up to half of that, or up to `TICK`
+    /// if that is longer.
     pub(super) fn start(
         access: &Access,
         brokers: &[Endpoint],

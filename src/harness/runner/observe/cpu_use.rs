@@ -86,8 +86,8 @@ impl CpuUse {
         *self = CpuUse::new(self.samples_threads, self.hosts.as_ref());
     }
 
-    /// Takes a sample if the cell is in its measured period. This costs two system calls per
-    /// process, on the load generator's thread.
+    /// Takes a sample if the cell is in its measured period. Unless threads are sampled too, this
+    /// costs two system calls per process, on the load generator's thread.
     pub(crate) fn look(&mut self, cluster: Option<&Cluster>, now: &Progress<'_>) {
         if now.phase != Phase::Measuring {
             return;

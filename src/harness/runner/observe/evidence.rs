@@ -113,8 +113,9 @@ fn store_since(before: &Statuses, after: &Statuses) -> StoreEvidence {
         };
         store.failures += increase(FAILURES);
         store.fallback_bytes += increase(FALLBACK_BYTES);
-        // Keep the last error after a mere fallback too, because a broker that abandoned the object
-        // store in an earlier cell may not have tried it in this one.
+        // Also keep the last error if the broker only fell back to replicating without the object
+        // store. A broker that gave up on the store in an earlier cell may not have tried it in
+        // this one.
         if increase(FAILURES) > 0 || (store.last_error.is_none() && increase(FALLBACK_BYTES) > 0) {
             store.last_error = status.get(LAST_ERROR).filter(|error| !error.is_empty()).cloned();
         }

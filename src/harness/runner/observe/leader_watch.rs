@@ -27,7 +27,8 @@ pub(crate) struct Watched {
 /// Follows the metadata log until `stop` is set, and returns the controller's decisions that
 /// concern the first partition of `topic`.
 pub(crate) fn watch(controllers: &[SocketAddr], topic: &str, stop: &AtomicBool) -> Watched {
-    // Elections before this time are complete, so their leaders are not polled.
+    // Poll a new leader only for elections after this time, since earlier ones are already
+    // complete.
     let begun = clock::now();
     let mut watched = Watched::default();
     let ended = leadership::watch(controllers, topic, stop, &mut |heard| match heard {

@@ -56,7 +56,8 @@ pub(crate) struct Load {
     pub(crate) mode: DurabilityMode,
     /// The number of partitions, which must be at least 1.
     pub(crate) partitions: usize,
-    /// The bytes per second over all partitions. With `None`, each producer keeps its window full.
+    /// The bytes per second over all partitions. With `None`, each producer keeps `WINDOW_BYTES` in
+    /// flight.
     pub(crate) bytes_per_s: Option<f64>,
     /// If set, each log is written back as it grows, and is overwritten from the start once it
     /// reaches this many bytes. A buffered log is synced before that, since a page that is
@@ -95,8 +96,8 @@ type Frame<'a> = Arc<&'a mut [u8]>;
 struct Replica {
     log: File,
     roller: Option<Roller>,
-    /// The memory for received frames. It holds a whole window, so that the receiver never waits
-    /// for a free buffer.
+    /// The memory for received frames. It holds more than the `WINDOW_BYTES` that can be in flight,
+    /// so that the receiver never waits for a free buffer.
     memory: AlignedBytes,
 }
 
@@ -106,8 +107,8 @@ impl Load {
     pub(crate) fn run(&self, directory: &Path) -> io::Result<Measurements> {
         let mut replicas = self.create_replicas(directory)?;
         let figures = self.replicate(&mut replicas);
-        // Report a background thread's error first, because a failure to seal a segment is the
-        // cause of a failed roll.
+        // Report a background thread's error first. If syncing a full segment failed there, the
+        // writer sees only that its next segment roll fails.
         for roller in replicas.into_iter().filter_map(|replica| replica.roller) {
             roller.finish()?;
         }
@@ -393,7 +394,7 @@ fn write_frames(mut to: impl Write, frames: &[Frame<'_>]) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    /// A load of 103 frames of 100,001 bytes, which is more than one window.
+    /// A load of 103 frames of 100,001 bytes, which is more than `WINDOW_BYTES`.
     const LOAD: Load = Load {
         mode: DurabilityMode::PageCache,
         partitions: 1,

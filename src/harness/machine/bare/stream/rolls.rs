@@ -35,7 +35,7 @@ pub(crate) enum Expiry {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rolls {
-    /// The segment size, in bytes. The log rolls after the commit group that reaches this size.
+    /// The segment size, in bytes. The log rolls after the write that reaches this size.
     pub(crate) segment_bytes: u64,
     pub(crate) expiry: Expiry,
     /// Whether write-back is started as the segment grows, instead of only when the log rolls.

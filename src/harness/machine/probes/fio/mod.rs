@@ -26,8 +26,8 @@ use crate::harness::machine::filesystem::{NotEnoughSpace, require_free_space};
 pub use output::{FioLatency, FioResult, parse};
 
 /// The write size of [`sequential_buffered_bandwidth`] in bytes, which equals the batch size of a
-/// throughput run. The file size below is large enough to time, but is reached before write-back
-/// begins.
+/// throughput run. `SEQUENTIAL_FILE_BYTES` is large enough to time, and small enough to be written
+/// before the kernel begins write-back.
 const SEQUENTIAL_WRITE_BYTES: usize = 64 << 10;
 const SEQUENTIAL_FILE_BYTES: u64 = 384 << 20;
 const SEQUENTIAL_RUNS: usize = 3;

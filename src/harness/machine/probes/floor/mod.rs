@@ -41,19 +41,20 @@ use super::samples::Samples;
 use super::scratch::{Scratch, ScratchError};
 use crate::harness::machine::text;
 
-/// The parameters with which the parts of a floor are measured.
+/// The parameters for measuring the round trips and writes whose sum is the floor, a lower bound on
+/// an acknowledgement's latency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FloorSettings {
-    /// The operations per second in each part. This is normally the run's rate, and must be at
-    /// least 1.
+    /// The operations per second with which each round trip or write is measured. This is normally
+    /// the run's rate, and must be at least 1.
     pub rate_per_second: u32,
     /// The payload of one operation in bytes, which is the run's record or batch size.
     pub record_bytes: usize,
     /// The number of brokers that share the directory's device, and so the number of simultaneous
     /// writers.
     pub broker_count: usize,
-    /// How long each part is measured. About one second gives a stable median at 500 operations per
-    /// second.
+    /// How long each kind of round trip or write is measured. About one second gives a stable
+    /// median at 500 operations per second.
     pub part_duration: Duration,
 }
 
@@ -74,9 +75,9 @@ pub struct Floors {
     /// The durable write times (D in the formulas), with one entry for each requested mode that
     /// waits for the device.
     pub durable: Vec<DurableFloor>,
-    /// The delays with which a sleeping thread wakes up on this host. They are not part of any
-    /// floor, but show how much of a latency measured from the intended send time is due to the
-    /// load generator's timer.
+    /// The delays with which a sleeping thread wakes up on this host. They are not added to any
+    /// latency bound, but show how much of a latency measured from the intended send time is due to
+    /// the load generator's timer.
     pub timer_overshoot: Samples,
 }
 
@@ -93,7 +94,8 @@ pub struct DurableFloor {
     pub together: Samples,
 }
 
-/// The median times from which one floor is computed, in nanoseconds.
+/// The median times, in nanoseconds, from which one floor (a lower bound on an acknowledgement's
+/// latency) is computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FloorParts {
     /// The loopback round trip to one peer (R in the formulas).

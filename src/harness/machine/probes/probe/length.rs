@@ -1,17 +1,19 @@
-//! Decides how long one row of a probe is measured.
+//! Decides how long one row of a probe's latency tables (one durability mode and write size) is
+//! measured.
 
 use std::time::Duration;
 
 use super::super::samples::P99_SAMPLES_MIN;
 
-/// By default, a row runs at least this long, unless it has written [`BYTES_MIN`] by then.
+/// By default, a row of a latency table is measured for at least this long, unless it has written
+/// [`BYTES_MIN`] by then.
 const DURATION_MIN: Duration = Duration::from_millis(400);
 const BYTES_MIN: u64 = 64 << 20;
 /// By default, a row ends after this time even if it has too few writes for a p99.
 const DURATION_MAX: Duration = Duration::from_secs(10);
 
-/// The default minimum duration of the row of appends that the headline quotes, followed by its
-/// maximum. That row runs longer than the others, so that its p99 includes periodic pauses and so
+/// The default minimum duration of the first row of appends, which the first line of the output
+/// quotes. That row runs longer than the others, so that its p99 includes periodic pauses and so
 /// that a hard disk also gets a p99.
 const HEADLINE_DURATION_MIN: Duration = Duration::from_secs(3);
 const HEADLINE_DURATION_MAX: Duration = Duration::from_secs(30);
@@ -34,7 +36,8 @@ impl Length {
         chosen.map_or(Length::until_p99(DURATION_MIN, DURATION_MAX), Length::exactly)
     }
 
-    /// Returns the length of the row that the headline quotes.
+    /// Returns the limits for the first row of appends, which the first line of the output quotes.
+    /// `chosen` is the user's duration, if there is one.
     pub(super) fn of_headline(chosen: Option<Duration>) -> Length {
         let default = Length::until_p99(HEADLINE_DURATION_MIN, HEADLINE_DURATION_MAX);
         chosen.map_or(default, Length::exactly)

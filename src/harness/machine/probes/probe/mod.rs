@@ -49,13 +49,13 @@ pub(crate) const WRITE_BYTES: [usize; 2] = [4 << 10, 64 << 10];
 /// larger than a device's small cache of hot blocks, and small enough to fill quickly.
 const FILE_BYTES: u64 = 64 << 20;
 
-/// The rate of the paced writes, per second. It represents a light load, under which the CPU and
-/// the device go idle between writes.
+/// The writes per second of the probe's fixed-rate measurement. It represents a light load, under
+/// which the CPU and the device go idle between writes.
 const PACED_RATE_PER_SECOND: u32 = 500;
 const PACED_DURATION: Duration = Duration::from_millis(500);
 
-/// The number of rounds of each cell when the probe is interleaved with fio. The median of three
-/// discards one outlier.
+/// The number of rounds for each mode and write size when the probe is interleaved with fio. The
+/// median of three discards one outlier.
 const ROUNDS_WITH_FIO: u32 = 3;
 
 /// The peak disk space that a probe uses, in bytes: the file of the latency tables, and the growing
@@ -69,7 +69,8 @@ pub(crate) struct Settings {
     pub(crate) with_fio: bool,
     /// The size of each write in bytes, if it replaces [`WRITE_BYTES`].
     pub(crate) write_bytes: Option<usize>,
-    /// A fixed duration for each row. By default, a row runs until it has enough writes for a p99.
+    /// A fixed duration for each row of the latency tables. By default, a row runs until it has
+    /// enough writes for a p99 or reaches a time limit.
     pub(crate) row_duration: Option<Duration>,
 }
 
@@ -156,8 +157,8 @@ fn measure(directory: &Path, settings: Settings, with_appends: bool) -> Result<R
         modes.iter().map(move |&(mode, block_bytes)| (mode, size.next_multiple_of(block_bytes)))
     });
 
-    // Measure the appends first, so that the headline result comes from a disk that no other row
-    // has loaded yet.
+    // Measure the appends first, so that the result on the output's first line comes from a disk
+    // that no other measurement has loaded yet.
     let mut appends = Vec::new();
     for (mode, write_bytes) in rows.clone().filter(|(mode, _)| with_appends && mode.is_synced()) {
         let length = if appends.is_empty() { Length::of_headline } else { Length::of_row };

@@ -22,8 +22,8 @@ use crate::runtime::measure::threads;
 
 const WRITE_BYTES: u64 = 4 << 20;
 
-/// The size of the ballast file, and the total bytes to write to it. Both are multiples of
-/// `WRITE_BYTES`.
+/// The size of the filler file that preconditions a disk (the ballast), and the total bytes to
+/// write to it. Both are multiples of `WRITE_BYTES`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BallastPlan {
     pub(crate) ballast_bytes: u64,

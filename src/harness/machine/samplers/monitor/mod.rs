@@ -29,7 +29,7 @@ pub(crate) enum Request {
     Probe { folder: usize, flushes: bool, speed: bool },
     /// Starts preconditioning the disk by writing a large filler file, the ballast.
     Precondition { folder: usize, plan: BallastPlan },
-    /// Responds with the bytes of ballast still to be written.
+    /// Responds with the bytes that preconditioning has yet to write to its filler files.
     Remaining,
     /// Writes back all dirty data. A failure is stored until [`Request::WriteError`] asks for it.
     WriteBack,

@@ -50,8 +50,8 @@ pub(crate) struct Effort {
     /// The interval at which the sampler polls for stalls, which is also the shortest interval
     /// between samples.
     poll: Duration,
-    /// The longest interval between samples. The interval grows with the length of the stall, and
-    /// even an exhausted CPU budget does not extend it beyond this.
+    /// The longest interval between samples during a stall. The interval grows with the length of
+    /// the stall, and even an exhausted CPU budget does not extend it beyond this.
     gap_max: Duration,
     baseline_every: Duration,
     /// The inverse of the sampler's CPU budget. With 50, sampling may use 1/50 of one CPU's time.
@@ -237,13 +237,14 @@ impl Budget {
     }
 }
 
-/// The samples that are kept: those of each stall, preceded by the last baseline sample before it.
+/// The samples that are kept: those of each stall, preceded by the last of the periodic samples
+/// that are taken between stalls (baselines).
 #[derive(Default)]
 struct Kept {
     stalls: Vec<Vec<Sample>>,
     size: usize,
-    /// An evenly thinned selection of the other baseline samples. These serve as evidence for
-    /// stalls that end before they can be sampled.
+    /// An evenly thinned selection of the other samples from between stalls. These serve as
+    /// evidence for stalls that end before they can be sampled.
     baselines: Vec<Sample>,
     thinning: Thinning,
 }

@@ -17,14 +17,14 @@ use crate::runtime::engine::affinity;
 use crate::runtime::measure::stalls::spans::Spans;
 use crate::runtime::measure::{clock, threads};
 
-/// The most CPUs for which every CPU gets a sleeper. A load generator and three brokers use all of
-/// four CPUs, so a pause of any single CPU counts.
+/// The largest CPU count at which every CPU gets a sleeping thread that detects pauses. A load
+/// generator and three brokers use all of four CPUs, so a pause of any single CPU counts.
 const SMALL_MACHINE_CPUS: usize = 4;
-/// The number of sleepers on a larger machine, each on its own CPU. A pause counts only if it
-/// delays all of them.
+/// The number of sleeping threads that detect pauses on a machine with more than
+/// `SMALL_MACHINE_CPUS`, each on its own CPU. A pause counts only if it delays all of them.
 const LARGE_MACHINE_SLEEPERS: usize = 2;
-/// The least lateness that counts as a delay, in nanoseconds. A CPU leaves even its deepest idle
-/// state in less time.
+/// The least lateness of a sleeping thread's wake-up that counts as a delay, in nanoseconds. A CPU
+/// leaves even its deepest idle state in less time.
 const LATE_MIN_NS: u64 = 1_000_000;
 
 /// The periods in which the sleepers woke late, by cause.
@@ -34,7 +34,7 @@ pub(super) struct Delays {
     pub(super) pauses: Spans,
     /// The periods in which the machine ran, but this process was stopped or throttled.
     pub(super) stops: Spans,
-    /// The periods in which a sleeper waited for a CPU.
+    /// The periods in which a woken thread waited for a CPU.
     pub(super) crowded: Spans,
 }
 

@@ -29,8 +29,8 @@ const DELETE_TOPICS_VERSION: i16 = 5;
 /// was done.
 type Injected = Result<(MonotonicTime, String), NotInjected>;
 
-/// Returns the function that injects `kind`, or `None` if that is not a replacement fault. The
-/// function takes the cluster, the broker's id and the topic under load.
+/// Returns the function that injects `kind`, or `None` unless that is `replace-disk` or
+/// `recreate-topic`. The function takes the cluster, the broker's id and the topic under load.
 pub(super) fn injection(kind: FaultKind) -> Option<fn(&mut Cluster, BrokerId, &str) -> Injected> {
     match kind {
         FaultKind::ReplaceDisk => Some(replace_disk),

@@ -22,8 +22,8 @@ use crate::load::driver::{Phase, Progress};
 use crate::runtime::measure::histogram::LatencyHistogram;
 
 const ROUNDS: u32 = Load::STEADY_ROUNDS;
-/// How long before the end of the window its last round is closed, which leaves time to postpone
-/// the window before the load ends.
+/// How long before the end of the measured period (the window) its last sub-interval (round) is
+/// closed. This leaves time to postpone the window before the load ends.
 const LAST_ROUND_MARGIN: Duration = Duration::from_millis(400);
 /// The age at which the kernel writes back dirty pages by default (`vm.dirty_expire_centisecs`).
 const DIRTY_EXPIRY: Duration = Duration::from_secs(30);
@@ -45,7 +45,8 @@ pub(crate) struct Written {
 pub(crate) struct Judge<'a> {
     workload: &'a Workload,
     cell: Cell,
-    /// The start of the window, relative to the start of the load.
+    /// The start of the measured period (the window), relative to the start of the load. It moves
+    /// later each time that a window is not steady.
     pub(crate) warmup: Duration,
     pub(crate) window: Duration,
     /// The number of records and the total time of the windows that were discarded as not steady.
@@ -70,7 +71,8 @@ impl<'a> Judge<'a> {
         judge
     }
 
-    /// The latest start at which the window still ends within the maximum duration.
+    /// Returns the latest start of the measured period (the window) at which it still ends within
+    /// the workload's maximum duration.
     fn latest(&self) -> Duration {
         self.workload.load.warmup + self.workload.load.duration.saturating_sub(self.window)
     }
@@ -185,8 +187,8 @@ impl<'a> Judge<'a> {
             rounds::unevenness(&self.rounds, tracks_latency).into_iter().collect();
         let crossed = self.crossed(self.warmup, records_per_s, devices);
         let mut missing = vec![SEGMENT_ROLL];
-        // Write-back cannot be confirmed without device counters, so it is not required then. The
-        // user's `load.device_cache_bytes` decides instead.
+        // Require write-back to have begun only if there are device counters to confirm it. Without
+        // counters, the window can be steady only with `load.device_cache_bytes = 0`.
         if !devices.is_empty() {
             missing.push(WRITE_BACK);
         }
