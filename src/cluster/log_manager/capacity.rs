@@ -78,8 +78,8 @@ impl OpenReplicas {
         self.count() < replicas_max(self.connections.limit_beside())
     }
 
-    /// Fails with `EMFILE` once logs hold half of all file descriptors. Connections, reads of
-    /// sealed segments and background tasks need the other half.
+    /// Fails with `EMFILE` once the number of open replicas reaches half of the open-file limit.
+    /// Connections, reads of sealed segments and background tasks need the other descriptors.
     pub(super) fn check_descriptors(&self) -> io::Result<()> {
         match self.count() < open_files_max() / 2 {
             true => Ok(()),
@@ -95,7 +95,8 @@ impl OpenReplicas {
         self.unserved.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// Returns whether every shard has opened every replica that it is to host.
+    /// Returns whether no replica on any shard is unserved, that is, failed to open for lack of
+    /// file descriptors or disk space.
     pub(crate) fn are_complete(&self) -> bool {
         self.unserved.load(Ordering::Relaxed) == 0
     }
@@ -125,7 +126,8 @@ fn open_files_max() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
-/// Returns the broker's current resources; `None` if its data directory cannot be queried.
+/// Returns the broker's current open-file limit, free disk space and number of open replicas;
+/// `None` if its data directory cannot be queried.
 pub(crate) fn resources(config: &BrokerConfig, open: &OpenReplicas) -> Option<Resources> {
     let replicas = open.count();
     let space = statvfs(&config.data_dir).ok()?;

@@ -24,7 +24,8 @@ pub(crate) struct Log {
     open: OpenReplicas,
     counted: Option<OpenReplica>,
     has_refused: bool,
-    /// Records below this offset may have been committed under metadata that the controllers lack.
+    /// Records below this offset may have been committed under metadata that the controllers lost
+    /// in a restore from backup. They are copied to `stray/` before a truncation drops them.
     pub(super) unverified_end: Offset,
     warn: Warn,
 }
@@ -35,7 +36,7 @@ impl Log {
         Log { log, config, open, counted, has_refused: false, unverified_end: Offset::ZERO, warn }
     }
 
-    /// Returns the underlying log, which the simulator's negative controls inspect.
+    /// Returns the underlying log, for the simulator's deliberately injected bugs.
     pub(crate) fn partition_log(&self) -> &PartitionLog {
         &self.log
     }
@@ -110,7 +111,8 @@ impl shard::Log for Log {
             self.refuse(&capacity::too_few_files());
             return Ok(false);
         }
-        // The files are created in the background, where a failure ends the broker.
+        // Check for space now: the files are created in the background, where a failure ends the
+        // broker.
         if !self.log.has_files() && !self.log.has_space_for_files() {
             self.refuse(&capacity::full_disk());
             return Ok(false);

@@ -46,16 +46,18 @@ pub(crate) struct LogManager {
     storage: ShardStorage,
     stored: StoredLogs,
     metadata: MetadataCopy,
-    /// Whether the data directory had no copy of the metadata, so that the broker may not notice
-    /// that the controllers were restored from a backup.
+    /// Whether the data directory had no usable copy of the cluster metadata, so that the broker
+    /// may not notice that the controllers were restored from a backup.
     pub(crate) is_unverified: bool,
-    /// The leader epoch of the partition that is opened next.
+    /// The current leader epoch, according to the metadata, of the partition whose log is opened
+    /// next. A higher epoch in that log may be damage.
     expected_epoch: LeaderEpoch,
     /// The counts of open and unserved replicas, which all shards share.
     open: OpenReplicas,
     /// The replicas that could not be opened for lack of file descriptors or disk space.
     unserved: BTreeSet<TopicPartition>,
-    /// The earliest time at which the `unserved` replicas are tried again.
+    /// The earliest time at which the `unserved` replicas, and moves to `stray/` that a full disk
+    /// prevented, are tried again.
     retry_at: Option<MonotonicTime>,
     warn: Warn,
 }
@@ -111,11 +113,11 @@ impl LogManager {
             return Ok(Opened::NotServed);
         }
         if self.is_superseded(id) {
-            // The current metadata does not know all of a superseded log's epochs, so a higher
-            // epoch is no sign of damage.
+            // A superseded log was written before the cluster's metadata was rebuilt. The current
+            // metadata does not know all of its epochs, so a higher epoch is no sign of damage.
             self.expected_epoch = LeaderEpoch(i32::MAX);
         }
-        // Opening blocks, and responses must not wait for it.
+        // Opening a log blocks the shard, so submit the queued responses first.
         io.submit_now();
         let directory = self.log_directory(id, name);
         let config = match name {
@@ -170,8 +172,8 @@ impl LogManager {
         Ok(())
     }
 
-    /// Prepares to open a log: finishes a delayed start, claims the directory, and checks that a
-    /// file descriptor is available.
+    /// Prepares to open a log: finishes a start-up that a full disk delayed, readies `directory`
+    /// (which may move the log back from `stray/`), and checks that a file descriptor is available.
     fn prepare_to_open(
         &mut self,
         id: TopicPartition,
@@ -380,9 +382,9 @@ impl LogManager {
             })
         });
         let mut vouched: Vec<_> = vouched.collect();
-        // If the broker started on a full disk and has opened no log since, the journal is still
-        // not replayed. Replay it now, because the next process would not know which logs this one
-        // has deleted.
+        // If the broker started on a full disk and has opened no log since, the journal (the
+        // shard's shared write-ahead log) is still not replayed. Replay it now, because the next
+        // process would not know which logs this one has deleted.
         match self.finish_start(io.now()) {
             Err(error) if capacity::remedy(&error).is_some() => self.open.add_unserved(),
             started => vouched.extend(started.err().map(Err)),

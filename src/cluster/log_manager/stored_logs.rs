@@ -24,7 +24,8 @@ const ADDED_PREFIX: &str = "replica-added-at.";
 pub(super) struct StoredLogs {
     data_dir: PathBuf,
     directories: BTreeMap<TopicPartition, PathBuf>,
-    /// Directories of unknown replicas that a full disk kept from being set aside.
+    /// The directories of replicas that the controllers do not know, which a full disk kept from
+    /// being moved to `stray/`.
     postponed: BTreeMap<PathBuf, TopicPartition>,
     has_strays: bool,
     pub(super) superseded: SupersededLogs,
@@ -116,7 +117,7 @@ impl StoredLogs {
         Ok(())
     }
 
-    /// Returns whether a log of `id` was set aside, and [`StoredLogs::claim`] may move it back.
+    /// Returns whether a log of `id` is in `stray/`, and [`StoredLogs::claim`] may move it back.
     pub(super) fn has_stray_to_restore(&self, id: TopicPartition) -> bool {
         self.has_strays && !self.adding.contains_key(&id) && self.stray_path(id).is_dir()
     }
@@ -139,7 +140,8 @@ impl StoredLogs {
         Ok(())
     }
 
-    /// Gives a log that was set aside a numbered name, from which it is never moved back.
+    /// Gives the log of `id` in `stray/`, if there is one, a numbered name, from which it is never
+    /// moved back.
     fn retire_stray(&self, id: TopicPartition) -> io::Result<()> {
         let stray = self.stray_path(id);
         if !stray.exists() {
@@ -156,9 +158,10 @@ impl StoredLogs {
         names.find(|path| !path.exists()).ok_or(io::ErrorKind::AlreadyExists.into())
     }
 
-    /// Moves the logs of all shards to `stray/` for good, except those that `keeps` accepts, which
-    /// are marked as superseded. Also removes the reassignment markers, whose offsets refer to the
-    /// old metadata log.
+    /// Moves the logs of all shards to `stray/` for good, after the cluster's metadata was rebuilt.
+    /// Those that `keeps` accepts stay, and are marked as superseded (written under the old
+    /// metadata). Also removes the reassignment markers, whose offsets refer to the old metadata
+    /// log.
     pub(super) fn yield_all(
         &mut self,
         keeps: &dyn Fn(TopicPartition) -> bool,
@@ -166,7 +169,8 @@ impl StoredLogs {
         for (id, directory) in self.list(&|_, _| true)? {
             if keeps(id) {
                 superseded::mark(&directory)?;
-                // The disk may be full by the time that the log has to move.
+                // Create `stray/` now, because the disk may be full by the time that the log has to
+                // move.
                 let _ = fs::create_dir_all(self.data_dir.join(STRAY_DIRECTORY));
                 (self.warn)(format_args!(
                     "{}: kept until its partition has a leader, for which all its replicas may \
@@ -185,8 +189,8 @@ impl StoredLogs {
         Ok(storage::sync_directory(&self.data_dir)?)
     }
 
-    /// Moves the log of `id` to `stray/` for good if it is marked as superseded. The log may be
-    /// open, but must not be written any more.
+    /// Moves the log of `id` to `stray/` for good if it is marked as superseded (written before the
+    /// cluster's metadata was rebuilt). The log may be open, but must not be written any more.
     pub(super) fn retire_if_superseded(&mut self, id: TopicPartition) -> Result<(), StorageError> {
         let Some(directory) = self.superseded.take(id) else { return Ok(()) };
         self.directories.remove(&id);
@@ -206,7 +210,8 @@ impl StoredLogs {
         Ok(())
     }
 
-    /// Undoes `claim` for a log that could not be opened.
+    /// Lists `directory` among the logs that are not open again, after `claim` removed it and
+    /// opening the log failed.
     pub(super) fn release(&mut self, id: TopicPartition, directory: &Path) {
         if directory.is_dir() && !self.postponed.contains_key(directory) {
             self.directories.insert(id, directory.to_owned());

@@ -8,10 +8,12 @@ use std::path::{Path, PathBuf};
 use crate::cluster::storage::{self, StorageError};
 use crate::kafka::types::TopicPartition;
 
-/// The name of the empty file that marks a log's directory as superseded.
+/// The name of the empty file that marks a log as written before the cluster's metadata was
+/// rebuilt.
 const MARK_FILE: &str = "superseded";
 
-/// The directories of one shard's marked logs, open or not.
+/// The directories of one shard's logs, open or not, that were written before the cluster's
+/// metadata was rebuilt.
 #[derive(Default)]
 pub(super) struct SupersededLogs(BTreeMap<TopicPartition, PathBuf>);
 
@@ -26,7 +28,8 @@ impl SupersededLogs {
         self.0.contains_key(&id)
     }
 
-    /// Forgets a log, and returns its directory if it is marked.
+    /// Removes the log of `id` from this set, and returns its directory if it was in it. The marker
+    /// file stays.
     pub(super) fn take(&mut self, id: TopicPartition) -> Option<PathBuf> {
         self.0.remove(&id)
     }

@@ -18,7 +18,7 @@ use super::object::{Life, root};
 use super::s3::{self, Environment};
 use crate::kafka::types::{BucketUrl, StorePlace};
 
-/// The name that stands in for the zone in the bucket of brokers that have none.
+/// The zone name that is used in the bucket's location for brokers that have no zone.
 const NO_ZONE: &str = "no-zone";
 
 /// A client for one bucket.
@@ -81,8 +81,8 @@ impl Bucket {
         }
     }
 
-    /// Checks that `key` holds `object`. Comparing the heads is enough, since they have every
-    /// slice's CRC.
+    /// Checks that `key` holds `object`, by comparing only the first piece. In a WAL object that is
+    /// the header, which has the CRC of all the data behind it.
     async fn check_own(&self, key: &str, object: &[Bytes]) -> Result<(), StoreError> {
         let Some(head) = object.first() else { return Ok(()) };
         match self.get_range(key, 0..head.len() as u64).await {
@@ -157,8 +157,8 @@ impl Bucket {
     }
 }
 
-/// As [`Bucket::sweep`], but also deletes the temporary files of interrupted PUTs, which listings
-/// omit.
+/// Deletes a broker's objects of earlier epochs from a local bucket, as [`Bucket::sweep`] does. It
+/// also deletes the temporary files of interrupted PUTs, which listings omit.
 fn sweep_folder(folder: &Path, life: &Life) -> Result<(), StoreError> {
     let root = root(&life.cluster);
     for spread in names(&file(folder, &root))? {
@@ -254,7 +254,7 @@ mod tests {
         }
     }
 
-    /// Checks which objects survive the sweep after a broker's restart.
+    /// Checks which objects survive when a restarted broker deletes those of its earlier epochs.
     async fn check_sweep(bucket: Bucket) {
         let cluster = "a #1";
         let life = |broker, epoch| Life {

@@ -17,8 +17,8 @@ pub(crate) fn check_version(key: &str, start: &[u8]) -> Result<(), UnsupportedVe
     if version <= VERSION {
         return Ok(());
     }
-    // If the checksum matches with the current version in its place, the field is corrupt, which
-    // `Head::read` reports.
+    // If the header's checksum matches once the version field is set to the current version, the
+    // field is corrupt rather than newer. `Head::read` reports that later.
     let repaired = [&MAGIC[..], &VERSION.to_be_bytes(), rest].concat();
     if Head::read(key, &repaired).is_ok() { Ok(()) } else { WAL_OBJECT.check(version) }
 }

@@ -35,7 +35,8 @@ pub enum Request {
         zone: Option<String>,
         /// The object's key.
         key: String,
-        /// The contents, in pieces. The first piece must identify the object.
+        /// The contents, in pieces. The first piece must identify the object, because it alone is
+        /// compared if the key already exists.
         object: Vec<Bytes>,
     },
     /// Read a part of an object.

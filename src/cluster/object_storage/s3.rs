@@ -37,9 +37,9 @@ pub(super) fn open(
 fn service(environment: AmazonS3Builder, url: &BucketUrl) -> Result<AmazonS3, StoreError> {
     #[expect(deprecated, reason = "the provider with more algorithms takes much longer to build")]
     let provider = ring::default_provider();
-    // This fails if a provider is already installed, which is fine.
+    // This fails if a TLS crypto provider is already installed, which is fine.
     let _ = provider.install_default();
-    // Callers retry and count the attempts.
+    // Disable the client's own retries, because callers retry and count the attempts.
     let once = RetryConfig { max_retries: 0, ..RetryConfig::default() };
     let mut builder =
         environment.with_bucket_name(&url.bucket).with_allow_http(true).with_retry(once);

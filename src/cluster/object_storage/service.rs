@@ -53,7 +53,8 @@ pub struct Buckets {
 pub struct Service(UnboundedSender<(Request, Reply)>);
 
 impl Service {
-    /// Starts the thread; it ends with the last [`Service`].
+    /// Starts the thread that does the object store I/O; it ends when the last [`Service`] is
+    /// dropped.
     ///
     /// # Errors
     /// Fails if the thread or its runtime cannot be created.
@@ -98,7 +99,8 @@ async fn serve(store: Arc<Store>, mut asked: UnboundedReceiver<(Request, Reply)>
     }
 }
 
-/// Adds the emulated round trip between zones to a request, outside the request's timeout.
+/// Runs `request`, and if `is_far`, adds the emulated round trip between zones. That delay does not
+/// count towards the request's timeout.
 async fn at_distance<T>(
     is_far: bool,
     request: impl Future<Output = Result<T, StoreError>>,
@@ -116,8 +118,9 @@ async fn at_distance<T>(
 struct Store {
     buckets: Buckets,
     latency: Option<Latency>,
-    /// The latency added to requests to the slow tier. It is that of the standard profile, even if
-    /// the zones' buckets use the express profile.
+    /// The latency added to requests to the slow tier, the bucket that survives the loss of any
+    /// zone. It is that of the standard profile even if the zones' buckets use the express profile,
+    /// and `None` if they add no latency.
     tier_latency: Option<Latency>,
     traffic: Arc<Traffic>,
     /// The buckets opened so far, by zone.

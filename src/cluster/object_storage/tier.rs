@@ -1,4 +1,5 @@
-//! The names of the slow tier's bucket and objects.
+//! The names of the bucket and objects of the slow tier: the object storage that survives the loss
+//! of any zone.
 
 use std::ops::Range;
 
@@ -27,7 +28,8 @@ pub fn tier_key(
     format!("{PREFIX}{cluster}/{topic}/{partition}/{start:020}-{end}-{last}.v{}", FORMAT.newest)
 }
 
-/// Returns whether `key` belongs to the slow tier, whose objects have no head.
+/// Returns whether `key` belongs to the slow tier (the bucket that survives the loss of any zone),
+/// whose objects have no header.
 pub fn is_of_tier(key: &str) -> bool {
     key.starts_with(PREFIX)
 }

@@ -33,7 +33,7 @@ pub(crate) enum Event {
     Wake(Node),
     /// An event loop's I/O operation completes.
     Done(Node, engine::Event),
-    /// An event loop's read or write of a real file is executed and completes.
+    /// An event loop's operation on a file of the real storage code is executed and completes.
     Transfer(Node, Transfer),
     /// A background job of a process runs.
     Job(Node, u64),
@@ -43,10 +43,10 @@ pub(crate) enum Event {
     FreeSpace(BrokerId),
     /// A broker's process starts, unless one is already running.
     StartBroker(BrokerId),
-    /// The owner of this end of a connection times out.
+    /// The node that owns this end of a connection times out, and closes it.
     GiveUp(ConnectionId),
-    /// The metadata log is committed up to the offset, unless the controller has restarted since
-    /// the numbered incarnation.
+    /// The metadata log is committed up to the offset. The number is the controller's incarnation;
+    /// the event is ignored if the controller has restarted since.
     Commit(u64, Offset),
     /// A client takes its next action.
     Client(Call),
@@ -111,7 +111,8 @@ pub(crate) struct Agenda {
     ends: BTreeMap<ConnectionId, End>,
     /// The number of connections opened so far.
     opened: u64,
-    /// The next scheduled wake-up of each event loop, which prevents duplicates.
+    /// The time of each event loop's next scheduled wake-up, kept so that it is not scheduled
+    /// twice.
     wakes: BTreeMap<Node, MonotonicTime>,
     /// The arrival time of the latest message between each pair of shards, to keep messages in
     /// order.
@@ -290,7 +291,8 @@ impl Agenda {
         }
     }
 
-    /// Ends all network faults.
+    /// Ends all network faults: restores cut links, stops connection breaks and object store
+    /// failures, and caps delays at 2 ms.
     pub fn calm(&mut self, random: &mut Random) {
         let delay_max = self.options.delay_max.min(Duration::from_millis(2));
         self.options =
@@ -324,7 +326,8 @@ impl Agenda {
         }
     }
 
-    /// Consumes the current wake-up. Returns false if an earlier one has superseded it.
+    /// Consumes the wake-up of `node` that is due now. Returns false if the event is stale, because
+    /// the wake-up was since rescheduled.
     pub fn take_wake(&mut self, node: Node) -> bool {
         let is_due = self.wakes.get(&node) == Some(&self.now());
         if is_due {

@@ -51,7 +51,7 @@ pub(super) struct SimEnv {
     archive: Archive,
     /// The virtual wall clock.
     pub wall_ms: i64,
-    /// The real storage code on a simulated disk; `None` if the run uses model logs.
+    /// The real storage code on a simulated disk; `None` if the run uses in-memory model logs.
     pub stored: Option<StoredPlace>,
     /// Whether the hung-disk check last found the disk hung. Only shard 0 sets this.
     pub is_disk_hung: bool,
@@ -95,7 +95,8 @@ impl ShardEnv for SimEnv {
             let log = stored.open_log(id, &mut self.disks, io)?.map(Box::new);
             return Ok(log.map_or(Opened::NotServed, |log| Opened::Log(SimLog::Stored(log))));
         }
-        // Real logs are stored by topic name, so an older topic's log would be in the way.
+        // Real log directories are named by topic name, so the log of an older topic of that name
+        // would be in the way. The model fails in the same case.
         let is_in_the_way = |other: &&TopicPartition| {
             is_under_load(other.topic) && other.topic != id.topic && other.partition == id.partition
         };
@@ -242,7 +243,8 @@ impl ShardEnv for SimEnv {
     }
 
     fn mark_clean(&mut self, epoch: BrokerEpoch, _: &[VouchedLog]) -> Result<(), HostError> {
-        // The marker cannot cover logs that were never opened.
+        // Leave no clean shutdown marker if a log could not be opened, since the marker cannot
+        // vouch for it.
         let is_complete =
             self.stored.iter().all(|stored| stored.logs.open_replicas().are_complete());
         self.mark = is_complete.then_some(epoch);
@@ -282,7 +284,7 @@ pub(super) struct Broker {
     /// The number of disk replacements so far.
     replacements: u32,
     early_roles: bool,
-    /// The simulated machine, if the run uses real storage.
+    /// The simulated machine and disk, if the run uses the real storage code instead of model logs.
     pub machine: Option<Machine>,
     /// The time at which the broker's disk last stopped being full.
     pub space_freed_at: Option<MonotonicTime>,

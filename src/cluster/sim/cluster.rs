@@ -76,7 +76,8 @@ impl Cluster {
         let replicas =
             self.brokers.iter().filter(|broker| partition.replicas.contains(&broker.id()));
         let replicas: Vec<_> = replicas.filter_map(|broker| broker.replica(id)).collect();
-        // After an election that lost records, replicas may differ below their log start offsets.
+        // Compare only from the highest log start offset: after an election that lost records,
+        // replicas may differ below it.
         let starts = replicas.iter().map(|(machine, _)| machine.log_start_offset());
         let start = starts.max().unwrap_or(Offset::ZERO);
         let digest = |disk: &Disk, end| match start {

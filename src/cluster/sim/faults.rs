@@ -32,7 +32,7 @@ pub enum Fault {
     LongestLogElection,
     /// The operator changes min ISR.
     MinIsrChange,
-    /// The operator changes the feature level.
+    /// The operator changes the feature level of ELR (eligible leader replicas).
     LevelChange,
     /// The operator reassigns the partitions to other replicas.
     Reassignment,
@@ -44,9 +44,10 @@ pub enum Fault {
     ReadError,
     /// The next AlterPartition request arrives long after its sender has lost the connection.
     LateAlterPartition,
-    /// A broker's disk is full for a while. This needs real storage.
+    /// A broker's disk is full for a while. This occurs only in runs of the real storage code.
     DiskFull,
-    /// Power fails between two syncs of the next background task. This needs real storage.
+    /// Power fails between two syncs of the next background task. This occurs only in runs of the
+    /// real storage code.
     PowerFailureInTask,
     /// The controllers replace the committed metadata log by a snapshot.
     MetadataSnapshot,
@@ -54,7 +55,7 @@ pub enum Fault {
 
 /// The faults that cut links.
 pub const CUTS: [Fault; 3] = [Fault::CutFromController, Fault::CutFromBrokers, Fault::CutOneWay];
-/// The operator's changes that affect the replication rules.
+/// The faults that are an operator's changes to the replication rules.
 pub const CHANGES: [Fault; 3] = [Fault::MinIsrChange, Fault::LevelChange, Fault::Reassignment];
 
 /// Chooses a run's faults and their timing.
@@ -65,7 +66,8 @@ pub struct Faults {
     /// Brokers that stopped uncleanly and have not rejoined all ISRs, each with its registered
     /// epoch at the time.
     unclean: BTreeMap<BrokerId, Option<BrokerEpoch>>,
-    /// Faults that will hit the next operation of their kind.
+    /// Faults that wait for the next operation that they apply to, such as a read error for the
+    /// next disk read.
     armed: Vec<Fault>,
 }
 
@@ -77,12 +79,12 @@ impl Faults {
         Faults { options, weighted, unclean: BTreeMap::new(), armed: Vec::new() }
     }
 
-    /// Makes `fault` hit the next operation of its kind.
+    /// Makes `fault` hit the next operation that it applies to, such as the next disk read.
     pub fn arm(&mut self, fault: Fault) {
         self.armed.push(fault);
     }
 
-    /// Returns whether `fault` hits the current operation.
+    /// Returns whether `fault` was armed and so hits the current operation, and disarms it.
     pub fn fires(&mut self, fault: Fault) -> bool {
         let armed = self.armed.iter().position(|&armed| armed == fault);
         armed.map(|index| self.armed.swap_remove(index)).is_some()

@@ -62,10 +62,11 @@ pub struct History {
     crashes: BTreeMap<BrokerId, Option<BrokerEpoch>>,
     /// The controller's latest ISR.
     isr: Vec<BrokerId>,
-    /// The controller's latest state; `None` if a restart may have lost it.
+    /// The controller's latest state of the partition; `None` if a controller restart may have lost
+    /// it.
     pub decided: Option<Decided>,
-    /// Set once the faults exceed what the protocol tolerates, so that committed records may be
-    /// lost.
+    /// Whether the loss of committed records is no longer a violation, because the faults exceeded
+    /// what the protocol tolerates.
     pub is_excused: bool,
 }
 
@@ -143,7 +144,9 @@ impl History {
         }
     }
 
-    /// Waives the durability guarantee, after a lossy election or under a setting that gives none.
+    /// Waives the guarantee that committed records survive, and forgets the recorded commits and
+    /// writes. This follows an election that may lose records, or faults or settings for which no
+    /// guarantee is given.
     pub fn excuse(&mut self) {
         self.is_excused = true;
         self.writes.clear();
@@ -165,7 +168,8 @@ impl History {
         }
     }
 
-    /// Extends the committed log to a leader's high watermark.
+    /// Records the batches of `disk` below a leader's high watermark as committed, unless the
+    /// durability guarantee is waived.
     pub(super) fn commit(&mut self, high_watermark: Offset, disk: &super::disk::Disk) {
         let from = self.committed_end();
         if !self.is_excused && high_watermark > from {

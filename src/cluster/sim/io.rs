@@ -36,7 +36,7 @@ impl Address {
         SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 0, network, host)), 9092)
     }
 
-    /// Returns the inverse of [`Address::socket`].
+    /// Returns the node whose socket address is `socket`: the inverse of [`Address::socket`].
     pub fn of(socket: SocketAddr) -> Address {
         let IpAddr::V4(ip) = socket.ip() else { return Address::Client };
         match ip.octets() {

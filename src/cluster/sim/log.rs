@@ -16,7 +16,8 @@ use crate::kafka::record;
 use crate::kafka::types::{DurabilityMode, LeaderEpoch, Offset, Sync, TopicPartition};
 use crate::runtime::engine::{FileId, Io, OperationId, Route, Write};
 
-/// A placeholder: the simulation only needs to know which shard an operation belongs to.
+/// A placeholder file id: model logs have no files, and the simulation only needs to know which
+/// shard an operation belongs to.
 const FILE: FileId = FileId(0);
 
 const SEGMENT_BATCHES: usize = 5;
@@ -60,7 +61,8 @@ impl ModelLog {
             }
         }
         let (start, durable_offset) = (disk.log_start, disk.end());
-        // As in the real log, the epoch that covers the start is the oldest one kept.
+        // As in the real log, drop the leader epochs before the one that contains the log start
+        // offset.
         let begun = contents.epochs.partition_point(|(_, first)| *first <= start);
         contents.epochs.drain(..begun.saturating_sub(1));
         ModelLog {
@@ -268,7 +270,8 @@ impl Log for ModelLog {
         self.start
     }
 
-    /// A model segment holds `SEGMENT_BATCHES` batches.
+    /// Returns the first offset of the last segment, where a model segment holds `SEGMENT_BATCHES`
+    /// batches.
     fn active_segment_start(&self) -> Offset {
         self.disk.active_segment_start(SEGMENT_BATCHES).max(self.start)
     }

@@ -59,7 +59,7 @@ impl MessageChecks {
                 self.check_request(broker, (*end, to), frame)?;
             }
         }
-        // The marker claims that every log is closed.
+        // The clean shutdown marker claims that every log is closed.
         let is_early = broker.is_marked_too_early();
         expect(!is_early, "clean_mark_comes_last", || format!("broker {}", broker.id()))
     }

@@ -59,7 +59,8 @@ fn topic_configs(options: &Options) -> Vec<(String, Option<String>)> {
     given.map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
-/// Chooses the kind of election for partitions that need an operator.
+/// Chooses the kind of election that the simulated operator requests for partitions without a
+/// leader.
 pub fn choose(random: &mut Random, options: &Options, metadata: &ClusterMetadata) -> ElectionKind {
     if metadata.feature(ELR_FEATURE) < 2 || !options.controller.unclean_recovery_manager {
         return ElectionKind::Unclean;

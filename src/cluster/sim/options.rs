@@ -25,7 +25,7 @@ pub const VOTERS: u8 = 2;
 /// The family of settings from which a run is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Profile {
-    /// Settings under which KIP-966 promises that records survive.
+    /// Settings under which KIP-966 promises that committed records survive.
     Kip966,
     /// Any settings. Only the invariants that hold in every mode are checked.
     Anything,
@@ -39,7 +39,7 @@ pub enum Profile {
     /// Settings change under load with `compat = kafka-4.2`. KIP-966's guarantees are still
     /// checked, to show how they break.
     ShippedSettings,
-    /// As `Kip966`, with the remote WAL.
+    /// As `Kip966`, but records are replicated through object storage (the remote WAL).
     RemoteWal,
     /// A separate simulation of a consumer group, with its own options.
     Groups,
@@ -81,13 +81,14 @@ pub struct Options {
     pub partition_count: usize,
     /// The initial `min.insync.replicas`.
     pub min_isr: usize,
-    /// The high watermark gate; `None` derives it from the compatibility mode and feature level.
+    /// The min-ISR gate, which decides when the high watermark may advance; `None` derives it from
+    /// the compatibility mode and the ELR feature level.
     pub hwm_gate: Option<HwmGate>,
     /// Whether leaders wait for the controller to commit an ISR change.
     pub isr_wait: IsrWait,
     /// The rule by which followers rejoin the ISR.
     pub isr_expand: IsrExpand,
-    /// What a new leader republishes under the remote WAL.
+    /// Which records a new leader uploads to object storage again under the remote WAL.
     pub republish: Republish,
     /// `unclean.leader.election.enable`.
     pub unclean_election: bool,
@@ -137,7 +138,7 @@ pub struct FaultOptions {
     pub weights: BTreeMap<Fault, usize>,
     /// The longest pause between two faults.
     pub pause_max: Duration,
-    /// The lowest feature level that the operator sets.
+    /// The lowest ELR feature level that the operator sets.
     pub level_min: i16,
     /// The longest time until a stopped process starts again, or a cut link is restored.
     pub outage_max: Duration,
@@ -146,7 +147,8 @@ pub struct FaultOptions {
     /// Whether brokers take leader and follower roles before they have applied their own
     /// registration.
     pub early_roles: bool,
-    /// Whether the operator uses designated elections.
+    /// Whether the elections that the operator requests always name the new leader (designated
+    /// elections).
     pub designates: bool,
 }
 
@@ -243,7 +245,7 @@ impl Options {
         options
     }
 
-    /// Sets the promises that follow from the other options.
+    /// Sets the guarantees to be checked (`promises`) that follow from the other options.
     pub(super) fn derive_promises(&mut self) {
         self.promises.elr_outlives_min_isr = self.has_quirks_of(Compat::Kafka42);
         // With synced logs, even an unclean election loses nothing: it picks the last leader (ELR
@@ -260,7 +262,8 @@ impl Options {
         self.faults.weigh(&[Fault::TopicRecreation], random.pick(&[0, 0, 0, 1]));
         self.faults.weigh(&[Fault::ReadError], random.pick(&[0, 0, 2]));
         self.faults.weigh(&[Fault::LateAlterPartition], random.pick(&[0, 0, 3]));
-        // Feature level 0 does not tolerate a lost disk, just as it tolerates no unclean shutdown.
+        // ELR feature level 0 does not tolerate a lost disk, just as it tolerates no unclean
+        // shutdown.
         if self.faults.level_min > 0 {
             self.faults.weigh(&[Fault::DiskReplacement], random.pick(&[0, 0, 1, 2]));
         }
@@ -311,8 +314,8 @@ impl Options {
         }
     }
 
-    /// Enables setting changes under load. Runs that may reach feature level 0 get no unclean
-    /// shutdowns, since that level tolerates none.
+    /// Lets the operator change min ISR, the ELR feature level and the replica assignment under
+    /// load. Runs that may reach level 0 get no unclean shutdowns, since that level tolerates none.
     fn change_settings(&mut self, random: &mut Random) {
         CHANGES.iter().for_each(|&change| self.faults.weigh(&[change], random.pick(&[0, 1, 2])));
         self.faults.pause_max = self.faults.pause_max.min(MS(400));
@@ -333,14 +336,16 @@ impl Options {
         self.controller.elr_level == 2 && self.controller.unclean_recovery_manager
     }
 
-    /// Returns whether partitions always regain a leader without an operator. Level 0 keeps a
-    /// replica in the ISR, level 1 re-elects the last leader, and level 2 compares the logs.
+    /// Returns whether partitions always regain a leader without an operator under these options.
+    /// ELR feature level 0 keeps a replica in the ISR, level 1 re-elects the last leader, and level
+    /// 2 compares the logs; some faults and strategies void this.
     pub fn promises_recovery(&self) -> bool {
         let mapped = UncleanRecovery::of_unclean_election(self.unclean_election);
         let logs_decide = self.controller.unclean_recovery_manager
             && self.unclean_recovery.unwrap_or(mapped) != UncleanRecovery::Manual;
         match self.controller.elr_level {
-            // The recovery state of one feature level is meaningless at another.
+            // What the controller records for recovery at one ELR feature level is meaningless at
+            // another.
             _ if self.faults.has(Fault::LevelChange) => false,
             _ if logs_decide => true,
             // The last leader may have come back with an empty disk.

@@ -27,7 +27,7 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// Draws limits for a third of the runs, and none for the rest.
+    /// Draws retention limits for a third of the runs, and none for the rest.
     pub fn draw(random: &mut Random) -> Limits {
         if !random.chance(333) {
             return Limits::default();
@@ -37,8 +37,8 @@ impl Limits {
         Limits { bytes, ms }
     }
 
-    /// Returns whether a long-idle log is within the limits. Without limits, it must have kept
-    /// everything.
+    /// Returns whether `log`, which has long been idle, is within the retention limits. Without
+    /// limits, it must have kept everything.
     pub(super) fn are_met(self, log: &SimLog) -> bool {
         let mut segments = log.segments();
         segments

@@ -57,8 +57,8 @@ impl Simulation {
         )
     }
 
-    /// Returns the rare scenarios that `seeds` runs should have reached but did not. See
-    /// [`Stats::unreached`].
+    /// Returns the rare scenarios that a series of `seeds` runs should have reached but did not.
+    /// See [`Stats::unreached`].
     pub(crate) fn unreached(self, seeds: u64, stats: &Stats) -> Vec<&'static str> {
         let expected = match self.has_storage {
             _ if seeds < scenarios::SEEDS_NEEDED => &[][..],

@@ -37,12 +37,12 @@ pub struct Witness<'t> {
     /// Leader epochs that began with an unclean election.
     unclean_epochs: BTreeSet<(TopicPartition, LeaderEpoch)>,
     /// Partitions whose leader accepted a batch out of sequence, as Kafka's would, because its log
-    /// had restarted after the producer's last batch.
+    /// had been emptied and restarted at an offset beyond the producer's last batch.
     pub forgot_producers: BTreeSet<TopicPartition>,
-    /// Expired batches that a log restart skipped, so that the broker cannot recognise their
-    /// retries.
+    /// The numbers of the expired batches that a replica skipped when its log restarted empty at a
+    /// later offset, so that it cannot recognise their retries.
     pub forgotten_batches: BTreeSet<u64>,
-    /// The replicas whose logs were restarted, each with the offset of the restart.
+    /// The replicas whose logs were emptied and restarted at a later offset, each with that offset.
     restarts: BTreeSet<(BrokerId, TopicPartition, Offset)>,
     /// The epoch in which each replica led at its last step.
     led: BTreeMap<(BrokerId, TopicPartition), LeaderEpoch>,
@@ -99,8 +99,8 @@ impl<'t> Witness<'t> {
         stats
     }
 
-    /// Records that a disk was lost, and synced records with it. From now on, only KIP-966's own
-    /// guarantee is checked.
+    /// Records that a disk was lost, and synced records with it. From now on, synced logs are no
+    /// longer expected to lose nothing, and only KIP-966's own guarantee is checked.
     pub fn saw_disk_loss(&mut self) {
         self.promises.lossless = false;
     }
@@ -339,7 +339,8 @@ fn check_sequence(disk: &Disk, batch: &Batch) -> Result<(), Violation> {
     })
 }
 
-/// Returns whether `batch` is its producer's first since the log was restarted.
+/// Returns whether the log was emptied and restarted at a later offset, and `batch` is its
+/// producer's first since then.
 fn is_forgotten(disk: &Disk, batch: &Batch) -> bool {
     let producer = |batch| sequenced(batch).map(|header| header.producer_id);
     let mut known = disk.batches(disk.restarted_at, batch.span.base_offset);

@@ -19,13 +19,13 @@ pub(super) const CLEAN_SHUTDOWN_FILE: &str = "clean-shutdown";
 /// The most logs that [`close_all`] closes in parallel. Each needs one more file descriptor
 /// meanwhile, which a broker near its open-file limit must still have.
 const CLOSING_THREADS_MAX: usize = 16;
-/// The most commit groups in flight while a log closes. It is the largest allowed
-/// `commit_pipeline_depth`.
+/// The most commit groups (appends that are written and made durable together) in flight while a
+/// log closes. It is the largest allowed `commit_pipeline_depth`.
 const CLOSING_GROUPS_MAX: usize = 64;
 
 impl PartitionLog {
-    /// Lets the remaining commit groups overlap, so that a backlog does not delay the close by one
-    /// sync after another.
+    /// Lets the log's remaining writes and syncs overlap, so that a backlog does not delay the
+    /// close by one sync after another.
     pub(crate) fn begin_close(&mut self) {
         self.writes.groups_max = self.writes.groups_max.max(CLOSING_GROUPS_MAX);
         self.writes.is_closing = true;
@@ -71,8 +71,9 @@ impl PartitionLog {
         stored_files::describe_files(self.directory(), &ends.collect())
     }
 
-    /// Syncs and indexes everything, and moves the recovery point to the log's end. Blocks; all
-    /// batches must be written. `is_closing` says that the active segment gets no more appends.
+    /// Syncs the log's segments, stores their indexes, and moves the recovery point (below which
+    /// the next start scans nothing) to the log's end. Blocks; all batches must be written. The
+    /// active segment's index is stored only if `is_closing`.
     pub(super) fn checkpoint(&self, is_closing: bool) -> Result<(), StorageError> {
         let (segments, end) = (&self.segments, self.log_end_offset());
         let mut files = segments.background.queue.drain();
@@ -89,8 +90,8 @@ impl PartitionLog {
                 let trimmed = segments.spec.trim(&file, segment.end_position);
                 trimmed.map_err(StorageError::io("trim the segment", path))?;
             } else if !is_closing {
-                // Free the space that a killed process reserved, since this process's accounting
-                // does not include it.
+                // Free the disk space that a killed process preallocated, since this process's
+                // accounting does not include it.
                 release_reservation(&file).map_err(StorageError::io("trim the segment", path))?;
             }
             let refusal = segments.faults().and_then(DiskFaults::sync_refusal);

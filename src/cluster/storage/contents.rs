@@ -6,7 +6,8 @@ use crate::kafka::types::{LeaderEpoch, Offset};
 
 use super::StorageError;
 
-/// The state that follows from a log's batches, updated at each append and truncation.
+/// The state that follows from a log's batches (end offset, leader epochs and producer state),
+/// updated at each append and truncation.
 #[derive(Debug)]
 pub struct Contents {
     /// The offset that the next record gets.

@@ -94,8 +94,8 @@ impl PartitionLog {
         let (offset, position) = if to == *base_offset {
             (to, 0)
         } else if self.segments.background.is_standalone() {
-            // Finish the background tasks first: a seal that trimmed the file during the search
-            // would look like corruption.
+            // Finish the background tasks first: if one trimmed the rolled segment's file during
+            // the search, that would look like corruption.
             drop(self.segments.background.queue.drain());
             find_batch(path, index, to)?
         } else {
@@ -107,8 +107,8 @@ impl PartitionLog {
     pub(super) fn restart_at(&mut self, at: Offset) -> Result<(), StorageError> {
         self.health.check()?;
         if self.journaled.is_some() {
-            // The log needs files, so that replay finds the new start even after a checkpoint has
-            // dropped its journal entry.
+            // The log needs files, so that recovery finds the new start offset even after a journal
+            // checkpoint has dropped the entry for this restart.
             self.make_files()?;
             self.write_behind();
         }

@@ -79,7 +79,8 @@ pub(super) fn rename_deleted(directory: &Path) -> Result<PathBuf, StorageError> 
     }
 }
 
-/// Finishes the deletions that a crash interrupted, and removes the trial files that it left.
+/// Finishes the log deletions that a crash interrupted, and removes any temporary files left from
+/// testing the disk for direct I/O.
 pub(super) fn remove_leftovers(data_directory: &Path) -> Result<(), StorageError> {
     // After a killed process the renames may not be durable yet.
     device::sync_directory(data_directory)?;
@@ -94,7 +95,8 @@ pub(super) fn remove_leftovers(data_directory: &Path) -> Result<(), StorageError
 }
 
 pub(super) fn remove_directory(directory: &Path) -> Result<(), StorageError> {
-    // The preparer may create one more file while the first pass runs.
+    // Try twice, because the thread that prepares segment files may create one more while the first
+    // pass runs.
     match remove_tree(directory).or_else(|_| remove_tree(directory)) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
             Err(StorageError::io("delete", directory)(error))

@@ -153,7 +153,8 @@ impl StorageError {
         move |source| StorageError::Io { action, path, source }
     }
 
-    /// Returns whether the call may succeed once space has been freed.
+    /// Returns whether this error means that the disk is full, so that the call may succeed once
+    /// space has been freed.
     pub(super) fn is_disk_full(&self) -> bool {
         matches!(self, StorageError::Io { source, .. } if super::disk::space::is_full(source))
     }

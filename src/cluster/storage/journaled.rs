@@ -1,6 +1,6 @@
-//! The write path of a log under the journal layout. Appends become durable in the shard's journal.
-//! The log's own files follow in large background writes, and are synced only by seals and
-//! checkpoints.
+//! The write path of a log under the journal layout. Appends become durable in the shard's journal,
+//! a write-ahead log that all its partitions share. The log's own files follow in large background
+//! writes, and are synced only after a segment has rolled and at journal checkpoints.
 //!
 //! An append may reach the files before the journal, but a truncation or restart reaches them only
 //! after the journal holds it. Replay relies on that order.
@@ -20,7 +20,8 @@ use crate::runtime::measure::storage::{Counter, StorageCounters};
 /// delay the journal's writes on the same device for longer.
 const WRITE_BEHIND_BYTES: usize = 256 << 10;
 
-/// Batches that are durable once journal group `sequence` is.
+/// Batches that become durable with the journal group (one write of the journal) numbered
+/// `sequence`.
 #[derive(Debug)]
 struct Commit {
     sequence: u64,
@@ -39,8 +40,8 @@ pub(super) struct Journaled {
     commits: VecDeque<Commit>,
     /// The log start offset that is durable in the journal.
     pub(super) start_offset: Offset,
-    /// Later log start offsets that are not durable yet, each with the sequence number of its
-    /// journal group.
+    /// Later log start offsets that are not durable yet, each with the sequence number of the
+    /// journal write that carries it.
     pending_starts: VecDeque<(u64, Offset)>,
     pub(super) undurable_bytes: usize,
     /// The bytes appended since the last write to a segment was queued.
@@ -49,7 +50,8 @@ pub(super) struct Journaled {
     file_writes: VecDeque<Offset>,
     /// The offset below which all batches can be read from the segment files.
     pub(super) written_offset: Offset,
-    /// Whether a sync for a journal checkpoint is queued.
+    /// Whether a sync of the log's files is queued for a journal checkpoint, which frees the
+    /// journal's space.
     pub(super) is_syncing: bool,
 }
 
@@ -134,8 +136,8 @@ impl PartitionLog {
         Ok(last)
     }
 
-    /// Advances the durable offset and releases waiting tasks, now that the journal groups below
-    /// `durable_sequence` are durable.
+    /// Advances the durable offset and releases waiting background tasks, now that the journal
+    /// groups (writes) numbered below `durable_sequence` are durable.
     pub(super) fn follow_journal(&mut self, durable_sequence: u64) {
         let Some(log) = self.journaled.as_deref_mut() else { return };
         while log.commits.front().is_some_and(|commit| commit.sequence < durable_sequence)
@@ -174,9 +176,9 @@ impl PartitionLog {
     /// Queues the writes and the sync that make the log's files hold everything that is durable in
     /// the journal.
     ///
-    /// The sync overtakes held tasks. Those wait for a journal entry that is not durable yet, so
-    /// the checkpoint does not cover them. In a full journal that entry also waits for the
-    /// checkpoint, so waiting for them would deadlock.
+    /// The sync overtakes the background tasks that are held back until their journal entry is
+    /// durable. The checkpoint does not cover those entries. In a full journal they also wait for
+    /// the checkpoint, so waiting for the tasks would deadlock.
     pub(super) fn sync_for_checkpoint(&mut self, shared_device: Option<u64>) {
         self.write_behind();
         if let Some(log) = &mut self.journaled {

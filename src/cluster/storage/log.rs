@@ -22,7 +22,8 @@ use super::write::Writes;
 /// Counters of a log's activity since it was opened. They never decrease.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LogStats {
-    /// The number of commit groups issued.
+    /// The number of commit groups issued. A commit group is a set of appends that are written and
+    /// made durable together.
     pub groups: u64,
     /// The bytes of record batches in those commit groups.
     pub payload_bytes: u64,
@@ -54,7 +55,8 @@ pub struct PartitionLog {
     pub(super) contents: Contents,
     pub(super) segments: Segments,
     pub(super) writes: Writes,
-    /// The log's journal state; `None` under the segments layout.
+    /// The log's state in the shard's journal; `None` under the segments layout, which has no
+    /// journal.
     pub(super) journaled: Option<Box<Journaled>>,
     pub(super) topic_id: TopicId,
     pub(super) start_offset: Offset,
@@ -64,8 +66,8 @@ pub struct PartitionLog {
     /// Whether the log's deletion has begun, in which case the shard's storage removes its
     /// directory.
     pub(super) is_deleted: bool,
-    /// The number of truncations and restarts so far. A disk read that was planned before one of
-    /// them is stale.
+    /// The number of truncations and restarts (emptying the log to begin at another offset) so far.
+    /// A disk read that was planned before one of them is stale.
     pub(super) cuts: u64,
     pub(super) confirmed: Confirmed,
     pub(super) lone_epoch: Option<LoneEpoch>,
@@ -123,7 +125,8 @@ impl PartitionLog {
         self.health.check()?;
         let header = self.contents.check(batch, base_offset, end_offset, leader_epoch, stamp)?;
         self.make_files()?;
-        // A journaled log never splices, because the journal needs each batch in one piece.
+        // A journaled log never splices (keeps a batch in its receive buffer instead of copying
+        // it), because the journal needs each batch in one piece.
         let may_splice = shared.is_some() && self.journaled.is_none();
         let (position, is_spliced) = self.place(batch, may_splice, leader_epoch)?;
         let spliced = shared.filter(|_| is_spliced);
@@ -176,14 +179,15 @@ impl PartitionLog {
         self.journaled.as_ref().map_or(self.writes.undurable_bytes(), |log| log.undurable_bytes)
     }
 
-    /// Returns the number of operations in flight: commit groups, and the sync for `flush.ms`.
+    /// Returns the number of operations in flight: commit groups (appends that are written and made
+    /// durable together), and the sync for `flush.ms`.
     pub fn in_flight(&self) -> usize {
         self.groups_in_flight() + usize::from(self.writes.is_flushing())
     }
 
     pub(super) fn groups_in_flight(&self) -> usize {
-        // A held task counts as one group, because it waits either for a commit group or for a
-        // journal group.
+        // Count at least one while a background task is held back, because it waits for a write of
+        // the log or of the journal.
         self.writes.in_flight().max(usize::from(self.segments.background.holds_tasks()))
     }
 
@@ -233,7 +237,7 @@ impl PartitionLog {
 
     /// Makes room for `batch` at a position where recovery could not mistake a part of its payload
     /// for a batch. Returns that byte position in the active segment, and whether the batch is to
-    /// be spliced.
+    /// be spliced (kept in its receive buffer instead of copied).
     fn place(
         &mut self,
         batch: &[u8],
@@ -241,8 +245,8 @@ impl PartitionLog {
         leader_epoch: LeaderEpoch,
     ) -> Result<(u64, bool), StorageError> {
         let base_offset = self.log_end_offset();
-        // The loop runs at most twice, because a new segment has no earlier offset that a lookalike
-        // could claim.
+        // The loop runs at most twice. It rolls if part of the payload could pass for a batch of
+        // this segment, and a new segment has no earlier offset that such a part could claim.
         loop {
             let fits = |position| self.segments.spec.fits(position, batch.len());
             let is_spliced = may_splice && self.writes.tail.make_room_to_splice(batch, fits);
@@ -260,7 +264,7 @@ impl PartitionLog {
         }
     }
 
-    /// Rolls the segment or begins a chunk so that `batch_bytes` fit.
+    /// Rolls the segment, or begins a new chunk of the log's memory, so that `batch_bytes` fit.
     fn make_room(&mut self, batch_bytes: usize) -> Result<(), StorageError> {
         let (spec, segment_bytes) = (self.segments.spec, self.segments.spec.capacity_bytes);
         let fits = |position: u64| spec.fits(position, batch_bytes);
@@ -270,8 +274,8 @@ impl PartitionLog {
             false => tail.next_chunk_position(),
         };
         if !fits(position) {
-            // A broker's topic may have segments smaller than its batches. Each such batch then
-            // gets its own segment.
+            // A broker's topic may have segments smaller than its batches, and each such batch then
+            // gets its own segment. Only a log outside a broker rejects it.
             if !fits(0) && self.segments.background.is_standalone() && self.journaled.is_none() {
                 return Err(StorageError::BatchTooLarge { batch_bytes, segment_bytes });
             }

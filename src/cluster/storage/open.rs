@@ -37,14 +37,15 @@ pub(super) struct LogOptions<'a> {
     pub(super) config: &'a LogConfig,
     pub(super) spec: SegmentSpec,
     pub(super) preparer: &'a Preparer,
-    /// The means to wake the log's shard; `None` for a standalone log.
+    /// The means to wake the log's shard; `None` for a standalone log, which belongs to no shard.
     pub(super) notifier: Option<Notifier>,
     pub(super) pool: Option<Arc<Pool>>,
     pub(super) is_journaled: bool,
 }
 
 impl PartitionLog {
-    /// Opens a standalone log in `directory`, and returns it with a report of its recovery.
+    /// Opens a standalone log, which belongs to no shard, in `directory`, and returns it with a
+    /// report of its recovery.
     ///
     /// A missing directory is created, possibly only with the first record: see
     /// [`PartitionLog::has_files`]. The call blocks while it scans a log that was not closed
@@ -92,7 +93,8 @@ impl PartitionLog {
         Ok((log, recovery))
     }
 
-    /// Syncs what recovery found, and removes the clean shutdown mark before anything is written.
+    /// Readies a recovered log for appends: syncs it unless it was closed cleanly, removes the
+    /// clean shutdown marker, and begins a new segment if `rolls` or if the last one is unusable.
     fn ready_active_segment(&mut self, is_clean: bool, rolls: bool) -> Result<(), StorageError> {
         let end = self.log_end_offset();
         if !is_clean {
@@ -110,8 +112,8 @@ impl PartitionLog {
             let prepared = segments.prepare_now()?;
             segments.list.pop_if(|last| last.base_offset == end);
             if let Some(last) = segments.list.last() {
-                // The previous segment is synced and gets no more appends, so storing its index
-                // seals it.
+                // The previous segment is synced and gets no more appends, so only its index
+                // remains to be stored.
                 last.store_index(end)?;
             }
             segments.begin(end);
@@ -141,7 +143,8 @@ impl<'a> LogOptions<'a> {
         LogOptions { directory, topic_id, config, spec, preparer, notifier, pool, is_journaled }
     }
 
-    /// Opens the log without registering a file. Blocks unless the log is new and not zero-filled.
+    /// Opens the log without registering a file with the I/O engine. Blocks, unless the log is new
+    /// and its segments are not zero-filled.
     pub(super) fn open(mut self) -> Result<(PartitionLog, Recovery), StorageError> {
         let directory = self.directory;
         let is_there = directory.try_exists();
@@ -156,16 +159,18 @@ impl<'a> LogOptions<'a> {
         let recovered = recover(directory, self.spec, is_of_broker)?;
         let (report, is_clean) = (recovered.report, recovered.is_clean);
         self.resume_trailers(stored, &recovered)?;
-        // Roll if the log no longer writes trailers, because buffered appends would overwrite a
-        // part of the last one.
+        // Roll if the log used to end each write with a trailer (as it does when it recycles
+        // segments) and no longer does, because buffered appends would overwrite a part of the last
+        // trailer.
         let rolls = !self.spec.recycles() && stored.is_some_and(|trailers| trailers.from.is_some());
         let mut log = self.assemble(recovered, true);
         log.ready_active_segment(is_clean, rolls)?;
         Ok((log, report))
     }
 
-    /// Stores the offset from which commit groups must have trailers, which is the recovered log
-    /// end unless the stored offset is still valid.
+    /// Stores the offset from which every commit group must end in a trailer, which tells new data
+    /// from a recycled file's old contents. That is the recovered log end, unless the stored offset
+    /// is still valid or the log writes no trailers.
     fn resume_trailers(
         &mut self,
         stored: Option<Trailers>,
@@ -249,7 +254,7 @@ pub(super) fn make_directory(directory: &Path) -> Result<(), StorageError> {
 }
 
 /// Returns the default segment settings for `config`: each segment is allocated in full, and is
-/// sealed when it rolls.
+/// synced and indexed when it rolls.
 pub(super) fn segment_spec(
     config: &LogConfig,
     preparation: Preparation,

@@ -15,8 +15,8 @@ use super::memory::tail::Tail;
 use super::segments::Segments;
 use super::{PartitionLog, Runs, StorageError};
 
-/// The longest disk read, in bytes, unless a single batch is longer. Larger reads would block the
-/// device for other requests (spec/io.md section 1).
+/// The longest disk read, in bytes, unless more is needed to reach the end of the first wanted
+/// batch. With glommio, a read of more than 6 MB can hang (spec/io.md section 1).
 const DISK_READ_BYTES_MAX: usize = 1 << 20;
 
 /// The bytes that a disk read fetches beyond the requested amount, because the index is sparse and
@@ -109,8 +109,8 @@ impl PartitionLog {
         Ok(Read::Disk(DiskRead { cuts: self.cuts, ..read }))
     }
 
-    /// Starts a disk read, opening a sealed segment just for this read. Returns false, and starts
-    /// nothing, if the limit on open files is reached.
+    /// Starts a disk read, opening the segment just for this read if its file is closed. Returns
+    /// false, and starts nothing, if the limit on open files is reached.
     pub(crate) fn submit_read(
         &self,
         io: &mut dyn Io,

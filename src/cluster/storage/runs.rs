@@ -1,8 +1,8 @@
 //! Appends a follower's fetched batches without copying them, in runs of consecutive batches that
 //! stay in the receive buffer.
 //!
-//! A follower does not modify batches, so a run can be spliced into the log as if it were one large
-//! batch.
+//! A follower does not modify batches, so the log can refer to a whole run in that buffer (splice
+//! it) as if it were one large batch.
 
 use bytes::Bytes;
 
@@ -12,8 +12,9 @@ use super::{PartitionLog, StorageError};
 use crate::kafka::record::{self, BatchHeader};
 use crate::runtime::measure::clock;
 
-/// The target length of a run, in bytes: a run ends with the batch that reaches it. This keeps
-/// chunks and their writes at their usual size, and leaves little to copy before a roll.
+/// The target length of a run of fetched batches that is appended without a copy, in bytes: a run
+/// ends with the batch that reaches it. This keeps the log's chunks of memory and their writes at
+/// their usual size, and leaves little to copy before a roll.
 const RUN_BYTES: usize = 256 << 10;
 
 impl PartitionLog {
@@ -28,7 +29,8 @@ impl PartitionLog {
     /// of `records`.
     pub(super) fn splice_runs(&mut self, records: &Bytes) -> Result<usize, StorageError> {
         self.health.check()?;
-        // A journaled log never splices, because the journal needs each batch in one piece.
+        // A journaled log never splices (keeps batches in their receive buffer instead of copying
+        // them), because the journal needs each batch in one piece.
         if self.journaled.is_some() {
             return Ok(0);
         }
@@ -81,8 +83,8 @@ impl PartitionLog {
     }
 }
 
-/// Returns the length of the first run in `records`, in bytes. The run includes any remainder that
-/// would be too short to splice.
+/// Returns the length in bytes of the first run of batches in `records`, which is about
+/// `RUN_BYTES`. The run includes any remainder that would be too short to append without a copy.
 fn run_bytes(records: &[u8]) -> usize {
     let mut ends = record::batches(records).flatten().map(|(_, range)| range.end);
     match ends.find(|end| *end >= RUN_BYTES) {

@@ -27,7 +27,7 @@ pub(super) enum Handle {
     Open(FileId),
 }
 
-/// A segment's progress from active to sealed.
+/// A segment's progress from active to sealed (rolled, synced and indexed).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Sealing {
     No,
@@ -55,7 +55,8 @@ pub(super) struct Segment {
     /// The byte position after the last issued write, including padding.
     pub(super) issued_end: u64,
     pub(super) allocated_bytes: u64,
-    /// Writes below this byte overwrite the blocks of an expired segment.
+    /// The number of leading bytes of the file that an expired segment had already written; 0
+    /// unless the file is recycled.
     pub(super) recycled_bytes: u64,
     /// The largest timestamp of any appended batch, in milliseconds. Truncation does not lower it.
     pub(super) largest_timestamp_ms: i64,

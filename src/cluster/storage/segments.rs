@@ -25,20 +25,23 @@ use crate::runtime::engine::{FileId, Io};
 use crate::runtime::measure::clock;
 use crate::runtime::measure::storage::{Awaited, Counter, StorageCounters};
 
-/// The most rolled segments that may wait for their seal, each with an open file. At this limit,
-/// writes to a new segment wait.
+/// The most rolled segments that may wait to be sealed (synced and indexed), each with an open
+/// file. At this limit, writes to a new segment wait.
 const SEALS_QUEUED_MAX: usize = 32;
-/// The most bytes of rolled segments that may wait for their seal. Deletions wait behind seals, so
-/// a log that outruns its disk exceeds its retention by this much.
+/// The most bytes of rolled segments that may wait to be sealed (synced and indexed), unless
+/// `SEALS_QUEUED_MIN` segments are more or the log defers its syncs. Deletions wait behind seals,
+/// so a log that outruns its disk exceeds its retention by this much.
 const SEAL_BACKLOG_BYTES_MAX: u64 = 512 << 20;
-/// The lowest limit on queued seals, however large segments are. With it, the throttle never slows
-/// a log whose seals finish before its next roll, as they do under any load that the disk sustains.
+/// The lowest limit on the rolled segments that wait to be sealed (synced and indexed), however
+/// large they are. With it, the write throttle never slows a log whose seals finish before its next
+/// roll, as they do under any load that the disk sustains.
 const SEALS_QUEUED_MIN: usize = 3;
-/// The limit on queued seals while the disk is running out of space. It is the lowest at which a
-/// roll does not wait for its own seal.
+/// The limit on the rolled segments that wait to be sealed (synced and indexed) while the disk is
+/// running out of space. It is the lowest at which a roll does not wait for its own seal.
 const SEALS_QUEUED_WITHOUT_SPACE: usize = 2;
 
-/// Paced write-back starts each time that this many bytes of a segment have been written.
+/// With `write_back = paced`, write-back of dirty pages starts each time that this many more bytes
+/// of a segment have been written.
 const WRITE_BACK_BYTES: u64 = 1 << 20;
 
 #[derive(Debug)]
@@ -54,7 +57,8 @@ pub(super) struct Segments {
     pub(super) order: Option<Arc<Order>>,
     /// The files of expired segments that can be recycled. They are used before `order`.
     pub(super) spares: Vec<Spare>,
-    /// The seals of rolled segments that are not completely written yet, and so cannot be queued.
+    /// The seal tasks (sync and index) of rolled segments that are not completely written yet, and
+    /// so cannot be queued.
     pub(super) seals: VecDeque<Seal>,
     pub(super) seals_queued: usize,
     pub(super) seals_finished: u64,
@@ -69,12 +73,12 @@ pub(super) struct Segments {
     pub(super) stall_count: u64,
     /// The time since which a write has been waiting for its segment's file.
     stalled_since: Option<MonotonicTime>,
-    /// The time since which the throttle has been holding writes back.
+    /// The time since which writes have been throttled because rolled segments wait to be synced.
     slowed_since: Option<MonotonicTime>,
     /// The base offset of the last segment whose writes the throttle held back.
     slowed_segment: Option<Offset>,
-    /// Whether `order` retries a failed order, and a write has waited for nothing else since. Only
-    /// then is a failure of `order` recent enough to take the log offline.
+    /// Whether `order` repeats a failed request for a segment file, and a write has waited for
+    /// nothing else since. Only then is a failure of `order` recent enough to take the log offline.
     is_retrying_order: bool,
 }
 
@@ -166,7 +170,7 @@ impl Segments {
     }
 
     /// Takes a recycled or prepared file for the segment at index `at`. Returns `None` if the write
-    /// must wait for the file or for earlier seals.
+    /// must wait for the file, or for earlier segments to be sealed (synced and indexed).
     fn take_prepared(&mut self, at: usize) -> Result<Option<Prepared>, StorageError> {
         if self.background.is_standalone() {
             if let Some(Ok(prepared)) = self.order.take().and_then(|order| order.take()) {
@@ -190,22 +194,24 @@ impl Segments {
         let prepared = self.order.take().and_then(|order| order.take()).transpose();
         self.is_retrying_order = prepared.is_err() && !self.is_retrying_order;
         if self.is_retrying_order {
-            // Retry once, because the order may have failed long ago, on a disk that was full then.
+            // Retry once, because preparing the file may have failed long ago, on a disk that was
+            // full then.
             return self.take_prepared(at);
         }
         prepared
     }
 
-    /// Returns whether the disk is running out while deletions are queued behind seals. A full disk
-    /// would end the broker, so the backlog must shrink first.
+    /// Returns whether a new segment must wait because the disk is running out of space while
+    /// deletions are queued behind the syncs of rolled segments. A full disk would end the broker,
+    /// so that backlog must shrink first.
     fn awaits_space(&mut self) -> bool {
         let available = self.order.as_ref().and_then(|order| order.available_bytes());
         let is_low = available.is_some_and(|bytes| self.space.is_low(bytes));
         is_low && self.has_expired && self.seals_queued >= SEALS_QUEUED_WITHOUT_SPACE
     }
 
-    /// Returns the most seals that may be queued. A log that defers its syncs gets the highest
-    /// limit, because its seals run in bulk.
+    /// Returns the most rolled segments that may wait to be sealed (synced and indexed). A log that
+    /// defers its syncs gets the highest limit, because its seals run in bulk.
     fn seals_queued_max(&self) -> usize {
         if self.spec.defers_syncs {
             return SEALS_QUEUED_MAX;
@@ -214,15 +220,16 @@ impl Segments {
         seals.clamp(SEALS_QUEUED_MIN, SEALS_QUEUED_MAX)
     }
 
-    /// Returns the backlog of seals once the current segment is written up to byte `end`.
+    /// Returns the backlog of segments that wait to be sealed (synced and indexed), as the write
+    /// throttle sees it once the current segment is written up to byte `end`.
     pub(super) fn backlog(&self, end: u64) -> Backlog {
         let (limit, segment_bytes) = (self.seals_queued_max() as f64, self.spec.capacity_bytes);
         let headroom = limit - self.seals_queued as f64 - end as f64 / segment_bytes as f64;
         Backlog { segment_bytes, headroom, headroom_max: limit - 1.0 }
     }
 
-    /// Records that the throttle holds back a write to `segment`. Each slowed segment counts as one
-    /// segment wait.
+    /// Records that the write throttle holds back a write to `segment`. Each slowed segment adds
+    /// one to the counter `SegmentWaits`.
     pub(super) fn note_slowdown(&mut self, segment: Offset) {
         self.slowed_since.get_or_insert_with(clock::now);
         if self.slowed_segment.replace(segment) != Some(segment) {
@@ -271,8 +278,8 @@ impl Segments {
     }
 
     /// Records that the event loop is writing the segment at `base_offset` up to byte `end`. Keeps
-    /// space allocated ahead of the writes, orders the next file at half the capacity, and makes
-    /// that order urgent at three quarters.
+    /// space allocated ahead of the writes. Unless a recycled file is at hand, requests the next
+    /// segment's file at half the capacity, and makes that request urgent at three quarters.
     pub(super) fn issued(&mut self, base_offset: Offset, end: u64) {
         let (at, spec) = (self.holding(base_offset), self.spec);
         let segment = &mut self.list[at];
@@ -348,8 +355,8 @@ impl Segments {
         self.begun_count += 1;
     }
 
-    /// Rolls to a new active segment at the end offset of `contents`, and prepares the seal of the
-    /// old one.
+    /// Rolls to a new active segment at the end offset of `contents`, and prepares the task that
+    /// seals (syncs and indexes) the old one.
     pub(super) fn roll(&mut self, contents: &Contents) {
         self.seals.push_back(self.seal_of_active(contents));
         self.begin(contents.log_end_offset);
@@ -370,7 +377,8 @@ impl Segments {
         }
     }
 
-    /// Returns the segments that have been written to, and whose seal is not queued yet.
+    /// Returns the base offsets of the segments that have been written to, and are not yet queued
+    /// to be sealed (synced and indexed).
     pub(super) fn unsealed(&self) -> Vec<Offset> {
         let unsealed = self.list.iter().rev().take_while(|segment| segment.sealing == Sealing::No);
         unsealed
@@ -379,7 +387,8 @@ impl Segments {
             .collect()
     }
 
-    /// Queues the seals of the rolled segments that end at or below `written_offset`.
+    /// Queues the tasks that seal (sync and index) the rolled segments that end at or below
+    /// `written_offset`.
     pub(super) fn send_seals(&mut self, written_offset: Offset) {
         while self.seals.front().is_some_and(|seal| seal.end_offset <= written_offset)
             && let Some(seal) = self.seals.pop_front()
@@ -404,8 +413,8 @@ impl Segments {
         }
     }
 
-    /// Marks the segment at `base_offset` as sealed and returns it. Returns `None` if its state is
-    /// no longer `expected`, because it was truncated or removed meanwhile.
+    /// Marks the segment at `base_offset` as sealed (synced and indexed) and returns it. Returns
+    /// `None` if its state is no longer `expected`, because it was truncated or removed meanwhile.
     fn finish_sealing(&mut self, base_offset: Offset, expected: Sealing) -> Option<&mut Segment> {
         let at = self.holding(base_offset);
         let segment = &mut self.list[at];
@@ -413,7 +422,8 @@ impl Segments {
             return None;
         }
         segment.sealing = Sealing::Done;
-        // The owner of a standalone log submits disk reads itself, and needs the files open.
+        // The owner of a standalone log (one outside a shard) submits disk reads itself, and needs
+        // the files open.
         if !self.background.is_standalone() {
             self.closing.extend(segment.take_file());
         }

@@ -33,7 +33,8 @@ pub struct StoredBatches {
     segments: VecDeque<Offset>,
     trailers: Option<Trailers>,
     current: Option<SegmentReader>,
-    /// The rest of the current commit group.
+    /// The batches of the current commit group (appends that were written together) that have not
+    /// been returned yet.
     group: VecDeque<StoredBatch>,
     first: Offset,
     next: Offset,
@@ -67,7 +68,8 @@ impl StoredBatches {
         })
     }
 
-    /// Reads the batches of the next commit group. The result is empty at the end of the log.
+    /// Reads the batches of the next commit group (appends that were written together). The result
+    /// is empty at the end of the log.
     fn next_group(&mut self) -> Result<VecDeque<StoredBatch>, StorageError> {
         loop {
             let group = match &mut self.current {
@@ -130,7 +132,8 @@ impl SegmentReader {
         Ok(SegmentReader { window: FileWindow::new(file, path.clone())?, path, inode, scan })
     }
 
-    /// Reads the batches of the next commit group. The result is empty at the end of the segment.
+    /// Reads the batches of the next commit group (appends that were written together). The result
+    /// is empty at the end of the segment.
     fn next_group(&mut self) -> Result<VecDeque<StoredBatch>, StorageError> {
         loop {
             let (scan, reads) = (self.scan.clone(), self.window.reads());

@@ -1,5 +1,5 @@
-//! The format of a WAL object (spec/remote-wal.md 2): a head that indexes the slices, then the
-//! slices. Integers are big-endian.
+//! The format of a WAL object (spec/remote-wal.md 2): a head (header) that indexes the slices, then
+//! the slices. A slice is consecutive batches of one partition. Integers are big-endian.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -9,7 +9,7 @@ use crate::kafka::types::{
 
 pub(super) const MAGIC: &[u8; 4] = b"AKW1";
 pub(super) const VERSION: u16 = 1;
-/// The size of the head up to and including the slice count.
+/// The size in bytes of the fixed part of an object's header, up to and including the slice count.
 const FIXED_BYTES: usize = 40;
 const SLICE_BYTES: usize = 52;
 const CRC_BYTES: usize = 4;
@@ -30,8 +30,8 @@ pub struct Origin {
 }
 
 impl Origin {
-    /// Returns the object's key. A two-digit hash spreads the load, and the broker epoch keeps keys
-    /// unique across restarts.
+    /// Returns the object's key. A two-digit hash spreads the writers over the store's key
+    /// prefixes, and the broker epoch keeps keys unique across restarts.
     pub fn key(&self, cluster: &str) -> String {
         format!("{}/{}", root(cluster), self.within_root())
     }
@@ -94,7 +94,7 @@ pub struct Slice {
 #[doc(hidden)]
 pub use self::Extent as Place;
 
-/// The byte range of a slice in its object, with its checksum.
+/// The byte range and checksum of a slice (one partition's batches) in its WAL object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Extent {
     /// The byte offset from the start of the object.
@@ -125,7 +125,7 @@ impl Extent {
     }
 }
 
-/// The decoded head of an object.
+/// The decoded header of a WAL object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Head {
     /// The broker and shard that wrote the object.
@@ -134,7 +134,7 @@ pub struct Head {
     pub slices: Vec<Listed>,
 }
 
-/// A slice's entry in the head.
+/// The entry in a WAL object's header for one slice: consecutive batches of one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Listed {
     /// The partition that the batches belong to.
@@ -217,7 +217,8 @@ impl Listed {
     }
 }
 
-/// Encodes an object. Returns its pieces, the head first, and the extent of each slice.
+/// Encodes a WAL object. Returns its pieces, the header first, and the byte range and checksum of
+/// each of `slices`.
 pub fn lay_out(origin: &Origin, slices: &[Slice]) -> (Vec<Bytes>, Vec<Extent>) {
     let head_bytes = FIXED_BYTES + slices.len() * SLICE_BYTES + CRC_BYTES;
     let mut head = BytesMut::with_capacity(head_bytes);

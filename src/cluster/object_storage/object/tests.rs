@@ -64,7 +64,7 @@ fn refused(key: &str, object: &[u8]) -> Vec<String> {
 
 fn vectors() -> Vec<Value> {
     let vectors: Vec<Value> = serde_json::from_str(VECTORS).expect("JSON");
-    // Events are not objects.
+    // Skip the vectors that encode an event instead of a WAL object.
     let is_object =
         |vector: &Value| vector["scope"] == "bytes" && vector["given"].get("event").is_none();
     vectors.into_iter().filter(is_object).collect()

@@ -18,9 +18,9 @@ use crate::runtime::engine::Io;
 /// The most batches that a producer has outstanding. As in Kafka, brokers remember only a
 /// producer's last five batches.
 const OUTSTANDING_MAX: usize = 5;
-/// After more than this many consecutive rejections of its oldest batch, a producer assumes that
-/// acknowledged batches were lost, and restarts. A deposed leader may reject the batch too, but
-/// only briefly.
+/// After more than this many out-of-order-sequence errors for its oldest batch without an
+/// acknowledgement between them, a producer assumes that acknowledged batches were lost, and
+/// restarts. A deposed leader may reject the batch too, but only briefly.
 const REFUSALS_MAX: u32 = 40;
 
 /// One producer, with all its batches in one partition.
@@ -33,7 +33,8 @@ pub(super) struct Idempotent {
     /// The batches from the oldest unacknowledged one onwards.
     outstanding: VecDeque<Sequenced>,
     refusals: u32,
-    /// The batches that were abandoned when the producer restarted.
+    /// The number of the oldest outstanding batch at each restart of the producer, which abandoned
+    /// that batch.
     given_up: Vec<u64>,
 }
 
@@ -70,7 +71,8 @@ impl Idempotent {
         !self.outstanding.is_empty()
     }
 
-    /// Reserves sequence numbers for a new batch, if another may be outstanding.
+    /// Reserves sequence numbers for a new batch. Returns `None` if the producer has no id yet, or
+    /// already has `OUTSTANDING_MAX` batches outstanding.
     pub(super) fn begin(&mut self, record_count: i32) -> Option<BatchIdentity> {
         let id = self.id.filter(|_| self.outstanding.len() < OUTSTANDING_MAX)?;
         let place =

@@ -50,7 +50,7 @@ const OUT_OF_RANGE_MAX: u32 = 30;
 /// A recurring client action.
 #[derive(Clone, Copy, Debug)]
 pub enum Call {
-    /// The plain producer sends a batch.
+    /// The non-idempotent producer sends a batch.
     Produce,
     /// An idempotent producer sends or resends a batch.
     Retry,
@@ -73,7 +73,8 @@ pub struct Clients {
     pub acknowledged: u64,
     /// The number of idempotent producers' batches that were acknowledged.
     pub idempotent: u64,
-    /// The number of record values that contain forged batches.
+    /// The number of record values that contain forged batches: valid-looking batches that log
+    /// recovery must not mistake for real ones.
     pub forged: u64,
 }
 
@@ -113,7 +114,7 @@ struct Sent {
 /// A response, as the partition's history records it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Note {
-    /// An `acks=all` batch got a response; the flag says whether it succeeded.
+    /// The `acks=all` batch with this number got a response; the flag says whether it succeeded.
     Answered(u64, bool),
     /// This broker acknowledged an attempt to send the idempotent batch with this number.
     Repeated(BrokerId, u64),
@@ -192,7 +193,8 @@ impl Clients {
         self.consumers.insert(partition, Consumer::new());
     }
 
-    /// Stops misdirecting requests and speeds the consumers up.
+    /// Stops sending requests to random brokers instead of the leader, and shortens the consumers'
+    /// pauses.
     pub fn calm(&mut self) {
         self.options.misdirected_per_mille = 0;
         self.options.consume_pause_max = Duration::from_millis(5);
@@ -226,7 +228,8 @@ impl Clients {
         Some(pause)
     }
 
-    /// Sends a produce request to the broker that a random broker's metadata names as the leader.
+    /// Sends a produce request to the presumed leader: usually the one that a random broker's
+    /// metadata names.
     fn produce(&mut self, io: &mut SimIo<'_>, random: &mut Random, brokers: &[Broker]) {
         let partitions: Vec<TopicPartition> = self.consumers.keys().copied().collect();
         let partition = random.pick(&partitions);

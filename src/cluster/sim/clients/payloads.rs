@@ -15,7 +15,8 @@ const VALUE_POSITION: usize = record::HEADER_BYTES + 8;
 pub struct Payloads {
     /// The maximum size of a value, in bytes.
     pub bytes_max: usize,
-    /// The fraction of values that contain a forged batch, per mille.
+    /// The fraction of values that contain a forged batch (one that log recovery could mistake for
+    /// a real one), per mille.
     pub forged_per_mille: usize,
 }
 
@@ -60,7 +61,8 @@ impl Payloads {
         let is_forged = random.chance(self.forged_per_mille);
         let mut position = value.len();
         value.resize(length, 0xaa);
-        // Direct modes begin a commit group at a sector, so that is where a scan looks for a batch.
+        // Put the next forged batch at a sector boundary. With direct I/O each write begins at a
+        // sector, so that is where recovery's scan looks for a batch.
         while is_forged && let Some(rest) = value.get_mut(position..) {
             let ahead = if random.chance(700) { random.below(150) } else { 5_000_000 };
             let batch = forge(near.plus(ahead as i64));

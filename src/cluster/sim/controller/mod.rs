@@ -53,8 +53,8 @@ pub struct Controllers {
     /// Whether a metadata fetch ends before each broker registration, as a size limit could make
     /// it.
     splits_fetches: bool,
-    /// Whether the metadata has been rebuilt. Controller takeovers carry a timestamp only from then
-    /// on, since only rebuilds compare those times.
+    /// Whether the metadata has been rebuilt from a broker's copy. Controller takeovers carry a
+    /// timestamp only from then on, since only rebuilds compare those times.
     is_rebuilt: bool,
 }
 
@@ -141,7 +141,8 @@ impl Controllers {
         self.machine.metadata()
     }
 
-    /// Returns the earliest deadline of the state machine and the parked fetches.
+    /// Returns the earliest deadline of the state machine and of the metadata fetches that wait for
+    /// records.
     pub fn deadline(&self) -> MonotonicTime {
         let parked = self.served.values().filter_map(|served| match &served.busy {
             Some(Busy::Parked { deadline, .. }) => Some(*deadline),
@@ -274,7 +275,8 @@ impl Controllers {
         self.serve(connection, out);
     }
 
-    /// Completes a parked fetch if it has records, an error or has timed out.
+    /// Answers the metadata fetch that waits on `connection`, if there are new records, an error or
+    /// a divergence to report, or if it has timed out.
     fn poll_parked(&mut self, connection: ConnectionId, out: &mut Outbox<'_>) {
         let Some(served) = self.served.get(&connection) else { return };
         let Some(Busy::Parked { head, fetch, deadline }) = &served.busy else { return };
@@ -323,7 +325,8 @@ impl Controllers {
             && let Request::AlterPartition(request) = &mut body
         {
             for (_, proposal) in &mut request.proposals {
-                // Lowering the partition epoch makes the controller ignore the handover notice.
+                // The injected bug: lowering the partition epoch makes the controller ignore a
+                // leader's offer to hand the partition over.
                 proposal.partition_epoch.0 -=
                     i32::from(Notice::of(proposal) == Some(Notice::Handover));
             }

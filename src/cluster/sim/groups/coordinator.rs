@@ -25,7 +25,8 @@ pub(super) const GROUP: &str = "group";
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RequestContext {
     pub(super) host: usize,
-    /// The epoch of the host's connections when it sent the request.
+    /// The epoch of the member's connections when it sent the request. The epoch rises whenever
+    /// they break or are replaced.
     pub(super) epoch: u64,
     pub(super) request: RequestId,
     pub(super) connection: Connection,
@@ -77,7 +78,8 @@ impl Broker {
         self.machine = Some(machine);
     }
 
-    /// Returns the newest generation that a later coordinator would load.
+    /// Returns the group's newest generation in the committed log, which a later coordinator would
+    /// load, or -1 if there is none.
     pub(super) fn stored_generation(&self) -> i32 {
         let generation = |record: &Record| match &record.change {
             Change::Members(Some(group)) => Some(group.generation.0),

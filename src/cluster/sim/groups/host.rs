@@ -67,14 +67,16 @@ impl Host {
         }
     }
 
-    /// Returns whether the member holds `partition` under a valid lease.
+    /// Returns whether the member holds `partition` and its lease, the time until which it may
+    /// process records, has not expired.
     fn holds(&self, now: MonotonicTime, partition: &GroupPartition) -> bool {
         let until = self.machine.as_ref().and_then(Member::runs_until);
         self.held.contains(partition) && until.is_some_and(|until| now < until)
     }
 }
 
-/// Checks `one_owner` as a member starts a partition: the previous owner must have released it.
+/// Records that member `host` starts `partition`, and checks the invariant `one_owner`: any
+/// previous owner must have released it or lost its lease.
 pub(super) fn take_hold(
     hosts: &mut [Host],
     host: usize,

@@ -43,7 +43,8 @@ enum Event {
     Process(usize),
     /// The member has processed all fetched records of a partition.
     Drained(usize, GroupPartition),
-    /// An append of this coordinator incarnation completes.
+    /// An append to the coordinator's log completes. The number is the incarnation of the
+    /// coordinator that started it.
     Appended(u64, AppendId, Result<(), ErrorCode>),
     /// The coordinator's timer may be due.
     WakeCoordinator(u64),

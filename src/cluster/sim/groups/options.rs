@@ -69,8 +69,9 @@ impl Options {
         if !random.chance(150) {
             return options;
         }
-        // Under server-side reconciliation, a member that drains for longer than the rebalance
-        // timeout is evicted after every rejoin, so the group would never settle.
+        // Cap the time to finish a revoked partition's records. Under server-side reconciliation, a
+        // member that takes longer than the rebalance timeout is evicted after every rejoin, so the
+        // group would never settle.
         Options { is_reconciled: true, drain_max: options.drain_max.min(seconds(2)), ..options }
     }
 }

@@ -48,9 +48,11 @@ impl Truth {
         }
     }
 
-    /// Checks `one_owner`: no member processes a partition that another started in a later
-    /// generation. Checks `nothing_skipped`: no unprocessed record is skipped. Returns the number
-    /// of records processed twice.
+    /// Records that member `host` processes the offsets `from..to`, and returns how many of them
+    /// were processed before.
+    ///
+    /// Checks the invariants `one_owner` (no other member has started the partition in a later
+    /// generation) and `nothing_skipped` (no unprocessed record is skipped).
     pub(super) fn process(
         &mut self,
         partition: &GroupPartition,
@@ -85,8 +87,8 @@ impl Truth {
         history.acknowledged = history.acknowledged.max(offset);
     }
 
-    /// Checks `offsets_kept`: a fetched offset is never below an earlier one or an acknowledged
-    /// commit.
+    /// Records an offset that OffsetFetch returned, and checks the invariant `offsets_kept`: it is
+    /// not below an earlier one or an acknowledged commit.
     pub(super) fn tell(
         &mut self,
         partition: &GroupPartition,

@@ -23,9 +23,9 @@ use crate::kafka::types::{ErrorCode, MonotonicTime, Offset};
 /// The virtual time for which faults are injected.
 const FAULTS: Duration = Duration::from_secs(20);
 /// How long the group may take to settle after the faults. It covers session timeouts, deferred
-/// assignments and rounds that wait for the slowest drain.
+/// assignments, and rebalances that wait for the slowest member to finish its fetched records.
 const SETTLING: Duration = Duration::from_secs(40);
-/// The time without a new assignment that the end of a run requires.
+/// For a run to pass, no member may have applied a new assignment within this time before its end.
 const STABLE_FOR: Duration = Duration::from_secs(4);
 /// The interval between two records of a partition, in nanoseconds.
 const RECORD_INTERVAL_NS: u64 = 5_000_000;
@@ -280,7 +280,8 @@ impl World<'_> {
         *last
     }
 
-    /// Runs one iteration of a member's processing loop, if its lease is valid.
+    /// Runs one iteration of a member's processing loop. It processes no records if the member's
+    /// lease on its partitions has expired.
     fn process(&mut self, host: usize) -> Outcome {
         let member = &mut self.hosts[host];
         let Some(machine) = &mut member.machine else { return Ok(()) };

@@ -50,9 +50,11 @@ pub struct MachineView {
 pub struct LeaderView {
     /// The effective min ISR, according to the metadata that the leader has applied.
     pub min_isr: usize,
-    /// Whether the leader's committed ISR allows the high watermark to advance.
+    /// Whether the leader's ISR, as the controller has committed it, is large enough for the high
+    /// watermark to advance.
     pub may_commit: bool,
-    /// The replicas that the high watermark waits for.
+    /// The replicas that the high watermark waits for: the committed ISR and any proposed
+    /// additions.
     pub maximal_isr: Vec<BrokerId>,
 }
 
@@ -86,8 +88,8 @@ pub struct Promises {
     /// Whether KIP-966's durability guarantee is checked. It assumes strict min ISR, ELR on, no
     /// unclean election and a fixed min ISR.
     pub kip966: bool,
-    /// Acknowledged records are synced and the last leader is remembered, so no number of crashes
-    /// loses them.
+    /// Whether no number of crashes may lose acknowledged records, because they are synced and the
+    /// controller can find a replica that has them all.
     pub lossless: bool,
     /// Whether an ELR may remain although the ISR has min ISR members, as it does in released
     /// Kafka.
@@ -177,8 +179,8 @@ impl<'a> View<'a> {
         })
     }
 
-    /// Returns the lowest min ISR in use since `write` was appended. The batch must survive any
-    /// smaller number of unclean shutdowns.
+    /// Returns the lowest min ISR in use since `write` was appended. The batch must survive as long
+    /// as fewer replicas than that have had an unclean shutdown.
     pub fn min_isr_of(&self, write: &Write) -> usize {
         write.min_isr.min(self.now.lowest_min_isr())
     }
@@ -253,7 +255,7 @@ pub fn check_all(view: &View<'_>, only: Option<&str>) -> Option<Violation> {
 }
 
 /// Returns whether committed records were lost after more unclean shutdowns than the protocol
-/// tolerates, which ends the guarantee.
+/// tolerates. That is no violation, but ends the durability guarantee for the partition.
 pub fn is_loss_excused(view: &View<'_>) -> bool {
     view.is_promised() && acknowledged_survives::is_loss_excused(view)
 }

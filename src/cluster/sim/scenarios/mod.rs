@@ -119,13 +119,14 @@ pub(super) fn of(profile: Profile) -> &'static [&'static str] {
 
 const MS: fn(u64) -> Duration = Duration::from_millis;
 
-/// Adjusts `options` to favour a rare scenario, for eight seeds in every hundred.
+/// Adjusts `options` to favour a rare scenario, for eight seeds in every hundred. Profiles that
+/// require no scenarios are left alone.
 pub(super) fn steer(seed: u64, profile: Profile, options: &mut Options) {
     if of(profile).is_empty() {
         return;
     }
     match seed % 100 {
-        // About a third of these seeds reach the scenario.
+        // About a third of these seeds reach a leader that skips a leader epoch.
         27 | 37 | 47 | 87 | 97 => towards_skipped_epoch(options),
         58 => towards_long_healing(options),
         11 | 61 => towards_designated_election(options),
@@ -167,7 +168,8 @@ fn towards_long_healing(options: &mut Options) {
     options.duration = MS(2_000);
 }
 
-/// Lets every eligible replica crash, and leaves the recovery to the operator.
+/// Sets options under which every replica in the ISR and ELR may crash, so that the operator must
+/// name a leader.
 fn towards_designated_election(options: &mut Options) {
     restrict(options, &[Fault::Reassignment, Fault::Kill]);
     options.controller.elr_level = 2;

@@ -39,7 +39,8 @@ fn quieten(options: &mut Options) {
     options.duration = MS(3_000);
 }
 
-/// A stopping leader's last write commits a batch in the step that closes its log.
+/// Tests that a commit is counted if a stopping leader makes it in the same step that closes its
+/// log.
 #[test]
 fn a_commit_in_the_last_step_of_a_leader_counts() {
     assert_reached(COMMIT_WHILE_STOPPING, |options| {
@@ -62,12 +63,13 @@ fn only_the_retry_of_an_expired_batch_may_be_refused() {
     });
 }
 
-/// The KIP's counterexample: without the min-ISR gate, a leader that is alone in the ISR commits with a
-/// follower that it has only proposed, and an eligible replica without that record succeeds it.
+/// Reproduces KIP-966's counterexample: without the min-ISR gate, a leader that is alone in the ISR
+/// commits a record with a follower that it has only proposed for the ISR, and an ELR member
+/// without that record succeeds it.
 #[test]
 fn the_legacy_gate_loses_acknowledged_records() {
     const INVARIANT: &str = "acknowledged_survives";
-    // A slow network keeps proposals open, so that about one seed in twenty shows it.
+    // A slow network keeps ISR proposals pending, so that about one seed in twenty loses a record.
     let loses = |seed: u64| {
         let mut random = Streams::of(seed);
         let mut options = Options::draw(&mut random.options, Profile::LegacyGate);

@@ -122,8 +122,8 @@ impl Log for StoredLog {
         self.log.is_in_memory(from)
     }
 
-    /// The simulated disk corrupts nothing, so a read that the log rejects as corrupt is a bug in
-    /// the log.
+    /// Finishes a disk read. The simulated disk corrupts nothing, so a read that the log rejects as
+    /// corrupt is reported as a bug in the log.
     fn finish_read(
         &self,
         read: &DiskRead,
@@ -252,8 +252,8 @@ impl Log for StoredLog {
 
     fn undurable_bytes(&self) -> usize {
         if self.shared.defect == Some(Defect::FetchAfterRestart) && self.log.has_pending_cut() {
-            // A huge backlog makes the follower's memory limit hold its next fetch back, which is
-            // the defect.
+            // Report a huge backlog, so that the follower's memory limit holds its next fetch back.
+            // That is the injected bug.
             return 1 << 40;
         }
         self.log.undurable_bytes()

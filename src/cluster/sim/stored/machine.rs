@@ -49,15 +49,16 @@ pub(crate) struct Shared {
     pub(super) archive: Archive,
     pub(super) defect: Option<Defect>,
     pub(super) splices_batches: bool,
-    /// Whether the disk is nearly full, as while a real broker's space reserve is in use: small
-    /// files still fit, but logs refuse records.
+    /// Whether the disk is nearly full, as when a real broker has had to release its reserved
+    /// space: small files still fit, but logs refuse records.
     pub(super) is_on_reserve: Cell<bool>,
     /// Logs as they were before a truncation, restart, deletion or crash. The files are updated in
     /// the background, so a crash can restore any of these states.
     pub(super) superseded: RefCell<BTreeMap<TopicPartition, Vec<Disk>>>,
     /// The offsets that the running process has reported.
     pub(super) reported: RefCell<BTreeMap<TopicPartition, Reported>>,
-    /// The logs that the running process has moved to `stray/` after a missed rebuild.
+    /// The logs that the running process has moved to `stray/` because the controllers' metadata
+    /// was rebuilt while the broker was away.
     pub(super) yielded: RefCell<BTreeSet<TopicPartition>>,
     violation: RefCell<Option<Violation>>,
     stats: RefCell<Stats>,
@@ -128,8 +129,8 @@ impl Machine {
         Arc::clone(&self.activity).attach();
     }
 
-    /// Runs the hung-disk check, `pause` after the previous reading, and returns the hang that it
-    /// finds.
+    /// Runs the hung-disk check, `pause` after the previous check, and returns the hang that it
+    /// finds, if any.
     pub(crate) fn watch_disk(&mut self, has_counters: bool, pause: Duration) -> Option<Hang> {
         let count = has_counters.then_some(self.device_completions);
         self.watch.observe(&self.activity, DeviceCompletions { data: count, journal: count }, pause)
@@ -204,7 +205,8 @@ impl Machine {
     /// of batches lost.
     pub(crate) fn end(&mut self, end: End, disks: &mut BTreeMap<TopicPartition, Disk>) -> usize {
         self.jobs = None;
-        // The recovery of the copy must not count as another broker's disk activity.
+        // The checks below recover a copy of the disk. Attribute that I/O to this broker, so that
+        // it does not count as another broker's.
         self.attach_activity();
         let mut has_recycled = false;
         for LoopFiles { files, .. } in self.loops.drain(..) {

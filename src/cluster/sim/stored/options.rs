@@ -22,10 +22,11 @@ const MESSAGE_BYTES_MAX: usize = 4096;
 /// A deliberate bug, to show that the simulation finds it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Defect {
-    /// A log creates its files only at its first append, even if it is restarted at another offset
-    /// before that.
+    /// A log creates its files only at its first append, even if it is restarted (emptied to begin
+    /// at another offset) before that.
     FilesAtFirstAppend,
-    /// The sync of `flush.ms` does not count as in flight.
+    /// The periodic sync that `flush.ms` causes is not counted among the log's operations in
+    /// flight.
     UncountedFlush,
     /// Recovery mistakes a batch inside a record value, left over in a recycled segment, for a sign
     /// of lost writes.
@@ -40,9 +41,11 @@ pub(crate) enum Defect {
     /// A leader with a full disk offers its partition to any in-sync replica, without waiting for a
     /// fetch from it.
     BlindHandover,
-    /// A follower does not fetch until the restart of its log is stored.
+    /// A follower whose log was restarted (emptied to begin at another offset) does not fetch until
+    /// that change is stored.
     FetchAfterRestart,
-    /// A broker that has missed a rebuild sets a log aside if another replica seems eligible.
+    /// A broker that was away while the controllers' metadata was rebuilt moves a log to `stray/`
+    /// before the election, if another replica seems eligible to lead.
     EarlyYield,
     /// The hung-disk check sees only the broker's own operations, and never reads the device's
     /// counters.
@@ -111,7 +114,8 @@ impl StorageRun {
         if has_stale_values || has_empty_replica {
             (broker.storage.layout, broker.storage.preparation) = (LogLayout::Segments, None);
         } else if broker.storage.group_commit == GroupCommit::Whole && random.chance(200) {
-            // A commit group takes several writes only if a segment spans several chunks of memory.
+            // Use larger segments: a commit group takes several writes only if a segment spans
+            // several chunks of memory.
             broker.log.segment_bytes = 80 << 10;
         }
 
@@ -124,8 +128,8 @@ impl StorageRun {
         options.clients.produce_pause_max = random.between(MS(10), MS(40));
         options.clients.payloads =
             Some(Payloads { bytes_max: 1200, forged_per_mille: random.pick(&[0, 500, 1000]) });
-        // A rebuild of the controllers needs a majority, so two brokers can miss it only in a
-        // cluster of five.
+        // A rebuild of the controllers' metadata needs a majority of the brokers, so two brokers
+        // can miss it only in a cluster of five.
         options.broker_count = if has_late_brokers { 5 } else { options.broker_count.min(4) };
         options.partition_count = options.partition_count.min(2);
         options.duration = random.between(MS(2_000), MS(4_000));
@@ -136,7 +140,7 @@ impl StorageRun {
         if has_stale_values || has_empty_replica || has_late_brokers {
             faults.level_min = faults.level_min.max(1);
         }
-        // Feature level 0 tolerates no unclean shutdown, and a full disk causes one.
+        // ELR feature level 0 tolerates no unclean shutdown, and a full disk causes one.
         if faults.level_min > 0 {
             faults.weigh(&[Fault::DiskFull], random.pick(&[0, 0, 1, 2]));
             faults.weigh(&[Fault::Kill, Fault::PowerFailure], random.pick(&[1, 2, 4]));

@@ -45,8 +45,8 @@ pub(crate) struct StoredPlace {
     pub(super) shared: Rc<Shared>,
     /// The logs that could not be opened because the disk was full.
     pub(super) unserved: BTreeSet<TopicPartition>,
-    /// Whether superseded logs have been marked, and the copy of the metadata has not been replaced
-    /// yet.
+    /// Whether the logs from before a rebuild of the metadata have been marked as superseded, while
+    /// the broker's copy of the metadata has not been replaced yet.
     pub(super) is_yielding: bool,
 }
 
@@ -127,7 +127,8 @@ impl StoredPlace {
         self.shared.yielded.borrow().iter().for_each(|&id| self.give_up(id, disks));
     }
 
-    /// Stops expecting any contents in a log that was never opened.
+    /// Stops expecting the unopened log of `id` to survive, because it is deleted or moved to
+    /// `stray/`.
     pub(crate) fn give_up(&self, id: TopicPartition, disks: &mut BTreeMap<TopicPartition, Disk>) {
         disks.remove(&id).into_iter().for_each(|disk| self.shared.supersede(id, disk));
     }

@@ -42,7 +42,8 @@ impl Recovered {
     }
 }
 
-/// Replaces each of `disks` by what has survived of it. Returns the number of batches lost.
+/// Replaces each of `disks`, the batches that were appended to each log, by what has survived the
+/// end of the process. Returns the number of batches lost.
 pub(super) fn reconcile(
     shared: &Shared,
     config: &BrokerConfig,
@@ -70,7 +71,8 @@ pub(super) fn reconcile(
         if let Some(&reported) = reported.get(&id).filter(|_| keeps_durable) {
             check_reported(id, reported, &before, log)?;
         }
-        // In this mode, the file with the producer state of expired batches is not synced.
+        // Modes without syncs do not sync the file with the producer state of expired batches, so a
+        // power failure may lose that state.
         if !keeps_durable {
             after.restarted_at = after.restarted_at.max(log.start);
         }
@@ -141,7 +143,8 @@ fn survivor(
         let is_kept = log.end == before.end() && log.is_part_of(before);
         expect(is_kept, "clean_stop_keeps_log", describe)?;
     }
-    // A log restart reaches the files in the background, but before any later batch is durable.
+    // A log restart (emptying it to begin at another offset) reaches the files in the background,
+    // but before any later batch is durable.
     let durable = Some(before.flushed_end()).filter(|durable| *durable > before.restarted_at);
     let durable = durable.filter(|_| keeps_durable);
     let has_durable = |disk: &&Disk| {

@@ -83,7 +83,8 @@ impl World<'_> {
         let broker = &self.cluster.brokers[index];
         let replicas = || broker.shards().flat_map(Host::replicas);
         let logs = || replicas().filter_map(|(.., log)| Some(&log.stored()?.log));
-        // Under retention a new log start is pending most of the time.
+        // A kill before a new log start offset is stored gets a lower probability, because under
+        // retention one is pending most of the time.
         let (scenario, per_mille) = if logs().any(Log::has_pending_cut) {
             (scenarios::KILLED_BEFORE_CUT, 100)
         } else if logs().any(|log| log.stored_start_offset() < Some(log.log_start_offset())) {
@@ -148,7 +149,8 @@ impl World<'_> {
         }
     }
 
-    /// Checks a fatal storage error. Only a lack of space is acceptable.
+    /// Checks a storage error that ended a broker. Only a lack of space is acceptable, and only
+    /// while the disk is full or just afterwards.
     pub(super) fn judge_storage_error(&self, index: usize, error: &str) -> Outcome {
         let broker = &self.cluster.brokers[index];
         let what = || format!("broker {}: {error}", broker.id());
@@ -179,7 +181,7 @@ impl World<'_> {
         Ok(())
     }
 
-    /// Stops a broker, which starts again after an outage.
+    /// Stops a broker cleanly and waits until it is down. It starts again after a random outage.
     pub(super) fn stop_cleanly(&mut self, index: usize) -> Outcome {
         let node = self.cluster.brokers[index].node();
         self.trace.event(self.agenda.now(), || format!("{} is asked to stop", node.address));

@@ -65,14 +65,16 @@ impl World<'_> {
         if is_hung { self.check_hang(index) } else { Ok(()) }
     }
 
-    /// Checks a hang that a broker declares while one disk is stuck and the others are healthy.
+    /// Checks that a broker that has declared its disk hung is the one whose disk is stuck, and has
+    /// waited long enough. It checks nothing while no disk is stuck.
     fn check_hang(&self, index: usize) -> Outcome {
         let Some(stuck) = &self.stuck_disk else { return Ok(()) };
         let (config, id) = (&self.options.broker, self.cluster.brokers[index].id());
         let elapsed = self.agenda.now().since(stuck.since);
         // An operation may have begun just before the disk got stuck.
         let is_due = id == stuck.broker && elapsed + TICK >= stuck.wait_max;
-        // A journal also waits for entries without records, which later records must follow.
+        // Under the journal layout, the broker may rightly be waiting for a journal entry without
+        // records, which later records must follow.
         let is_awaited = self.waiting_logs(index).next().is_some()
             || config.storage.layout.under(config.log.durability) == LogLayout::Journal;
         expect(is_due && is_awaited, "working_disk_is_kept", || {
@@ -108,7 +110,8 @@ impl World<'_> {
     /// cluster copes.
     pub(super) fn survive_stuck_disk(&mut self) -> Outcome {
         let config = &self.options.broker;
-        // A simulated event loop cannot block in an inline sync.
+        // Skip modes that sync on the event loop's own thread, because a simulated event loop
+        // cannot block.
         if config.log.commit_route == CommitRoute::Inline
             && config.log.durability != DurabilityMode::PageCache
         {
@@ -149,8 +152,8 @@ impl World<'_> {
     fn require_progress_or_fencing(&mut self, index: usize, wait_max: Duration) -> Outcome {
         let Some(waiting) = self.waiting_logs(index).next() else { return Ok(()) };
         let broker = self.cluster.brokers[index].id();
-        // The check may be up to two readings late, and a heartbeat may have been sent just before
-        // it.
+        // Allow for the hung-disk check being up to two intervals late, and for a heartbeat sent
+        // just before it.
         let fencing =
             3 * self.options.broker.heartbeat_interval + self.options.controller.session_timeout;
         self.run_until("hung_disk_is_given_up", wait_max + fencing, |world| {

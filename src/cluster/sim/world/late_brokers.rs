@@ -21,13 +21,14 @@ use crate::kafka::types::{Acks, BrokerId, UncleanRecovery};
 /// The longest pause between two steps. It is three session timeouts, so that a step may come
 /// before or after the fencing of a broker.
 const PAUSE_MAX: Duration = Duration::from_millis(1_500);
-/// The number of ticks of load between two brokers' stops. Several are needed, because the first
-/// tick may only open a connection.
+/// The number of ticks (rounds of one record per partition) between two brokers' stops. Several are
+/// needed, because the first tick may only open a connection.
 const TICKS_BETWEEN_STOPS: usize = 4;
 
 impl World<'_> {
     /// Returns whether the run has at least three brokers and no setting that trades durability for
-    /// availability. Feature level 0 is excluded, because it tolerates no unclean shutdown.
+    /// availability. Runs that may reach ELR feature level 0 are excluded, because it tolerates no
+    /// unclean shutdown.
     pub(super) fn elects_cleanly(&self) -> bool {
         self.options.faults.level_min > 0
             && self.cluster.brokers.len() >= 3
@@ -45,8 +46,8 @@ impl World<'_> {
         let order = self.shuffled_brokers();
         self.move_to_fewer_replicas(&order)?;
         let mut committed = self.committed();
-        // A majority of brokers that fail at once are still unfenced in their own copies of the
-        // metadata, so they suffice for a rebuild.
+        // If a majority of the brokers fail at once, each is still unfenced in its own copy of the
+        // metadata, so those copies suffice to rebuild the controllers.
         let together = if self.random.faults.chance(700) { order.len() / 2 + 1 } else { 0 };
         order[..together].iter().for_each(|&id| self.kill_and_hold(id));
         self.pause()?;
@@ -55,7 +56,8 @@ impl World<'_> {
             committed.extend(self.committed());
             self.hold_down(id)?;
         }
-        // The brokers that stop last have the copies that a rebuild supersedes.
+        // Usually make the brokers that stopped last start late: they have the newest copies of the
+        // metadata, which the rebuild then discards.
         let mut late = if self.random.faults.chance(800) { order } else { self.shuffled_brokers() };
         late.drain(..self.random.faults.below(late.len() - 1));
         while !self.rebuilds_without(&late)? {
@@ -155,8 +157,9 @@ impl World<'_> {
         self.reaches_within(pause, |_| false).map(drop)
     }
 
-    /// Starts the brokers that are not held down, and runs for a random time. Removes from `kept`
-    /// the records that a replica gives up, after checking that its leader holds them.
+    /// Starts the brokers that are not held down, and runs for a random time. When a replica drops
+    /// committed records that are listed in `kept`, checks that its leader holds them, and removes
+    /// them from the list.
     fn start_and_watch(&mut self, kept: &mut Vec<&Committed>) -> Outcome {
         self.start_brokers();
         let end = self.agenda.now().plus(self.random.faults.between(TICK, PAUSE_MAX));

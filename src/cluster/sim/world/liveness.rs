@@ -18,11 +18,12 @@ use crate::kafka::types::{Acks, BrokerId, Offset, TopicPartition};
 /// The interval at which each partition gets a record. It exceeds two round trips on a network
 /// without faults.
 pub(super) const TICK: Duration = Duration::from_millis(30);
-/// The most ticks of load before a liveness check fails. They last 12 s, which exceeds the longest
-/// pause between leader handovers that the earlier faults can build up.
+/// The most ticks (rounds of one record per partition) before a liveness check fails. They last 12
+/// s, which exceeds the longest pause between leader handovers that the earlier faults can build
+/// up.
 const TICKS_MAX: usize = 400;
-/// The delay that a lasting fault adds to a write or a background task. It is two ticks, so that
-/// the log start offset moves at least once meanwhile.
+/// The delay that a lasting fault adds to a write or a background task. It is two intervals of the
+/// load, so that the log start offset moves at least once meanwhile.
 const SLOW: Duration = TICK.saturating_mul(2);
 /// The number of new records that count as progress, and also the number that each DeleteRecords
 /// leaves in the log.
@@ -36,14 +37,15 @@ pub(super) enum Lasting {
     DiskFull,
     /// A broker's writes are slow.
     SlowSyncs,
-    /// Old records are deleted at every tick, and a broker's log restarts take longer than that.
+    /// Old records are deleted with every new record, and one broker needs longer than that
+    /// interval to store a truncation or restart of its log.
     Deletions,
 }
 
 impl World<'_> {
     pub(super) fn stay_live(&mut self) -> Outcome {
         use Lasting::{Deletions, DiskFull, DiskOnReserve, SlowSyncs};
-        // Feature level 0 tolerates no unclean shutdown.
+        // A full disk may end the process, and ELR feature level 0 tolerates no unclean shutdown.
         let full = if self.options.faults.level_min > 0 { DiskFull } else { DiskOnReserve };
         let fault =
             self.random.faults.pick(&[DiskOnReserve, full, SlowSyncs, Deletions, Deletions]);
@@ -155,7 +157,8 @@ impl World<'_> {
         });
     }
 
-    /// Returns the delay that the lasting fault adds to an action of `node`.
+    /// Returns the delay that the fault of the liveness check adds to an action of `node`. Only
+    /// writes and syncs under `SlowSyncs` get one.
     pub(super) fn lasting_delay(&self, node: Node, action: &Action) -> Duration {
         if let (Some((Lasting::SlowSyncs, id)), Action::Transfer(transfer)) = (self.lasting, action)
             && node.address == Address::Broker(id)
@@ -168,7 +171,8 @@ impl World<'_> {
         Duration::ZERO
     }
 
-    /// Returns the delay that the lasting fault adds to a broker's next background jobs.
+    /// Returns the delay that the fault of the liveness check adds to a broker's next background
+    /// jobs. They get one only under `Deletions`, while a truncation or restart is not stored yet.
     pub(super) fn lasting_job_delay(&self, index: usize) -> Duration {
         let broker = &self.cluster.brokers[index];
         let is_slow = self.lasting == Some((Lasting::Deletions, broker.id()))

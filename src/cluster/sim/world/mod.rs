@@ -59,7 +59,7 @@ pub(super) struct World<'t> {
     injects_faults: bool,
     has_load: bool,
     has_reassigned: bool,
-    /// The lasting fault of the liveness check, and the broker that has it.
+    /// The fault that persists during the liveness check, and the broker that has it.
     lasting: Option<(liveness::Lasting, BrokerId)>,
     stuck_disk: Option<hung_disks::StuckDisk>,
     /// The committed records that replicas must keep, while the controllers run on restored or
@@ -167,8 +167,9 @@ impl<'t> World<'t> {
             false
         })?;
         self.recover()?;
-        // Skip the later phases for `ReportedBeforeStored`. That defect also keeps followers from
-        // running ahead of their files, so a lasting fault would fail on that side effect first.
+        // Skip the later phases without real storage, and for the injected bug
+        // `ReportedBeforeStored`. That bug also keeps followers from fetching ahead of their files,
+        // so the liveness check would fail on that side effect first.
         if self.storage.is_none_or(|run| run.defect == Some(Defect::ReportedBeforeStored)) {
             return Ok(());
         }

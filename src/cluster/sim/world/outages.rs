@@ -128,8 +128,8 @@ impl World<'_> {
     /// `first`, or cancels its reassignment.
     fn move_partition(&mut self, first: usize) -> Outcome {
         let id = self.random.faults.pick(&self.witness.partitions());
-        // Do not cancel if that would drop an eligible replica: the protocol does not protect
-        // against it.
+        // Do not cancel if that would drop a replica that is in the ISR or ELR, or was last known
+        // to be in the ELR: the protocol does not protect against it.
         let may_cancel = self.cluster.metadata().partition(id).is_some_and(|partition| {
             let mut eligible =
                 partition.isr.iter().chain(&partition.elr).chain(&partition.last_known_elr);

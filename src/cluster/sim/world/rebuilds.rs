@@ -26,7 +26,8 @@ const REJOIN_WITHIN: Duration = Duration::from_secs(10);
 
 impl World<'_> {
     pub(super) fn survive_rebuilds(&mut self) -> Outcome {
-        // Feature level 0 tolerates no unclean shutdown, and a rebuild needs a majority.
+        // ELR feature level 0 tolerates no unclean shutdown, and a rebuild needs a majority of the
+        // brokers while one is absent.
         if self.options.faults.level_min == 0 || self.cluster.brokers.len() < 3 {
             return Ok(());
         }
@@ -97,9 +98,9 @@ impl World<'_> {
         })
     }
 
-    /// Rebuilds the controllers without the `silent` brokers. The operator begins with a random
-    /// broker's copy, and switches to the copy that a refusal names. Returns false if too few
-    /// brokers are running.
+    /// Rebuilds the controllers' metadata from a broker's copy, without hearing from the `silent`
+    /// brokers. The operator begins with a random broker's copy; if that is refused, it takes the
+    /// copy that the refusal names. Returns false if too few brokers take part.
     pub(super) fn rebuilds_without(&mut self, silent: &[BrokerId]) -> Result<bool, Violation> {
         let heard = self.cluster.brokers.iter().filter(|broker| !silent.contains(&broker.id()));
         let copies: Vec<_> = heard

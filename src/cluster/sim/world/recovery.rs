@@ -19,8 +19,8 @@ const HEAL_WITHIN: Duration = Duration::from_secs(6);
 const RETRY_WITHIN: Duration = Duration::from_secs(20);
 /// The time within which the last write must be acknowledged and consumed.
 const WRITE_WITHIN: Duration = Duration::from_secs(2);
-/// The time within which all WAL objects must be deleted. It allows for the last leader storing its
-/// whole log again first.
+/// The time within which all objects of the remote WAL must be deleted. It allows for the last
+/// leader uploading its whole log again first.
 const DELETE_WITHIN: Duration = Duration::from_secs(20);
 /// The time within which retention must catch up with the last write.
 const EXPIRE_WITHIN: Duration = Duration::from_secs(4);
@@ -110,8 +110,8 @@ impl World<'_> {
     }
 
     /// Checks that every batch of an idempotent producer is eventually acknowledged. A producer may
-    /// give up only after a permitted data loss, or if the batch expired and a log restart skipped
-    /// it.
+    /// give up only if records may have been lost, or if a replica lost the producer's state by
+    /// restarting its log beyond expired batches.
     ///
     /// Source: KIP-98 ("Idempotent Producer Guarantees").
     fn finish_retries(&mut self) -> Outcome {

@@ -39,8 +39,9 @@ impl World<'_> {
         }
     }
 
-    /// Deletes the topic and creates another of the same name. Clients and histories start over at
-    /// once, while brokers learn of the change from the metadata log.
+    /// Deletes the topic and creates another of the same name. The clients and the partitions'
+    /// recorded histories start over at once, while brokers learn of the change from the metadata
+    /// log.
     pub(super) fn recreate_topic(&mut self) -> Outcome {
         let metadata = self.cluster.metadata();
         let brokers: Vec<BrokerId> = self.cluster.brokers.iter().map(Broker::id).collect();

@@ -55,8 +55,8 @@ impl World<'_> {
     pub(super) fn survive_restore(&mut self) -> Outcome {
         self.spread_metadata()?;
         let (metadata, committed) = (self.cluster.metadata().clone(), self.committed());
-        // Kill none, some or all of the brokers, except at feature level 0, which tolerates no
-        // unclean shutdown.
+        // Kill none, some or all of the brokers, unless the run may reach ELR feature level 0,
+        // which tolerates no unclean shutdown.
         let killed_per_mille = self.random.faults.pick(&[0, 500, 1000]);
         for index in 0..self.cluster.brokers.len() {
             if self.options.faults.level_min > 0 && self.random.faults.chance(killed_per_mille) {

@@ -56,12 +56,14 @@ pub(super) struct Buckets {
 }
 
 impl Buckets {
-    /// Returns whether no object is left outside the slow tier.
+    /// Returns whether no object is left outside the slow tier, the bucket that survives the loss
+    /// of any zone.
     pub(super) fn is_empty(&self) -> bool {
         self.objects.keys().all(|key| is_of_tier(key))
     }
 
-    /// Returns the number of objects in the slow tier.
+    /// Returns the number of objects in the slow tier, the bucket that survives the loss of any
+    /// zone.
     pub(super) fn tiered(&self) -> u64 {
         self.objects.keys().filter(|key| is_of_tier(key)).count() as u64
     }
@@ -72,7 +74,8 @@ impl Buckets {
         names.map(String::as_str).collect::<Vec<_>>().join(", ")
     }
 
-    /// Checks the objects that `broker` is about to announce in `actions`.
+    /// Checks that the objects exist whose locations `broker` is about to send to followers in
+    /// `actions`, and records when it sent them. Other brokers' WAL objects are exempt.
     pub(super) fn saw_step(
         &mut self,
         now: MonotonicTime,
@@ -217,7 +220,8 @@ impl Buckets {
             let leads = |machine: &Partition| {
                 machine.is_leader() && machine.leader_epoch() == Some(publisher_epoch)
             };
-            // A newer leader may have voided the object before this one learns that it was deposed.
+            // Check only while the writer is still the leader: a newer leader may have made the
+            // object obsolete before this one learns that it was deposed.
             let partition = cluster.metadata().partition(id);
             let partition = partition.filter(|partition| partition.leader_epoch == publisher_epoch);
             let Some(partition) = partition.filter(|_| machine.is_some_and(leads)) else {
@@ -249,8 +253,8 @@ fn damaged(random: &mut Random, part: &Bytes) -> Bytes {
     bytes.into()
 }
 
-/// Returns whether `object` has batches that were appended in a leader epoch before the
-/// publisher's.
+/// Returns whether `object` has batches that were appended in an earlier leader epoch than the one
+/// in which they were uploaded.
 fn is_stored_again(key: &str, object: &Bytes) -> bool {
     // The leader epoch follows the batch's base offset and length.
     let appended_under =

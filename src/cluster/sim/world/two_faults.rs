@@ -16,11 +16,12 @@ use crate::cluster::sim::scenarios;
 use crate::kafka::protocol::controller::{AlterPartition, Notice, Request};
 use crate::kafka::types::{Acks, BrokerId, TopicPartition};
 
-/// The number of ticks between the followers' fault and the leader's. The first tick may only open
-/// a connection, and by the end of the second the followers' last requests have arrived.
+/// The number of ticks (intervals of the load) between the followers' fault and the leader's. The
+/// first tick may only open a connection, and by the end of the second the followers' last requests
+/// have arrived.
 const TICKS_BETWEEN_FAULTS: usize = 2;
-/// The number of ticks for which both faults last. They take 600 ms, which exceeds the session
-/// timeout, after which a silent broker cannot be chosen.
+/// The number of ticks (intervals of the load) for which both faults last. They take 600 ms, which
+/// exceeds the session timeout, after which an unreachable broker cannot become leader.
 const TICKS_WITH_BOTH: usize = 20;
 
 impl World<'_> {
@@ -51,8 +52,8 @@ impl World<'_> {
         let links = self.links_of(silent);
         self.agenda.cut(&links);
         self.set_on_reserve(full, true);
-        // Write nothing while followers are silent, so that they still look like fully caught-up
-        // successors.
+        // Write nothing while followers are unreachable, so that they still look like fully
+        // caught-up successors.
         if silent.is_empty() {
             self.watch_successors(id, silent, TICKS_BETWEEN_FAULTS)?;
         } else {
@@ -87,8 +88,9 @@ impl World<'_> {
         }
     }
 
-    /// Returns the handover request that `broker` sends under `Defect::BlindHandover`, a negative
-    /// control. Returns `None` without that defect.
+    /// Returns the request by which `broker` hands partition `id` to another ISR member without
+    /// having heard from it. Only the injected bug `Defect::BlindHandover` does so; otherwise the
+    /// result is `None`.
     fn blind_offer(&self, id: TopicPartition, broker: BrokerId) -> Option<Request> {
         let machine = self.cluster.brokers[self.cluster.index_of(broker)?].machine.as_ref()?;
         if !machine.hands_over_blindly() {

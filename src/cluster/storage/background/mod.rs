@@ -16,15 +16,16 @@ use self::tasks::{Confirmed, Done, LogFiles, Task};
 use super::{PartitionLog, StorageError};
 use crate::kafka::types::Offset;
 
-/// The condition that a held task waits for. Later tasks wait behind it.
+/// The condition that a background task waits for before it is queued. Later tasks wait behind it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Gate {
     Open,
     /// The task waits for the log's writes in flight.
     Writes,
-    /// The task waits for its journal entry, which has not been added to a journal group yet.
+    /// The task waits for its journal entry, which has not been assigned to a journal write yet.
     JournalEntry,
-    /// The task waits until the journal group with this sequence number is durable.
+    /// The task waits until the journal group (one write of the journal) with this sequence number
+    /// is durable.
     JournalGroup(u64),
 }
 
@@ -48,7 +49,7 @@ impl Background {
     }
 
     /// Returns whether the log is outside a shard's storage. Nothing wakes such a log, so it blocks
-    /// on its barrier tasks.
+    /// on the tasks that its writes must not overtake.
     pub(super) fn is_standalone(&self) -> bool {
         self.queue.notifier().is_none()
     }
@@ -85,7 +86,8 @@ impl Background {
         }
     }
 
-    /// Queues the held tasks up to the first whose gate is closed.
+    /// Queues the held tasks, up to the first that must still wait according to `is_open`. Nothing
+    /// is queued while a deleted log occupies the directory.
     pub(super) fn release(&mut self, is_open: impl Fn(Gate) -> bool) {
         while !self.awaits_directory
             && self.held.front().is_some_and(|(gate, _)| *gate == Gate::Open || is_open(*gate))
@@ -101,9 +103,10 @@ impl Background {
         self.queue.push(task);
     }
 
-    /// Withdraws the last queued change of the log start offset, with its confirmation, before a
-    /// newer one is pushed. It is withdrawn only if it has not started and no task relies on it.
-    /// This bounds the queue when start offsets change faster than they are stored.
+    /// Withdraws the last queued change of the log start offset, with the `Task::Confirm` that
+    /// follows it, before a newer one is pushed. It is withdrawn only if it has not started,
+    /// deletes no segment, and no task relies on it. This bounds the queue when start offsets
+    /// change faster than they are stored.
     pub(super) fn supersede_start(&mut self) {
         if self.holds_tasks() {
             return;
@@ -136,8 +139,8 @@ impl PartitionLog {
         self.journaled.as_ref().map_or(in_files, |log| log.start_offset.min(in_files))
     }
 
-    /// Returns whether a crash could undo a truncation, a restart, or the deletion of an earlier
-    /// log in the same directory.
+    /// Returns whether a crash could undo a truncation, a restart (emptying the log to begin at
+    /// another offset), or the deletion of an earlier log in the same directory.
     pub(crate) fn has_pending_cut(&self) -> bool {
         self.confirmed.cuts < self.cuts || self.segments.background.awaits_directory
     }

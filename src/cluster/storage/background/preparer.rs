@@ -85,8 +85,8 @@ pub(in crate::cluster::storage) struct Order {
     allocated_bytes: u64,
     outcome: Mutex<Outcome>,
     is_urgent: AtomicBool,
-    /// The number of unfinished urgent orders in the process. While it is above zero, zero-fills
-    /// run at full speed.
+    /// The number of unfinished urgent requests for segment files in the process. While it is above
+    /// zero, zero-fills run at full speed.
     urgent: Arc<AtomicUsize>,
     notifier: Option<Notifier>,
 }
@@ -99,7 +99,8 @@ enum Outcome {
 }
 
 impl Order {
-    /// Marks the order as urgent, so that zero-fills run at full speed until it is done.
+    /// Marks this request for a segment file as urgent, so that zero-fills run at full speed until
+    /// it is done.
     pub(in crate::cluster::storage) fn hurry(&self) {
         if !self.is_urgent.swap(true, Ordering::Relaxed) {
             self.urgent.fetch_add(1, Ordering::Relaxed);
@@ -118,7 +119,8 @@ impl Order {
         }
     }
 
-    /// Takes the order's result. If there is none yet, cancels the order and returns `None`.
+    /// Takes the prepared file, or the error of preparing it. If there is no result yet, cancels
+    /// the request and returns `None`.
     pub(in crate::cluster::storage) fn take(&self) -> Option<Result<Prepared, StorageError>> {
         match std::mem::replace(&mut *lock(&self.outcome), Outcome::Taken) {
             Outcome::Finished(result) => Some(result),
@@ -126,7 +128,7 @@ impl Order {
         }
     }
 
-    /// Cancels the order unless it has a result. Returns whether it did.
+    /// Cancels this request for a segment file if it is still pending. Returns whether it did.
     pub(in crate::cluster::storage) fn cancel_if_pending(&self) -> bool {
         let mut outcome = lock(&self.outcome);
         let is_pending = matches!(*outcome, Outcome::Pending);
@@ -188,7 +190,8 @@ impl Preparer {
         self.faults.as_deref()
     }
 
-    /// Returns the record of what the logs of this process wait for, and what they complete.
+    /// Returns the record of the disk operations that this process's logs wait for and complete,
+    /// which the hung-disk check reads.
     pub(crate) fn activity(&self) -> Arc<DiskActivity> {
         Arc::clone(&self.activity)
     }
