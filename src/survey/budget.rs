@@ -1,8 +1,9 @@
-//! Divides a survey's time (`--budget`) and bytes (`--max-write`) between its long, unbroken runs
-//! and its rounds of short slices.
+//! Divides a survey's time (`--budget`) and bytes (`--max-write`) between its *unbroken runs*
+//! (long, continuous loads) and its rounds of *slices* (short repeats).
 //!
 //! Run lengths are computed from the command line alone, so that equal commands give comparable
-//! results. They depend on the disk only if the write cap binds or syncs are very slow.
+//! results. They depend on the machine only if the write cap binds, syncs are very slow or a CPU
+//! quota applies.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -13,8 +14,8 @@ use super::stored::Record;
 
 /// The shortest run, in seconds, on which a verdict may be based. The value is a convention.
 pub(super) const VERDICT_S_MIN: f64 = 10.0;
-/// The shortest unbroken run for tail latency, in seconds. A shorter run says no more about the
-/// tail than a slice does. The value is a convention.
+/// The shortest continuous run for tail latency, in seconds. A shorter run says no more about the
+/// tail than one of the survey's short repeats does. The value is a convention.
 const TAIL_S_MIN: f64 = 2.0;
 /// The fractions of the time budget and of the write cap that go to the runs that decide a verdict.
 const VERDICT_FRACTION: f64 = 2.0 / 3.0;
@@ -33,8 +34,8 @@ pub(super) const RUN_OVERHEAD_S: f64 = 0.5;
 ///
 /// Fitted to flushes of 10 ms, and checked by the `limits` part of `make calibrate`.
 const RUN_OVERHEAD_SYNCS: f64 = 150.0;
-/// The seconds reserved for the first round of slices, before the tail-latency runs get their
-/// fraction of the budget. Fitted on a virtual disk.
+/// The seconds reserved for the first round of short repeats (slices), before the tail-latency runs
+/// get their fraction of the budget. Fitted on a virtual disk.
 const FIRST_ROUND_S: f64 = 20.0;
 /// A survey that measures only throughput runs one round of all durability modes for each period of
 /// this many seconds in its budget.
@@ -52,8 +53,8 @@ const STEADY_S_MIN: f64 = 5.0;
 const STEADY_CACHE_FILLS: f64 = 2.5;
 
 /// The fraction of the time budget that each step gets. Tail-latency runs get the most, because
-/// only a long run meets rare stalls. The rounds of slices get what is left. The values are
-/// conventions.
+/// only a long run meets rare stalls. The rounds of short repeats (slices) get what is left. The
+/// values are conventions.
 mod time_share {
     pub(super) const TAILS: f64 = 0.39;
     pub(super) const SECOND_TAILS: f64 = 0.12;
@@ -69,8 +70,8 @@ mod time_share {
     pub(super) const THROUGHPUT_ALONE: f64 = 0.75;
 }
 
-/// The fraction of the write cap that each step gets, in line with its rate and its length. The
-/// values are conventions.
+/// The fraction of the write cap (`--max-write`) that each step gets, in line with its rate and its
+/// length. The values are conventions.
 mod bytes_share {
     pub(super) const HALF_TAILS: f64 = 0.35;
     pub(super) const THROUGHPUT: f64 = 0.3;
@@ -83,12 +84,13 @@ mod bytes_share {
 #[derive(Clone, Debug)]
 pub(super) struct Budget {
     pub(super) total: Cost,
-    /// The steps that were requested, plus the unbroken runs that measure their tail latency.
+    /// The steps that were requested, plus the long continuous runs that measure their tail
+    /// latency.
     pub(super) steps: Vec<Step>,
     /// The bytes of `total` that are set aside for the steady-state step, on top of its usual
     /// fraction.
     steady_extra_bytes: f64,
-    /// The bytes that the unbroken runs may write, in tenths of their usual allowance.
+    /// The bytes that the long continuous runs may write, in tenths of their usual allowance.
     run_tenths: u8,
     /// The duration of one sync on the slowest disk, in seconds.
     pub(super) sync_s: f64,
@@ -132,8 +134,8 @@ pub(super) fn verdict_s(budget_s: f64, need: &Need) -> f64 {
     each_run_s(budget_s, need.runs(), !need.system.profile().has_own_brokers)
 }
 
-/// Returns the measured seconds of each of the `runs` that test the advice after a failed verdict,
-/// or `None` if they would be too short to decide anything.
+/// Returns the measured seconds of each of the `runs` that test a suggested remedy (such as a
+/// lighter load) after a failed verdict, or `None` if they would be too short to decide anything.
 ///
 /// The runs write `bytes_per_s`, and may use a part of the time and bytes in `left`.
 pub(super) fn trial_s(
@@ -158,7 +160,8 @@ pub(super) fn max_write(bytes: f64) -> String {
 }
 
 /// Returns the `--budget` and `--max-write` flags that the survey of `record` needs in order to run
-/// each deciding mode for `run_s`. Returns `None` if the budget would exceed two hours.
+/// each durability mode that decides the verdict for `run_s`. Returns `None` if the budget would
+/// exceed two hours.
 pub(super) fn flags_for_run(record: &Record, need: &Need, run_s: f64) -> Option<String> {
     let run_s = run_s.ceil();
     let mut budgets = (10..120).step_by(10).chain((120..=7_200).step_by(60));
@@ -194,8 +197,8 @@ impl Budget {
         }
     }
 
-    /// Gives the steady-state step the bytes that the cap allows beyond `default_bytes`, until it
-    /// writes enough to overflow disk caches of `cache_bytes`.
+    /// Gives the steady-state step the bytes that the write cap allows beyond `default_bytes`,
+    /// until it writes enough to overflow disk caches of `cache_bytes`.
     ///
     /// Does nothing if the step is too short to write that much at `bytes_per_s`.
     pub(super) fn favour_steady_state(
@@ -217,8 +220,8 @@ impl Budget {
         self.cap_for_steady_state = (sufficient > total).then_some(sufficient);
     }
 
-    /// Cuts the bytes of the unbroken runs by a tenth of their usual allowance. Returns `false` if
-    /// nothing was left to cut.
+    /// Cuts the bytes of the long continuous runs by a tenth of their usual allowance. Returns
+    /// `false` if nothing was left to cut.
     pub(super) fn shorten_runs(&mut self) -> bool {
         let had_bytes = self.run_tenths > 0;
         self.run_tenths = self.run_tenths.saturating_sub(1);
@@ -239,7 +242,8 @@ impl Budget {
         self.steps.iter().all(|own| *own == step)
     }
 
-    /// Returns the bytes that one repeat of `step`, which consists of unbroken runs, may write.
+    /// Returns the bytes that one repeat of `step`, which consists of long continuous runs, may
+    /// write.
     pub(super) fn bytes(&self, step: Step) -> f64 {
         let beside_steady = if self.has(Step::Steady) { bytes_share::BESIDE_STEADY } else { 1.0 };
         let share = match step {
@@ -258,7 +262,8 @@ impl Budget {
     /// Returns the measured seconds of each of the `runs` of `step`. Each run writes `bytes_per_s`,
     /// and together they write another `fixed_bytes`.
     ///
-    /// Returns `None` if the step has no unbroken runs, or if they would be too short to be useful.
+    /// Returns `None` if the step has no long continuous runs, or if they would be too short to be
+    /// useful.
     pub(super) fn run_s(
         &self,
         step: Step,

@@ -71,30 +71,31 @@ pub(crate) struct Cluster {
     /// This process's share of the load (`--share`), if other processes ran the remainder.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) share: Option<Share>,
-    /// The load of all shares together.
+    /// The load of all the processes that loaded the cluster together (`--share`).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) whole_need: Option<Need>,
-    /// The lower and upper bound, in milliseconds, of how late this share started by the
-    /// controller's clock, if the cluster revealed that clock.
+    /// The lower and upper bound, in milliseconds, of how late this process started its share of
+    /// the load (`--share`) by the controller's clock, if the cluster revealed that clock.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) start_offset_ms: Option<[i64; 2]>,
-    /// Whether this share of a load on an existing topic wrote to all partitions, and not only to
-    /// those that it read.
+    /// Whether this process, one of several (`--share`) on an existing topic, wrote to all
+    /// partitions, and not only to those that it read.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) shares_all_partitions: bool,
-    /// For a share on an existing topic, what it wrote to each partition and what it read of all
-    /// shares' records.
+    /// For one of several processes (`--share`) on an existing topic, what it wrote to each
+    /// partition and what it read of all those processes' records.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) ledger: Option<Ledger>,
-    /// For a share on an existing topic, its readings of the topic's end offsets over time. Present
-    /// only if the controller's clock was not available.
+    /// For one of several processes (`--share`) on an existing topic, its readings of the topic's
+    /// end offsets over time. Present only if the controller's clock was not available.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) end_readings: Vec<EndReading>,
-    /// In a survey that was merged from shares, the difference between what their ledgers say was
-    /// written and read.
+    /// In a survey that was merged from several processes' results (`--share`), the difference
+    /// between the records that they say they wrote and read.
     #[serde(skip)]
     pub(crate) balance: Balance,
-    /// The results of each share. Empty unless the survey was merged from shares.
+    /// The results of each process that ran a part of the load (`--share`). Empty unless the survey
+    /// was merged from such parts.
     #[serde(skip)]
     pub(crate) shares: Vec<ShareFigures>,
 }

@@ -288,8 +288,8 @@ fn rates(surveys: [&Survey; 2], part: Part) -> Option<([Option<u64>; 2], bool)> 
     Some(([base.0, new.0], base.1 == new.1 && has_same_linger))
 }
 
-/// Returns whether only one of the surveys took the values of `column` from slices, and the other
-/// from unbroken runs.
+/// Returns whether only one of the surveys took the values of `column` from short repeats (slices),
+/// and the other from long continuous runs.
 fn has_other_method([base, new]: [&Survey; 2], column: Column) -> bool {
     let is_unbroken = matches!(
         column.basis,

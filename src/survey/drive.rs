@@ -33,8 +33,8 @@ const SLOW_FRACTION: f64 = 0.8;
 /// by a factor of 1.5 at most.
 const SLOW_SYNC_FACTOR: f64 = 2.0;
 
-/// What the disk probes measured. Each speed is that of the slowest replica while all three
-/// replicas write.
+/// What the disk probes measured. Unless stated otherwise, each speed is that of the slowest
+/// replica while all three replicas write.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(super) struct Drive {
@@ -153,8 +153,8 @@ impl Drive {
         self.devices.iter().min_by(|a, b| each(a).total_cmp(&each(b)))
     }
 
-    /// Returns the number of replicas on the limiting device. Without per-device results, assumes
-    /// that they are spread evenly over `devices`.
+    /// Returns the number of replicas on the device with the lowest speed per replica. Without
+    /// per-device results, assumes that they are spread evenly over `devices`.
     pub(super) fn copies(&self, devices: usize) -> usize {
         self.limiting()
             .map_or((REPLICAS as usize).div_ceil(devices.max(1)), |device| device.replicas.len())

@@ -8,8 +8,9 @@ pub(super) use crate::analysis::statistics::biweight::ROUNDS_MIN;
 use crate::analysis::statistics::biweight::biweight;
 use crate::analysis::statistics::{in_quadrature, repeat_factor};
 
-/// An estimate is marked as too noisy if the top of its range exceeds the bottom by more than this
-/// factor. The value is a convention, and decides `too_noisy` in `survey.json`.
+/// An estimate is marked as too noisy if the top of its range (where another survey's value is
+/// expected) exceeds the bottom by more than this factor. The value is a convention, and decides
+/// `too_noisy` in `survey.json`.
 pub(super) const SPAN_MAX: f64 = 3.0;
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

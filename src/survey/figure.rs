@@ -19,8 +19,8 @@ pub(super) struct Figure {
     /// Whether the cell did not run as its label says.
     #[schemars(default)]
     pub(super) marked: bool,
-    /// Whether one or two stalls decide the value. Present only for the tail latency of an unbroken
-    /// run.
+    /// Whether one or two stalls decide the value. Present only for the tail latency of a long
+    /// continuous run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) few_stalls: Option<bool>,
     /// Whether the value is only a lower bound, because some records were never acknowledged.
@@ -65,7 +65,8 @@ impl Figure {
         Figure::from(self.estimate.over(other.estimate)).marked_if(self.marked || other.marked)
     }
 
-    /// Formats the value, followed by any of the marks `+`, `~`, `?` and `*`.
+    /// Formats the value, followed by at most one of the marks `+` (a lower bound), `~` (decided by
+    /// few stalls) and `?` (very noisy), and by `*` if the cell did not run as labelled.
     pub(super) fn text(self) -> String {
         let doubt = match self.few_stalls {
             _ if self.lower_bound => "+",

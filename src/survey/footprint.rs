@@ -7,7 +7,8 @@ use crate::config::setup::producers::{BATCH_HEADER_BYTES, FRAMING_BYTES};
 use crate::config::workload::Workload;
 use crate::kafka::types::{DurabilityMode, LogLayout, Preparation};
 
-/// The number of segments per log that zero-fill prepares: the active one and the next.
+/// The number of segments per log that are filled with zeros ahead of use under
+/// `segment_preparation = zero-fill`: the active one and the next.
 const SEGMENTS_AHEAD: f64 = 2.0;
 
 #[derive(Clone, Copy, Debug)]
@@ -26,7 +27,8 @@ pub(super) fn batch_bytes(records: f64, record_bytes: f64, batches: f64) -> f64 
     records * (record_bytes + FRAMING_BYTES) + batches.min(records) * BATCH_HEADER_BYTES
 }
 
-/// Returns how many times each byte is written. A journal and zero-fill each add one write.
+/// Returns how many times each byte is written. A journal, and filling segments with zeros in
+/// advance, each add one write.
 pub(super) fn writes_per_byte(has_journal: bool, is_zero_filled: bool) -> f64 {
     1.0 + f64::from(has_journal) + f64::from(is_zero_filled)
 }

@@ -18,17 +18,18 @@ const SHARED_BYTES: u64 = 160 * MIB;
 /// Extrapolated from a survey of three minutes, whose results [`SHARED_BYTES`] already covers.
 const RESULT_BYTES_PER_MINUTE: f64 = 20.0 * MIB as f64;
 const COVERED_MINUTES: f64 = 3.0;
-/// The budget, in minutes, beyond which the results stop growing, because slices then get longer
-/// instead of more numerous.
+/// The budget, in minutes, beyond which the results stop growing, because the short repeats
+/// (slices) then get longer instead of more numerous.
 const GROWING_MINUTES_MAX: f64 = 20.0;
-/// The memory of a controller, or of one broker shard without its pool. The value is fitted.
+/// The memory of a controller, or of one broker shard without its pool of recent batches. The value
+/// is fitted.
 const EVENT_LOOP_BYTES: u64 = 12 * MIB;
 /// The memory of each log, which always keeps one chunk of its most recent data.
 const LOG_BYTES: u64 = 64 << 10;
-/// The smallest pool of a shard. This size holds one whole fetch for each of the shard's three
-/// logs.
+/// The smallest memory pool for recent batches that a shard gets. This size holds one whole fetch
+/// for each of the shard's three logs.
 const POOL_BYTES_MIN: u64 = 4 * MIB;
-/// The most pool memory that a broker touches as it starts, over all its shards.
+/// The most memory for recent batches that a broker touches as it starts, over all its shards.
 const BROKER_POOLS_BYTES_MAX: u64 = 2048 * MIB;
 
 /// The clusters that run at once while a workload is measured.
@@ -43,8 +44,8 @@ impl Clusters {
     pub(super) fn of(part: Part, modes: usize, shards: u64, partitions: &[u32]) -> Clusters {
         let count = match part {
             Part::Preset => 2,
-            // The cluster for the outage test starts while those for the latency slices are still
-            // running.
+            // The cluster for the outage test starts while those for the short latency repeats are
+            // still running.
             Part::Distant | Part::DistantGate => modes + 1,
             _ if part.method(0.0).keeps_clusters => modes,
             _ => 1,

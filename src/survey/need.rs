@@ -26,8 +26,8 @@ const BATCHES_MARGIN: f64 = 1.05;
 /// the user did not choose cannot decide the verdict. The value is a convention.
 const LINGERS_PER_LIMIT: f64 = 10.0;
 
-/// The lowest rate, in records per second, that `--need` accepts. Below it, a slice has too few
-/// records for a percentile.
+/// The lowest rate, in records per second, that `--need` accepts. Below it, a short repeat has too
+/// few records for a percentile.
 pub(crate) const RECORDS_PER_S_MIN: f64 = 10.0;
 /// The fewest batches from which a p99 is computed, so that ten batches lie beyond it.
 const BATCHES_MIN: f64 = 1_000.0;
@@ -127,8 +127,8 @@ impl Need {
         ((self.bytes_per_s / f64::from(self.record_bytes)).round() as u64).max(1)
     }
 
-    /// Returns the number of runs: one for each deciding mode, and on Kafka a control run for each
-    /// as well.
+    /// Returns the number of runs: one for each durability mode that decides the verdict and, on
+    /// Kafka, a control run for each as well.
     pub(super) fn runs(&self) -> usize {
         self.durability.len() * if self.system.profile().has_control { 2 } else { 1 }
     }

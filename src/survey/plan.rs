@@ -9,8 +9,8 @@ use super::budget::Budget;
 use super::workloads::LINGER;
 
 pub(super) const REPLICAS: u32 = 3;
-/// The rate of heavy load as a multiple of half load. Heavy load is thus three quarters of the
-/// maximum throughput.
+/// The rate of heavy load as a multiple of half load, which is half the slowest durability mode's
+/// maximum throughput. Heavy load is thus three quarters of that throughput.
 const HEAVY_OVER_HALF: f64 = 1.5;
 /// The shortest cell, in seconds. However little disk space there is, a cell needs time to warm up.
 /// The value is a convention.
@@ -35,10 +35,10 @@ const SIMILAR_SPEED: f64 = 1.3;
 /// The largest fraction of the time for which light load may keep a disk with slow syncs busy. The
 /// value is a convention.
 const LIGHT_SYNC_FRACTION: f64 = 1.0 / 3.0;
-/// The shortest slice, as a number of syncs or of round trips between zones. The value is twice the
-/// 20 samples that a median needs.
+/// The shortest slice (one short repeat of a latency workload), as a number of syncs or of round
+/// trips between zones. The value is twice the 20 samples that a median needs.
 const SLICE_WAITS: f64 = 40.0;
-/// The fewest records in a slice at light load. A median needs 20 batches.
+/// The fewest records in a slice (one short repeat) at light load. A median needs 20 batches.
 const SLICE_RECORDS_MIN: u32 = 25;
 const LIGHT_PER_S: u32 = 2_000;
 /// The highest rate of light load, in records per second per CPU.
@@ -59,8 +59,8 @@ const LINGER_MAX: Duration = Duration::from_millis(10);
 const TAIL_BATCHES_MIN: f64 = 1_200.0;
 /// The default segment size of ackmark's brokers, in MiB.
 pub(super) const DEFAULT_SEGMENT_MIB: u16 = 64;
-/// The shortest slice, in milliseconds. Latency varies far more between slices than within one, so
-/// many short slices give the best estimate.
+/// The shortest slice (one short repeat of a latency workload), in milliseconds. Latency varies far
+/// more between slices than within one, so many short slices give the best estimate.
 const SLICE_MS_MIN: u16 = 100;
 /// The throughput that is assumed before it is measured, as a fraction of what the CPUs or the disk
 /// can do alone. The value is used only to size runs. Fitted on a virtual disk.
@@ -103,9 +103,10 @@ pub(crate) struct Plan {
     pub(super) driver_threads: u8,
     pub(super) pin: bool,
     pub(super) slow_disk: bool,
-    /// The measured time, in milliseconds, of one slice of the workload with many partitions.
+    /// The measured time, in milliseconds, of one short repeat (slice) of the workload with many
+    /// partitions.
     pub(super) cell_ms: u16,
-    /// The measured time, in milliseconds, of one slice of a latency workload.
+    /// The measured time, in milliseconds, of one short repeat (slice) of a latency workload.
     #[serde(default = "slice_ms_min")]
     pub(super) slice_ms: u16,
     /// The default segment size in MiB. Earlier releases chose a smaller one for the runs at
@@ -121,7 +122,8 @@ pub(crate) struct Plan {
     /// Half the maximum throughput of the slowest durability mode, in records per second, once that
     /// is measured.
     pub(super) half_per_s: Option<u32>,
-    /// The linger at half and heavy load, in microseconds, unless the user has set one.
+    /// The linger, in microseconds, at half and at three quarters of the maximum throughput, unless
+    /// the user has set one.
     #[serde(default = "shortest_linger_us")]
     pub(super) linger_us: u32,
 }
@@ -214,7 +216,8 @@ impl Plan {
         Duration::from_micros(self.linger_us.into())
     }
 
-    /// Returns the shortest run at half load, in seconds, that sends enough batches for a p99.
+    /// Returns the shortest run at half the maximum throughput, in seconds, that sends enough
+    /// batches for a p99.
     pub(super) fn loaded_tail_s_min(&self) -> f64 {
         (TAIL_BATCHES_MIN * self.linger().as_secs_f64() / f64::from(self.partitions())).ceil()
     }
@@ -234,8 +237,8 @@ impl Plan {
         }
     }
 
-    /// Sets the rate of half load from the slowest mode's throughput, unless it was adopted from an
-    /// earlier survey.
+    /// Sets the rate of half load to half the slowest durability mode's throughput, unless it is
+    /// already set, for example from an earlier survey.
     pub(super) fn calibrate(&mut self, slowest_bytes_per_s: f64) {
         self.half_per_s.get_or_insert(two_digits(slowest_bytes_per_s / RECORD_BYTES / 2.0));
     }

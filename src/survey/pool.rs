@@ -1,4 +1,5 @@
-//! Computes latency percentiles, with their ranges, over the pooled records of many slices.
+//! Computes latency percentiles, with their ranges, over the pooled records of many slices (short
+//! repeats).
 //!
 //! Tail latency comes from a few stalls, and each stall falls into one slice. The range is
 //! therefore bootstrapped by resampling whole slices.
@@ -46,8 +47,8 @@ impl Pool {
         pool
     }
 
-    /// Builds the pool of one unbroken run. Unacknowledged records other than the `failed_records`
-    /// count as still waiting at its end.
+    /// Builds the pool of latencies of one long continuous run. Unacknowledged records other than
+    /// the `failed_records` count as still waiting at its end.
     pub(super) fn of_run(run: &Slice, failed_records: u64) -> Pool {
         let pool = Pool::of([run]);
         let records = (run.missing_records - failed_records).min(pool.missing);

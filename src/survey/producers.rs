@@ -61,11 +61,12 @@ pub(super) fn size_threads(record: &mut Record, need: &Need, cpus: f64) -> Work 
     work
 }
 
-/// Marks a result whose threads [`size_threads`] chose, so that it continues the history series of
-/// `by_cores` threads. `by_cores` is the number that follows from the machine's cores alone.
+/// Records in `result` that [`size_threads`] chose its threads, and keeps it in the history series
+/// of `by_cores` threads. `by_cores` is the number that follows from the machine's cores alone.
 ///
-/// Every such result is marked, because its consumers may have moved to other threads. A mark that
-/// depended on the round-trip time would make the regression gate excuse a slower cluster.
+/// Every such result is marked as a change of method, because its consumers may have moved to other
+/// threads. If the mark depended on the round-trip time, the regression gate would take a slower
+/// cluster for a load that ackmark changed, and would not fail it.
 pub(super) fn continue_unsized_series(record: &Record, by_cores: u8, result: &mut RunResult) {
     let Some(need) = &record.need else { return };
     let mut usual = record.clone();
@@ -91,7 +92,7 @@ pub(super) fn count(record: &Record, need: &Need) -> Option<u32> {
         return producers.are_independent().then(|| producers.count.unwrap_or(threads(record)));
     }
     let (client_trip_s, replica_trip_s) = round_trips_s(record);
-    // A share runs its part of the producers that the whole load would get.
+    // With `--share`, this process runs its part of the producers that the whole load would get.
     let share = record.share().map(Share::stripe).unwrap_or_default();
     let demand = Demand {
         batches_per_s: share.count as f64 * need.batches_per_s(),

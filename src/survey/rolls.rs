@@ -18,11 +18,11 @@ use crate::runtime::measure::storage_facts::dirty_s_max;
 /// The number of syncs in one segment roll: the next file, both of its names, the rolled segment,
 /// its index and the recovery point, and the directory after each of the last two.
 const SYNCS_PER_ROLL: f64 = 8.0;
-/// The most dirty bytes that a log has with paced write-back, which starts for each MiB and stays
-/// one MiB behind the appends.
+/// The most dirty bytes that a log has with `write_back = paced`, which starts a write-back for
+/// each MiB and stays one MiB behind the appends.
 const PACED_DIRTY_BYTES: f64 = 2.0 * MIB as f64;
 
-/// The segment rolls of one unbroken run at a fixed rate.
+/// The segment rolls of one long continuous run at a fixed rate.
 #[derive(Clone, Debug)]
 pub(super) struct Rolls {
     /// The segment size that the run used.

@@ -30,8 +30,8 @@ pub(crate) enum Step {
     /// controller.
     #[value(skip)]
     IsrControls,
-    /// The unbroken run that measures the tail latency of `light`. `HalfTails` does the same for
-    /// `half`.
+    /// The long continuous run that measures the tail latency of the step `light`. `HalfTails` does
+    /// the same for `half`.
     #[value(skip)]
     LightTails,
     #[value(skip)]
@@ -41,8 +41,8 @@ pub(crate) enum Step {
     Preset,
     #[value(skip)]
     Need,
-    /// Tests the advice of a failed verdict with the preset `fast`. `Lowered` tests it with a
-    /// lighter load.
+    /// After a failed verdict, tests whether the preset `fast` would help. `Lowered` tests whether
+    /// a lighter load would.
     #[value(skip)]
     Fast,
     #[value(skip)]
@@ -360,8 +360,8 @@ impl Schedule {
         wanted.sum::<f64>().min(self.allowed.bytes)
     }
 
-    /// Returns the bytes that the slices of one round write, all of which stay on the disk until
-    /// the round ends.
+    /// Returns the bytes that the short repeats (slices) of one round write, all of which stay on
+    /// the disk until the round ends.
     pub(super) fn round_bytes(&self) -> f64 {
         let slices = self.accounts.iter().filter(|account| account.step != Step::Throughput);
         slices.map(|account| account.wanted_bytes(self.round_s)).sum()

@@ -10,8 +10,8 @@ use serde_json::Value;
 
 use crate::analysis::results::schema::{Cell, Counts, Latency, Repeat, Status};
 
-/// Even if all slices were disturbed, one in every `KEPT_MIN` is kept, and never fewer than
-/// `KEPT_MIN` slices.
+/// Even if the host disturbed all slices (short repeats), the least disturbed one in every
+/// `KEPT_MIN` is kept, and at least `KEPT_MIN` slices if there are that many.
 const KEPT_MIN: usize = 3;
 
 /// One kind of disturbance on the host, with the limit above which a slice counts as disturbed.
@@ -154,8 +154,8 @@ pub(super) fn kept<'a>(all: impl Iterator<Item = &'a Value>, is_max_throughput: 
     levels.iter().map(|level| *level <= limit).collect()
 }
 
-/// Replaces the slices that do not count with `None`. Positions are kept, so that slices of the
-/// same round can be paired.
+/// Replaces with `None` the slices that are excluded because the host disturbed them. Positions are
+/// kept, so that slices of the same round can be paired.
 pub(super) fn undisturbed(slices: &[Option<Slice>]) -> Vec<Option<&Slice>> {
     let mut kept =
         kept(slices.iter().flatten().map(|slice| &slice.contamination), false).into_iter();

@@ -7,16 +7,18 @@
 use super::client_view::{BrokerView, ClientView, LeaderRecords};
 use crate::kafka::types::cold::ColdSort;
 
-/// The factor by which a broker's value must exceed the others' to stand out. It allows each value
-/// to be wrong by the factor of two at which verdicts are calibrated.
+/// The factor by which a broker's value, such as its fraction of late records, must exceed the
+/// other brokers' for it to be blamed. It allows each value to be wrong by the factor of two at
+/// which verdicts are calibrated.
 pub(crate) const GAP: f64 = 4.0;
 /// The fraction of late records that a limit on the p99 allows.
 pub(crate) const LATE_FRACTION_MAX: f64 = 0.01;
-/// The time without a response, in milliseconds, above which a broker is blamed outright. It
-/// exceeds every limit that `--p99` accepts.
+/// The time without a response, in milliseconds, above which a broker is blamed even without late
+/// records, unless all brokers were about as silent. It exceeds every limit that `--p99` accepts.
 const LONG_SILENCE_MS: f64 = 4_000.0;
-/// The fraction of a run spent waiting for probes from which a broker counts as overloaded rather
-/// than paused. A broker that only pauses responds at once between its pauses.
+/// The fraction of a run spent in long waits for a broker's responses to probes (trivial requests)
+/// from which that broker counts as overloaded rather than paused. A broker that only pauses
+/// responds at once between its pauses.
 const OVERLOADED_FRACTION: f64 = 0.9;
 /// The minimum number of distinct seconds in which a leader must have been late to be blamed. A
 /// single stall of the whole cluster delays only the partition that a sticky producer was filling,
@@ -122,7 +124,8 @@ impl Culprit {
 
 pub(crate) fn culprit(view: &ClientView) -> Option<Culprit> {
     let absent = down(view).or_else(|| silent(view));
-    // A broker that enforces a quota delays its clients on purpose.
+    // A broker that enforces a quota delays its clients on purpose, so after any throttling only a
+    // broker that was down or silent is blamed.
     if absent.is_some() || view.throttled_responses > 0 {
         return absent;
     }

@@ -175,7 +175,8 @@ pub(super) fn mode_name(workload: &Workload, cell: &Planned) -> String {
     let is_epoll = factors.engine == Engine::Epoll.name() && cell.system == SystemKind::Ackmark;
     let is_said = |key: &str| match key {
         "engine" if is_epoll => true,
-        // The default is never named, so its series continues when a matrix adds another preset.
+        // The default preset is left out of the name, so that a cell's history series continues
+        // when a matrix adds another preset.
         PRESET => workload.preset_of(cell) != Preset::Default,
         _ => ALWAYS_NAMED.contains(&key) || workload.varies(key),
     };

@@ -14,7 +14,8 @@ use super::schema::{Cell, RunResult, Status, Workload};
 const RATES: &str = "rate_per_s";
 
 impl RunResult {
-    /// Appends the cells of the `earlier` edition's result, and adds each cell's rate to its name.
+    /// Appends the cells of `earlier`, the result of an earlier release's definition of the same
+    /// workload, and adds each cell's rate to its name.
     pub(crate) fn add_edition(&mut self, earlier: RunResult) {
         self.add_warnings(earlier.typed_warnings());
         let (current, mut own) = (timing(&self.workload), timing(&earlier.workload));
@@ -59,8 +60,8 @@ impl Cell {
     }
 }
 
-/// Returns the load and fault settings of `workload`, keyed as for `--set`. Besides the rate,
-/// editions may differ only in these.
+/// Returns the load and fault settings of `workload`, keyed as for `--set`. Besides the rate, the
+/// releases' definitions of a shipped workload may differ only in these.
 fn timing(workload: &Workload) -> BTreeMap<String, String> {
     let faults =
         workload.fault.iter().zip(1..).map(|(keys, number)| (format!("fault.{number}"), keys));

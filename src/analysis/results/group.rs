@@ -81,8 +81,8 @@ pub(super) fn repeat(watched: &Watched, from_ns: u64, until_ns: u64) -> GroupRep
     }
 }
 
-/// Describes the violated guarantees. Processing by two owners is a violation only under lease
-/// fencing.
+/// Describes the violated guarantees. Processing by two owners is a violation only if the group's
+/// `fencing` is `lease`.
 fn violations(watched: &Watched) -> Vec<String> {
     let account = &watched.account;
     let is_fenced = watched.group.fencing == Fencing::Lease;
@@ -223,8 +223,8 @@ fn floor(
         // the same acks.
         ("offset_commit", commit, 2),
         ("followup_poll", nanos(poll), 1),
-        // These are the join, the sync and the first fetch. Other parts include their own round
-        // trips.
+        // The three round trips are the join, the sync and the first fetch. The other parts include
+        // their own round trips.
         ("round_trip", round_trip, 3),
         ("offset_fetch", part(GroupApi::FetchOffsets)?, 1),
     ];

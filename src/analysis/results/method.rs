@@ -17,13 +17,14 @@ const FACTOR: &str = "method";
 /// The observation that marks a cell whose linger a survey chose to suit the number of CPUs.
 pub(crate) const SIZED_LINGER: &str = "sized_linger";
 
-/// The method that measures in short slices on one topic, whose logs already existed before the
-/// first slice.
+/// The name of the method that measures in many short repeats (slices) on one topic, whose logs
+/// already existed before the first of them.
 pub(crate) const STANDING_TOPIC: &str = "standing topic";
 /// The method that measures one uninterrupted run, with retention and the segment size that the
 /// user would use.
 pub(crate) const UNBROKEN_RUN: &str = "full-size unbroken run";
-/// The uninterrupted run of release 5c88aec4, which shrank the segments until every log rolled.
+/// The name of the method of release 5c88aec4: one uninterrupted run, with segments shrunk until
+/// every log rolled.
 pub(crate) const SHRUNKEN_RUN: &str = "unbroken run";
 /// An [`UNBROKEN_RUN`] whose logs take more than a third of the free space. Release e33e8d28
 /// limited a verdict to that third.
@@ -42,12 +43,12 @@ const TOPIC: &str = "topic";
 /// The key in a result's `[load]` for the digest of its sample records, by which results are
 /// matched instead of by the file's path.
 pub(crate) const PAYLOAD_DIGEST: &str = "payload_digest";
-/// The keys of `[cluster]` that a survey fits to the free space.
+/// The keys of `[cluster]` whose values a survey adapts to the free disk space.
 const LOG_SIZES: [&str; 3] = ["segment_bytes", "retention_bytes", "message_bytes_max"];
 
 /// The keys that a verdict takes from an existing cluster's defaults.
 const REPLICATION: [&str; 3] = ["brokers", "replication_factor", "min_isr"];
-/// The keys that a verdict fits to the cap on the bytes that it may write.
+/// The keys whose values a verdict adapts to the cap on the bytes that it may write.
 const LENGTHS: [&str; 3] = ["duration", "warmup", "retention_bytes"];
 
 impl RunResult {
@@ -132,8 +133,8 @@ impl RunResult {
         self.environment[PRODUCER_FILE] == true
     }
 
-    /// Makes this result match others by the values that `other` has for `keys`, instead of its
-    /// own. Returns whether any value differs.
+    /// Makes comparisons and histories match this result with others by the values that `other` has
+    /// for `keys`, instead of its own. Returns whether any value differs.
     fn match_by(&mut self, other: &Workload, keys: &[&str]) -> bool {
         let mut differs = false;
         for &key in keys {
@@ -149,8 +150,8 @@ impl RunResult {
         differs
     }
 
-    /// Returns the value by which `key` is matched, if that is not the value that the result ran
-    /// with. Null means that the key is ignored.
+    /// Returns the value of `key` by which comparisons and histories match this result with others,
+    /// if that is not the value that it ran with. Null means that they ignore the key.
     pub(crate) fn series_setting(&self, key: &str) -> Option<&Value> {
         match key {
             PAYLOAD_DIGEST => Some(&Value::Null),
@@ -159,7 +160,8 @@ impl RunResult {
         }
     }
 
-    /// Returns the workload with each setting replaced by the value by which it is matched.
+    /// Returns the workload with each setting replaced by the value by which comparisons and
+    /// histories match this result with others.
     pub(crate) fn series_workload(&self) -> Workload {
         let mut workload = self.workload.clone();
         for (key, value) in workload.cluster.iter_mut().chain(&mut workload.load) {

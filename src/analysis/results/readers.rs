@@ -14,8 +14,8 @@ use crate::runtime::measure::catch_up::Impact;
 use crate::runtime::measure::histogram::LatencyHistogram;
 use crate::runtime::measure::periods::PeriodSamples;
 
-/// A drain counts as cold (not served from a cache) if the brokers read at least this fraction of
-/// the backlog from disk.
+/// The reading of a backlog (a drain) counts as cold, meaning not served from a cache, if the
+/// brokers read at least this fraction of the backlog from disk.
 const COLD_FRACTION_MIN: f64 = 0.8;
 
 /// What a cell's additional readers received, and how they affected the producers' latency.
@@ -26,7 +26,8 @@ pub struct Readers {
     /// The latency from the intended send time to receipt, for each subscription after the first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub subscriptions: Vec<Latency>,
-    /// The drain of each repeat that built up its backlog.
+    /// The drain (consumers reading a backlog until they catch up) of each repeat that built up its
+    /// backlog.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drains: Vec<Drain>,
     /// The producers' latency during and outside the drains, merged over all repeats.

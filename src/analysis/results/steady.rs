@@ -44,8 +44,8 @@ pub struct SteadyWindow {
     /// The seconds of load before the measured period, including earlier measurement windows that
     /// were discarded.
     pub warmup_s: f64,
-    /// The throughput and latency in each fifth of the measured period. The list is empty if the
-    /// interval was too short to be judged.
+    /// The throughput and latency in each fifth of the measured period. The list is empty if that
+    /// period was too short to be judged.
     pub rounds: Vec<SteadyRound>,
     /// What the clients observed of the brokers. It is present only in a verdict on Apache Kafka or
     /// on an existing cluster.
@@ -122,7 +122,7 @@ impl SteadyState {
         }
     }
 
-    /// Merges this repeat's state into `verdict`, the state of its whole cell.
+    /// Merges this repeat's state (steady or burst) into `verdict`, the state of its whole cell.
     pub(crate) fn add_to(self, verdict: &mut Option<SteadyState>) {
         let Some(all) = verdict else {
             *verdict = Some(self);
@@ -135,7 +135,8 @@ impl SteadyState {
         }
     }
 
-    /// Describes the verdict in one line.
+    /// Describes in one line whether the cell was steady or a burst, and which thresholds it had
+    /// passed.
     pub(crate) fn summary(&self) -> String {
         let detail = match self.reasons.is_empty() {
             true => {

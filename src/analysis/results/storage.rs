@@ -21,9 +21,9 @@ pub struct Storage {
     pub log_layout: String,
     /// How new segment files were prepared: `zero-fill`, `fallocate`, `growing` or `recycle`.
     pub segment_preparation: String,
-    /// How commit groups were written in the measured period: `overwrite` if all went to blocks
-    /// that had been written before, `allocating` if none did, and otherwise `mixed`. Only an
-    /// overwrite can be a single FUA write.
+    /// How the groups of batches that were committed together were written in the measured period:
+    /// `overwrite` if all went to blocks that had been written before, `allocating` if none did,
+    /// and otherwise `mixed`. Only an overwrite can be a single FUA write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write_path: Option<String>,
     /// The brokers' storage counters by name: `syncs`, `records`, `payload_bytes`, `padding_bytes`,

@@ -1,4 +1,5 @@
-//! Groups cells that differ only in rate into curves, each with its saturation rate and knee.
+//! Groups cells that differ only in rate into curves, each with its saturation rate and its knee,
+//! the load beyond which latency grows faster than throughput.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -24,7 +25,8 @@ pub struct Sweep {
     /// The load beyond which latency grows faster than throughput.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub knee: Option<Knee>,
-    /// Why the curve has no knee, if it has none.
+    /// Why the curve has no knee (no load beyond which latency grows faster than throughput), if it
+    /// has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub knee_absent_reason: Option<String>,
 }

@@ -8,20 +8,21 @@
 use super::t_95;
 use crate::analysis::statistics::median::median;
 
-/// The minimum number of rounds for which a range is computed.
+/// The minimum number of rounds for which a prediction interval is computed.
 pub(crate) const ROUNDS_MIN: usize = 3;
 /// The maximum number of correlated rounds that count as one independent round, which limits how
-/// far autocorrelation widens the range.
+/// far autocorrelation widens the prediction interval.
 const CORRELATED_MAX: f64 = 4.0;
-/// The number of rounds below which an outlier cannot be recognised, so that the range is widened
-/// to include every round.
+/// The number of rounds below which an outlier cannot be recognised, so that the prediction
+/// interval is widened to include every round.
 const ROUNDS_ENOUGH: usize = 8;
 /// The distance from the mean, in median absolute deviations, at which a round's weight falls to
 /// zero. It equals 4.7 standard deviations of normal noise.
 const ZERO_WEIGHT_MADS: f64 = 7.0;
 const ITERATIONS: usize = 6;
-/// The lower limit of the mean slope of the biweight's influence function, by which the range is
-/// divided. It keeps the range finite when the rounds fall into two groups.
+/// The lower limit of the mean slope of the biweight's influence function, by which the prediction
+/// interval's half-width is divided. It keeps the interval finite when the rounds fall into two
+/// groups.
 const SLOPE_MIN: f64 = 0.3;
 
 /// Returns the biweight mean of `values` and, if there are enough of them, its 95 % prediction

@@ -10,8 +10,8 @@ const VALUES_MAX: usize = 8_000_000;
 /// The maximum number of JSON objects and arrays in a result.
 const COLLECTIONS_MAX: usize = 1_000_000;
 const CHUNK_BYTES: u64 = 1 << 20;
-/// The environment variable that lifts the limits, for a trusted result on a machine with enough
-/// memory.
+/// The environment variable that, when set to `1`, lifts the size limits, for a trusted result on a
+/// machine with enough memory.
 const OVERRIDE: &str = "ACKMARK_UNLIMITED_RESULTS";
 
 /// Reads the bytes of a result file, compressed or not, up to the size limit.

@@ -59,7 +59,8 @@ pub struct Partition {
     /// The number of committed shrinks that the partition's leader proposed. Shrinks caused by the
     /// controller's fencing of a broker are not counted.
     pub shrinks: u64,
-    /// The number of proposed changes that were rejected or superseded.
+    /// The number of proposed ISR changes that were rejected, or superseded by another change of
+    /// the partition.
     pub dropped: u64,
     /// The number of times that a replica was removed from the ISR again after it had joined.
     pub flaps: u64,
@@ -121,7 +122,8 @@ pub(super) fn isr(repeats: &[Measured]) -> Option<Isr> {
             let samples = totals.intervals.entry(IsrInterval::ShrinkByFencing).or_default();
             samples.record_ns(passed_ns);
         }
-        // Flaps are counted within each repeat, because each has its own topic.
+        // Flaps (removals of a replica that had joined the ISR) are counted within each repeat,
+        // because each has its own topic.
         totals.merge(IsrTotals::of(&repeat.isr_events));
         let numbered = repeat
             .isr_events

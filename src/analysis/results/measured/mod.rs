@@ -35,7 +35,7 @@ use super::warnings::warnings;
 pub const RECONCILIATION_TOLERANCE: f64 = 0.05;
 
 /// The bands of [`schema::StageBand`]. Each has a percentile's name, and the lower and upper
-/// quantile of the records that represent it.
+/// quantile of the records whose stages are averaged for that percentile.
 const STAGE_BANDS: [(&str, f64, f64); 2] = [("p50", 0.45, 0.55), ("p99", 0.985, 0.995)];
 
 /// What one repeat of one cell measured.

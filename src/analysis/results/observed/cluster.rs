@@ -9,8 +9,8 @@ use crate::analysis::results::storage::Counter;
 use crate::kafka::types::cpu_list;
 use crate::kafka::types::{Purpose, Replication, SystemKind};
 
-/// The fraction of the replicated bytes that may bypass the object store before the cell is marked.
-/// From 1 %, the bypassing bytes can move a p99.
+/// The fraction of the replicated bytes that may bypass the object store before reports mark the
+/// cell as not run as labelled. From 1 %, the bypassing bytes can move a p99.
 const FALLBACK_MARKED: f64 = 0.01;
 /// The fraction of the replicated bytes that bypass a failing object store from which the cell is
 /// invalid. From one half, the median is that of direct replication.
@@ -148,7 +148,8 @@ pub(super) fn replication(context: &Context<'_>) -> Observation {
         "{:.1} % of replicated bytes fell back to fetching from the leader; {detail}",
         100.0 * share
     );
-    // Falling back is the expected response to an injected fault and to overload.
+    // Falling back to fetching from the leader is the expected response to an injected fault and to
+    // overload.
     let is_broken = (store.failures > 0 || puts == 0) && !context.has_faults();
     match share {
         FALLBACK_INVALID.. if is_broken => context.found(Verdict::Invalid, direct, detail),

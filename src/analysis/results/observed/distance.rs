@@ -10,8 +10,8 @@ use crate::runtime::measure::delay::{Holds, Setting};
 /// The minimum tolerance for an emulated round trip. The achieved time may differ from the
 /// requested one by this or by 10 %, whichever is larger.
 const TOLERANCE_MIN: Duration = Duration::from_micros(50);
-/// The minimum number of delayed frames for a process to be judged by itself. If no process has
-/// that many, all are pooled.
+/// The minimum number of frames that a process must have delayed, to emulate a round trip, for its
+/// delays to be judged by themselves. If no process has that many, all are pooled.
 const OWN_FRAMES_MIN: u64 = 100;
 const POOLED_FRAMES_MIN: u64 = 10;
 

@@ -42,7 +42,8 @@ pub(super) fn acks(context: &Context<'_>) -> Observation {
     };
     let is_undelivered = match consumer.committed_per_s {
         Some(_) => consumer.committed_records == 0,
-        // A restart closes each connection once; a refusal closes it after every reconnection.
+        // A broker's restart closes each connection once, whereas a broker that rejects `acks=0`
+        // requests closes it after every reconnection.
         None => producer.disconnects > 2 * producer.sockets as u64,
     };
     if is_undelivered && counts.due_records > 0 {

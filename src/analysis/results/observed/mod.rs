@@ -30,8 +30,9 @@ use crate::kafka::types::cold::ColdSort;
 pub(crate) const NOTHING_DELIVERED: &str = "invalid: no record was delivered";
 
 /// The factors that a brief stall can disturb in a short repeat, each with the fraction of the
-/// repeats that must differ before the cell is marked. Up to half of the repeats miss their rate by
-/// chance, whereas under overload nearly all do.
+/// repeats that must differ from the request before reports mark the cell as not run as labelled.
+/// This applies only to workloads of many short repeats. Up to half of the repeats miss their rate
+/// by chance, whereas under overload nearly all do.
 const TRANSIENT: [(&str, f64); 5] =
     [("rate", 0.75), ("zone_rtt", 0.5), ("followers", 0.75), ("mode", 0.3), ("driver", 0.3)];
 const SLICE_MAX: Duration = Duration::from_secs(1);
@@ -69,9 +70,9 @@ pub enum Verdict {
     /// The factor cannot be observed in this setup, or does not apply.
     Unobserved,
     /// The workload varies the factor, but nothing happened on which it has an effect. Reports mark
-    /// the cell.
+    /// the cell with `?`.
     NotExercised,
-    /// The cell ran with another value than was requested. Reports mark the cell.
+    /// The cell ran with another value than was requested. Reports mark the cell with `?`.
     Differs,
     /// The cell measured something else altogether. It is partial, and the exit status is 3.
     Invalid,
@@ -91,7 +92,8 @@ impl Observation {
         }
     }
 
-    /// Returns whether reports mark the cell because of this observation.
+    /// Returns whether reports mark the cell as not having run as labelled because of this
+    /// observation.
     pub fn is_marked(&self) -> bool {
         self.verdict >= Verdict::NotExercised
     }
@@ -141,7 +143,7 @@ impl Cell {
         other.filter_map(|seen| Some((seen.factor.as_str(), seen.observed.as_deref()?))).collect()
     }
 
-    /// Returns the factors because of which reports mark the cell.
+    /// Returns the factors because of which reports mark the cell as not having run as labelled.
     pub(crate) fn marks(&self) -> Vec<&str> {
         self.observed
             .iter()
@@ -162,7 +164,8 @@ impl Cell {
     }
 }
 
-/// The input of a rule: one factor, and what is known about one repeat.
+/// The input of a rule that checks whether a factor ran as requested: the factor, and what is known
+/// about one repeat.
 #[derive(Clone, Copy)]
 struct Context<'a> {
     key: &'static str,

@@ -29,8 +29,8 @@ use crate::kafka::types::cold::ColdSort;
 pub(crate) const ONE_FOLLOWER: &str = "one follower stops";
 pub(crate) const TWO_FOLLOWERS: &str = "two followers stop";
 
-/// The margin, in nanoseconds, by which a record's latency must exceed twice the usual latency for
-/// the record to count as late.
+/// The margin, in nanoseconds, by which a record's latency must exceed twice the usual latency (or
+/// half the fault's duration, if that is less) for the record to count as late.
 pub(crate) const LATE_NS: u64 = 10_000_000;
 
 /// The number of steps of [`HoldUp::timeline_us`] into which a fault's duration is divided.
@@ -60,8 +60,8 @@ pub struct Outage {
     /// The number of records whose first attempt got an error response.
     pub refused_records: u64,
     /// The breakdown by cause of `writes.held_ns` under `acks=all`, and otherwise of
-    /// `reads.held_ns`. It is absent if leaders changed or reported no stall. Apache Kafka's
-    /// leaders never report stalls.
+    /// `reads.held_ns`. It is absent if leaders changed or reported no stall of the high watermark.
+    /// Apache Kafka's leaders never report stalls.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub causes: Option<Causes>,
     /// The times at which the ISR changed and the clients resumed. They are absent unless a leader
@@ -184,7 +184,8 @@ fn median_outages<'a>(outages: &[&'a Outage]) -> Vec<&'a Outage> {
         .collect()
 }
 
-/// Returns the outages that no pause of the machine touched, or all if it touched every one.
+/// Returns the outages during which the machine itself did not pause, or all outages if it paused
+/// during every one.
 pub(crate) fn unpaused<'a>(outages: &[&'a Outage]) -> Vec<&'a Outage> {
     let is_hopeless = outages.iter().all(|outage| outage.machine_paused);
     outages.iter().copied().filter(|outage| is_hopeless || !outage.machine_paused).collect()

@@ -94,7 +94,7 @@ impl Repeat<'_> {
             Some(HoldUp { timeline_us, ..waits?.hold_up(&span, return_ns, limit_ns) })
         });
         // A pause of the machine just before the fault counts too: after it the leader drops every
-        // follower at once, and needs time to readmit them.
+        // follower from the ISR at once, and needs time to readmit them.
         let end_ns = held.iter().flatten().map(|held| held.end).fold(span.end, u64::max);
         let exposed = from_ns.saturating_sub(CALM_NS)..end_ns;
         let has_new_leader = events.iter().any(

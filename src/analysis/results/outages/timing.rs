@@ -30,9 +30,9 @@ pub(crate) struct Timing {
     /// outage began. It is absent if no record was delayed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) reads_resumed_ns: Option<u64>,
-    /// The highest latency, in nanoseconds, of the first write after the proposal of a shrink and
-    /// the first after its commit. The min-ISR gate and the controller wait begin to act at those
-    /// instants, so even a delay of a millisecond shows here.
+    /// The highest latency, in nanoseconds, of the first write after the proposal of an ISR shrink
+    /// and the first after its commit. The min-ISR gate and the wait for the controller's commit
+    /// begin to act at those instants, so even a delay of a millisecond shows here.
     pub(crate) write_at_shrink_ns: u64,
 }
 

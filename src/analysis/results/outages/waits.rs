@@ -39,8 +39,8 @@ impl Waits {
             period.is_some_and(|period| period.start <= wait.start)
         };
         let calm_ns = decile(arrived.iter().filter(is_calm).map(length).collect(), 9);
-        // The p10 of all waits is a lower limit, because records may take longer than a calm period
-        // lasts.
+        // The usual latency is at least the p10 of all waits, because records may take longer than
+        // a fault-free (`calm`) period lasts.
         let usual_ns = calm_ns.max(decile(arrived.iter().map(length).collect(), 1))?;
         // The threshold is capped, so that an overloaded cluster shows as never recovering and not
         // as unaffected by its faults.

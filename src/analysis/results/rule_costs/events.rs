@@ -1,10 +1,12 @@
-//! Compares how long the same kind of outage delays a client with and without a rule.
+//! Compares how long the same kind of outage delays a client with and without a rule: the min-ISR
+//! gate, or the wait for the controller.
 
 use super::{Added, Client, Statistic};
 use crate::analysis::results::outages::Outage;
 use crate::analysis::statistics::median::{median, median_difference_interval};
 
-/// Returns whether an outage ran its whole course, and no pause of the machine touched it.
+/// Returns whether the cluster recovered from `outage`, its ISR changes were timed, and the machine
+/// itself did not pause during it.
 pub(crate) fn is_usable(outage: &Outage) -> bool {
     outage.recovered && outage.timing.is_some() && !outage.machine_paused
 }
@@ -25,7 +27,8 @@ fn courses(client: Client, outages: &[&Outage]) -> Vec<Course> {
     let course = |outage: &&Outage| {
         let timing = outage.timing.as_ref().filter(|_| is_usable(outage))?;
         let resumed_ns = match client {
-            // These writes are normally never late, so they have no instant at which they resume.
+            // Writes with `acks=1` are normally never late, so they have no instant at which they
+            // resume.
             Client::Acks1Writes => outage.writes.as_ref()?.held_ns.max(timing.write_at_shrink_ns),
             Client::Acks1Reads => timing.reads_resumed_ns?,
             Client::AcksAllWrites => timing.restored_ns.or(timing.writes_resumed_ns)?,
@@ -46,11 +49,13 @@ pub(crate) fn held_ms(client: Client, outages: &[&Outage]) -> Option<f64> {
     median(courses(client, outages).iter().map(|course| course.resumed))
 }
 
-/// Returns the time that a rule adds for `client`, from outages `with` and `without` that rule.
+/// Returns the time that a rule (the min-ISR gate or the wait for the controller) adds for
+/// `client`, from outages `with` and `without` that rule.
 ///
 /// Neither rule acts before the leader proposes to remove a follower, and the time until then is
-/// random. Both sides are therefore timed from that proposal. If the client waits for the follower's
-/// return even without the rule, both are timed from the return.
+/// random. Both sides are therefore timed from that proposal. If the client waits for the
+/// follower's return even without the rule, both are timed from the return. For `acks=1` writes,
+/// the delays themselves are compared.
 pub(crate) fn added(client: Client, with: &[&Outage], without: &[&Outage]) -> Added {
     let [with, without] = [with, without].map(|outages| courses(client, outages));
     let after_return = median(without.iter().map(|course| course.resumed - course.returned));

@@ -1,7 +1,8 @@
-//! Compares a client's latency with and without a rule while all replicas are in sync.
+//! Compares a client's latency with and without a rule (the min-ISR gate or the wait for the
+//! controller) while all replicas are in sync.
 //!
-//! Each repeat measures a short slice of every variant. The slices of one repeat form a pair, so
-//! that a drift of the machine cancels.
+//! Each repeat briefly measures every variant of the rules, and each such measurement is a *slice*.
+//! The slices of one repeat form a pair, so that a drift of the machine cancels.
 
 use super::{Added, Client, Statistic};
 use crate::analysis::results::outages::Side;
@@ -45,7 +46,8 @@ pub(crate) fn added_to_p50(client: Client, cells: [&Cell; 2]) -> Added {
     Added::new(Statistic::P50, middle, median_interval(&differences), differences.len())
 }
 
-/// Returns the difference of the p99 over all pairs, or `None` if they have too few samples for it.
+/// Returns the difference of the p99 between the `cells` with and without a rule, over all repeats
+/// that are usable in both, or `None` if they have too few samples for it.
 pub(crate) fn added_to_p99(client: Client, cells: [&Cell; 2]) -> Option<Added> {
     let (pairs, p99) = (pairs(client, cells), Percentile::named("p99")?);
     let [with, without] = [0, 1].map(|side| {
@@ -57,15 +59,16 @@ pub(crate) fn added_to_p99(client: Client, cells: [&Cell; 2]) -> Option<Added> {
     let difference_ms = |weights: &[u64]| {
         with.quantile_ms(p99.quantile, weights) - without.quantile_ms(p99.quantile, weights)
     };
-    // A few slices decide a p99, and a plain bootstrap over them would be too narrow.
+    // A few short repeats decide a p99, and a plain bootstrap over them would give too narrow an
+    // interval.
     let (low, high) = prediction_interval(pairs.len(), &difference_ms);
     let added_ms = difference_ms(&vec![1; pairs.len()]);
     let interval_ms = (low.min(added_ms), high.max(added_ms));
     Some(Added::new(Statistic::P99, Some(added_ms), Some(interval_ms), pairs.len()))
 }
 
-/// The pooled samples of several slices, from which a quantile can be computed with a different
-/// weight for each slice.
+/// The pooled samples of several slices (short repeats), from which a quantile can be computed with
+/// a different weight for each slice.
 struct Pool {
     /// The histogram buckets of all slices, slowest first. Each has its latency in ns, its count
     /// and the index of its slice.

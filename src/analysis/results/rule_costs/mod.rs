@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use super::outages::Side;
 use super::schema::{Cell, Factors};
 
-/// The minimum number of outages, or of short measurement slices, on each side from which a finding
-/// is drawn.
+/// The minimum number of outages, or of short measurement slices, both with and without a rule,
+/// from which a conclusion about the rule's cost is drawn.
 pub(crate) const EVENTS_MIN: usize = 10;
 
 /// A rule of KIP-966 that can be switched off.
@@ -49,7 +49,8 @@ impl Rule {
     }
 }
 
-/// The rules that a cell's topic follows.
+/// Which of the two rules, the min-ISR gate and the wait for the controller, a cell's topic
+/// follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Variant {
     Kip966,
@@ -176,7 +177,7 @@ pub(crate) enum Finding {
     Undecided,
 }
 
-/// The time that a rule adds for one client.
+/// The time that a rule (the min-ISR gate or the wait for the controller) adds for one client.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Added {
     /// Whether the difference counts as a cost, as no cost, or as undecided.
@@ -189,8 +190,8 @@ pub(crate) struct Added {
     pub(crate) low_ms: Option<f64>,
     /// The upper end of the difference's 95 % confidence interval, in milliseconds.
     pub(crate) high_ms: Option<f64>,
-    /// The number of usable events on the side that has fewer or, with all replicas in sync, the
-    /// number of pairs of measurement slices.
+    /// The number of usable events with the rule or without it, whichever is smaller. With all
+    /// replicas in sync, it is the number of pairs of measurement slices.
     pub(crate) events: usize,
 }
 

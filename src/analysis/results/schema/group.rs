@@ -14,8 +14,9 @@ pub struct GroupCell {
     /// The distributions of each partition's longest pause in each event, by the kind of event and
     /// by what happened to the partition.
     pub pauses: Vec<Pauses>,
-    /// A lower bound of a transferred partition's pause, from parts measured in the same cell. Its
-    /// `ratio` is the median pause divided by the bound. It is absent if a part was not measured.
+    /// A lower bound of the pause of a partition that moves to another member, from parts measured
+    /// in the same cell. Its `ratio` is the median pause divided by the bound. It is absent if a
+    /// part was not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub floor: Option<Floor>,
     /// The coordinator's response times, by request type, such as `JoinGroup`.

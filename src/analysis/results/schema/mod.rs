@@ -66,9 +66,9 @@ pub struct RunResult {
     pub status_reason: Option<String>,
     /// The facts about the host, kernel, device and limits, as `ackmark probe --json` prints them.
     pub environment: Value,
-    /// The measurements, such as loopback round trips and durable writes, from which the cells'
-    /// lower bounds (`floor`) were computed. There is one entry for each pacing of the load,
-    /// followed by one for each kind of object that followers read.
+    /// The measurements, such as loopback round trips and durable writes, from which the lower
+    /// bounds of the cells' latency (`floor`) were computed. There is one entry for each pacing of
+    /// the load, followed by one for each kind of object that followers read from an object store.
     #[serde(default)]
     pub floors: Vec<Value>,
     /// The workload that was run, with every default spelled out.
