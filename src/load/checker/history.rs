@@ -70,7 +70,8 @@ impl History {
         History { partitions: vec![PartitionHistory::default(); partitions as usize] }
     }
 
-    /// Converts a record's sequence within the cell to its number within its partition.
+    /// Converts a record's sequence number, which counts across all partitions of the cell, to its
+    /// number within its partition.
     pub fn number(&self, sequence: u64) -> u64 {
         sequence / (self.partitions.len() as u64).max(1)
     }

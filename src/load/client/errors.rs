@@ -16,10 +16,10 @@ pub(crate) const THROTTLE_WAIT_MAX: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reaction {
-    /// The client sends the request again after the backoff.
+    /// The client sends the request again after `RETRY_BACKOFF`.
     Retry,
     /// The client looks up the leader or the coordinator again, and sends the request there after
-    /// the backoff.
+    /// `RETRY_BACKOFF`.
     RefreshMetadata,
     /// The client sends the request again after the response's `throttle_time_ms`.
     AwaitQuota,

@@ -332,9 +332,9 @@ impl TopicClient<'_> {
     /// Scans the offsets in `pending` for a batch which shows that others use the topic, and
     /// returns its partition, offset and author.
     ///
-    /// An application's batch is preferred to a batch that another ackmark run marked, because it
-    /// tells the user more. The offsets that could not be scanned within `time` remain in
-    /// `pending`.
+    /// An application's batch is preferred, because it tells the user more, to a batch that another
+    /// ackmark run flagged as written among other producers' records. The offsets that could not be
+    /// scanned within `time` remain in `pending`.
     fn find_foreign(
         &self,
         client: &mut Client,

@@ -28,8 +28,8 @@ pub(crate) struct LoadGauges {
     /// The number of other producers' records that the consumers have read and skipped.
     pub(crate) skipped_records: AtomicU64,
     partitions: Vec<PartitionGauges>,
-    /// The partitions that this process's consumers read. The other shares of the load (`--share`)
-    /// read the remaining partitions.
+    /// The partitions that this process's consumers read. The other load generators of the same
+    /// load (`--share`) read the remaining partitions.
     pub(crate) read_partitions: Stripe,
     /// Whether the load must stop as soon as its consumers find that others use the topic.
     pub(crate) is_exclusive: bool,
@@ -56,7 +56,8 @@ struct PartitionGauges {
     acknowledged_end: AtomicI64,
     consumed_end: AtomicI64,
     /// The number of records acknowledged in the partition. Both this count and `consumed_records`
-    /// include the warm-up, and `consumed_records` also includes the records of other shares.
+    /// include the warm-up, and `consumed_records` also includes the records of other ackmark load
+    /// generators.
     acknowledged_records: AtomicU64,
     consumed_records: AtomicU64,
 }
@@ -193,8 +194,8 @@ impl LoadGauges {
     }
 
     /// Counts what a consumer has fetched from `partition`. If the fetch shows that others use the
-    /// topic, an exclusive load is stopped, and any other load is held to its retention room from
-    /// now on.
+    /// topic, the load is stopped if `is_exclusive` is set. Otherwise the byte limits in `room`,
+    /// which keep `retention.bytes` from deleting their records, are enforced from now on.
     pub(crate) fn fetched(&self, partition: usize, intake: Intake) {
         if let Some(gauges) = self.partitions.get(partition) {
             gauges.consumed_records.fetch_add(intake.load_records, Relaxed);
@@ -204,8 +205,9 @@ impl LoadGauges {
         }
         self.skipped_records.fetch_add(intake.skipped_records, Relaxed);
         if let Some(room) = &self.room {
-            // Each share of a load has its own part of the retention room, so the bytes of other
-            // shares are not counted against this part.
+            // With `--share`, each load generator has its own part of the space under
+            // `retention.bytes`, so only the bytes of applications other than ackmark are counted
+            // against this part.
             let is_share = self.read_partitions.count > 1;
             room.count(
                 partition,
@@ -234,8 +236,9 @@ impl LoadGauges {
         self.has_met_mark.load(Relaxed)
     }
 
-    /// Counts a batch that is about to be sent against its partition's retention room. Returns
-    /// whether the batch fits, and stops the load if it does not.
+    /// Counts a batch that is about to be sent against the bytes that its partition can still take
+    /// under `retention.bytes`. Returns whether the batch may be sent, and stops the load if not.
+    /// Every batch may be sent until that limit is enforced.
     #[inline]
     pub(crate) fn admit(&self, partition: usize, bytes: u64, uncompressed_bytes: u64) -> bool {
         let room = self.room.as_ref();

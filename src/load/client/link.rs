@@ -106,8 +106,9 @@ impl<C: Copy + PartialEq> Link<C> {
         self.growing_pause = Some(RECONNECT_PAUSE);
     }
 
-    /// Resets the backoff after a response. A successful connect does not reset it, because a
-    /// broker at its connection limit accepts connections and then closes them.
+    /// Resets the growing pause before reconnecting, once a response has arrived. A successful
+    /// connect does not reset it, because a broker at its connection limit accepts connections and
+    /// then closes them.
     pub(crate) fn on_response(&mut self) {
         if let Some(growing) = &mut self.growing_pause {
             *growing = RECONNECT_PAUSE;
@@ -162,7 +163,8 @@ impl<C: Copy + PartialEq> Link<C> {
         self.address = address;
     }
 
-    /// Changes the address. If it differs and the link is down, the remaining backoff is skipped.
+    /// Changes the address. If it differs and the link is down, the rest of the pause before
+    /// reconnecting is skipped.
     pub fn moved_to(&mut self, address: SocketAddr) {
         if address != self.address
             && let State::Down { retry_at } = &mut self.state
@@ -172,7 +174,7 @@ impl<C: Copy + PartialEq> Link<C> {
         self.redirect(address);
     }
 
-    /// Marks the connection as closed and starts the backoff.
+    /// Marks the connection as closed, and starts the pause before reconnecting.
     pub fn on_closed(&mut self, now: MonotonicTime) {
         let mut pause = RECONNECT_PAUSE;
         if let Some(growing) = &mut self.growing_pause {
@@ -182,7 +184,7 @@ impl<C: Copy + PartialEq> Link<C> {
         self.state = State::Down { retry_at: now.plus(pause) };
     }
 
-    /// Closes the connection and starts the backoff.
+    /// Closes the connection, and starts the pause before reconnecting.
     pub fn give_up(&mut self, dial: &mut (impl Dial<C> + ?Sized), now: MonotonicTime) {
         if let Some(connection) = self.connection() {
             dial.hang_up(connection);
@@ -190,7 +192,7 @@ impl<C: Copy + PartialEq> Link<C> {
         self.on_closed(now);
     }
 
-    /// Starts to reconnect if the link is down and its backoff has ended.
+    /// Starts to reconnect if the link is down and its pause before reconnecting has ended.
     pub fn reopen_if_due(&mut self, dial: &mut (impl Dial<C> + ?Sized), now: MonotonicTime) {
         if self.reopen_at().is_some_and(|at| at <= now) {
             self.dialled = self.address;

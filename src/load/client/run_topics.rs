@@ -67,8 +67,8 @@ pub(crate) fn request_deletion(
         let result = response.responses.iter().find(|result| result.name.as_ref() == Some(&topic));
         let result = result.ok_or_else(|| client.unexpected(ApiKey::DeleteTopics))?;
         let mut error = ErrorCode::from_code(result.error_code);
-        // If its creation was refused too, the topic does not exist and the refusal to delete it
-        // does not matter.
+        // After a permanent error, check whether the topic exists. If its creation was refused too,
+        // the refusal to delete it does not matter.
         if error != ErrorCode::None && !errors::is_retriable(error) {
             let unknown = ErrorCode::UnknownTopicOrPartition;
             let found = client.metadata(Some(vec![topic]))?.topics;

@@ -129,7 +129,8 @@ pub(crate) fn creatable(
         .with_configs(settings.iter().map(config).collect())
 }
 
-/// Sends a validate-only request and returns one result per topic.
+/// Sends a validate-only CreateTopics request and returns one result per topic. Retries for up to
+/// `timeout` while the cluster has no controller.
 fn validate(
     broker: (SocketAddr, &Access),
     topics: &[CreatableTopic],

@@ -13,11 +13,12 @@ use crate::config::workload::Client;
 use crate::load::client::access::Access;
 use crate::load::client::blocking;
 
-/// The timeout of a trial connection. An interpretation that gets no response within this time
-/// counts as failed.
+/// The timeout of the trial connection that decides between two ways of parsing a
+/// `--command-config` file. One that gets no response within this time counts as failed.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(10);
 
-/// The connection settings that result from the flags and one interpretation of the file.
+/// The connection settings that result from the flags and one way of parsing the `--command-config`
+/// file.
 pub(super) struct Resolved {
     pub(super) servers: String,
     pub(super) access: Access,

@@ -42,9 +42,9 @@ const POLL: Duration = Duration::from_millis(1);
 /// until the start.
 const START_LEAD: Duration = Duration::from_millis(250);
 
-/// The time for which a share (`--share`) goes on reading after its load has ended and the last
-/// record of any share has arrived. It is the most by which the shares' clocks may differ. The
-/// drain timeout ends the reading in any case.
+/// With `--share`, how long this load generator goes on reading after its load has ended and the
+/// last record of any load generator has arrived. It is the most by which their clocks may differ.
+/// The drain timeout ends the reading in any case.
 const SHARE_READING_TAIL: Duration = Duration::from_millis(500);
 
 /// The interval at which a thread checks the stop flag, reports progress and retries connections.
@@ -88,8 +88,8 @@ pub(super) struct CellRun<'a> {
     /// The time at which the consumer last received a record that any ackmark load wrote.
     load_read_at: MonotonicTime,
     recorder: Recorder,
-    /// The batch bodies that were prepared in advance. They move to the encoders when the load
-    /// begins.
+    /// The encoded records of batches, prepared in advance so that they can be sent repeatedly.
+    /// They move to the encoders when the load begins.
     bodies: Option<Bodies>,
     encoders: Option<Encoders>,
     times: Option<Times>,
@@ -249,8 +249,8 @@ impl<'a> CellRun<'a> {
             match metadata.on_frame(frame, received) {
                 Ok(Some(view)) => self.on_view(io, view),
                 Ok(None) => {}
-                // Errors are fatal only during setup. Under load, faults may take brokers down, so
-                // the request is retried.
+                // Metadata errors are fatal only during set-up. Under load, faults may take brokers
+                // down, so the request is retried.
                 Err(error) if self.times.is_none() => self.fail(error),
                 Err(_) => {}
             }

@@ -17,8 +17,9 @@ use crate::load::driver::recorder::Recorder;
 use crate::load::driver::tracker::{Received, Tracker};
 use crate::runtime::engine::ConnectionId;
 
-/// Handles one partition of a fetch response: first the high watermark trace, then the batches.
-/// Returns the counts of ackmark's records and of skipped records.
+/// Handles one partition of a fetch response: first the broker's record of when the high watermark
+/// advanced (the trace), then the batches. Returns the counts of ackmark's records and of skipped
+/// records.
 pub(super) fn take_in(
     recorder: &mut Recorder,
     tracker: &mut Tracker,
@@ -67,8 +68,8 @@ pub(super) fn take_in(
             if found.is_some_and(mark::is_of_load) {
                 intake.load_records += records;
             }
-            // A duplicate has this cell's mark, but its label has already been taken. It does not
-            // count as another producer's batch.
+            // A duplicate carries this cell's seed, but its first copy has already consumed the
+            // entry in `tracker.labels`. It does not count as another producer's batch.
             if own_sequence().is_none() {
                 intake.skip(mark::author(*found), records, batch.len() as u64);
             }

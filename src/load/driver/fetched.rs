@@ -79,7 +79,7 @@ impl Fetched {
     }
 
     /// Subtracts `records` of other producers, fetched at `at`, from the count behind the cell's
-    /// commit rate.
+    /// commit rate. Does nothing outside the measured period, or on a topic that the run created.
     pub(super) fn skip(&mut self, records: u64, at: MonotonicTime) {
         if self.own_seed.is_some() && self.measured.contains(&at) {
             self.committed_in_time = self.committed_in_time.saturating_sub(records);

@@ -140,7 +140,7 @@ impl Fetchers {
         }
     }
 
-    /// Reopens lost connections whose backoff has elapsed.
+    /// Reopens the lost connections whose pause before reconnecting has ended.
     pub fn reopen(&mut self, io: &mut dyn Io, now: MonotonicTime) {
         self.fetchers.iter_mut().for_each(|fetcher| fetcher.link.reopen_if_due(io, now));
     }

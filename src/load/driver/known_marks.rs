@@ -1,10 +1,10 @@
 //! Caches the marks (the payload header of a batch's first record) of the compressed batch bodies
 //! that a consumer has already read.
 //!
-//! When a load is split with `--share`, a consumer mostly fetches the batches of other shares,
-//! which no local producer has announced with a label. Reading such a batch's mark decompresses a
-//! whole block, which is usually the whole batch. All shares send the same bodies repeatedly, so
-//! with this cache each body is decompressed only once.
+//! When a load is split among several load generators with `--share`, a consumer mostly fetches the
+//! others' batches, which no local producer has announced to it. Reading such a batch's mark
+//! decompresses a whole block, which is usually the whole batch. All load generators send the same
+//! bodies repeatedly, so with this cache each body is decompressed only once.
 //!
 //! Hot path: only a new body allocates.
 
@@ -15,8 +15,9 @@ use super::payload::PayloadHeader;
 use crate::kafka::record::HEADER_BYTES;
 use crate::kafka::types::crc;
 
-/// The most bodies that one consumer thread remembers, in about 20 MiB. Further bodies are
-/// decompressed every time. Evicting the oldest would not help, since bodies are sent in rotation.
+/// The most compressed batch bodies whose payload header one consumer thread caches, in about 20
+/// MiB. Further bodies are decompressed every time. Evicting the oldest would not help, since
+/// bodies are sent in rotation.
 const BODIES_MAX: usize = 1 << 18;
 
 /// Identifies a compressed body by its length and the checksums of its two halves. With a single
@@ -41,8 +42,9 @@ pub(super) struct KnownMarks {
 }
 
 impl KnownMarks {
-    /// Returns the mark of a complete `batch` as [`mark::of`] does, from the cache if possible. An
-    /// application's batch is not cached, because its body will not recur.
+    /// Returns the payload header of the first record of a complete `batch`, as [`mark::of`] does,
+    /// from the cache if possible. An application's batch is not cached, because its body will not
+    /// recur.
     pub(super) fn mark_of(&mut self, batch: &[u8]) -> Option<PayloadHeader> {
         let fingerprint = Fingerprint::of(batch);
         if let Some(&known) = self.by_body.get(&fingerprint) {

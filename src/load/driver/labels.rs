@@ -17,13 +17,14 @@ use crate::kafka::record::{BatchHeader, HEADER_BYTES};
 use crate::kafka::types::{Offset, crc};
 use crate::runtime::measure::dues::Dues;
 
-/// The most labels that are kept for one partition. A consumer that falls further behind forgets
-/// the oldest batches.
+/// The most descriptions of sent batches (labels) that are kept for one partition. A consumer that
+/// falls further behind forgets the oldest batches.
 const AWAITED_MAX: usize = 1 << 20;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BodyId {
-    /// The sequence number in the body's mark, which no other body of the cell has.
+    /// The sequence number in the payload header of the body's first record, which no other body of
+    /// the cell has.
     number: u64,
     checksum: u64,
 }
@@ -72,8 +73,8 @@ pub(super) struct Labels {
 }
 
 impl Labels {
-    /// Returns whether the cell's producers send labels, in which case a mark alone does not
-    /// identify a batch.
+    /// Returns whether a producer has announced any label. The cell then reuses batch bodies, so a
+    /// payload header alone does not identify a batch.
     pub(super) fn is_used(&self) -> bool {
         self.is_used
     }
@@ -110,8 +111,8 @@ impl Labels {
         self.take_by(header, batch, body_number)
     }
 
-    /// Works like [`Labels::take`]. `body_number` returns the sequence number in the batch's mark,
-    /// or `None` if the mark is not this cell's.
+    /// Works like [`Labels::take`]. `body_number` returns the sequence number in the payload header
+    /// of the batch's first record, or `None` if that header is not this cell's.
     pub(super) fn take_by(
         &mut self,
         header: &BatchHeader,
@@ -146,8 +147,10 @@ impl Labels {
             }
             let has_producer = label.producer == Some((header.producer_id, header.base_sequence));
             let has_timestamp = label.timestamp_ms == header.base_timestamp_ms;
-            // A duplicate, or a batch that is read again after a truncation, shows none of these
-            // signs and matches no label.
+            // Consider a label only if its producer id and sequence or its timestamp match, or if
+            // it is unacknowledged and the broker is not known to preserve timestamps. This keeps a
+            // duplicate, or a batch that is read again after a truncation, from taking another
+            // batch's label.
             let signs = [has_producer, has_timestamp, end.is_none()];
             if has_producer || has_timestamp || (end.is_none() && !self.keeps_timestamps) {
                 best = best.max(Some((signs, first_sequence)));

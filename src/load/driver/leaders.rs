@@ -47,7 +47,7 @@ impl LeaderWatch {
         }
     }
 
-    /// Returns the collected marks.
+    /// Returns the collected times at which leader changes were noticed.
     pub fn into_marks(self) -> Marks {
         self.marks
     }

@@ -236,8 +236,8 @@ impl PartitionLoad {
             *closes_ns = Some(oldest_ns);
             return;
         }
-        // A record scheduled after the end still closes the last batch, so that it does not linger
-        // longer than the others.
+        // With `closes_on_overflow`, a record scheduled after the end of the load still closes the
+        // last batch, so that this batch does not linger longer than the others.
         let limit_ns =
             if self.closes_on_overflow { lingered_ns } else { lingered_ns.min(self.end_ns) };
         let full_ns = next.ahead_ns(closing_record, limit_ns);

@@ -18,7 +18,8 @@ const CELL_BITS: u64 = u32::MAX as u64;
 /// seeds are random, so one in 2^32 has this value by chance.
 const AMONG_OTHERS: u64 = 0x6d69_7865 << 32;
 
-/// Returns the mark of `batch`, or `None` if ackmark did not write the batch.
+/// Returns the mark of `batch` (the payload header of its first record), or `None` if ackmark did
+/// not write the batch.
 #[inline]
 pub(super) fn of(batch: &[u8]) -> Option<PayloadHeader> {
     payload::parse_header(&record::first_value(batch).ok()??).ok()
@@ -55,7 +56,8 @@ pub(super) fn is_of_load(mark: PayloadHeader) -> bool {
     mark.seed & CELL_BITS != 0
 }
 
-/// Returns the smallest batch that has a mark. Its single record has no key.
+/// Returns the smallest batch that is recognised as ackmark's. Its single record has no key, and
+/// its value is only a payload header.
 pub(crate) fn keyless_batch(is_among_others: bool) -> Bytes {
     let seed = if is_among_others { among_others(0) } else { 0 };
     let mut value = [0; HEADER_BYTES];

@@ -63,8 +63,8 @@ fn add_outcome(whole: &mut CellOutcome, part: CellOutcome, role: &Role) {
     }
     whole.spans.acknowledged.extend(part.spans.acknowledged);
     whole.spans.committed.extend(part.spans.committed);
-    // Only `advanced` is merged. The other leader events come from the first partition's producer,
-    // which runs on the first thread.
+    // Of the leader changes, merge only the high watermark's advances, which a consumer sees. The
+    // others come from the first partition's producer, which runs on the first thread.
     whole.leaders.advanced.extend(part.leaders.advanced);
 }
 

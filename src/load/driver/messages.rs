@@ -21,8 +21,8 @@ use super::CLIENT_ID;
 /// responses can carry [`crate::kafka::types::BrokerStamps`].
 pub const PRODUCE: VersionRange = VersionRange { min: 3, max: 12 };
 
-/// The supported Fetch versions. From version 12 on, responses can carry the high watermark trace,
-/// and from 13 on, ackmark's brokers keep fetch sessions.
+/// The supported Fetch versions. From version 12 on, ackmark's brokers can report when the high
+/// watermark advanced, and from 13 on, they keep fetch sessions.
 pub const FETCH: VersionRange = VersionRange { min: 4, max: 17 };
 
 /// The API versions negotiated with a cluster.
@@ -46,8 +46,8 @@ const FETCH_BYTES_MAX: i32 = 32 << 20;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Malformed;
 
-/// Encodes a consumer's fetch request, asking for the high watermark trace. The broker may wait for
-/// `max_wait`, unless the request opens a session.
+/// Encodes a consumer's fetch request, which also asks for the times at which the high watermark
+/// advanced. The broker may wait for `max_wait`, unless the request opens a session.
 pub fn fetch(
     correlation_id: i32,
     version: i16,

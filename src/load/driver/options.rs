@@ -37,8 +37,8 @@ pub(crate) struct Options {
     pub(crate) assignment: Vec<Vec<BrokerId>>,
     /// The number of distinct keys; at least 1.
     pub(crate) key_count: usize,
-    /// The seed from which independent producers draw their keys, if several processes must use the
-    /// same keys.
+    /// The seed from which the producers of `load.producers` draw their keys, if several processes
+    /// must use the same keys.
     pub(crate) key_seed: Option<u64>,
     /// The length of the warm-up in nanoseconds, if it is longer than the specified one. Raising it
     /// while the cell runs drops the measurements so far, and the load continues. The new warm-up
@@ -59,7 +59,8 @@ pub(crate) struct Options {
     /// The number of consumer connections to each broker. Each consumer thread opens at least one,
     /// and at most one per partition.
     pub(crate) fetch_connections: usize,
-    /// Whether independent producers may send the same compressed batch body more than once.
+    /// Whether the producers of `load.producers` may send the same compressed records again in
+    /// later batches, to save CPU time.
     pub(crate) may_reuse_bodies: bool,
     /// The longest time that a thread may spend on preparing reusable batch bodies. The threads
     /// prepare them in parallel.
@@ -117,8 +118,9 @@ impl Options {
         }
     }
 
-    /// Returns the number of independent producers. A load that is not open-loop, such as the one
-    /// that warms up Apache Kafka, has none.
+    /// Returns the number of independent producers (`load.producers`), each of which batches like a
+    /// separate Kafka client. A load that is not open-loop, such as the one that warms up Apache
+    /// Kafka, has none.
     pub(super) fn producers(&self, spec: &CellSpec) -> usize {
         if matches!(spec.load, LoadMode::OpenLoop { .. }) {
             self.later.producers as usize

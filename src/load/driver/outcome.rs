@@ -89,10 +89,11 @@ pub struct Counts {
     pub value_bytes_acknowledged: u64,
     /// Records that failed and were not retried.
     pub records_failed: u64,
-    /// Records still in flight when the drain ended. Their final latency is unknown.
+    /// Records still in flight or awaiting a retry when the wait for responses after the load (the
+    /// drain) ended. Their final latency is unknown.
     pub records_unanswered: u64,
-    /// Records that were due but unsent when the drain ended, because the cluster could not keep
-    /// up.
+    /// Records that were due but still unsent when the cell ended, because the cluster could not
+    /// keep up.
     pub records_unsent: u64,
     /// Batches sent again after a failure.
     pub batches_resent: u64,

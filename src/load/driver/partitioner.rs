@@ -68,8 +68,8 @@ impl Slots {
 pub(super) struct Partitioning {
     pub(super) batching: Batching,
     pub(super) linger_scope: LingerScope,
-    /// Each partition's slots, or `None` for a partition to which no key hashes. The list is empty
-    /// for round-robin.
+    /// Each partition's positions in the cycle of partition choices, or `None` for a partition to
+    /// which no key hashes. The list is empty for round-robin.
     slots: Vec<Option<Arc<Slots>>>,
 }
 
@@ -149,7 +149,8 @@ fn sticky_records(spec: &CellSpec, scope: LingerScope) -> u64 {
     if scope == LingerScope::Partition || spec.linger.is_zero() {
         return after_batch_bytes(per_batch);
     }
-    // The record that overflows a batch opens the next, so there is always an open one.
+    // If batches fill before their linger time ends, the record that overflows one opens the next,
+    // so there is always an open batch.
     let overflows = per_linger > full;
     let mut records = 1_u64;
     loop {

@@ -27,7 +27,8 @@ const BEGIN_PAUSE: Duration = Duration::from_millis(5);
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) partitioning: Partitioning,
-    /// The settings of the independent producers, if the cell has any.
+    /// The settings of the producers that batch like separate Kafka clients (`load.producers`), if
+    /// the cell has any.
     pub(super) recipe: Option<Arc<Recipe>>,
     pub(super) client_id: String,
     /// The queues through which producer threads announce their batches, one for each consumer

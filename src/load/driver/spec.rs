@@ -17,9 +17,9 @@ pub enum Retry {
     /// The batch is retried only if the response proves that nothing was appended, so that no
     /// duplicates arise. After any other failure the batch may or may not be in the log.
     IfRefused,
-    /// The batch is retried until it is acknowledged or the drain ends. Latency still counts from
-    /// the intended send time. Without idempotence, a lost response can cause a duplicate; the
-    /// checker distinguishes these from duplicates that a broker made.
+    /// The batch is retried until it is acknowledged, fails with a permanent error, or the cell
+    /// ends. Latency still counts from the intended send time. Without idempotence, a lost response
+    /// can cause a duplicate; the checker distinguishes these from duplicates that a broker made.
     UntilAcknowledged,
 }
 

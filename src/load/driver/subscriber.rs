@@ -63,7 +63,8 @@ pub(crate) struct Received {
 }
 
 /// Consumes the topic as subscriber `number` on the calling thread, until it has the records that
-/// [`Shared::end`] names or that deadline passes.
+/// [`Shared::end`] names or that deadline passes. A subscriber that has not drained its backlog
+/// stops as soon as the load ends.
 pub(crate) fn subscribe(
     shared: &Shared<'_>,
     number: usize,
@@ -117,7 +118,9 @@ struct Position {
     next: Offset,
     /// The end of the backlog, which is the first high watermark that was seen while draining it.
     backlog_end: Option<Offset>,
-    /// Whether the subscriber has yet to catch up with this partition's high watermark.
+    /// Whether this partition's backlog has yet to be drained. The flag starts as true, and is
+    /// cleared only in `State::Draining`, once `next` reaches a response's high watermark. It has
+    /// no effect in any other state.
     is_behind: bool,
 }
 
@@ -130,7 +133,8 @@ struct Subscriber<'a> {
     positions: Vec<Position>,
     inbox: Option<&'a Inbox>,
     labels: Vec<Labels>,
-    /// The earliest time at which the drain's pace allows the next fetch.
+    /// The earliest time for the next fetch, which limits the reading of a backlog to
+    /// `Shared::pace`.
     fetch_at: MonotonicTime,
     now: MonotonicTime,
     measured_from: MonotonicTime,
@@ -140,8 +144,8 @@ struct Subscriber<'a> {
 }
 
 impl Subscriber<'_> {
-    /// Applies the labels that the producers have announced. Drops the measurements so far if the
-    /// start of the measured period has moved.
+    /// Stores the descriptions of sent batches (labels) that the producers have announced. Drops
+    /// the measurements so far if the start of the measured period has moved.
     fn follow_load(&mut self) {
         while let Some((partition, produced)) = self.inbox.and_then(Inbox::pop) {
             let labels = &mut self.labels[partition];
@@ -251,8 +255,8 @@ impl Subscriber<'_> {
                 latency.record_batch(dues.iter(), at);
             }
         } else if let Ok(records) = record::records(batch) {
-            // If the records are the user's samples, only the first of a batch has a payload
-            // header, and its time applies to the others.
+            // If the values come from the user's sample file, only a batch's first record has a
+            // payload header, and its intended send time applies to the others.
             let mut latest = None;
             let dues = records.filter_map(|record| {
                 latest = due(record.ok()?.value?).or(latest);

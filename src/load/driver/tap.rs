@@ -21,7 +21,7 @@ use crate::runtime::measure::stalls::finder::Finders;
 pub(crate) struct Tap {
     has_backlog: bool,
     /// The number of measured records that were acknowledged, or sent under `acks=0`. They are
-    /// counted only in a cell with a backlog.
+    /// counted only in a cell whose subscribers build up a backlog.
     produced_records: AtomicU64,
     /// The start of the measured period on the monotonic clock, or 0 before the load begins.
     /// Waiting for a steady state postpones it.
@@ -31,8 +31,9 @@ pub(crate) struct Tap {
     pub(crate) drained_until: OnceLock<MonotonicTime>,
     pub(crate) stalls: Arc<Finders>,
     collected: Mutex<Collected>,
-    /// One queue of the producers' announcements for each subscriber. The queues are used only if
-    /// the cell reuses batch bodies.
+    /// One queue for each subscriber, through which the producers describe the batches that they
+    /// send. The queues are used only if the cell sends the same compressed batch bodies
+    /// repeatedly.
     inboxes: OnceLock<Vec<Inbox>>,
     /// The consumers' latency in each second, if that is to be collected. Each thread appends its
     /// own intervals.
@@ -143,8 +144,8 @@ impl TapWriter {
         }
     }
 
-    /// Closes every period that has ended by `now`. Call this before a sample that was taken at
-    /// `now` is added to `outcome`.
+    /// Closes every reporting interval (`PERIOD`) that has ended by `now`. Call this before a
+    /// sample that was taken at `now` is added to `outcome`.
     pub(super) fn advance(&mut self, now: MonotonicTime, outcome: &CellOutcome) {
         while now >= self.period_ends {
             self.close_period(outcome);

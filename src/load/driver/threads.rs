@@ -23,8 +23,8 @@ use crate::load::driver::timeline::{Exchange, Slice};
 use crate::runtime::measure::histogram::LatencyHistogram;
 use crate::runtime::measure::{clock, threads};
 
-/// The number of empty `Slice`s that are preallocated for each thread: one to swap in at a tick,
-/// and one at the end of a second.
+/// The number of empty `Slice`s (latency histograms) that are preallocated for each thread: one to
+/// swap in at a progress report, and one at the end of a second.
 const SPARE_SLICES: usize = 2;
 
 /// A thread's [`Progress`] without its histogram.

@@ -42,10 +42,11 @@ pub struct Tracker {
     pub(super) labels: Labels,
     steps: VecDeque<HighWatermarkStep>,
     clock: ClockId,
-    /// Whether a leader has reported a high watermark trace on a usable clock.
+    /// Whether a leader has reported the times at which its high watermark advanced, on this host's
+    /// clock or on one whose offset is known.
     is_traced: bool,
-    /// Whether retention has deleted records that the consumer had not read, so that older batches
-    /// will never arrive.
+    /// Whether retention has just deleted records that the consumer had not read, so that older
+    /// batches will never arrive. The flag is cleared when the next batch is received.
     is_overtaken: bool,
 }
 
@@ -123,9 +124,9 @@ impl Tracker {
         self.is_traced
     }
 
-    /// Adds the high watermark trace of a fetch response. Call this before the response's batches
-    /// are handled. Steps that are already known are skipped, as are those on a clock that is
-    /// neither this host's nor in `others`.
+    /// Adds the times at which the high watermark advanced (`steps`), as a fetch response reports
+    /// them. Call this before the response's batches are handled. Steps that are already known are
+    /// skipped, as are those on a clock that is neither this host's nor in `others`.
     pub fn trace(&mut self, clock: ClockId, steps: &[HighWatermarkStep], others: &Clocks) {
         let own = self.clock;
         let here = |at| if clock == own { Some(at) } else { others.here(clock, at) };

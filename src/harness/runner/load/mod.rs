@@ -452,9 +452,9 @@ impl<'a, 'b> BlockRun<'a, 'b> {
     ///
     /// Kafka's topics are deleted because a Kafka cluster lives for the whole run, to stay warm,
     /// and its leaders read every partition of a fetch session for each fetch. In a workload with
-    /// faults, a topic whose new leader uploads its log to the object store again (`republish`) is
-    /// deleted because a later cell's fault would repeat that upload, and add to that cell's
-    /// traffic.
+    /// faults, a topic whose new leader may upload its records to the object store again
+    /// (`republish`) is deleted because a later cell's fault would repeat that upload, and add to
+    /// that cell's traffic.
     fn delete_finished_topic(&mut self, topic: &str) {
         let workload = &self.run.settings.workload;
         let republishes = !workload.faults.is_empty()

@@ -93,9 +93,10 @@ impl BlockRun<'_, '_> {
             let spans = report.flushes_ns.iter().map(|&(from, until)| here(from).0..here(until).0);
             flushes.insert(*broker, spans.collect());
             for read in &report.stalled_reads {
-                // A stalled read is matched to its request by its exact time. The load generator
-                // converted that time with the clock offset that applied when the response arrived,
-                // so try every offset that it may have used.
+                // A request that a broker read late, because its event loop stalled, is identified
+                // by the exact time of that read. The load generator converted that time with the
+                // clock offset that applied when the response arrived, so try every offset that it
+                // may have used.
                 let at = MonotonicTime(read.read_ns);
                 let offsets = self.clock_history.during(*clock, at, RESPONSE_TIME_MAX);
                 reads.extend(offsets.is_empty().then_some(*read));

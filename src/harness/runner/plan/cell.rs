@@ -53,8 +53,8 @@ pub fn spec(workload: &Workload, cell: &Cell, repeat: usize) -> Result<CellSpec,
         warmup: load.warmup,
         duration: load.duration,
         drain_timeout: drain_timeout(workload),
-        // An extra consumer would disturb a group's measurement, but the checker needs one under
-        // faults.
+        // Leave the load generator's own consumer out beside a consumer group, whose measurement it
+        // would disturb, unless there are faults: the check for lost records needs it then.
         consume: (cell.group.is_none() && load.subscriptions > 0) || !workload.faults.is_empty(),
         keep_history: !workload.faults.is_empty(),
         retry: match load.retry {
@@ -129,7 +129,7 @@ pub(crate) const ISR_WAIT: &str = "ackmark.isr.wait";
 /// The topic setting for the rule by which followers rejoin the ISR.
 pub(crate) const ISR_EXPAND: &str = "ackmark.isr.expand";
 
-/// The topic setting for which objects a new leader republishes under the remote WAL.
+/// The topic setting for which records a new leader uploads to the object store again.
 const REPUBLISH: &str = "ackmark.remote.wal.republish";
 const LOCAL_RETENTION: &str = "local.retention.ms";
 

@@ -60,7 +60,7 @@ pub(crate) fn resolve(
 
 /// Converts one of a workload's notes to a warning. The note on `epoll` is recognised by its
 /// prefix, because the released `Workload::notes` holds only strings. All other notes merely report
-/// chosen settings, and become background.
+/// chosen settings, and get the severity `Background`.
 pub(in crate::harness::runner) fn typed_note(note: &str) -> Warning {
     match note.split_once(':').filter(|_| note.starts_with(EPOLL_NOTE)) {
         Some((gist, _)) => Warning::new(Severity::Distortion, note).with_brief(gist),

@@ -63,7 +63,7 @@ fn require_shares(
 ///
 /// A load without a fixed rate is planned at a modest rate, so that small disks are not rejected.
 /// With a fast disk it may write a multiple of that. The multiple is the number of CPUs divided by
-/// twice the load's threads, and at most twice the replication factor.
+/// twice the load's threads, but at least 1 and at most twice the replication factor.
 fn bytes_at_most(workload: &Workload, cpus: f64) -> u64 {
     let is_paced = workload.cells().iter().all(|cell| matches!(cell.pacing, Pacing::Open { .. }));
     let most = if is_paced { 1 } else { 2 * workload.cluster.replication_factor };
@@ -83,7 +83,8 @@ pub(crate) fn with_retention(
     let cpus = hosts.map_or_else(|| HostFacts::size().cpus, |hosts| hosts.place(0).0.facts.cpus);
     if let Subject::Embedded(launch) = &settings.subject
         && workload.cluster.retention_bytes.is_none()
-        // Objects in local folders are not bounded by a topic's retention.
+        // Do not add a limit if an object store is used, because a topic's retention does not bound
+        // the objects in local folders.
         && !workload.matrix.replications.iter().any(|replication| replication.has_store())
         && let Err(short) = require((launch, hosts), workload, bytes_at_most(workload, cpus))
     {

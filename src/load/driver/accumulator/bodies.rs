@@ -21,17 +21,17 @@ const MEMORY_BYTES_MAX: usize = 192 << 20;
 /// An upper bound on the bytes of bookkeeping for one body: its entry in a queue, and the queue
 /// itself.
 const ENTRY_BYTES: usize = 256;
-/// The minimum number of bytes that a cell sends between two uses of a body. That is 32 of the 128
-/// KiB blocks that Btrfs and ZFS compress, so that they see no repetition.
+/// The minimum number of bytes that a cell sends before it reuses a compressed batch body. That is
+/// 32 of the 128 KiB blocks that Btrfs and ZFS compress, so that they see no repetition.
 const REUSE_DISTANCE_BYTES: usize = 4 << 20;
 /// The minimum number of bytes that a partition receives between two uses of a body with keys,
 /// which always goes to the same partition. That is two of the blocks that Btrfs and ZFS compress.
 const KEYED_REUSE_DISTANCE_BYTES: usize = 256 << 10;
-/// The minimum average number of records per key that are sent between two uses of a body. With
-/// four, at most 2 % of the keys never occur.
+/// The minimum average number of records per key that are sent before a compressed batch body is
+/// reused. With four, at most 2 % of the keys never occur.
 const RECORDS_PER_KEY: usize = 4;
-/// The number of leading bits in which two batches' sizes must agree for them to have the same
-/// shape. With four, the sizes differ by at most an eighth.
+/// The number of leading bits in which two batches' sizes must agree for one's compressed body to
+/// stand in for the other's. With four, the sizes differ by at most an eighth.
 const SIZE_BITS: u32 = 4;
 
 /// The properties that a stored body must share with the records for which it is substituted.

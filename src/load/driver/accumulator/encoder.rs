@@ -55,7 +55,8 @@ pub(in crate::load::driver) struct Encoder {
     began_wall_ms: i64,
     bodies: Option<Bodies>,
     reuse: Reuse,
-    /// The labels that must be announced to the consumers before their batches are sent.
+    /// The descriptions by which consumers recognise batches with a reused body. They must be
+    /// announced to the consumers before those batches are sent.
     pub(in crate::load::driver) labels: Vec<(PartitionId, Label)>,
 }
 
@@ -214,8 +215,9 @@ impl Encoder {
             (self.compression_ratio + step).max(observed).max(COMPRESSION_RATIO_MIN);
     }
 
-    /// Returns the encoded batch with its facts, and queues its label if bodies are reused. The
-    /// facts describe `records`, even if a stored body was substituted for them.
+    /// Returns the encoded batch with its `BatchFacts`. If compressed bodies are reused, also
+    /// queues the `Label` by which consumers recognise the batch. The facts describe `records`,
+    /// even if a stored body was substituted for them.
     fn describe(
         &mut self,
         encoded: Encoded,

@@ -50,8 +50,8 @@ const DRAWN_AHEAD: usize = 16;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Record {
     due_ns: u64,
-    /// The index of the record's key among the recipe's keys. `sample` is the index of its value
-    /// among the recipe's samples. Each is unused if the recipe has none.
+    /// The index of the record's key in `Recipe::keys`. `sample` is the index of its value among
+    /// the user's sample values. Each is unused if there are no keys or no samples.
     key: u32,
     sample: u32,
 }
@@ -163,8 +163,8 @@ impl Accumulator {
         }
     }
 
-    /// Returns the key and the sample for the next record. Samples are drawn several at a time, so
-    /// that the cache misses for their sizes overlap.
+    /// Returns the key and the sample value for the next record. The user's sample values are drawn
+    /// several at a time, so that the cache misses for their sizes overlap.
     #[inline]
     fn draw(&mut self) -> Record {
         let Accumulator { recipe, random, drawn, turn, .. } = self;

@@ -16,17 +16,18 @@ use crate::config::workload::Client;
 use crate::kafka::types::{MonotonicTime, PartitionId};
 use crate::load::driver::role::Role;
 
-/// The shortest simulated wait of a ready batch, in nanoseconds. Waits are drawn log-uniformly
-/// between this and a part's `wait_ns_max`.
+/// The shortest time for which a ready batch waits in the simulation that prepares compressed
+/// bodies, in nanoseconds. Waits are drawn log-uniformly between this and the `wait_ns_max` of the
+/// current entry of `PARTS`.
 const WAIT_NS_MIN: f64 = 1e4;
-/// The thread's total number of records is divided by this to give the most records that one part
-/// of the preparation compresses.
+/// Each entry of `PARTS` stops compressing once it has reached the number of records that the
+/// thread will send under load, divided by this.
 const LENGTH_DIVISOR: f64 = 4.0;
 
 struct Part {
     wait_ns_max: f64,
-    /// The bytes after which the part ends, as a multiple of the minimum distance between two uses
-    /// of a body.
+    /// The compressed bytes after which this part of the preparation ends, as a multiple of the
+    /// bytes that must be sent between two uses of a body.
     distances: usize,
     /// The fraction of the preparation's time limit, or of the bodies' memory, at which the part
     /// ends at the latest.

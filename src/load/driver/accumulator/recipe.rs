@@ -38,8 +38,8 @@ pub(in crate::load::driver) struct Recipe {
     /// The time for which librdkafka keeps records without a key on one partition, in nanoseconds.
     pub(super) sticky_ns: u64,
     pub(super) partitions: usize,
-    /// Whether this process runs the load's first producer. It does not if it is a later share
-    /// (`--share`) of a load on one topic.
+    /// Whether this process runs the load's first producer. With `--share` on one topic, only the
+    /// first load generator does.
     pub(super) has_first_producer: bool,
     pub(super) rate: Rate,
     pub(super) arrivals: Arrivals,
@@ -119,8 +119,8 @@ impl Recipe {
             },
             has_random_values: later.samples.is_none() && spec.compressible == 0.0,
             sequence: AtomicU64::new(0),
-            // Bodies are not reused if the checker must tell all records apart, nor for generated
-            // values, which must never repeat.
+            // Reuse compressed batch bodies only for the user's sample values, since generated
+            // values must never repeat, and only if the checker need not tell all records apart.
             reuses_bodies: options.may_reuse_bodies
                 && later.compression != Codec::None
                 && later.samples.is_some()

@@ -71,8 +71,8 @@ impl Fleet {
         }
     }
 
-    /// Passes the metadata `view` to the producers that asked for it, or to all of them if it has
-    /// changed.
+    /// Passes the metadata `view` to the producers that asked for it or, if it has changed, to all
+    /// that have begun to connect.
     pub(super) fn apply(&mut self, io: &mut dyn Io, view: View) {
         let is_same = |known: &View| {
             known.leaders == view.leaders

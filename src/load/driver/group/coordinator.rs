@@ -17,7 +17,7 @@ use crate::runtime::engine::{ConnectionId, Io};
 use crate::runtime::measure::group::observed::{Exchange, GroupApi};
 
 /// The kind of request that each connection carries, by index, if the member has separate
-/// connections.
+/// connections. `Rounds` stands for the rebalance requests.
 const CONNECTIONS: [Connection; 3] =
     [Connection::Rounds, Connection::Commits, Connection::Heartbeats];
 

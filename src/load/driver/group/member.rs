@@ -280,8 +280,9 @@ impl Member {
         MonotonicTime::earliest(times)
     }
 
-    /// Processes fetched batches for as long as the member's lease on its partitions is valid, and
-    /// checks the clock before each batch.
+    /// Processes fetched batches while the member's state machine still lets it use its partitions
+    /// (`runs_until`) and the previous batch's simulated processing has ended. The clock is checked
+    /// before each batch.
     fn process(&mut self, turn: &mut Turn<'_>) {
         let mut next = 0;
         while let Some((&partition, reader)) = self.readers.range_mut(next..).next() {

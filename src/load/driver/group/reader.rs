@@ -52,7 +52,8 @@ impl Reader {
         for chunk in &fetched.records {
             for batch in record::batches(chunk) {
                 let Ok((header, range)) = batch else { return };
-                // This response is for a fetch from an earlier assignment of the partition.
+                // A batch that begins after the current position answers a fetch from an earlier
+                // assignment of the partition, so ignore the response.
                 if header.base_offset > self.next_offset() {
                     return;
                 }

@@ -116,8 +116,8 @@ pub struct MetadataClient {
     producers: usize,
     producer_ids: Vec<ProducerId>,
     request_timeout: Duration,
-    /// Whether Metadata requests ask for the authorized operations. They do under `acks=0`, where
-    /// no produce response would report a missing permission.
+    /// Whether Metadata requests ask for the user's authorized operations, if the broker supports
+    /// that. They do under `acks=0`, where no produce response would report a missing permission.
     wants_operations: bool,
     lacks_write_permission: bool,
     lacks_topic: bool,
@@ -236,7 +236,8 @@ impl MetadataClient {
         self.lacks_topic
     }
 
-    /// Requests new metadata, unless a request is in flight.
+    /// Schedules a request for new metadata. Does nothing if a request is already scheduled or in
+    /// flight, or the topic is still being set up.
     pub fn refresh(&mut self, now: MonotonicTime) {
         if self.step == Step::Settled {
             self.step = Step::Describe;

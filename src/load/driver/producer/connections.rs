@@ -1,10 +1,11 @@
 //! Chooses the connection on which each partition sends.
 //!
 //! The producer opens the configured number of connections to every leader. If the leader has at
-//! least as many partitions, each partition keeps one connection. If it has fewer, each partition
-//! owns several connections and uses them round-robin. Requests on different connections can
-//! overtake each other, so where order matters (with idempotence, or in a cell whose logs are
-//! verified) a partition changes its connection only when it has nothing in flight.
+//! least as many partitions, each partition keeps one connection. If it has fewer, the connections
+//! are divided among the partitions, and a partition with several uses them round-robin. Requests
+//! on different connections can overtake each other, so where order matters (with idempotence, or
+//! in a cell whose logs are verified) a partition changes its connection only when it has nothing
+//! in flight.
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -64,8 +64,9 @@ pub struct Round<'a> {
 }
 
 impl Round<'_> {
-    /// Returns the recorder, after telling it that `batch` lingered until `ready`, the time at
-    /// which its request could first be sent. Only the wait after `ready` counts as schedule lag.
+    /// Returns the recorder. If `ready` is given, first tells the recorder that `batch` lingered
+    /// until then, the time at which its request could first be sent. Only the wait after `ready`
+    /// then counts as the load generator's lag behind its schedule.
     fn recorder_for(&mut self, batch: &BatchFacts, ready: Option<MonotonicTime>) -> &mut Recorder {
         if let Some(ready) = ready {
             let linger = ready.since(batch.dues.oldest());
@@ -321,7 +322,7 @@ impl Producer {
         self.channels.iter_mut().for_each(|channel| channel.was_used = false);
     }
 
-    /// Reopens lost connections whose backoff has elapsed.
+    /// Reopens the lost connections whose pause before reconnecting has ended.
     pub fn reopen(&mut self, io: &mut dyn Io, now: MonotonicTime) {
         for &index in &self.active {
             let link = &mut self.channels[index].link;
@@ -431,8 +432,8 @@ impl Producer {
         sent
     }
 
-    /// Lets an independent producer's accumulator append its due records, and reschedules the
-    /// partitions that became ready earlier.
+    /// If this producer batches like a Kafka client (`load.producers`), appends its due records to
+    /// their batches, and reschedules the partitions that became ready earlier.
     fn accumulate(&mut self, encoders: &mut Encoders) {
         let now_ns = self.elapsed_ns(self.pumped_at);
         if let (Source::Accumulated(accumulator), Some(encoder)) =
@@ -453,8 +454,8 @@ impl Producer {
     /// Returns the time at which [`Producer::pump`] must next be called.
     pub fn deadline(&self) -> Option<MonotonicTime> {
         let fill_ns = match &self.source {
-            // While every connection is at its in-flight limit, nothing can be sent before a
-            // response, so no timer is needed for appending.
+            // Set a timer for appending records only if a connection is below its in-flight limit.
+            // Otherwise nothing can be sent before a response arrives.
             Source::Accumulated(accumulator)
                 if self.channels.iter().any(|channel| self.has_window(channel)) =>
             {

@@ -103,8 +103,8 @@ impl Producer {
         count
     }
 
-    /// Counts `batch` against its partition's room under `retention.bytes`, and returns whether it
-    /// may be sent. If it may not, the cell ends.
+    /// Counts `batch` against the bytes that its partition can still take under `retention.bytes`,
+    /// if that is tracked, and returns whether it may be sent. If it may not, the cell ends.
     fn is_admitted(&self, facts: &BatchFacts, batch: &Bytes) -> bool {
         self.rules.gauges.as_ref().is_none_or(|gauges| {
             let record_bytes = facts.value_bytes_each + RECORD_OVERHEAD_BYTES_MAX;
@@ -227,8 +227,8 @@ impl Producer {
         });
         let mut batches = self.spare_batches.take();
         batches.extend(outstanding);
-        // Only a partition with several connections can rotate, and it shares none of them, so the
-        // first batch identifies it.
+        // Only a partition with several connections can move to another one, and it shares none of
+        // them with other partitions, so the first batch identifies it.
         let partition = index_of(batches[0].facts.partition);
         if expects_response {
             self.in_flight += batches.len();

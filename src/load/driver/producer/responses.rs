@@ -22,9 +22,9 @@ use super::{InFlight, Producer, Request, Round, index_of};
 /// and restarts take time.
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
-/// The longest time by which an injected slowdown delays one acknowledgement. Responses arrive in a
-/// burst after a stall, and delaying each in proportion to its latency would make the stall
-/// endless.
+/// The longest time by which `injected_slowdown`, which tests the regression gate, delays one
+/// acknowledgement. Responses arrive in a burst after a stall, and delaying each in proportion to
+/// its latency would make the stall endless.
 const INJECTED_DELAY_MAX: Duration = Duration::from_micros(150);
 
 impl Producer {
@@ -184,8 +184,8 @@ impl Producer {
     /// Subtracts the records of `batch` from its partition's unanswered records, which idempotent
     /// librdkafka limits.
     ///
-    /// Most batches reach that limit on their own, so the evidence counts a full window only if the
-    /// next batch had to wait.
+    /// Most batches reach that limit on their own, so `window_full`, the count of waits for the
+    /// in-flight limit, is increased only if the next batch really had to wait.
     fn release_records(&mut self, recorder: &Recorder, batch: &BatchFacts, at: MonotonicTime) {
         let (index, now_ns) = (index_of(batch.partition), self.elapsed_ns(at));
         let partition = &mut self.partitions[index];
@@ -219,8 +219,9 @@ impl Producer {
         now
     }
 
-    /// Abandons all batches at the end of the drain. Records due from `measured_from_ns` on that
-    /// were never sent are counted as unsent.
+    /// Abandons the batches in flight or awaiting a retry when the cell ends, and counts them as
+    /// unanswered. Records due from `measured_from_ns` on that were never sent are counted as
+    /// unsent.
     pub fn abandon(&mut self, recorder: &mut Recorder, measured_from_ns: u64) {
         for channel in &mut self.channels {
             let batches = channel.in_flight.drain(..).flat_map(|request| request.batches);

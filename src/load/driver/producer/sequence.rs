@@ -13,8 +13,8 @@ const IN_FLIGHT_MAX: usize = 5;
 /// The number of OUT_OF_ORDER_SEQUENCE_NUMBER errors without a success after which the log is
 /// assumed to have lost batches.
 ///
-/// A deposed leader may return some such errors too, so the limit is set to take two seconds to
-/// reach, at five responses per 20 ms backoff.
+/// A deposed leader may return some of these errors too, so the limit is set to take two seconds to
+/// reach, with five batches in flight that are retried every 20 ms.
 const OUT_OF_ORDER_ERRORS_MAX: u32 = 500;
 
 /// The sequence state of one partition.
@@ -57,8 +57,8 @@ impl Sequence {
         (self.id, self.epoch, base_sequence)
     }
 
-    /// Returns whether another batch may be sent. After a loss, all batches in flight must complete
-    /// first.
+    /// Returns whether another batch may be sent. After the log has lost acknowledged batches, or a
+    /// batch has failed permanently, all batches in flight must complete first.
     ///
     /// The first batch of an epoch is sent alone. A newly created partition may refuse the first
     /// batch and accept the second, after which every retry of the first would be out of order.
@@ -102,8 +102,8 @@ impl Sequence {
         }
     }
 
-    /// Returns whether the log has lost acknowledged batches, so that no pending batch can be
-    /// appended.
+    /// Returns whether so many batches were refused as out of order that the log is assumed to have
+    /// lost acknowledged batches. No pending batch can then be appended.
     pub(super) fn has_lost(&self) -> bool {
         self.out_of_order_errors > OUT_OF_ORDER_ERRORS_MAX
     }

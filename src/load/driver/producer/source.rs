@@ -21,7 +21,8 @@ use crate::runtime::measure::evidence::Reuse;
 pub(in crate::load::driver) struct Encoders {
     began: MonotonicTime,
     planned: Batcher,
-    /// The encoder of independent producers, if the cell has any.
+    /// The encoder for the producers that batch like separate Kafka clients (`load.producers`), if
+    /// the cell has any.
     pub(super) accumulated: Option<Encoder>,
     pub(super) frames: FrameEncoder,
     pub(super) taken: Vec<(BatchFacts, Bytes)>,

@@ -74,8 +74,8 @@ pub struct Recorder {
     pub(super) slicer: Slicer,
     pub(super) tap: TapWriter,
     pub(super) stalls: Finder,
-    /// The intended send times and the first actual send time of each batch that was in flight when
-    /// the drain ended.
+    /// The intended send times and the first actual send time of each measured batch that was in
+    /// flight or awaiting a retry when the cell ended.
     unanswered: Vec<(Dues, MonotonicTime)>,
     acknowledged_spans: Chunked<Span>,
     committed_spans: Chunked<Span>,
@@ -378,7 +378,7 @@ impl Recorder {
         self.outcome.fetch_errors += count;
     }
 
-    /// Records a batch that was still in flight when the drain ended.
+    /// Records a batch that was in flight or awaiting a retry when the cell ended.
     pub fn unanswered(&mut self, batch: &BatchFacts) {
         if let Some(dues) = self.measured(&batch.dues) {
             self.outcome.counts.records_unanswered += u64::from(dues.records());
@@ -392,7 +392,7 @@ impl Recorder {
     }
 
     /// Takes the evidence of how long batches waited to be consumed or to fail. Call this once the
-    /// drain has ended, at `now`.
+    /// cell has ended, at `now`.
     pub(super) fn take_waits(&mut self, now: MonotonicTime) -> WaitEvidence {
         let mut given_up = std::mem::take(&mut self.given_up).into_vec();
         given_up.extend(self.unanswered.iter().map(|(dues, _)| dues.oldest().0..now.0));

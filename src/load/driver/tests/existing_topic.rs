@@ -1,5 +1,5 @@
-//! Tests cells on an existing topic: a load that is split into shares, and the limit that
-//! `retention.bytes` puts on a load.
+//! Tests cells on an existing topic: a load that is split among several load generators
+//! (`--share`), and the limit that `retention.bytes` puts on a load.
 
 use std::sync::Arc;
 

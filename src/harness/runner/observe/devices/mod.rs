@@ -52,7 +52,8 @@ struct Host {
 /// A data directory that at least one node or the journals use.
 #[derive(Clone, Default)]
 struct Volume {
-    /// The directory's index in requests to the monitor.
+    /// The directory's index in requests to its host's `Monitor`, which probes and samples the
+    /// disks.
     folder: usize,
     path: String,
     nodes: Vec<String>,
@@ -156,8 +157,8 @@ pub(crate) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
         }));
         devices.hosts.push(host);
     }
-    // Time a synced write in each directory only where the floors cannot, since those measure a
-    // single local directory.
+    // If floors (latency bounds) are wanted, also time a synced write in each directory when there
+    // are several or they are remote, since the floors cover only one local directory.
     let speed = launch.floors && (hosts.is_some() || devices.volumes().count() > 1);
     devices.probe(workload, speed)?;
     warnings.iter().for_each(|warning| run.progress.note(warning));
@@ -207,8 +208,8 @@ impl Devices {
         of_devices.into_iter().chain(located).collect()
     }
 
-    /// Returns, for each directory that commit groups are written to, whether its file system is
-    /// copy-on-write.
+    /// Returns, for each directory that takes the brokers' appends, whether its file system is
+    /// copy-on-write. With `has_journal`, that is the separate journal directory if there is one.
     pub(crate) fn copy_on_write(&self, has_journal: bool) -> Vec<bool> {
         let volumes = || self.volumes().map(|(_, volume)| volume);
         let is_apart = has_journal && volumes().any(Volume::is_journals);

@@ -29,18 +29,20 @@ use crate::kafka::types::{
 
 use self::objects::{ObjectFloor, ObjectSettings};
 
-/// The highest rate at which a floor is measured, in operations per second. Syncs cannot keep up
-/// with this rate, so a higher one would only prolong the measurement.
+/// The highest rate at which a floor (a lower bound on latency) is measured, in operations per
+/// second. Syncs cannot keep up with this rate, so a higher one would only prolong the measurement.
 const RATE_PER_S_MAX: u32 = 4_000;
-/// The shortest time for which each component of a floor is measured. `PART_MAX` is the longest.
+/// The shortest time for which each round trip or write that makes up a latency floor is measured.
+/// `PART_MAX` is the longest.
 const PART_MIN: Duration = Duration::from_millis(100);
 const PART_MAX: Duration = Duration::from_secs(1);
 /// Each component of a floor is measured for a cell's measured period divided by this number,
 /// within `PART_MIN` and `PART_MAX`.
 const PART_DIVISOR: u32 = 10;
 
-/// The floors of a run, with one measurement for each rate, batch size and kind of file. Cells with
-/// a closed loop or at maximum throughput have no fixed rate, and so no floor.
+/// The floors (lower bounds on latency) of a run, with one measurement for each rate, batch size
+/// and kind of file. Cells with a closed loop, at maximum throughput or at a percentage of
+/// saturation have no floor.
 #[derive(Debug, Default)]
 pub struct RunFloors {
     by_pace: Vec<(Files, Floors)>,
@@ -75,8 +77,8 @@ impl Files {
     fn preparation(self, mode: DurabilityMode) -> Preparation {
         match self {
             Files::Segments(chosen) => match chosen.unwrap_or(Preparation::default_for(mode)) {
-                // Nothing can be recycled, because a floor's file is written only once, like a log
-                // before retention begins.
+                // Preallocate instead of recycling, because the file for this measurement is
+                // written only once, like a log before retention begins.
                 Preparation::Recycle => Preparation::Fallocate,
                 preparation => preparation,
             },
@@ -113,7 +115,8 @@ impl Batching {
 }
 
 impl RunFloors {
-    /// Measures all parts that the cells of `workload` need, in `directory`, until `stop` is set.
+    /// Measures the round trips and writes from which the floors of the cells of `workload` are
+    /// computed, in `directory`, until `stop` is set.
     ///
     /// # Errors
     /// [`FloorError`]

@@ -1,5 +1,5 @@
-//! Measures the remote WAL's addition to a floor: one PUT and one GET of an object of the cell's
-//! size.
+//! Measures what replication through an object store (the remote WAL) adds to the lower bound on
+//! latency: one PUT and one GET of an object of the cell's size.
 
 use std::io;
 use std::sync::{Arc, mpsc};
