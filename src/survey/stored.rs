@@ -94,16 +94,16 @@ pub(crate) struct Record {
     /// its data was on disk.
     #[serde(default)]
     pub(super) write_back_s: Vec<f64>,
-    /// The slices of the bare writer, which writes the load to the disk without brokers, by the
-    /// name of the workload that it is compared with.
+    /// The short measurements (slices) of the bare writer, which writes the load to the disk
+    /// without brokers, by the name of the workload that it is compared with.
     #[serde(default)]
     pub(super) bare: BTreeMap<String, Vec<Slice>>,
     /// The run of the bare writer (the disk without brokers) at the required load. This runs only
     /// after the brokers have missed the p99 limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) control_writes: Option<ControlWrites>,
-    /// The measurements of the short search steps that follow a verdict. `short_steps` has the
-    /// judgement of each, which earlier releases did not store.
+    /// The measurements of the short runs at other rates that follow a verdict, to find the highest
+    /// load. `short_steps` has the judgement of each, which earlier releases did not store.
     #[serde(default)]
     pub(super) trials: Vec<Slice>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -124,7 +124,8 @@ pub(crate) struct Record {
     /// The seconds from the end of the required load until its data in the page cache was on disk.
     #[serde(default)]
     pub(super) need_write_back_s: Option<f64>,
-    /// As `need_write_back_s`, for the control run of a verdict on Kafka.
+    /// As `need_write_back_s`, for the control run (the same load on ackmark's brokers) of a
+    /// verdict on Kafka.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) control_write_back_s: Option<f64>,
     /// As `need_write_back_s`, for the runs that test the verdict's advice, by the name of their
@@ -145,8 +146,8 @@ pub(crate) struct Record {
     /// `--need`.
     #[serde(default)]
     pub(super) write_cap: Option<WriteCap>,
-    /// The verdict as it was stored. An old verdict that was based on slices is shown unchanged,
-    /// because the current rules cannot judge slices.
+    /// The verdict as it was stored. An old verdict that was based on short repeats (slices) is
+    /// shown unchanged, because the current rules judge only continuous runs.
     #[serde(default, skip_serializing)]
     #[schemars(skip)]
     pub(super) summary: StoredSummary,
@@ -278,7 +279,8 @@ impl Record {
         self.cluster.as_ref()?.share
     }
 
-    /// Returns the shares that this survey was merged from, or an empty slice.
+    /// Returns the results of the processes (`--share`) that this survey was merged from. The list
+    /// is empty if it was not merged.
     pub(super) fn shares(&self) -> &[ShareFigures] {
         self.cluster.as_ref().map_or(&[], |cluster| &cluster.shares)
     }
@@ -331,8 +333,8 @@ impl Record {
         self.need.as_ref().and_then(|need| need.partitions).unwrap_or(default)
     }
 
-    /// Returns the number of partitions that received records. In release 2afb42f6, a share wrote
-    /// only to the partitions that it read.
+    /// Returns the number of partitions that received records. In release 2afb42f6, a process with
+    /// `--share` wrote only to the partitions that it read.
     pub(super) fn loaded_partitions(&self) -> u32 {
         let cluster = self.cluster.as_ref().filter(|cluster| !cluster.shares_all_partitions);
         let stripe = cluster.map(Cluster::read_partitions).unwrap_or_default();

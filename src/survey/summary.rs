@@ -148,7 +148,8 @@ impl Table {
     fn has_bars(&self, column: usize) -> bool {
         let has_one_unit = ["_ms", "_ratio", "_percent"].iter().any(|unit| self.id.ends_with(unit))
             || self.id == "outage_details";
-        // The verdict table and the throughput table each have one p99 or throughput column.
+        // The verdict table and the throughput table mix units, but each has only one p99 or
+        // throughput column, which gets the bars.
         let basis = self.columns[column].basis;
         has_one_unit || matches!(basis, Some((Metric::P99 | Metric::Throughput, _)))
     }

@@ -1,5 +1,5 @@
-//! Analyses the tail latency of an unbroken run: the fraction of its records that exceeded a limit,
-//! and the confidence bounds of that fraction.
+//! Analyses the tail latency of a long continuous run: the fraction of its records that exceeded a
+//! limit, and the confidence bounds of that fraction.
 //!
 //! Late records come in bursts, each caused by one stall. The statistics therefore treat stalls,
 //! not records, as the independent events.

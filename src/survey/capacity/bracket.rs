@@ -13,9 +13,11 @@ use crate::survey::need::Outcome;
 const LIMIT_ERROR: f64 = 1.05;
 
 pub(in crate::survey) struct Bracket<'a> {
-    /// The heaviest load that held in a full-length run, without relying on burst credit.
+    /// The heaviest load that held in a full-length run, without relying on a cloud volume's burst
+    /// credit.
     pub(in crate::survey) held: Option<&'a Trial>,
-    /// The heaviest load below `upper` that passed, if only in a short step.
+    /// The heaviest load below `upper` that passed, even if only in a short run that cannot give
+    /// the outcome HOLDS.
     pub(in crate::survey) lower: Option<&'a Trial>,
     /// The lightest load above `held` that did not pass.
     pub(in crate::survey) upper: Option<&'a Trial>,
@@ -39,8 +41,8 @@ impl<'a> Bracket<'a> {
         let mut passed = Vec::new();
         let mut others = Vec::new();
         for (at, trial) in trials.iter().enumerate() {
-            // Short steps that passed after the limit was measured still guide the search.
-            // Otherwise one bad second would cap it for good.
+            // Short runs that passed above the throughput limit after it was measured still guide
+            // the search. Otherwise one bad second would cap the search for good.
             let is_later = limit.is_some_and(|(met_at, _)| met_at < at);
             match bracket.is_on_credit(trial) {
                 true if trial.is_whole => others.push(trial),
@@ -57,8 +59,8 @@ impl<'a> Bracket<'a> {
         let whole =
             passed.iter().copied().filter(|trial| trial.is_whole && is_below(trial, failed));
         let held = whole.max_by(by_rate);
-        // If a full-length run held above an inconclusive short step, then inconclusive short steps
-        // are no evidence on this system.
+        // If a full-length run held at a higher load than an inconclusive short run, then
+        // inconclusive short runs are no evidence on this system.
         let is_doubt = |trial: &Trial| {
             !trial.is_whole && trial.outcome != Outcome::Fails && !trial.is_driver_bound
         };
@@ -72,8 +74,8 @@ impl<'a> Bracket<'a> {
         Bracket { held, lower, upper, failed, limit }
     }
 
-    /// Returns whether `trial` passed at a load above the standing throughput limit, presumably on
-    /// burst credit.
+    /// Returns whether `trial` passed at a load above the measured throughput limit in
+    /// `self.limit`, presumably on a cloud volume's burst credit.
     pub(in crate::survey) fn is_on_credit(&self, trial: &Trial) -> bool {
         trial.passes && self.limit.is_some_and(|(_, limit)| trial.bytes_per_s > LIMIT_ERROR * limit)
     }

@@ -87,7 +87,8 @@ pub(crate) enum End {
     Undecided,
     /// Not even the lightest load held.
     Lightest,
-    /// Only a very light load held, so the capacity was not worth narrowing down.
+    /// Only a very light load held, far below a range of loads that all missed the latency limit
+    /// alike, so the capacity was not worth narrowing down.
     Trickle,
     /// The load generator or its network could not send more.
     Driver,
@@ -105,7 +106,8 @@ pub(crate) enum End {
 }
 
 impl Capacity {
-    /// Returns the trial that did not pass and whose evidence names the limit.
+    /// Returns the run of the search that did not pass and whose evidence names what limits the
+    /// capacity.
     pub(super) fn limiting_trial(&self) -> Option<&Trial> {
         let Bracket { upper, failed, .. } = Bracket::of(&self.trials);
         if self.ended_by == End::Driver {

@@ -11,15 +11,16 @@ use super::trial::Trial;
 /// The largest exponent at which the p99 counts as flat, as a power of the load. At 0.25, the p99
 /// at most doubles when the load grows sixteen times. The value is a convention.
 const GROWTH_MAX: f64 = 0.25;
-/// The least ratio between the heaviest and the lightest load of a plateau. The search descends by
-/// a factor of 4, so `WIDE_SPAN` is two steps and `NARROW_SPAN` one, less a margin for rounding.
+/// The least ratio between the heaviest and the lightest load of a plateau (loads that all miss the
+/// limit with about the same p99). The search descends by a factor of 4, so `WIDE_SPAN` is two
+/// steps and `NARROW_SPAN` one, less a margin for rounding.
 pub(super) const WIDE_SPAN: f64 = 15.0;
 pub(super) const NARROW_SPAN: f64 = 3.9;
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(in crate::survey) struct Plateau {
-    /// The lowest and the highest load of the plateau, in bytes per second. `p99_ms` has the lowest
-    /// and the highest p99.
+    /// The lowest and the highest of the loads that missed the limit with about the same p99, in
+    /// bytes per second. `p99_ms` has the lowest and the highest p99.
     pub(in crate::survey) bytes_per_s: (f64, f64),
     pub(in crate::survey) p99_ms: (f64, f64),
     /// The second search, under a looser latency limit. Null if no time was left, and on a running
@@ -27,7 +28,8 @@ pub(in crate::survey) struct Plateau {
     pub(in crate::survey) looser: Option<Looser>,
 }
 
-/// A second capacity search, with a p99 limit above the plateau.
+/// A second capacity search, with a p99 limit above the nearly constant p99 at which the first
+/// search's loads missed their limit.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub(in crate::survey) struct Looser {
     pub(in crate::survey) p99_ms: f64,
@@ -37,8 +39,8 @@ pub(in crate::survey) struct Looser {
 }
 
 impl Plateau {
-    /// Finds the widest plateau among `trials`, provided that its loads differ by at least the
-    /// factor `span_min`.
+    /// Finds the widest range of loads among `trials` that all missed `limit_ms` with about the
+    /// same p99, provided that they differ by at least the factor `span_min`.
     pub(super) fn of(trials: &[Trial], limit_ms: Option<f64>, span_min: f64) -> Option<Plateau> {
         let limit_ms = limit_ms?;
         let late = trials.iter().filter(|trial| trial.is_level && !trial.passes);

@@ -18,8 +18,8 @@ pub(in crate::survey) const SETTLED: f64 = 1.3;
 /// A settled search uses its remaining budget to bring the load that fails within this factor of
 /// the load that holds.
 const NARROWED_FACTOR: f64 = 1.1;
-/// The factor between the loads of consecutive whole runs. The value is below `SETTLED`, so that
-/// two such runs can settle a search.
+/// The factor between the loads of consecutive full-length runs. The value is below `SETTLED`, so
+/// that two such runs can settle a search.
 const WHOLE_RUN_STEP_FACTOR: f64 = 1.25;
 /// The least factor between two loads that are worth running separately.
 const DISTINCT_LOAD_FACTOR: f64 = 1.03;
@@ -28,31 +28,32 @@ const DISTINCT_LOAD_FACTOR: f64 = 1.03;
 const WITHIN_ROUNDING: f64 = 0.98;
 /// The factor by which the load is lowered while no trial has passed.
 const DESCENT: f64 = 4.0;
-/// The largest factor by which the load is first lowered after an inconclusive whole run. The step
-/// is small, because such a load is close to the limit and a far lighter one needs a long run to
-/// include segment rolls.
+/// The largest factor by which the load is first lowered after an inconclusive full-length run. The
+/// step is small, because such a load is close to the limit and a far lighter one needs a long run
+/// to include segment rolls.
 const UNDECIDED_DESCENT: f64 = 1.6;
-/// Short steps end once the load that did not pass is within this factor of the one that did,
-/// because a load near the limit is inconclusive anyway.
+/// The short runs that guide the search end once the load that did not pass is within this factor
+/// of the one that did, because a load near the limit is inconclusive anyway.
 pub(super) const NARROW: f64 = 1.15;
 /// The most trials in one search. The number is bounded because every run is kept in memory until
 /// the search ends.
 pub(in crate::survey) const TRIALS_MAX: usize = 18;
 const SHORT_STEPS_MAX: usize = 9;
-/// The shortest and the longest short step, in seconds. Even the longest is too short for the
-/// outcome HOLDS.
+/// The shortest and the longest length, in seconds, of a short run that only guides the search.
+/// Even the longest is too short for the outcome HOLDS.
 pub(in crate::survey) const SHORT_S_MIN: f64 = 3.0;
 const SHORT_S_MAX: f64 = VERDICT_S_MIN - 1.0;
-/// The fractions of the time and of the bytes for one short step, for all short steps together, and
-/// for one whole run.
+/// The fractions of the search's time and bytes for one short guiding run, for all such runs
+/// together, and for one full-length run.
 const SHORT_FRACTION: f64 = 0.04;
 const ALL_SHORT_FRACTION: f64 = 0.4;
 const WHOLE_FRACTION: f64 = 0.15;
-/// The fraction of the time and of the bytes that one whole run may use if it needs that much to
-/// include segment rolls.
+/// The fraction of the search's time and bytes that one full-length run may use if it needs that
+/// much to include segment rolls.
 const ROLLS_FRACTION: f64 = 0.4;
-/// The length of a default verdict, in seconds. With a large budget, a whole run's fraction shrinks
-/// towards `WHOLE_FRACTION_MIN` so that it stays near this length, which leaves time for more runs.
+/// The length of a default verdict, in seconds. With a large budget, a full-length run's fraction
+/// of the budget shrinks towards `WHOLE_FRACTION_MIN` so that it stays near this length, which
+/// leaves time for more runs.
 const AMPLE_S: f64 = 120.0;
 const WHOLE_FRACTION_MIN: f64 = 0.1;
 /// The fraction of the write cap that is reserved for indexes, journals and errors in the estimate.
@@ -83,7 +84,7 @@ fn rate(trial: Option<&Trial>) -> Option<f64> {
     trial.map(|trial| trial.bytes_per_s)
 }
 
-/// Returns the lightest and the heaviest load of the whole runs between `held` and `failed`.
+/// Returns the lightest and the heaviest load of the full-length runs between `held` and `failed`.
 /// Returns `(failed, held)` if there is no such run.
 fn undecided(trials: &[Trial], held: f64, failed: f64) -> (f64, f64) {
     let whole = trials.iter().filter(|trial| trial.is_whole).map(|trial| trial.bytes_per_s);
@@ -145,8 +146,9 @@ impl Search<'_> {
         self.fitted(attempt, least_s, left)
     }
 
-    /// Plans a short run at a much lower load. Below a plateau the capacity is very low at best, so
-    /// any load that holds is a good enough answer.
+    /// Plans a brief run at a much lower load, after very different loads have all missed the limit
+    /// with about the same p99 (a plateau). The capacity is then very low at best, so any load that
+    /// holds is a good enough answer.
     fn below_plateau(
         &self,
         trials: &[Trial],
@@ -190,8 +192,8 @@ impl Search<'_> {
         let least_s = (usual_s / 2.0).max(need.run_s_min());
         let is_new = trials.iter().all(|trial| trial.bytes_per_s != need.bytes_per_s);
         match self.fitted(Attempt { need: need.clone(), run_s, is_whole: true }, least_s, left) {
-            // Too little budget is left for a whole run, but a short step may still show that the
-            // load fails.
+            // Too little budget is left for a full-length run, but a short run may still show that
+            // the load fails.
             Err(_) if Bracket::of(trials).held.is_some() && is_new => {
                 self.fitted(Attempt { need, run_s, is_whole: false }, SHORT_S_MIN, left)
             }
@@ -199,7 +201,7 @@ impl Search<'_> {
         }
     }
 
-    /// Returns the load of the next short step, or `None` once the short steps have bracketed the
+    /// Returns the load of the next short guiding run, or `None` once those runs have bracketed the
     /// capacity.
     pub(in crate::survey) fn short_step(&self, trials: &[Trial]) -> Option<Need> {
         let Bracket { lower, upper, .. } = Bracket::of(trials);
@@ -226,7 +228,7 @@ impl Search<'_> {
         trials.iter().all(|trial| trial.bytes_per_s != need.bytes_per_s).then_some(need)
     }
 
-    /// Returns the load of the next whole run, while no whole run has held.
+    /// Returns the load of the next full-length run, while no such run has held.
     fn below(&self, trials: &[Trial], bracket: &Bracket<'_>) -> f64 {
         let Some(upper) = bracket.upper else {
             return rate(bracket.lower).unwrap_or(self.first.bytes_per_s);
@@ -243,7 +245,7 @@ impl Search<'_> {
                 let step = if upper.outcome == Outcome::Fails { 2.0 } else { UNDECIDED_DESCENT };
                 (share / LATE_FRACTION_MAX).clamp(WHOLE_RUN_STEP_FACTOR, step.powi(alike as i32))
             }
-            // A short step is inconclusive only near the limit, so a small step down is enough.
+            // A short run is inconclusive only near the limit, so a small step down is enough.
             _ if misses == 0 && upper.outcome != Outcome::Fails => NARROW,
             _ => WHOLE_RUN_STEP_FACTOR.powi(misses.max(1) as i32),
         };
@@ -255,8 +257,8 @@ impl Search<'_> {
         known.min(upper.bytes_per_s / divisor)
     }
 
-    /// Returns the load of the next whole run, given that a load of `held` bytes per second has
-    /// held.
+    /// Returns the load of the next full-length run, given that a load of `held` bytes per second
+    /// has held.
     fn above(&self, trials: &[Trial], bracket: &Bracket<'_>, held: f64) -> Result<Need, End> {
         let failed = rate(bracket.failed).unwrap_or(f64::INFINITY);
         if failed <= SETTLED * held {
@@ -285,13 +287,13 @@ impl Search<'_> {
     }
 
     /// Returns the allowed load that is nearest to `bytes_per_s`, rounded to three significant
-    /// digits.
+    /// digits unless it is at the `--up-to` bound.
     fn at(&self, bytes_per_s: f64) -> Need {
         let record_bytes = f64::from(self.first.record_bytes);
         let lightest = (LIGHTEST_PER_S * record_bytes).min(self.first.bytes_per_s / DESCENT);
         let mut need = Need { bytes_per_s: bytes_per_s.max(lightest), ..self.first.clone() };
-        // Lower the load until the shortest whole run fits into the write cap beside the short
-        // steps.
+        // Lower the load until the shortest full-length run fits into the write cap beside the
+        // short runs.
         need.bytes_per_s *=
             (self.share_s_of_bytes(&need, ALL_SHORT_FRACTION) / VERDICT_S_MIN).min(1.0);
         let unit = 10_f64.powf(need.bytes_per_s.log10().floor() - 2.0);

@@ -55,7 +55,7 @@ pub(crate) struct Series<'a> {
     pub(crate) first: Need,
     pub(crate) goal: Goal,
     pub(crate) budget: Duration,
-    /// The part of the budget that went to an earlier series.
+    /// The part of the budget that went to an earlier search, under a tighter latency limit.
     pub(crate) began_at: Duration,
     /// The bytes that all replicas together may write, and the reason to report if that bound ends
     /// the search.
@@ -156,7 +156,8 @@ impl Series<'_> {
         }
     }
 
-    /// Spends the remaining budget on a second search, with a p99 limit above `plateau`.
+    /// Spends the remaining budget on a second search, with a p99 limit above the nearly constant
+    /// p99 that `plateau` records.
     fn loosen(
         &self,
         rig: &mut dyn Rig,
@@ -235,8 +236,8 @@ impl Series<'_> {
         let next = match &tried.suspect {
             Some((attempt, first, _)) => {
                 search.repeat(attempt.clone(), first, left).map_err(|end| {
-                    // No budget is left for the repeat. If the search was already settled and only
-                    // being narrowed, report that instead.
+                    // No budget is left for the repeat. If the search had already found its bounds
+                    // and was only narrowing them, report that instead.
                     let settled = search.next(&tried.trials, Cost::default()).err();
                     settled
                         .filter(|end| matches!(end, End::Settled | End::Undecided))

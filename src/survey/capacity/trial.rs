@@ -25,7 +25,8 @@ pub(in crate::survey) struct Trial {
     pub(in crate::survey) reason: String,
     pub(in crate::survey) cause: Option<String>,
     pub(in crate::survey) explanation: Option<Explanation>,
-    /// The stage in which the records near the p99 spent the most time. Set only if no queue grew.
+    /// The stage in which the records near the p99 spent the most time. Set only if no backlog (of
+    /// producers, followers, consumers or the disk) grew.
     pub(in crate::survey) slowest_stage: Option<String>,
     pub(in crate::survey) p50_ms: Option<f64>,
     pub(in crate::survey) p99_ms: Option<f64>,
@@ -37,13 +38,13 @@ pub(in crate::survey) struct Trial {
     /// pass.
     #[serde(skip)]
     pub(super) needs_repeat: bool,
-    /// Whether no observed queue grew during the run.
+    /// Whether no observed backlog grew during the run.
     #[serde(skip)]
     pub(super) is_level: bool,
     /// Whether the p99 is a lower bound, because records were never acknowledged.
     pub(in crate::survey) is_p99_higher: bool,
-    /// Whether the load held or, in a short step, showed no sign of overload apart from at most one
-    /// stall.
+    /// Whether the load held or, in a run that was too short for that outcome, showed no sign of
+    /// overload apart from at most one stall.
     pub(in crate::survey) passes: bool,
     /// Whether the load generator or its network may have held the load back.
     pub(in crate::survey) is_driver_bound: bool,

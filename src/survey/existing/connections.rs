@@ -59,11 +59,12 @@ impl fmt::Display for ConnectionLimit {
 }
 
 impl ConnectionLimit {
-    /// Returns the part of the limit that each of the `shares` has, which run on different machines.
+    /// Returns the part of the connection limit that each of `shares` load generators (`--share`)
+    /// has, which run on different machines.
     pub(super) fn part_for(self, shares: u32, defaults: &Defaults) -> ConnectionLimit {
         let answered = match self.is_per_address {
             // The count hit the per-address limit first, so it says nothing about the broker's
-            // overall limit, which the shares must divide.
+            // overall limit, which the load generators must divide.
             true => self.answered.min(defaults.connections_max.unwrap_or(u32::MAX) / shares),
             false => self.answered / shares,
         };

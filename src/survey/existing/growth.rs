@@ -1,4 +1,5 @@
-//! Reads the end offsets of an existing topic during a share's load, for its [`topic_clock`].
+//! Reads the end offsets of an existing topic while this process runs its part of a shared load
+//! (`--share`). [`topic_clock`] compares the processes' start times by them.
 
 use std::io;
 use std::time::Duration;

@@ -54,7 +54,8 @@ pub(crate) enum Sign {
     ForeignRecord {
         partition: i32,
     },
-    /// Another run, or another share of this one, has found that someone else writes to the topic.
+    /// Another run, or another process of this one (`--share`), has found that someone else writes
+    /// to the topic.
     SharedTopic,
     /// One more batch could have made retention delete an application's records from this partition.
     NoRoom {
@@ -155,7 +156,7 @@ impl Sign {
         }
     }
 
-    /// Returns whether this sign also rules out every later load, however light.
+    /// Returns whether this reason for stopping also rules out every later load, however light.
     pub(crate) fn is_final(&self) -> bool {
         matches!(
             self,
@@ -166,8 +167,8 @@ impl Sign {
         )
     }
 
-    /// Returns the seconds before the stop during which a temporary disturbance may have delayed
-    /// the load. Returns `None` if the sign is itself a backlog.
+    /// Returns the seconds before the load was stopped during which a temporary disturbance may
+    /// have delayed it. Returns `None` if the reason for the stop is itself a backlog.
     pub(crate) fn disturbed_s(&self) -> Option<f64> {
         match self {
             Sign::FollowersBehind { .. } | Sign::Throttled => None,
@@ -224,8 +225,9 @@ impl Harm {
         (now_s - state.answered_at_s > SILENCE_S).then_some(Sign::Silent { broker })
     }
 
-    /// Takes a reading of the followers' lag, and returns a sign if it has kept growing. `seconds`
-    /// is how far the high watermarks of `broker` are behind its acknowledgements.
+    /// Takes a reading of the followers' lag, and returns a reason to stop the load if the lag has
+    /// kept growing. `seconds` is how far the high watermarks of `broker` are behind its
+    /// acknowledgements.
     pub(crate) fn on_lag(&mut self, now_s: f64, broker: i32, seconds: f64) -> Option<Sign> {
         // A paused follower also holds back the high watermarks, but `SILENCE_S` covers that case.
         let is_one_paused = self.brokers.values().any(|state| state.is_unanswered);
@@ -241,16 +243,17 @@ impl Harm {
         is_longest.then_some(Sign::FollowersBehind { broker, seconds })
     }
 
-    /// Returns a sign once two consecutive readings show under-replicated `partitions`. One reading
-    /// is not enough, because brokers learn of a change at different times.
+    /// Returns a reason to stop the load once two consecutive readings show under-replicated
+    /// `partitions`. One reading is not enough, because brokers learn of a change at different
+    /// times.
     pub(crate) fn on_under_replicated(&mut self, partitions: usize) -> Option<Sign> {
         let was_before = std::mem::replace(&mut self.was_under_replicated, partitions > 0);
         (was_before && partitions > 0).then_some(Sign::UnderReplicated { partitions })
     }
 }
 
-/// Returns a sign if a throttled client is more than `BACKLOG_S` behind, beyond its p99 limit. A
-/// quota is most generous at first, so such a client will not catch up.
+/// Returns a reason to stop the load if a throttled client is more than `BACKLOG_S` behind, beyond
+/// its p99 limit. A quota is most generous at first, so such a client will not catch up.
 pub(crate) fn on_throttle(behind_s: f64, p99_limit_s: f64) -> Option<Sign> {
     (behind_s > BACKLOG_S + p99_limit_s).then_some(Sign::Throttled)
 }
@@ -279,7 +282,8 @@ impl IsrBaseline {
 mod tests {
     use super::*;
 
-    /// Returns the time of the first sign, with a reading every half second.
+    /// Returns the time at which `read` first gives a reason to stop, with a reading every half
+    /// second.
     fn stops_at(read: impl Fn(&mut Harm, f64) -> Option<Sign>) -> Option<f64> {
         let mut harm = Harm::default();
         (0..120).map(|tick| f64::from(tick) / 2.0).find(|now_s| read(&mut harm, *now_s).is_some())

@@ -1,15 +1,16 @@
 //! Implements `ackmark drive`, which puts a load on a cluster that runs elsewhere and may be in
 //! use.
 //!
-//! [`target`] plans a run, with the rules in [`topic`] (a new topic) or [`given`] (an existing
-//! one), [`space`] and [`connections`]. [`briefing`] tells the user what was found. [`verdict`]
-//! runs one load, and [`search`] a capacity search. All of these reach the cluster only through
-//! [`Remote`], which [`real`] implements and the tests simulate.
+//! [`target`] plans a run, with the rules in [`topic`] (a new topic) or [`topic_admission`] (an
+//! existing one), [`space`] and [`connections`]. [`briefing`] tells the user what was found.
+//! [`verdict`] runs one load, and [`search`] a capacity search. All of these reach the cluster only
+//! through [`Remote`], which [`real`] implements and the tests simulate.
 //!
-//! Safety checks run during a load. [`guard`] watches the brokers' free space, [`watcher`] reads
-//! the signs of harm to other clients, and [`harm`] decides from those when to stop. [`blind`]
-//! collects what could not be checked. [`deletion`] detects that someone deleted the topic, and
-//! [`growth`] reads the end offsets by which shares compare their start times.
+//! Safety checks run during a load. [`space_check`] watches the brokers' free space, [`watcher`]
+//! reads the signs of harm to other clients, and [`harm`] decides from those when to stop.
+//! [`blind`] collects what could not be checked. [`deletion`] detects that someone deleted the
+//! topic, and [`growth`] reads the end offsets by which the processes of a shared load (`--share`)
+//! compare their start times.
 
 pub(crate) mod blind;
 pub(crate) mod briefing;
@@ -78,10 +79,11 @@ pub(crate) enum DriveError {
 pub(crate) struct Loaded {
     pub(crate) result: RunResult,
     pub(crate) stop: Option<Sign>,
-    /// The lower and upper bound, in milliseconds, of how late a share started by the controller's
-    /// clock.
+    /// The lower and upper bound, in milliseconds, of how late this process started its part of a
+    /// shared load (`--share`), by the controller's clock.
     pub(crate) start_offset_ms: Option<[i64; 2]>,
-    /// A share's readings of its topic's end offsets, if the controller's clock is not available.
+    /// With `--share`, this process's readings of its topic's end offsets, if the controller's
+    /// clock is not available.
     pub(crate) end_readings: Vec<EndReading>,
 }
 

@@ -18,7 +18,7 @@ fn unreachable(brokers: &[i32]) -> Obstacle {
     (Outcome::Inconclusive, reason, advice)
 }
 
-/// Returns an obstacle if the start time of `share` has already passed.
+/// Returns an INCONCLUSIVE verdict, without a run, if the start time of `share` has already passed.
 pub(super) fn of_start(share: Share) -> Option<Obstacle> {
     share.time_left().is_none().then(|| not_ready(share))
 }
@@ -30,7 +30,8 @@ pub(super) fn not_ready(share: Share) -> Obstacle {
     (Outcome::Inconclusive, reason, advice.to_owned())
 }
 
-/// Returns an obstacle unless every partition of the existing `topic` is in sync and could be read.
+/// Returns an INCONCLUSIVE verdict, without a run, unless every broker is reachable and every
+/// partition of the existing `topic` is in sync and could be read.
 pub(super) fn of_given_topic(cluster: &Cluster, topic: &TopicFacts) -> Option<Obstacle> {
     if !cluster.unreachable.is_empty() {
         return Some(unreachable(&cluster.unreachable));
@@ -43,8 +44,8 @@ pub(super) fn of_given_topic(cluster: &Cluster, topic: &TopicFacts) -> Option<Ob
     Some((Outcome::Inconclusive, reason, "repeat once the cluster is stable".to_owned()))
 }
 
-/// Returns an obstacle if the user's flags need a consumer. Call this when the Read permission is
-/// missing.
+/// Returns an INCONCLUSIVE verdict, without a run, if the user's flags need a consumer. Call this
+/// when the Read permission is missing.
 pub(super) fn without_reads(need: &Need, workload: &Workload) -> Option<Obstacle> {
     let flag = match (need.end_to_end_p99_ms, workload.load.subscriptions) {
         (Some(_), _) => "--end-to-end-p99",
@@ -55,8 +56,8 @@ pub(super) fn without_reads(need: &Need, workload: &Workload) -> Option<Obstacle
     Some((Outcome::Inconclusive, reason, format!("grant Read on the topic, or leave out {flag}")))
 }
 
-/// Returns an obstacle if `cluster` has an unreachable broker, or too few live brokers for a topic
-/// of `replicas` replicas.
+/// Returns a verdict without a run if `cluster` has an unreachable broker, or too few live brokers
+/// for a topic of `replicas` replicas.
 pub(super) fn of_new_topic(cluster: &Cluster, replicas: u32, min_isr: u32) -> Option<Obstacle> {
     if !cluster.unreachable.is_empty() {
         return Some(unreachable(&cluster.unreachable));

@@ -11,14 +11,15 @@ use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
 use crate::load::client::endpoint::Endpoint;
 
-/// The interval between listings is at least this multiple of the time that one takes, because the
-/// metadata of all topics can be large.
+/// The interval between listings of all topics is normally at least this multiple of the time that
+/// one takes, because their metadata can be large.
 const TIME_DIVISOR: u32 = 20;
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// The user is warned if the interval between listings exceeds this, because a whole step of a
-/// capacity search could then pass unchecked.
+/// The user is warned if the interval between listings of all topics exceeds this, because a whole
+/// step of a capacity search could then pass unchecked.
 const REPORTED_INTERVAL_MIN: Duration = Duration::from_secs(10);
-/// The base timeout of a listing. Three times the duration of the first listing is added to it.
+/// The base timeout for listing all topics. Three times the duration of the first listing is added
+/// to it.
 const TIMEOUT_MIN: Duration = Duration::from_secs(5);
 
 /// The topics that get no load, with their initial ISR sizes. Those sizes are the baseline for all

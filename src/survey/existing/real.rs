@@ -39,7 +39,7 @@ use crate::survey::shares::timetable::{self, Timetable};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for reading the controller's clock. It is short, so that a controller that does not
-/// answer cannot make a share start late.
+/// answer cannot delay the start of this process's part of a shared load (`--share`).
 const CLOCK_TIMEOUT: Duration = Duration::from_secs(1);
 /// The most test connections that are opened at once. They are opened in waves that double up to
 /// this size, because a Kafka listener's accept queue holds only 50.
@@ -80,7 +80,7 @@ pub(crate) struct RealCluster<'a> {
     others: Option<Arc<OtherTopics>>,
     blind: BlindSpots,
     /// For each partition of the existing topic, the offset up to which the last load checked for
-    /// foreign records.
+    /// records that ackmark did not write.
     read_ends: RefCell<Vec<i64>>,
     last: RefCell<Option<EarlierLoad>>,
 }
@@ -159,19 +159,20 @@ impl<'a> RealCluster<'a> {
         Watcher::start(&self.access, &self.found, load).map(Some).map_err(RunError::Thread)
     }
 
-    /// Waits until it is this share's time to connect, and sets the start time of `plan`. An
-    /// interrupt ends the wait.
+    /// Waits until it is the turn of this process (one of several with `--share`) to connect, and
+    /// sets the start time of `plan`. An interrupt ends the wait.
     fn line_up(&self, times: Timetable, plan: &mut Plan) {
         let connect_at = times.connection_time(SystemTime::now(), watcher::INTERVAL);
         timetable::wait_until(connect_at, &self.conduct.stop);
         let records_per_s = plan.workload.matrix.pacings[0].rate_per_s().unwrap_or(1);
         let load = &mut plan.external.load;
         load.start_at = Some(timetable::first_due(times.share, records_per_s));
-        // With the same seed, all shares would send to the same broker at the same time.
+        // With the same seed, all processes of a shared load would send to the same broker at the
+        // same time.
         load.seed_offset = load.seed_offset.wrapping_add(times.share.index.into());
         load.key_seed = plan.given.is_some().then_some(times.share.start_at_ms);
-        // A share that gave up under a backlog would ease the load for the other shares, so it
-        // gives up only to protect other clients.
+        // A process that gave up under a backlog would ease the load for the other processes of a
+        // shared load, so it gives up only to protect other clients.
         load.outlasts_backlog = !self.conduct.is_in_use;
     }
 
@@ -180,8 +181,8 @@ impl<'a> RealCluster<'a> {
         timetable::start_offset_ms(&mut client)
     }
 
-    /// Starts reading the topic's end offsets, by which shares on one topic compare their start
-    /// times when the controller's clock is not available.
+    /// Starts reading the topic's end offsets, by which several processes (`--share`) on one topic
+    /// compare their start times when the controller's clock is not available.
     fn watch_growth(&self, plan: &Plan) -> Result<Option<GrowthWatch>, RunError> {
         let share = self.conduct.share().filter(|share| share.count > 1);
         let Some((topic, start)) = plan.given.as_ref().zip(share.and_then(timetable::start)) else {

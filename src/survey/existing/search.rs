@@ -162,8 +162,9 @@ impl<'a> ClusterSearch<'a> {
         let length = RunLength::Step { seconds: attempt.run_s };
         let measured = match self.target.plan_verdict(&question, length)? {
             Prepared::Known(mut known) => {
-                // The foreign record may lie among the last load's records, where a later run would
-                // not look, so mark the topic as shared.
+                // The record of another producer may lie among the last load's records, where a
+                // later run would not look, so write a record that marks the topic as shared with
+                // an application.
                 if let Some(&Sign::ForeignRecord { partition }) = known.survey.record.stop()
                     && self.has_loaded
                     && let Some(failure) = self.target.mark_as_shared(partition..partition + 1)

@@ -47,8 +47,8 @@ impl Allowances {
         Allowances { limit, shares, volumes: Mutex::new(volumes) }
     }
 
-    /// Updates a volume's allowance from a `reading` that was requested when the producers had sent
-    /// `sent_bytes`.
+    /// Updates the bytes that the producers may still send to a volume, from a `reading` of its
+    /// free space that was requested when they had sent `sent_bytes`.
     fn update(&self, broker: i32, reading: LogDir, sent_bytes: u64) {
         let mut volumes = self.volumes.lock().unwrap_or_else(PoisonError::into_inner);
         let directory = (broker, reading.path);
@@ -113,8 +113,8 @@ impl SpaceGuard {
                             allowances.update(endpoint.id, reading, sent_bytes);
                         }
                     }
-                    // After a failed reading, the last allowance stays in force. A refused login is
-                    // not repeated, because that can lock the account.
+                    // After a failed reading, the last limit on the bytes sent stays in force. A
+                    // refused login is not repeated, because that can lock the account.
                     Err(error) => is_denied = matches!(error, ClientError::Login { .. }),
                 }
             })?;

@@ -39,8 +39,8 @@ use crate::survey::shares::Share;
 /// behind. `EARLY_EXPIRY` applies if the topic is known to be undeletable.
 const EXPIRY: Duration = Duration::from_secs(3_600);
 pub(super) const EARLY_EXPIRY: Duration = Duration::from_secs(300);
-/// The maximum age of the reading of an existing topic when a load is planned. An older reading is
-/// repeated.
+/// The maximum age of the metadata and offsets read from an existing topic when a load is planned.
+/// If they are older, the topic is read again.
 const READING_AGE_MAX: Duration = Duration::from_secs(1);
 
 pub(crate) struct Target<'a> {
@@ -51,7 +51,8 @@ pub(crate) struct Target<'a> {
     is_dry_run: bool,
     choice: TopicChoice,
     room: RefCell<Room>,
-    /// The terms on which the existing topic was accepted, once it has been.
+    /// Whether the existing topic may hold other producers' records, once it has been accepted for
+    /// the load.
     terms: Cell<Option<Terms>>,
     /// The bytes that the last load was allowed to add to each of the existing topic's partitions
     /// under `retention.bytes`.
@@ -73,15 +74,16 @@ impl Prepared {
 
 pub(crate) struct Plan {
     pub(crate) workload: Workload,
-    /// How the unbroken run is measured. Set for a verdict, but not for a workload file.
+    /// How the verdict's continuous run is measured. Set for a verdict, but not for a workload
+    /// file.
     pub(crate) unbroken: Option<Method>,
     pub(crate) external: External,
     pub(super) given: Option<TopicFacts>,
     /// The topic's name and settings, if the user chose them. Only results with the same
     /// description form one series in a history.
     pub(super) topic_description: Option<String>,
-    /// The planned use of each volume. This covers all shares together, so that each share keeps to
-    /// its part of the free space.
+    /// The planned use of each volume. This covers all processes of a shared load (`--share`)
+    /// together, so that each keeps to its part of the free space.
     pub(super) volumes: Vec<Volume>,
     /// The bytes that all replicas together may store before some volume has lost half of its free
     /// space.
@@ -261,8 +263,8 @@ impl<'a> Target<'a> {
         let obstacle = obstacles::of_given_topic(&cluster, &topic);
         let mut verdict = self.choose_clients(question, length, &mut cluster, &usual, obstacle)?;
 
-        // Finding a broker's connection limit takes seconds, during which a foreign record may have
-        // arrived.
+        // Finding a broker's connection limit takes seconds, during which another producer's record
+        // may have arrived.
         if self.remote.elapsed() > read_at + READING_AGE_MAX {
             topic = read()?;
             if let Some((outcome, reason, advice)) = obstacles::of_given_topic(&cluster, &topic) {
@@ -292,7 +294,8 @@ impl<'a> Target<'a> {
 
         let mut external = self.remote.reach()?.on_existing_topic(&topic, own_settings(&workload));
         let may_hold_others = topic_admission::may_hold_others(&topic, workload.load.subscriptions);
-        // Without consumers, shares cannot tell each other's records from an application's.
+        // Without consumers, the processes of a shared load (`--share`) cannot tell each other's
+        // records from an application's.
         external.load.is_among_others = topic_admission::is_taken_as_shared(&topic)
             || (may_hold_others && cluster.share_count() > 1);
         external.load.gauges = Some(Arc::new(self.gauges_for(&topic, terms, may_hold_others)));
@@ -304,13 +307,14 @@ impl<'a> Target<'a> {
         ))))
     }
 
-    /// Returns the gauges of a load on `topic`, which hold the limits that its `terms` set.
+    /// Returns the counters that a load on `topic` shares with the safety checks, with the limits
+    /// that `terms` set on other producers' records and on `retention.bytes`.
     fn gauges_for(&self, topic: &TopicFacts, terms: Terms, may_hold_others: bool) -> LoadGauges {
         let (shares, is_exclusive) = (self.cluster.share_count(), terms != Terms::Mixed);
         let room = topic_admission::room(topic, shares, self.retention_room.take())
             .filter(|_| !is_exclusive);
-        // A share cannot see foreign records in the other shares' partitions, so with several
-        // shares the limit is always enforced.
+        // With `--share`, a process cannot see other producers' records in the partitions that it
+        // does not read, so the limit under `retention.bytes` is then always enforced.
         if let Some(room) = room.as_ref().filter(|_| may_hold_others || shares > 1) {
             room.enforce();
         }
@@ -373,7 +377,7 @@ impl<'a> Target<'a> {
         let seconds = (workload.load.warmup + workload.load.duration).as_secs_f64();
         let partitions = workload.matrix.partitions[0];
         let load = TopicLoad { partitions, bytes_per_s: verdict.copy_bytes_per_s, seconds };
-        // Retention applies to the records of all shares that write to the topic.
+        // Retention applies to the records of all processes (`--share`) that write to the topic.
         let writers = cluster.read_partitions().count as f64;
         let of_topic = TopicLoad { bytes_per_s: writers * load.bytes_per_s, ..load };
         let retention = self.retention(&workload, &external, given.as_ref());
@@ -424,8 +428,8 @@ impl<'a> Target<'a> {
             .quotas(need)
             .map(|all| all.into_iter().map(|(key, quota)| (key, quota.value)).collect());
         let unfitted = plan(cluster, need)?;
-        // A share that has missed its start must not count connections, which would take them from
-        // the running shares.
+        // With `--share`, a process that has missed its start must not open test connections, which
+        // would take them from the running processes.
         if !self.is_dry_run {
             obstacle = obstacle.or_else(|| obstacles::of_start(cluster.share?));
         }
@@ -451,7 +455,8 @@ impl<'a> Target<'a> {
     }
 
     /// Chooses the number of consumers for the round-trip time, and reduces all clients of
-    /// `workload` to fit the brokers' connection limits. Returns an obstacle if they cannot fit.
+    /// `workload` to fit the brokers' connection limits. Returns an INCONCLUSIVE verdict if they
+    /// cannot fit.
     fn fit_clients(
         &self,
         cluster: &mut Cluster,
@@ -463,8 +468,8 @@ impl<'a> Target<'a> {
         let need = &cluster.share.map_or_else(|| need.clone(), |share| share.part_of(need));
         let (read, all) = (cluster.read_partitions(), workload.matrix.partitions[0] as usize);
         let partitions = read.part_of(all) as u32;
-        // The partitions that this share reads hold the records of all shares that write to the
-        // topic.
+        // The partitions that this process reads hold the records of all processes (`--share`) that
+        // write to the topic.
         let read_bytes_per_s =
             need.bytes_per_s * (read.count as f64 * f64::from(partitions) / all as f64);
         let leaders = partitions.min(cluster.brokers);

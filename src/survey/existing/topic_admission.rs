@@ -43,17 +43,18 @@ const APPLICATION_MARGIN: f64 = 0.1;
 /// The conditions under which one command may write its loads to an existing topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Terms {
-    /// The topic must have no foreign records.
+    /// The topic must have no foreign records, that is, none that ackmark did not write.
     Exclusive,
-    /// The topic must have no foreign records despite `--mix-records`, because the loads could fill
-    /// its `retention.bytes` (the value here) and evict them.
+    /// The topic must have no records that ackmark did not write, despite `--mix-records`, because
+    /// the loads could fill its `retention.bytes` (the value here) and evict them.
     Evicting(u64),
     Mixed,
 }
 
 impl Terms {
-    /// Chooses the terms for a run with `--mix-records`. `copy_bytes` is the most that all loads
-    /// write to one replica of each partition, summed over the partitions.
+    /// Decides whether a run with `--mix-records` may write beside other producers' records.
+    /// `copy_bytes` is the most that all loads write to one replica of each partition, summed over
+    /// the partitions.
     pub(super) fn for_mixing(topic: &TopicFacts, copy_bytes: f64, has_keys: bool) -> Terms {
         let Some(limit) = retention_bytes(topic) else { return Terms::Mixed };
         let fraction = if has_keys { 1.0 } else { (SKEW / topic.partitions.len() as f64).min(1.0) };
@@ -65,8 +66,8 @@ impl Terms {
         }
     }
 
-    /// Refuses a topic that has foreign records, or in which they could not be detected, unless
-    /// these terms allow mixing.
+    /// Refuses a topic that has records that ackmark did not write, or in which they could not be
+    /// detected, unless `self` is `Terms::Mixed`.
     pub(super) fn check(self, topic: &TopicFacts, subscriptions: usize) -> Result<(), String> {
         let (problem, remedy) = if topic.permissions.lacks(Operation::Read) {
             let problem = "this user lacks the Read permission, so an application's records in it \
@@ -107,8 +108,8 @@ impl Terms {
         }
     }
 
-    /// Returns the reason why a topic that was accepted earlier must get no further load, if
-    /// foreign records have appeared in it.
+    /// Returns the reason why a topic that was accepted earlier must get no further load, if other
+    /// producers' records have appeared in it and mixing is not allowed.
     pub(super) fn breach(self, topic: &TopicFacts) -> Option<Sign> {
         let (partition, _, author) = foreign_batch(topic).filter(|_| self != Terms::Mixed)?;
         Some(match author {
@@ -118,14 +119,14 @@ impl Terms {
     }
 }
 
-/// Returns whether `topic` may hold foreign records: either some were found, or the load lacks the
-/// Read permission or the `subscriptions` to detect them.
+/// Returns whether `topic` may hold records that ackmark did not write: either some were found, or
+/// the load lacks the Read permission or the `subscriptions` to detect them.
 pub(super) fn may_hold_others(topic: &TopicFacts, subscriptions: usize) -> bool {
     Terms::Exclusive.check(topic, subscriptions).is_err()
 }
 
-/// Returns whether `topic` was found to hold foreign records, or holds records that the user may
-/// not read.
+/// Returns whether `topic` was found to hold other producers' records, or holds records that the
+/// user may not read.
 pub(super) fn is_taken_as_shared(topic: &TopicFacts) -> bool {
     let has_records = topic.logs().any(|log| log.start < log.end);
     foreign_batch(topic).is_some() || (topic.permissions.lacks(Operation::Read) && has_records)
@@ -142,8 +143,8 @@ fn room_bytes(topic: &TopicFacts, limit: u64) -> impl Iterator<Item = f64> {
     topic.logs().map(move |log| (usable - bytes_max(topic, log)).max(0.0))
 }
 
-/// Returns the bytes that each of the `shares` may add to each partition of `topic`, or `None` if
-/// no `retention.bytes` is known.
+/// Returns the bytes that each of `shares` load generators may add to each partition of `topic`, or
+/// `None` if no `retention.bytes` is known.
 ///
 /// If the log sizes are not visible, the `earlier` value is reused, since it has counted the
 /// earlier loads exactly. A new estimate would count each of their records as a batch of the

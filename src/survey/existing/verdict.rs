@@ -64,12 +64,12 @@ pub(crate) fn run(
     Ok(verdict.finish(None))
 }
 
-/// Returns the partitions to mark as shared, if a load whose batches did not carry that mark has
-/// met foreign records.
+/// Returns the partitions that need a record marking the topic as shared with an application, if a
+/// load whose batches did not carry that mark has met other producers' records.
 ///
 /// A later run looks only at the oldest and the newest batches, so this load's batches could hide
-/// an application's record from it. Other shares do not see that record either, so each gets a mark
-/// in a partition that it reads.
+/// an application's record from it. The other processes of a shared load (`--share`) do not see
+/// that record either, so each gets a mark in a partition that it reads.
 fn partitions_to_mark(gauges: &LoadGauges) -> Option<Range<i32>> {
     let Stripe { index, count } = gauges.read_partitions;
     let has_written = gauges.acknowledged_ends().iter().any(|end| *end > 0);

@@ -85,8 +85,8 @@ struct BrokerWatch {
     sight: Readings,
 }
 
-/// Checks whether the advertised address of each silent leader really leads to that broker. On an
-/// empty cluster, the run's own topic may be the first way to tell.
+/// Checks whether the advertised address of each leader that has acknowledged nothing really leads
+/// to that broker. On an empty cluster, the run's own topic may be the first way to tell.
 struct RouteWatch {
     shared: Arc<Shared>,
     bootstrap: String,
@@ -169,7 +169,7 @@ impl Watcher {
         Ok(Watcher { threads, shared })
     }
 
-    /// Stops watching, and returns the sign for which the load was stopped, if any.
+    /// Stops watching, and returns the reason for which the load was stopped, if any.
     pub(super) fn finish(self) -> Option<Sign> {
         drop(self.threads);
         let WatchedLoad { gauges, records_per_s, blind, .. } = &self.shared.load;
@@ -210,8 +210,8 @@ impl Shared {
         self.report(rule(&mut lock(&self.harm), self.started.elapsed().as_secs_f64()));
     }
 
-    /// Returns the records per second by which the topic grows, including those of other shares and
-    /// other producers.
+    /// Returns the records per second by which the topic grows, including those of other load
+    /// generators (`--share`) and other producers.
     fn offsets_per_s(&self) -> f64 {
         let WatchedLoad { gauges, records_per_s, .. } = &self.load;
         let skipped = gauges.skipped_records.load(Relaxed) as f64 / gauges.read_fraction();

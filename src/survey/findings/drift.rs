@@ -1,7 +1,8 @@
 //! Measures how far the host's speed drifts during a survey.
 //!
-//! Averaging a metric's slices does not remove drift, and the next survey will meet a different
-//! speed. Drift therefore widens the range of every absolute value. In ratios it cancels out.
+//! Averaging a metric's slices (short repeats) does not remove drift, and the next survey will meet
+//! a different speed. Drift therefore widens the ranges of absolute values. In ratios it cancels
+//! out.
 
 use statrs::statistics::Statistics;
 
@@ -11,10 +12,11 @@ use crate::analysis::statistics::median::median;
 use crate::survey::stored::Survey;
 use crate::survey::workloads::Part;
 
-/// The number of consecutive periods into which a cell's slices are divided to measure drift.
+/// The number of consecutive periods into which a cell's slices (short repeats) are divided to
+/// measure the drift of the host's speed.
 const PERIODS: usize = 5;
-/// The fewest slices per period. With fewer, the periods' medians differ mostly by noise and not by
-/// drift.
+/// The fewest slices (short repeats) per period. With fewer, the periods' medians differ mostly by
+/// noise and not by drift.
 const SLICES_PER_PERIOD_MIN: usize = 3;
 
 /// Returns the half-width that drift adds to a range: two standard deviations, on the scale of

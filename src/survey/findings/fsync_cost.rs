@@ -12,11 +12,12 @@ use crate::survey::estimate::Estimate;
 /// The mean number of syncs for which a record waits: half of the sync that is under way, and then
 /// its own.
 const SYNCS_PER_RECORD: f64 = 1.5;
-/// If there are too few slices to compute a range, two p50s count as different only beyond this
-/// factor. The value is a convention.
+/// If there are too few slices (short repeats) to compute a range, two p50s count as different only
+/// beyond this factor. The value is a convention.
 const FACTOR_WITHOUT_RANGE: f64 = 2.0;
 
-/// The p50 of one writer at one load, in the durability modes `fsync` and `page-cache`.
+/// The p50 of one writer (a producer, or plain writes without brokers) at one load, in the
+/// durability modes `fsync` and `page-cache`.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::survey) struct FsyncCost {
     pub(in crate::survey) synced_ms: f64,
@@ -32,8 +33,8 @@ pub(in crate::survey) enum Certainty {
     Rough,
     /// The difference is within the noise.
     Undecided,
-    /// There were too few slices to estimate the noise, and the difference is too small to be
-    /// trusted without that estimate.
+    /// There were too few short repeats to estimate the noise, and the difference is too small to
+    /// be trusted without that estimate.
     TooFewSlices,
     /// fsync was significantly faster, so something else must have delayed the writes to the page
     /// cache.
@@ -66,7 +67,8 @@ impl Certainty {
 }
 
 impl FsyncCost {
-    /// Returns what fsync adds, if the slices show that it adds anything.
+    /// Returns the milliseconds that fsync adds to the p50, if the measurements show that it adds
+    /// anything.
     pub(in crate::survey) fn added_ms(self) -> Option<f64> {
         matches!(self.certainty, Certainty::Measured | Certainty::Rough)
             .then_some(self.synced_ms - self.cached_ms)
@@ -79,7 +81,8 @@ struct CpuWait {
     added: f64,
     /// What fsync adds to the same writes without brokers.
     added_to_plain: f64,
-    /// The fraction of the time in fsync's slices during which some thread was waiting for a CPU.
+    /// The fraction of the time in the `fsync` measurements during which some thread was waiting
+    /// for a CPU.
     queued_share: f64,
 }
 

@@ -1,5 +1,6 @@
-//! Computes the latency for each load, durability mode and writer. The median comes from slices,
-//! and the tail from an unbroken run.
+//! Computes the latency for each load, durability mode and writer (a producer, or plain writes
+//! without brokers). The median comes from many short repeats (slices), and the tail from one long
+//! continuous run.
 
 use super::per_log;
 use super::{Rounds, find, has, is_marked};
@@ -48,7 +49,8 @@ pub(in crate::survey) struct Latency {
     pub(in crate::survey) ratio: Option<Figure>,
     /// The fraction of the p50 that was spent waiting for the followers' syncs.
     pub(in crate::survey) sync_share: Option<f64>,
-    /// The fraction of a typical slice's time during which some thread was waiting for a CPU.
+    /// The fraction of a typical short repeat's time during which some thread was waiting for a
+    /// CPU.
     pub(in crate::survey) queued_share: Option<f64>,
     pub(in crate::survey) tail: TailLatency,
 }
@@ -210,7 +212,8 @@ impl TailLatency {
         })
     }
 
-    /// Computes the tail latency from slices. Only the surveys of earlier releases need this.
+    /// Computes the tail latency from short repeats (slices). Only the surveys of earlier releases
+    /// need this.
     fn of_slices(series: &Series, drift: f64) -> TailLatency {
         let [p90, p99] =
             [0.9, 0.99].map(|quantile| Some(series.quantile(quantile)?.widened(drift)));
@@ -230,7 +233,7 @@ fn curve(records: &Pool) -> Vec<(f64, f64)> {
     (POINTS_PER_DECADE / 3..=CURVE_DECADES * POINTS_PER_DECADE).map_while(point).collect()
 }
 
-/// The undisturbed slices of one cell.
+/// The short repeats (slices) of one cell, without those that a disturbance on the host excluded.
 pub(super) struct Series {
     slices: Vec<Slice>,
     is_marked: bool,

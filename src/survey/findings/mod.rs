@@ -33,7 +33,7 @@ pub(super) struct Findings {
     pub(super) drift: f64,
     pub(super) latencies: Vec<Latency>,
     pub(super) presets: Presets,
-    /// The number of stalls in all unbroken runs at a fixed rate.
+    /// The number of stalls in all long continuous runs at a fixed rate.
     pub(super) stall_count: u64,
     pub(super) peaks: Vec<Peak>,
     pub(super) outages: Outages,
@@ -84,7 +84,8 @@ pub(super) fn is_max_throughput(cell: &Cell) -> bool {
     cell.factors.load_mode == "max"
 }
 
-/// Yields the repeats of `cell` that were not excluded as disturbed, each with its index.
+/// Yields the repeats of `cell` that were not excluded for a disturbance on the host, such as CPU
+/// steal, each with its index.
 fn counted_repeats(cell: &Cell) -> impl Iterator<Item = (usize, &Repeat)> {
     let kept =
         kept(cell.repeats.iter().map(|repeat| &repeat.contamination), is_max_throughput(cell));

@@ -18,7 +18,7 @@ pub(in crate::survey) struct Partitions {
     pub(in crate::survey) journal: Percentiles,
 }
 
-/// The p50 and the p99 in milliseconds, both computed from slices.
+/// The p50 and the p99 in milliseconds, both computed from short repeats (slices).
 #[derive(Debug)]
 pub(in crate::survey) struct Percentiles {
     pub(in crate::survey) p50: Option<Figure>,

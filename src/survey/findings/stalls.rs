@@ -1,10 +1,10 @@
-//! Counts the stalls in a survey's unbroken runs at a fixed rate.
+//! Counts the stalls in a survey's long continuous runs at a fixed rate.
 
 use crate::analysis::results::schema::Cell;
 use crate::survey::stored::Survey;
 use crate::survey::workloads::Part;
 
-/// Yields every unbroken run at a fixed rate.
+/// Yields every long continuous run at a fixed rate.
 pub(in crate::survey) fn runs(survey: &Survey) -> impl Iterator<Item = (Part, &Cell)> {
     let parts = [
         Part::Need,

@@ -261,7 +261,8 @@ pub(in crate::survey) fn of_step(survey: &Survey) -> ModeVerdict {
     judged(survey, &cell.factors.durability, run(survey, Part::Need, cell), Trials::default())
 }
 
-/// Returns the trials of `mode`: its run at the required load, followed by its short search steps.
+/// Returns the runs of `mode` as the capacity search sees them: its run at the required load,
+/// followed by its short runs at other rates.
 pub(in crate::survey) fn trials(record: &Record, need: &Need, mode: &ModeVerdict) -> Vec<Trial> {
     let steps = record.short_steps.iter().filter(|trial| trial.durability == mode.durability);
     Trial::of(need, mode, false, 0.0).into_iter().chain(steps.cloned()).collect()
@@ -363,8 +364,8 @@ fn mode(
     } else if record.short_steps.len() < record.trials.len()
         && let Some(stored) = stored.find(|stored| stored.durability == durability)
     {
-        // An earlier release searched with slices, which the current rules cannot judge, so copy
-        // its stored answer.
+        // An earlier release searched with short repeats (slices), which the current rules cannot
+        // judge, so copy its stored answer.
         mode.highest_bytes_per_s = stored.highest_bytes_per_s;
         mode.exceeded_at_bytes_per_s = stored.exceeded_at_bytes_per_s;
         mode.is_search_unfinished = stored.is_search_unfinished;

@@ -28,12 +28,12 @@ struct Pair {
     changed: bool,
 }
 
-/// Returns whether a value changed between two results, or `None` if either lacks a confidence
-/// interval.
+/// Returns whether the latency that a rule adds changed between two results, or `None` if either
+/// lacks a confidence interval.
 ///
-/// A value has changed if it is a cost in either result and the intervals do not overlap. The
-/// difference must also be large enough to count as a cost, and exceed the fraction `same_within`
-/// of the base value.
+/// It has changed if it was found to be a real cost in either result and the intervals do not
+/// overlap. The difference must also be large enough to count as a cost, and exceed the fraction
+/// `same_within` of the base value.
 fn has_changed(base: &Added, new: &Cost, same_within: f64) -> Option<bool> {
     let ((base_low, base_high), (low, high)) = (base.interval_ms()?, new.added.interval_ms()?);
     let least_ms = new.statistic.cost_min_ms().max(same_within * base.added_ms?.abs());

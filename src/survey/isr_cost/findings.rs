@@ -51,7 +51,8 @@ impl<'a> ModeResults<'a> {
         all.filter(|outage| events::is_usable(outage)).filter(is_of_situation).collect()
     }
 
-    /// Returns whether every cost during an outage is based on enough outages for a finding.
+    /// Returns whether every cost during an outage is based on enough outages (`EVENTS_MIN`) to
+    /// draw a conclusion.
     pub(in crate::survey) fn has_enough_events(&self) -> bool {
         let costs = self.costs();
         let mut of_outages = costs.iter().filter(|cost| cost.statistic == Statistic::Held);

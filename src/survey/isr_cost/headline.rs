@@ -6,7 +6,8 @@ use super::stored::{Cost, Record};
 use crate::analysis::report::rule_costs::milliseconds;
 use crate::analysis::results::rule_costs::{Client, EVENTS_MIN, Finding, Rule, Statistic};
 
-/// Costs within this factor of a rule's largest are stated together, as one range.
+/// A rule's added latencies that are within this factor of its largest are stated together in the
+/// headline, as one range.
 const ALIKE_FACTOR: f64 = 3.0;
 
 pub(super) fn of(record: &Record) -> String {
@@ -75,7 +76,8 @@ fn rule_sentence(rule: Rule, values: &[&Cost]) -> String {
     format!("The {name} adds {clauses}{rest}.")
 }
 
-/// Returns whether any of `values` is based on too few outages or slices for a finding.
+/// Returns whether any of `values` is based on too few outages or short measurements to draw a
+/// conclusion.
 fn are_too_few(values: &[&Cost]) -> bool {
     values.iter().any(|cost| cost.added.events < EVENTS_MIN)
 }

@@ -1,5 +1,5 @@
-//! Plans the cluster, the injected faults and the workloads with which `isr-cost` measures the two
-//! rules.
+//! Plans the cluster, the injected faults and the workloads with which `isr-cost` measures its two
+//! rules: the min-ISR gate, and the wait for the controller.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,13 +24,14 @@ const KAFKA_CONTROLLER: [(&str, &str); 2] = [(VOTERS_KEY, "3"), (LINGER_KEY, "25
 /// The load in records per second. At this rate no request waits for a CPU, even with two CPUs and
 /// fsync.
 const RATE_PER_S: i64 = 500;
-/// The number of follower pauses in one run of a cell. More would interleave the variants less
-/// finely.
+/// The number of follower pauses in one run of a cell. More would interleave the cells with and
+/// without each rule less finely.
 const PAUSES_PER_RUN: u32 = 4;
 /// The recovery time between two pauses, not counting the controller's commits. This covers two of
 /// the producer's retry backoffs, and some records at normal latency.
 const RECOVERY: Duration = Duration::from_millis(60);
-/// The measured length of a slice with all replicas in sync, which holds 75 records.
+/// The measured length of one short repeat (slice) with all replicas in sync, which holds 75
+/// records.
 const SLICE: Duration = Duration::from_millis(150);
 /// The load before each measurement, in which the connections and the fetch sessions start.
 const WARM_UP: Duration = Duration::from_millis(30);
@@ -122,10 +123,11 @@ pub(in crate::survey) struct Plan {
     pub(super) lag_limit_ms: u64,
     /// The mean time, in milliseconds, from the start of one pause to the start of the next.
     period_ms: u64,
-    /// The factor by which slow syncs or distance lengthen the lag limit and the slices.
+    /// The factor by which slow syncs or distance lengthen the lag limit and the short measurements
+    /// with all replicas in sync.
     time_scale: u32,
-    /// Whether this was a null test, in which every variant keeps both rules, so that each true
-    /// cost is zero.
+    /// Whether this was a null test, in which every variant keeps both the min-ISR gate and the
+    /// wait for the controller, so that each true cost is zero.
     pub(super) null_test: bool,
     /// The keys of `[cluster]` and `[load]` that the flags set.
     pub(super) settings: BTreeMap<String, String>,
@@ -173,7 +175,8 @@ impl Plan {
                 show_duration(commit)
             ));
         }
-        // If a follower returned before its removal was committed, both costs would be understated.
+        // If a follower returned before its removal was committed, the costs of the min-ISR gate
+        // and of the wait for the controller would be understated.
         let least = (lag_limit * 2).max(lag_limit * 3 / 2 + commit);
         if outage < least {
             return Err(format!(

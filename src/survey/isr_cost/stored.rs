@@ -56,7 +56,8 @@ pub(in crate::survey) struct Findings {
     pub(super) left_out: LeftOut,
 }
 
-/// The difference between KIP-966 and the same cluster without one rule, as one client sees it.
+/// The difference between KIP-966 and the same cluster without one rule (the min-ISR gate or the
+/// wait for the controller), as one client sees it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(super) struct Cost {
     pub(super) situation: Situation,

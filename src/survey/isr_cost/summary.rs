@@ -172,8 +172,8 @@ fn table(record: &Record, cut: Cut) -> Table {
     table
 }
 
-/// Returns the largest of the `values` that are costs, or else the one whose interval reaches
-/// furthest from zero.
+/// Returns the largest of the `values` that were found to be real costs or, if none was, the one
+/// whose interval reaches furthest from zero, preferring undecided ones.
 fn gravest<'a>(values: impl Iterator<Item = &'a Cost>) -> Option<&'a Cost> {
     let rank = |cost: &Cost| match (cost.added.finding, cost.added.interval_ms()) {
         (Finding::Cost, _) => (2, cost.added.added_ms.unwrap_or(0.0)),

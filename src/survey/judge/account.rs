@@ -61,8 +61,8 @@ impl Account {
         }
     }
 
-    /// Rates the undelivered records as a queue. The queue counts as grown if the system under test
-    /// is at fault, and as unclear if ackmark itself may be.
+    /// Rates the undelivered records like a backlog: as `Queue::Grew` if the system under test is
+    /// at fault, and as `Queue::Unclear` if ackmark itself may be.
     pub(super) fn balance(&self, run: Run<'_>) -> Queue {
         let (remainder, is_the_systems) = if self.write_error.is_some() {
             (Remainder::WriteError, true)
@@ -94,7 +94,8 @@ impl Account {
 fn stayed_dirty(run: Run<'_>) -> bool {
     let Some(logs) = run.cell.write_back() else { return false };
     let counts = &run.repeat.counts;
-    // With a journal or with zero-fill, segments are left dirty by design.
+    // With a journal, or with segments that are filled with zeros in advance, segments are left
+    // dirty by design.
     if run.writes_per_byte() > 1.0 || counts.acknowledged_records < counts.due_records {
         return false;
     }

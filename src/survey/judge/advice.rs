@@ -143,8 +143,8 @@ pub(in crate::survey) fn to_hold(
     let run = &Shortfall { record, seen: evidence, reason: &decision.reason };
     let limits = &decision.limits;
     let ignores_load = limits.iter().any(|row| (row.ignores_load)(run));
-    // The effect can be predicted only if the limit is a single cause of stalls. More CPUs or a
-    // faster disk would shorten every wait.
+    // The effect can be predicted only if the bottleneck is a single cause of stalls. More CPUs or
+    // a faster disk would shorten every wait.
     let effect = match (run.stalls(), &limits[..]) {
         (Some(cause), [row]) if row.name == cause.name() => without(evidence, cause),
         _ => Effect::Untested,

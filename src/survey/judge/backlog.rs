@@ -39,7 +39,8 @@ impl Backlog {
         least(last_quarter) > least(&self.by_second) + BACKLOG_S_MIN
     }
 
-    /// Returns whether the backlog was already lasting before the last `seconds` of the run.
+    /// Returns whether the backlog had already stayed high, as `stayed` tests it, before the last
+    /// `seconds` of the run.
     pub(super) fn began_before_last(mut self, seconds: f64) -> bool {
         self.by_second.truncate(self.by_second.len().saturating_sub(seconds.ceil() as usize));
         self.stayed()

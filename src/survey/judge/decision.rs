@@ -1,5 +1,5 @@
-//! Combines a run's outcome with the limits that explain it. The decision is made once, and the
-//! summary, the reports and the capacity search all read it.
+//! Combines a run's outcome with the limits (bottlenecks) that explain it. The decision is made
+//! once, and the summary, the reports and the capacity search all read it.
 
 use super::evidence::Evidence;
 use super::limits::{self, Limit, Recurs};
@@ -14,11 +14,12 @@ use crate::survey::stored::Record;
 pub(in crate::survey) struct Decision {
     pub(in crate::survey) outcome: Outcome,
     pub(in crate::survey) reason: Reason,
-    /// The one or two limits that explain why the load was not sustained. Empty if it was.
+    /// The one or two bottlenecks that explain why the load was not sustained. Empty unless the run
+    /// failed, or would have failed but for `excuse`.
     pub(in crate::survey) limits: Vec<&'static Limit>,
     pub(in crate::survey) sentence: Option<String>,
     pub(in crate::survey) remedy: Option<String>,
-    /// The coarse class of the first limit, under which the rounds at maximum throughput are
+    /// The coarse class of the first bottleneck, under which the rounds at maximum throughput are
     /// counted.
     pub(in crate::survey) label: &'static str,
     /// The reason why a failure may not be the cluster's fault, if there is one. The outcome is
@@ -27,7 +28,7 @@ pub(in crate::survey) struct Decision {
     /// What the records were observed to wait for. `None` if the run neither failed nor had a
     /// record over its latency limit.
     pub(in crate::survey) symptom: Option<String>,
-    /// Whether another run is certain to hit the same limit, however short this one was.
+    /// Whether another run is certain to hit the same bottleneck, however short this one was.
     is_certain: bool,
 }
 
@@ -52,7 +53,7 @@ impl Decision {
         let limits = limits::of(run);
         let excuse = limits.iter().find_map(|row| (row.excuse)(run));
         // Records that ackmark could not send say nothing about the brokers' latency or backlog, so
-        // name no limit.
+        // name no bottleneck.
         if let Queue::Unclear(lag @ Lag::Remainder(Remainder::Unsent)) = seen.balance
             && run.is_of_producers()
             && seen.view.throttled_responses == 0
@@ -60,8 +61,8 @@ impl Decision {
         {
             return without_limit(Outcome::Inconclusive, Reason::Lag(lag));
         }
-        // A single pause also makes a disk look slow, and the CPUs look busy as they catch up. A
-        // limit is not certain after one.
+        // A single pause also makes a disk look slow, and the CPUs look busy as they catch up.
+        // After one, such a bottleneck is not certain to recur.
         let has_paused = seen.standstill.is_some() || seen.write_back_pause_s >= 1.0;
         let sentences = limits.iter().map(|row| (row.sentence)(run));
         Decision {
@@ -85,8 +86,8 @@ impl Decision {
         }
     }
 
-    /// Returns whether another run would hit the same limit. `is_whole` says whether this was a
-    /// full-length run.
+    /// Returns whether another run would hit the same bottleneck. `is_whole` says whether this was
+    /// a full-length run.
     pub(in crate::survey) fn would_recur(&self, seen: &Evidence, is_whole: bool) -> bool {
         let may_last = self.limits.iter().any(|row| matches!(row.recurs, Recurs::If(_)));
         let has_lasted =
