@@ -1,9 +1,9 @@
-//! Expands a workload into its cells, groups them into blocks that share a cluster, and orders the
-//! repeats.
+//! Expands a workload into its cells (combinations of the matrix's values), groups them into blocks
+//! that share a cluster, and orders the repeats.
 //!
 //! Repeats are interleaved (ABAB, not AABB): the whole matrix runs once before any cell runs again.
-//! Each repeat starts at a different block, so that a drift of the machine does not always affect
-//! the same durability mode.
+//! The order of the blocks is rotated between repeats, so that a drift of the machine does not
+//! always affect the same durability mode.
 
 pub use crate::config::keys::replication::matrix::{Cell, ClusterVariant};
 

@@ -24,7 +24,7 @@ const CHECKPOINTS: [&str; 5] = [
 const REASON: &str = "is a Kafka log directory, where any other folder stops Kafka from starting";
 
 /// The error for a path that leads into a Kafka log directory. Symbolic links are resolved in both
-/// of its parts.
+/// `log_dir` and `below`.
 #[derive(Debug, thiserror::Error)]
 #[error("{} {REASON}", log_dir.display())]
 pub(crate) struct InLogDir {

@@ -22,7 +22,8 @@ keys! {
     /// The settings of a broker's partition logs.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct LogConfig in "log" {
-        /// The most commit groups in flight per partition; at least 1.
+        /// The most commit groups (sets of appends that are written and synced together) in flight
+        /// per partition; at least 1.
         commit_pipeline_depth: usize = Cluster::commit_pipeline_depth();
         /// The size of a segment in bytes. A segment is rolled before it would grow past this.
         segment_bytes: u64 = Cluster::segment_bytes();
@@ -35,7 +36,7 @@ keys! {
     besides {
         /// The durability mode, which says how a record is stored before it is acknowledged.
         durability: DurabilityMode = DurabilityMode::PageCache;
-        /// The kind of I/O with which a commit group is written and synced.
+        /// The kind of I/O with which appends are written and synced.
         commit_route: CommitRoute = CommitRoute::Inline;
     }
 }
@@ -214,8 +215,8 @@ impl BrokerConfig {
         self
     }
 
-    /// Returns the effective fetch depth. It is 1 unless followers are pipelined and fetch records
-    /// directly, since only those use fetch streams.
+    /// Returns the effective `replica.fetch_depth`. It is 1 unless followers are pipelined and get
+    /// records from the leader instead of object storage, since only those use fetch streams.
     pub(crate) fn fetch_depth(&self) -> usize {
         let is_pipelined = self.replica_fetch_pipeline == FetchPipeline::Pipelined;
         if is_pipelined && !self.replication.has_store() { self.storage.fetch_depth } else { 1 }
@@ -225,8 +226,8 @@ impl BrokerConfig {
     pub fn offsets_log(&self) -> LogConfig {
         match self.offsets_topic.durability {
             Some(durability) if durability != self.log.durability => {
-                // Keep the inline route, which every mode supports. Any other is replaced by the
-                // mode's default.
+                // Keep the commit route `inline`, which every mode supports. Any other is replaced
+                // by the default route of the offsets topic's mode.
                 let commit_route = match self.log.commit_route {
                     CommitRoute::Inline => CommitRoute::Inline,
                     _ => defaults::commit_route(durability),

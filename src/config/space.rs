@@ -19,13 +19,14 @@ const RESERVED_BYTES_MIN: u64 = 1 << 20;
 const DELETION_DELAY_S: u64 = 2;
 
 impl Workload {
-    /// Returns the bytes that the data directory must have free for the block of cells that needs
-    /// most.
+    /// Returns the bytes that the data directory must have free for the block (the cells that share
+    /// one cluster) that needs most.
     ///
-    /// This includes all replicas, the space allocated ahead of them, and journals. A `closed` or
-    /// `max` load counts as [`UNPACED_BYTES_PER_S`] for each load generator thread or device. A
-    /// cell whose saturation rate is not known yet counts as no load, so space must be checked
-    /// again before each probe and once its rate is known.
+    /// This includes all replicas, the space allocated ahead of them, and any journals in that
+    /// directory. A `closed` or `max` load counts as [`UNPACED_BYTES_PER_S`] for each load
+    /// generator thread or device, whichever are more. A cell whose saturation rate is not known
+    /// yet counts as no load, so space must be checked again before each probe and once its rate is
+    /// known.
     pub fn planned_bytes(&self) -> u64 {
         self.blocks().iter().map(|block| self.block_bytes(block)).max().unwrap_or(0)
     }
@@ -51,8 +52,8 @@ impl Workload {
                 let record_bytes = cell.record_bytes as u64 + RECORD_OVERHEAD_BYTES;
                 let records = rate_per_s.saturating_mul(record_bytes).saturating_mul(replicas);
                 let padding = self.padding_per_s(cell, rate_per_s).saturating_mul(replicas);
-                // Cap the padding at the unpaced rate, because on a busy disk commit groups grow
-                // and need less of it.
+                // Add padding only up to the write rate that is assumed at maximum throughput,
+                // because on a busy disk writes grow and need less of it.
                 records.saturating_add(padding).min(unpaced).max(records)
             }
             None if matches!(cell.pacing, Pacing::Share { .. }) => 0,
@@ -84,7 +85,8 @@ impl Workload {
     fn padding_per_s(&self, cell: &Cell, rate_per_s: u64) -> u64 {
         let (layout, preparation) = self.storage_method(cell);
         let is_direct = cell.durability.is_direct() && cell.system != SystemKind::Kafka;
-        // Behind a journal, segments get few and large writes.
+        // Only direct writes and recycled files are padded, and under the journal layout segments
+        // get so few writes that their padding is negligible.
         if layout == LogLayout::Journal || !(is_direct || preparation == Preparation::Recycle) {
             return 0;
         }
@@ -97,7 +99,7 @@ impl Workload {
         batches.min(rate_per_s).saturating_mul(BLOCK_BYTES)
     }
 
-    /// Returns the layout and preparation that `cell` runs with.
+    /// Returns the log layout and the way of allocating segment files that `cell` runs with.
     pub(crate) fn storage_method(&self, cell: &Cell) -> (LogLayout, Preparation) {
         if cell.system == SystemKind::Kafka {
             return (LogLayout::Segments, Preparation::Growing);
@@ -127,9 +129,9 @@ impl Workload {
         fitting.max(1) as u64 * segment_bytes
     }
 
-    /// Sets a retention limit that fits `budget_bytes`, but keeps at least twice the backlog. Every
-    /// replica holds a few segments beyond the limit, so segments of the default size are halved
-    /// until `fits` accepts the plan.
+    /// Sets a retention limit that fits `budget_bytes`, but keeps at least twice a partition's part
+    /// of `load.backlog_bytes`. Every replica holds a few segments beyond the limit, so segments of
+    /// the default size are halved until `fits` accepts the plan or they cannot shrink further.
     pub(crate) fn fit_retention(&mut self, budget_bytes: u64, fits: impl Fn(&Workload) -> bool) {
         let partitions = self.matrix.partitions.iter().min().map_or(1, |count| u64::from(*count));
         let may_shrink = self.cluster.segment_bytes == Cluster::segment_bytes().default;

@@ -24,14 +24,16 @@ pub struct StorageConfig {
     pub journal_bytes: u64,
     pub(crate) group_commit: GroupCommit,
     pub(crate) write_back: WriteBack,
-    /// `uring` or `epoll`, if the configuration names one of them. The field is here because
-    /// `BrokerConfig` cannot gain one; use that type's methods.
+    /// The I/O engine `uring` or `epoll`, if the configuration names one of them. The field is here
+    /// because adding one to the released `BrokerConfig` would break its users; use that type's
+    /// methods.
     pub(crate) named_engine: Option<Engine>,
     /// The cluster size that the assignment of partitions to shards assumes, so that the logs that
     /// one broker leads are spread evenly. It is not taken from the metadata, because an open log
     /// cannot change its shard.
     pub(crate) stripe_brokers: usize,
-    /// The setting `replica.fetch_depth`. The field is here because `BrokerConfig` cannot gain one.
+    /// The setting `replica.fetch_depth`. The field is here because adding one to the released
+    /// `BrokerConfig` would break its users.
     pub(crate) fetch_depth: usize,
 }
 
@@ -107,8 +109,8 @@ impl StorageConfig {
         ]
     }
 
-    /// Returns how segments are prepared under `mode`. Behind a journal they always grow, because
-    /// no append waits for them.
+    /// Returns how segment files are allocated under `mode`. With the journal layout they are never
+    /// preallocated, because no append waits for them.
     pub fn segment_preparation(&self, mode: DurabilityMode) -> Preparation {
         match self.layout.under(mode) {
             LogLayout::Journal => Preparation::Growing,

@@ -75,7 +75,7 @@ impl Producer {
 }
 
 /// Returns the union of the settings of all `producers`. A setting whose value differs between them
-/// is marked with a doubt.
+/// gets a `doubt`, so that it is not applied.
 pub(super) fn merged(producers: &[&Producer]) -> BTreeMap<String, Setting> {
     let mut all = BTreeMap::new();
     for (name, setting) in producers.iter().flat_map(|producer| &producer.settings) {

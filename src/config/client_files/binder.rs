@@ -29,7 +29,8 @@ const UNREAD: [(&str, &str); 3] = [
 ];
 
 /// Replaces the binder's `brokers` entry with a `bootstrap.servers` entry that overrides Spring
-/// Boot's. A broker without a port gets the binder's default port.
+/// Boot's, unless it is empty or the binder's default. A broker without a port gets the binder's
+/// default port.
 pub(super) fn rename_brokers(all: &mut Entries) {
     let key = format!("{BINDER}.brokers");
     let Some(mut brokers) = find(all, &key).cloned() else { return };

@@ -17,8 +17,9 @@ const DEBUG_CONTEXTS: &str = "admin all assignor broker cgrp conf consumer eos f
 /// them.
 const PRODUCER_ONLY_KEYS: [&str; 4] = ["acks", "batch.size", "compression.type", "linger.ms"];
 
-/// Fails if `text` has content but no known key. `read` is the result of parsing `text`. A key that
-/// `affects_load` accepts, such as a misspelt producer key, also counts as known.
+/// Fails if `text` has content but no known key, or looks like a log that lacks a producer's
+/// settings. `read` is the result of parsing `text`. A key that `affects_load` accepts, such as a
+/// misspelt producer key, also counts as known.
 pub(super) fn require_known_key(
     file: &str,
     text: &str,

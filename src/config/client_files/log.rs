@@ -24,15 +24,16 @@ use crate::config::workload::Client;
 
 /// The size in bytes from which a log is refused. The whole log is read into memory.
 const BYTES_MAX: u64 = 256 << 20;
-/// The length in bytes above which a log line is skipped. A whole block that is escaped into one
-/// line takes only about 5 KiB.
+/// The length in bytes above which a log line is skipped. Even a producer's whole `ProducerConfig
+/// values:` block, escaped into one line, takes only about 5 KiB.
 const LINE_BYTES_MAX: usize = 64 << 10;
-/// The maximum number of producers' blocks in one log.
+/// The maximum number of `ProducerConfig values:` blocks in one log.
 const BLOCKS_MAX: usize = 10_000;
-/// The maximum number of lines from other threads or processes between two keys of one block.
+/// The maximum number of lines from other threads or processes between two keys of one
+/// `ProducerConfig values:` block.
 const GAP_LINES_MAX: usize = 100;
-/// The number of most recent blocks that an `Overriding the default` line is matched against. Other
-/// threads may log blocks between a producer's block and that line.
+/// The number of most recent `ProducerConfig values:` blocks that an `Overriding the default` line
+/// is matched against. Other threads may log blocks between a producer's block and that line.
 const CONCURRENT_BLOCKS_MAX: usize = 32;
 /// The maximum number of distinct producer configurations that a message lists. `NAMES_SHOWN`
 /// limits the producers named for each.
@@ -55,9 +56,9 @@ static ESCAPE: LazyLock<Regex> = LazyLock::new(|| {
     );
     Regex::new(&pattern).expect("a valid pattern")
 });
-/// Matches the underscores with which a filter against log forging replaces a block's line ends and
-/// tabs. Underscores inside a value do not match, because neither a key nor the end of the message
-/// follows them.
+/// Matches the underscores with which a filter against log forging replaces the line ends and tabs
+/// in a producer's logged settings. Underscores inside a value do not match, because neither a key
+/// nor the end of the message follows them.
 static UNDERSCORES: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"_+(?<next>[a-z][a-z0-9.]* =|[\t\x22]|\s*$)").expect("a valid pattern")
 });
@@ -92,14 +93,14 @@ pub(super) fn is_log(text: &str) -> bool {
         || lines().take(50).any(|line| line.len() < 1_000 && EVENT.is_match(line))
 }
 
-/// Returns whether `text` has a producer's block without its heading, as happens when a log is
-/// rotated in the middle of a block.
+/// Returns whether `text` has a producer's logged settings without the heading `ProducerConfig
+/// values:`, as happens when a log is rotated in the middle of them.
 fn is_bare_block(text: &str) -> bool {
     text.contains(".serializer = class ") && !text.contains(HEADING) && is_unedited(text)
 }
 
-/// Returns whether `text` has the logged `ssl.truststore.password` line, which is near the end of
-/// any client's block.
+/// Returns whether `text` is unedited log output with the `ssl.truststore.password` line, which is
+/// near the end of any client's logged settings.
 pub(super) fn has_end_of_block(text: &str) -> bool {
     let lines = ["ssl.truststore.password = null", "ssl.truststore.password = [hidden]"];
     lines.iter().any(|line| text.contains(line)) && is_unedited(text)
@@ -124,13 +125,13 @@ fn is_unedited(text: &str) -> bool {
     })
 }
 
-/// Returns the error message for a log that has no producer's block.
+/// Returns the error message for a log that has no `ProducerConfig values:` block.
 pub(super) fn without_block(file: &str) -> String {
     format!("{file}: this log has no `ProducerConfig values:`. {WHEN_LOGGED}")
 }
 
-/// Parses the producers' blocks in a log. The result holds only the connection settings until
-/// `choose_producer` selects a producer.
+/// Parses the `ProducerConfig values:` blocks in a log. The result holds only the connection
+/// settings until `choose_producer` selects a producer.
 pub(super) fn read(file: &str, text: &str) -> Result<ClientFile, String> {
     let logged = blocks(file, text)?;
     if logged.is_empty() {

@@ -9,28 +9,28 @@ use super::application::Producer;
 use crate::config::setup::keys::{Key, Role};
 use crate::config::workload::Client;
 
-/// The last key of a block in alphabetical order.
+/// The alphabetically last key of a producer's logged settings.
 const LAST_KEY: &str = "value.serializer";
 pub(super) const CLIENT_ID: &str = "client.id";
 const ACKS: &str = "acks";
 const IDEMPOTENCE: &str = "enable.idempotence";
 const TRANSACTIONAL_ID: &str = "transactional.id";
-/// Keys whose presence shows that a block was copied whole. A user who shortens a block by hand
-/// would remove them.
+/// Keys whose presence shows that a producer's logged settings were copied whole. A user who
+/// shortens them by hand would remove these.
 const VERBATIM_BLOCK_KEYS: [&str; 2] = ["connections.max.idle.ms", "metrics.sample.window.ms"];
 /// The keys that Kafka 0.11 added together with idempotence.
 const KEYS_SINCE_0_11: [&str; 3] = [IDEMPOTENCE, "transaction.timeout.ms", TRANSACTIONAL_ID];
 
-/// A default that an old client replaces to enable idempotence, after it has logged its block.
+/// A default that an old client replaces to enable idempotence, after it has logged its settings.
 pub(super) struct Override {
     key: &'static str,
     logged: &'static str,
     effective: &'static str,
 }
 
-/// The overrides that every old idempotent producer applies. A block with one of these logged
-/// values shows the default, because the client refuses to start if a user sets that value together
-/// with idempotence.
+/// The defaults that every old idempotent producer replaces after logging its settings. One of
+/// these logged values must be the default, because the client refuses to start if a user sets that
+/// value together with idempotence.
 const REQUIRED_OVERRIDES: [Override; 2] = [
     Override { key: ACKS, logged: "1", effective: "all" },
     Override { key: "retries", logged: "0", effective: "2147483647" },
@@ -55,8 +55,8 @@ impl Override {
 pub(super) struct Block {
     pub(super) file: String,
     pub(super) line: usize,
-    /// The logged settings: every key that a verdict applies, and the other relevant keys unless
-    /// they have their default value.
+    /// The logged settings: every key that ackmark applies to its own producers, and the other
+    /// relevant keys unless they have their default value.
     pub(super) producer: Producer,
     /// Whether the block has a key of [`VERBATIM_BLOCK_KEYS`].
     is_verbatim: bool,

@@ -62,8 +62,8 @@ pub(crate) struct ClientFile {
     /// The client library that the user named, or that the file's keys indicate.
     pub(crate) client: Option<Client>,
     pub(crate) settings: BTreeMap<String, Setting>,
-    /// Further information about the application. Present only for a log and for a Spring Boot or
-    /// Kafka Connect file.
+    /// Further information about the application, such as why its settings cannot be determined.
+    /// Present only for a log and for a Spring Boot or Kafka Connect file.
     pub(crate) application: Option<Application>,
 }
 

@@ -46,8 +46,8 @@ impl<'a> Placeholders<'a> {
         Placeholders { environment, settings, searched_bytes: 0, taken: BTreeSet::new() }
     }
 
-    /// Returns `setting` with its placeholders replaced. If one cannot be resolved, the setting is
-    /// returned with a doubt that says why.
+    /// Returns `setting` with its placeholders replaced. If one cannot be resolved, the value is
+    /// left unchanged and the field `doubt` says why.
     pub(super) fn filled(&mut self, setting: &Setting) -> Setting {
         // The message must not name the placeholder if it may be a password that only looks like
         // one.

@@ -69,7 +69,7 @@ impl Properties {
     }
 
     /// Removes the settings whose keys satisfy `is_wanted`, and returns them as the configuration
-    /// of a verdict's producers.
+    /// of the producers that put load on the cluster.
     pub(crate) fn take_for_producers(&mut self, is_wanted: fn(&str) -> bool) -> ClientFile {
         let (settings, rest) =
             std::mem::take(&mut self.settings).into_iter().partition(|(key, _)| is_wanted(key));

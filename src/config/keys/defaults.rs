@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::replication::election::ElectionConfig;
 use crate::kafka::types::{CommitRoute, Compat, DurabilityMode, IsrExpand};
 
-/// The most shards per broker, since a request part identifies its shard in one byte.
+/// The most shards per broker, since the messages between shards identify a shard in one byte.
 pub const SHARDS_MAX: u64 = 256;
 /// The highest `eligible.leader.replicas.version` under `compat = "kafka-4.2"`, which is also its
 /// default there.
@@ -23,11 +23,12 @@ pub const QUICK_WARMUP: Duration = Duration::from_millis(200);
 /// rate.
 pub const QUICK_SHARE: (Duration, Duration) =
     (Duration::from_millis(100), Duration::from_millis(300));
-/// The number of percentage rates that `--quick` keeps, which is enough to find the knee of the
-/// latency curve.
+/// The number of rates, given as percentages of the saturation rate, that `--quick` keeps. That is
+/// enough to find the knee of the latency curve.
 pub const QUICK_SHARES: usize = 4;
 
-/// Returns the commit routes that a durability mode allows, with its default first.
+/// Returns the commit routes (the kinds of I/O that write and sync appends) that a durability mode
+/// allows, with its default first.
 ///
 /// No buffered mode is asynchronous by default: buffered io_uring writes on ext4 always go to a
 /// worker thread, and a blocking sync on the helper thread measured faster (spec/io.md finding 3,

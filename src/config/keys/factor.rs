@@ -1,4 +1,5 @@
-//! The factors that distinguish cells, and their presentation in names, columns and sentences.
+//! The factors (varied settings) that distinguish the cells of an experiment, and their
+//! presentation in names, columns and sentences.
 
 use crate::kafka::types::cold::ColdSort;
 
@@ -21,7 +22,7 @@ pub struct Factor<F> {
 /// The groups of a result table's factor columns, from left to right.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
-    /// The factors that distinguish blocks of cells first: system, engine, durability and preset.
+    /// The main factors that need a cluster of their own: system, engine, durability and preset.
     Block,
     /// The rules of the topic's ISR.
     Topic,

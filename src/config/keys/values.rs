@@ -102,7 +102,8 @@ impl<T: Whole> Values for Bytes<T> {
         Scalar::Text(units::show_size((*value).try_into().unwrap_or(u64::MAX)))
     }
 
-    /// A schema can check the range only of a plain number, not of text with a unit.
+    /// Returns the JSON Schema of a size. It can check the range only of a plain number, not of
+    /// text with a unit.
     fn schema(&self) -> Value {
         json!({
             "anyOf": [

@@ -29,7 +29,7 @@ pub(in crate::cluster::storage) trait Executor:
     fn execute(&mut self, task: Self::Task) -> Result<Self::Done, StorageError>;
 }
 
-/// Wakes a shard, and names the log that needs its attention.
+/// A handle that wakes a shard's event loop, and tells it which log, if any, needs its attention.
 #[derive(Clone, Debug)]
 pub(in crate::cluster::storage) struct Notifier {
     pub(in crate::cluster::storage) log: Option<(TopicPartition, Sender<TopicPartition>)>,

@@ -20,14 +20,15 @@ use crate::cluster::storage::segment::{index_path, remove_if_there, remove_segme
 use crate::runtime::measure::storage::{Counter, StorageCounters};
 use crate::runtime::measure::threads;
 
-/// The granularity of the steps, in bytes: files are truncated to multiples of it.
+/// The granularity in bytes with which an expired segment's file is shrunk: it is truncated to
+/// multiples of this.
 const STEP_BYTES: u64 = 256 << 10;
-/// The mean pause between steps. Each pause is random, because replicas that share a device delete
-/// at the same time, and with equal pauses their discards would queue behind each other at every
-/// step.
+/// The mean pause between two truncations of an expired segment's file. Each pause is random,
+/// because replicas that share a device delete at the same time, and with equal pauses their
+/// discards would queue behind each other at every step.
 const PAUSE: Duration = Duration::from_millis(8);
-/// After this many consecutive pauses in which the process wrote nothing, the remainder of a file
-/// is freed at once.
+/// After this many consecutive pauses in which the process wrote no records, the remainder of an
+/// expired segment's file is freed at once.
 const IDLE_PAUSES: u32 = 32;
 
 /// A handle to the thread that frees segments gradually. The default handle has no thread, and
@@ -88,8 +89,8 @@ impl Budget {
         Budget { bytes: 0, written_bytes, idle_pauses: 0 }
     }
 
-    /// Refills the budget after a pause, with an eighth more than was written meanwhile and at
-    /// least one step.
+    /// Adds to the bytes that may be freed after a pause: an eighth more than was written
+    /// meanwhile. The result is at least `STEP_BYTES`.
     fn refill(&mut self, written_bytes: u64) {
         let written = written_bytes - std::mem::replace(&mut self.written_bytes, written_bytes);
         self.idle_pauses = if written == 0 { self.idle_pauses + 1 } else { 0 };

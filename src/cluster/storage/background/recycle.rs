@@ -26,8 +26,9 @@ use crate::cluster::storage::disk::allocation::SegmentSpec;
 use crate::cluster::storage::disk::{device, reserve, space};
 use crate::cluster::storage::segment::index_path;
 
-/// The most unused spare files that a log keeps. Retention is not in step with rolls, so two
-/// segments may expire between two rolls and none before the next.
+/// The most unused spares (files of expired segments, kept for reuse) that a log keeps. Retention
+/// is not in step with rolls, so two segments may expire between two rolls and none before the
+/// next.
 pub(in crate::cluster::storage) const SPARES_MAX: usize = 2;
 
 /// The file of an expired segment, renamed like a prepared file so that it can be reused.
@@ -36,15 +37,16 @@ pub(in crate::cluster::storage) struct Spare {
     pub(in crate::cluster::storage) path: PathBuf,
     bytes: u64,
     written_bytes: u64,
-    /// Whether the event loop has begun to write a segment to the file. A used spare must not count
-    /// against the limit, although the task that renames it may wait behind many seals.
+    /// Whether the event loop has begun to write a segment to the file. A used file must not count
+    /// against `SPARES_MAX`, although the task that renames it may wait behind the syncs of many
+    /// rolled segments.
     is_used: Arc<AtomicBool>,
 }
 
 impl Spare {
-    /// Renames the segment at `path` to a spare. Returns `None` if it does not exist, has another
-    /// hard link (such as a backup's), is larger than segments now are, or if a full disk needs its
-    /// space.
+    /// Renames the expired segment at `path` so that its file can be reused. Returns `None` if it
+    /// does not exist, has another hard link (such as a backup's), is larger than segments now are,
+    /// or if a full disk needs its space.
     pub(super) fn take(
         path: &Path,
         spec: SegmentSpec,
@@ -63,7 +65,8 @@ impl Spare {
         reserve::with_space(path, space::is_full, || fs::rename(path, &spare))
             .map_err(StorageError::io("recycle the segment", path))?;
         let mut written_bytes = device::written_bytes(&spare);
-        // Zero the remainder of the file, unless the segment's seal has done so already.
+        // Zero the remainder of a nearly full file, so that it has no unwritten extents. That may
+        // already have been done after the segment rolled.
         if spec.zero_rest(&spare, written_bytes - written_bytes % spec.block_bytes as u64)? {
             written_bytes = spec.capacity_bytes;
         }

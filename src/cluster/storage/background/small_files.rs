@@ -25,7 +25,8 @@ type Exchange = fn(&Path, &Path) -> io::Result<()>;
 
 #[derive(Debug)]
 pub(super) struct SmallFiles {
-    /// The function that atomically exchanges two names; `None` if the log does not recycle.
+    /// The function that atomically exchanges two file names; `None` if the log does not recycle
+    /// its segment files.
     exchange: Option<Exchange>,
     checkpoints: Vec<PathBuf>,
     indexes: Vec<PathBuf>,
@@ -39,9 +40,9 @@ impl SmallFiles {
         SmallFiles { exchange, checkpoints: Vec::new(), indexes: Vec::new() }
     }
 
-    /// Replaces the file at `path` like [`checkpoint::replace`]. The directory must be synced
-    /// before `path` is replaced again: until then, a power loss can give the spare its old name
-    /// back.
+    /// Replaces the file at `path` like [`checkpoint::replace`]. A log that recycles its files
+    /// overwrites a spare file and exchanges the two names. The directory must be synced before
+    /// `path` is replaced again: until then, a power loss can undo the exchange.
     pub(super) fn replace(&mut self, path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
         match self.exchange {
             Some(exchange) => self.replace_by_spare(path, bytes, device::sync_data, exchange),
@@ -88,7 +89,8 @@ impl SmallFiles {
             .map_err(StorageError::io("replace the checkpoint", &spare))
     }
 
-    /// Keeps the index of a segment that is recycled, or removes it if it cannot be renamed.
+    /// Keeps the index file of a recycled segment under a temporary name for reuse, or removes it
+    /// if it cannot be renamed.
     pub(super) fn retire_index(&mut self, path: &Path) -> Result<(), StorageError> {
         let spare = spare_path(path);
         if fs::rename(path, &spare).is_err() {

@@ -31,8 +31,8 @@ use crate::kafka::types::{LeaderEpoch, Offset, TopicId};
 use crate::runtime::engine::helper::start_write_back;
 use crate::runtime::measure::storage::{Counter, StorageCounters};
 
-/// The most seals that a log with deferred syncs postpones before it runs them all. This bounds the
-/// segments that recovery must scan.
+/// The number of seals (the sync and indexing of a rolled segment) that a log with deferred syncs
+/// collects before it runs them all. This bounds the segments that recovery must scan.
 const DEFERRED_SEALS_MAX: usize = 64;
 
 /// A blocking file operation of a log. Segments are identified by their base offsets.
@@ -81,7 +81,8 @@ pub(in crate::cluster::storage) enum Task {
     Truncate(Box<Truncation>),
     /// Removes all segments, and restarts the log at this offset.
     Restart(Offset),
-    /// Syncs `unsealed`, stores the log start offset, and removes `expired`.
+    /// Syncs the segments in `unsealed`, stores the log start offset, and removes or recycles the
+    /// segments in `expired`. A log that has deferred all its syncs so far skips the syncs.
     AdvanceStart {
         start: LogStart,
         unsealed: Vec<Offset>,
@@ -98,7 +99,7 @@ pub(in crate::cluster::storage) enum Task {
 #[derive(Clone, Copy, Debug)]
 pub(in crate::cluster::storage) struct Confirmed {
     pub(in crate::cluster::storage) start_offset: Offset,
-    /// The number of truncations and restarts.
+    /// The number of truncations and restarts that have reached the files.
     pub(in crate::cluster::storage) cuts: u64,
 }
 
@@ -122,8 +123,8 @@ pub(in crate::cluster::storage) struct Seal {
 pub(in crate::cluster::storage) struct Truncation {
     /// The segment that is truncated, described as it is after the truncation.
     pub(in crate::cluster::storage) kept: Seal,
-    /// Whether `kept.end_position` is exact. If not, the task finds the position on disk and seals
-    /// the segment there.
+    /// Whether `kept.end_position` is exact. If not, the task finds the position on disk, ends the
+    /// segment there, and syncs and indexes it.
     pub(in crate::cluster::storage) is_position_known: bool,
     /// The byte position that no write to the segment has passed.
     pub(in crate::cluster::storage) written_end: u64,
@@ -137,7 +138,7 @@ pub(in crate::cluster::storage) struct Truncation {
 #[derive(Debug)]
 pub(in crate::cluster::storage) enum Done {
     Nothing,
-    /// A barrier task has finished, so the log's writes may continue.
+    /// A task that the log's writes had to wait for has finished, so they may continue.
     Unblocked,
     /// A truncation to `end_offset` has finished and found its byte position. The log's writes may
     /// continue.
@@ -146,7 +147,8 @@ pub(in crate::cluster::storage) enum Done {
         end_offset: Offset,
         end_position: u64,
     },
-    /// A restart has finished and removed the spare files. The log's writes may continue.
+    /// A restart of the log has finished and removed the files that were kept for recycling. The
+    /// log's writes may continue.
     Restarted,
     Recycled(Vec<Spare>),
     Sealed(Offset),
@@ -164,15 +166,15 @@ pub(in crate::cluster::storage) struct LogFiles {
     /// The recycled files, each of which stays here until it is renamed to a segment.
     spares: Vec<Spare>,
     small_files: SmallFiles,
-    /// The space allowance of each segment that is preallocated in one piece, held until the
-    /// segment is trimmed or removed.
+    /// The claim on free disk space of each segment that is preallocated in one piece, held until
+    /// the segment is trimmed or removed.
     allowances: BTreeMap<Offset, Allowance>,
-    /// The recovery point as it is stored on disk.
+    /// The recovery point (the offset below which recovery scans nothing) as it is stored on disk.
     pub(in crate::cluster::storage) recovery_point: Offset,
     /// The segment that [`Task::Write`] wrote last.
     writing: Option<(Offset, File)>,
-    /// The seals postponed under [`SegmentSpec::defers_syncs`]. They run before any task that
-    /// relies on them.
+    /// The rolled segments whose sync and indexing are postponed under
+    /// [`SegmentSpec::defers_syncs`]. That work is done before any task that relies on it.
     deferred: Vec<Seal>,
     /// The log start of a log that has deferred all its syncs so far. Retention does not sync such
     /// a log either, since it has nothing durable to lose.
@@ -197,7 +199,8 @@ impl Executor for LogFiles {
                 self.create(topic_id, segment, spec, syncs_names).map(|()| Done::Unblocked)
             }
             Task::Rename { from, segment } => {
-                // Recovery begins at the lowest name, so the first segment's is made durable first.
+                // Recovery begins at the segment with the lowest name, so the first segment's name
+                // must be durable before a later one's.
                 if self.has_unsynced_names {
                     self.sync_names()?;
                 }
@@ -215,8 +218,8 @@ impl Executor for LogFiles {
                 Ok(Done::Nothing)
             }
             Task::WriteBack { segment, bytes } => {
-                // Errors are ignored, because write-back is only a hint. The seal syncs the segment
-                // and reports errors.
+                // Errors are ignored, because write-back is only a hint. The sync after the
+                // segment's roll reports them.
                 if let Ok(file) = open(&self.path(segment)) {
                     start_write_back(&file, bytes);
                 }
@@ -302,7 +305,8 @@ impl LogFiles {
             self.allowances
                 .extend(spec.reserve_extent(file)?.map(|allowance| (segment, allowance)));
         }
-        // Even a call that has nothing left to do would hold up appends with the inode's lock.
+        // Skip fallocate if the space is already reserved: even a call with nothing to do takes the
+        // inode's lock, which holds up appends.
         let allowance = self.allowances.get(&segment);
         if spec.keeps_size && allowance.is_some_and(|allowance| allowance.covers(bytes)) {
             return Ok(());
@@ -331,8 +335,9 @@ impl LogFiles {
             device::sync_directory(directory)?;
         }
         spec.create(&self.path(segment), spec.allocation(0), || Ok(()))?;
-        // A journaled log does not sync its file names here. The journal's checkpoints sync them,
-        // like its records.
+        // A log that defers its syncs gets a `log-start-offset` file that can be overwritten
+        // without a sync. Without `syncs_names`, as under the journal, the file names are synced
+        // later.
         if spec.defers_syncs && syncs_names {
             let start = LogStart { offset: segment, first_segment: Some(segment) };
             log_start::create_unsynced(directory, start)?;
@@ -389,8 +394,9 @@ impl LogFiles {
         self.writing = None;
     }
 
-    /// Syncs the segment that was written last and any new names, unless the log is on
-    /// `shared_device`. Earlier segments were synced by their seals.
+    /// Syncs the segment that was written last and any new file names, unless the log is on
+    /// `shared_device`, whose whole file system the caller syncs. Earlier segments were synced
+    /// after their roll.
     fn sync_written(&mut self, shared_device: Option<u64>) -> Result<(), StorageError> {
         let is_on =
             |device| fs::metadata(&self.directory).is_ok_and(|metadata| metadata.dev() == device);
@@ -494,7 +500,7 @@ impl LogFiles {
     }
 
     /// Durably stores the log start, after syncing the `unsealed` segments. The producer state of
-    /// expired batches was stored by the earlier seals.
+    /// expired batches was already stored when their segments were synced after the roll.
     fn store_start(&mut self, start: LogStart, unsealed: &[Offset]) -> Result<(), StorageError> {
         self.seal_deferred()?;
         self.sync_segments(unsealed)?;
@@ -504,8 +510,8 @@ impl LogFiles {
         self.store_checkpoint(log_start::FILE, &start.text())
     }
 
-    /// Stores the log start without a sync. Expired segments are dropped without being sealed, and
-    /// only their producer state is stored.
+    /// Stores the log start without a sync. Expired segments are dropped without ever being synced
+    /// or indexed, and only their producer state is stored.
     fn store_unsynced_start(&mut self, start: LogStart) -> Result<(), StorageError> {
         let expired =
             self.deferred.partition_point(|seal| Some(seal.segment) < start.first_segment);
@@ -538,15 +544,15 @@ impl LogFiles {
             self.allowances.remove(&segment);
             StorageCounters::global().mark(Counter::Deletions);
         }
-        // Sync the new spares' names. If a crash restored an old name, recovery would remove the
-        // file as expired, together with its new appends.
+        // Sync the new names of the files that were kept for recycling. If a crash restored an old
+        // name, recovery would remove the file as expired, together with its new appends.
         if self.spares.len() > known && self.unsynced_start.is_none() {
             self.sync_names()?;
         }
         Ok(Done::Recycled(self.spares[known..].to_vec()))
     }
 
-    /// Keeps an expired segment as a spare file, or removes it.
+    /// Keeps an expired segment's file for reuse, or removes it.
     fn retire(&mut self, path: &Path) -> Result<(), StorageError> {
         if self.spec.recycles()
             && self.spares.iter().filter(|spare| !spare.is_used()).count() < SPARES_MAX
@@ -558,7 +564,8 @@ impl LogFiles {
         self.reclaimer.remove(path)
     }
 
-    /// Removes the log's spare files. The removal is durable once the directory is synced.
+    /// Removes the files that the log has kept for reuse. The removal is durable once the directory
+    /// is synced.
     pub(in crate::cluster::storage) fn remove_spares(&mut self) -> Result<(), StorageError> {
         self.small_files.remove_spares()?;
         self.spares.drain(..).try_for_each(|spare| remove_if_there(&spare.path))

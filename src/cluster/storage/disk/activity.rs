@@ -36,8 +36,8 @@ pub(crate) struct WaitId {
 /// The waits and completed operations of one broker.
 #[derive(Debug, Default)]
 pub(crate) struct DiskActivity {
-    /// One slot per waiter. The lock is taken to open a log and to take a reading, but never on the
-    /// write path.
+    /// One slot per waiter. The lock is taken to register a waiter and by the hung-disk check, but
+    /// never on the write path.
     slots: Mutex<Vec<Weak<Slot>>>,
     next_waiter: AtomicU64,
     completions: AtomicU64,
@@ -57,7 +57,8 @@ impl DiskActivity {
         ATTACHED.set(Some(self));
     }
 
-    /// Registers a log, a journal or an event loop, until the result is dropped.
+    /// Registers a log, a journal or an event loop as something that may wait for `disk`, until the
+    /// result is dropped.
     pub(crate) fn waiter(&self, disk: Disk) -> Waiter {
         let waiter = self.next_waiter.fetch_add(1, Ordering::Relaxed);
         let slot = Arc::new(Slot { disk, waiter, sequence: AtomicU64::new(NOT_WAITING) });
@@ -85,7 +86,8 @@ impl DiskActivity {
     }
 }
 
-/// Tells the watching thread whether acknowledgements wait for its owner. A change costs one store.
+/// A handle by which a log, a journal or an event loop tells the hung-disk check whether
+/// acknowledgements are waiting for its disk operations. A change costs one atomic store.
 #[derive(Debug)]
 pub(crate) struct Waiter {
     slot: Arc<Slot>,

@@ -45,10 +45,11 @@ pub(in crate::cluster::storage) struct SegmentSpec {
     /// Whether a prepared file's name is synced before the file takes appends. On a busy disk that
     /// sync takes longer than writing half a segment, so logs with unsynced appends skip it.
     pub(in crate::cluster::storage) syncs_prepared_name: bool,
-    /// Whether write-back follows the appends closely, so that a seal has little left to sync.
+    /// Whether write-back follows the appends closely, so that the sync at a roll has little left
+    /// to do.
     pub(in crate::cluster::storage) paces_write_back: bool,
-    /// The key of the commit group trailers. It is set if the log recycles expired segments, which
-    /// only a shard's logs do.
+    /// The key of the trailers, which end each commit group and tell it from stale data in a reused
+    /// file. It is set if the log recycles expired segments, which only a shard's logs do.
     pub(in crate::cluster::storage) trailer_key: Option<Key>,
     pub(in crate::cluster::storage) direct: bool,
     pub(in crate::cluster::storage) block_bytes: usize,
@@ -121,8 +122,10 @@ impl SegmentSpec {
         }
     }
 
-    /// Reserves a segment in one piece if its appends are synced or its write-back is paced, and if
-    /// the disk can spare the space. The file keeps its size, so recovery has no more to scan.
+    /// Preallocates a segment, up to `EXTENT_BYTES_MAX`, in one piece if its appends are synced or
+    /// its write-back is paced, and if the disk can spare the space. Returns the claim on that
+    /// space, or `None` if nothing was preallocated. The file keeps its size, so recovery has no
+    /// more to scan.
     ///
     /// Each step of a gradual reservation is an extent, and an ext4 inode holds only four. Further
     /// extents need a block of their own, which every sync would have to write too. Each step also

@@ -179,7 +179,8 @@ pub(in crate::cluster::storage) fn drop_clean_pages(file: &File) {
 /// writes that are not aligned to it, and io_uring hands them to a kernel worker.
 pub(in crate::cluster::storage) fn file_system_block_bytes(path: &Path) -> usize {
     let stated = rustix::fs::statvfs(path).map_or(0, |status| status.f_frsize as usize);
-    // Network file systems and ZFS state a transfer size instead.
+    // Network file systems and ZFS report a preferred transfer size instead of a block size, so
+    // ignore implausible values.
     match stated.is_power_of_two() && (512..=64 << 10).contains(&stated) {
         true => stated,
         false => PHYSICAL_BLOCK_BYTES_ASSUMED,

@@ -78,7 +78,8 @@ impl DiskFaults {
         self.is_hung.load(Ordering::Relaxed)
     }
 
-    /// Blocks for as long as the faults delay an inline write.
+    /// Blocks the calling thread for as long as the injected faults delay a write on it: for the
+    /// sync delay if `is_synced`, and until any hang ends.
     pub(in crate::cluster::storage) fn block(&self, is_synced: bool) {
         if let Some(delay) = self.sync_delay().filter(|_| is_synced) {
             thread::sleep(delay);

@@ -18,17 +18,21 @@ use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
 use super::space;
 
 const FILE: &str = "disk-reserve";
-/// The reserve is the segment size divided by this, clamped to `BYTES_MIN..=BYTES_MAX`, because
-/// indexes grow with their segments.
+/// The size of the file `disk-reserve` is the segment size divided by this, because indexes grow
+/// with their segments. It is also limited by `DISK_DIVISOR`, and clamped to
+/// `BYTES_MIN..=BYTES_MAX`.
 const SEGMENT_DIVISOR: u64 = 16;
 const BYTES_MIN: u64 = 1 << 20;
 const BYTES_MAX: u64 = 32 << 20;
-/// The reserve is at most the disk's size divided by this, but no less than `BYTES_MIN`.
+/// The file `disk-reserve` takes at most the disk's size divided by this, but no less than
+/// `BYTES_MIN`.
 const DISK_DIVISOR: u64 = 16;
-/// The bytes that the reserve releases before each further attempt of a write.
+/// The bytes by which the file `disk-reserve` shrinks before each further attempt of a write that
+/// found the disk full.
 const STEP_BYTES: u64 = 128 << 10;
 
-/// The reserve of this process's broker. Standalone and simulated logs have none.
+/// The reserved disk space of this process's broker. Logs outside a broker and simulated logs have
+/// none.
 static RESERVE: OnceLock<Reserve> = OnceLock::new();
 
 struct Reserve {
@@ -39,8 +43,8 @@ struct Reserve {
     resizing: Mutex<()>,
 }
 
-/// Creates the reserve of a data directory, or takes over that of the last start. A file system
-/// without fallocate gets none, nor does one that is nearly full already.
+/// Creates the file `disk-reserve` in a data directory, or takes over that of the last start. Fails
+/// and leaves no file if the file system lacks fallocate, or is too full for a new one.
 pub(crate) fn open(data_directory: &Path, segment_bytes: u64) -> io::Result<()> {
     let path = data_directory.join(FILE);
     let is_new = !path.exists();
@@ -60,19 +64,19 @@ pub(crate) fn open(data_directory: &Path, segment_bytes: u64) -> io::Result<()> 
     Ok(())
 }
 
-/// Returns whether some of the reserve is in use.
+/// Returns whether the file `disk-reserve` is below its full size, because the disk was full.
 pub(crate) fn is_short() -> bool {
     RESERVE.get().is_some_and(|reserve| reserve.is_short.load(Ordering::Relaxed))
 }
 
-/// Restores the reserve to its full size if some of it is in use. Returns `false` while the disk
-/// has no space for that.
+/// Restores the file `disk-reserve` to its full size if it has shrunk. Returns `false` while the
+/// disk has no space for that, or another thread is resizing it.
 pub(crate) fn replenish() -> bool {
     !is_short() || RESERVE.get().is_some_and(Reserve::replenish)
 }
 
 /// Runs `write`, which creates a small file at or below `path`. While it fails for lack of space,
-/// repeats it with more and more of the reserve.
+/// shrinks the file `disk-reserve` and tries again, until that file is empty.
 pub(crate) fn with_space<T, E>(
     path: &Path,
     is_full: fn(&E) -> bool,

@@ -24,8 +24,8 @@ const RACING_LOGS: u64 = 8;
 const HEADROOM_BYTES: u64 = 64 << 20;
 /// The free bytes at which a disk never counts as running out, however much more it had before.
 const AMPLE_BYTES: u64 = 64 << 30;
-/// A process's allowances together take at most the free space divided by this. Those of three
-/// brokers then fit into the tenth that a run's space check leaves spare.
+/// The whole-segment preallocations of a process together take at most the free space divided by
+/// this. Those of three brokers then fit into the tenth that a run's space check leaves spare.
 const ALLOWANCE_DIVISOR: u64 = 32;
 
 static ALLOWED_BYTES: AtomicU64 = AtomicU64::new(0);

@@ -32,9 +32,9 @@ pub(in crate::cluster::storage) fn current() -> Option<Rc<dyn Substitute>> {
     CURRENT.with_borrow(Clone::clone)
 }
 
-/// Returns whether a deliberate defect is injected as a negative control: recovery then mistakes a
-/// batch beyond a segment's end for a sign of lost writes, and drops the later segments. This is
-/// always false without a simulated disk.
+/// Returns whether a deliberate bug is injected, to show that the simulation finds it: recovery
+/// then mistakes a batch beyond a segment's end for a sign of lost writes, and drops the later
+/// segments. This is always false without a simulated disk.
 pub(in crate::cluster::storage) fn trusts_stale_batches() -> bool {
     current().is_some_and(|disk| disk.trusts_stale_batches())
 }

@@ -28,9 +28,10 @@ pub(crate) struct DeviceCompletions {
 /// Why a disk counts as hung.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Hang {
-    /// The device has completed nothing for the lag limit, while acknowledgements waited.
+    /// The device has completed nothing for `replica.lag.time.max.ms`, while acknowledgements
+    /// waited.
     NoProgress,
-    /// A wait has lasted [`LAG_LIMITS_MAX`] lag limits.
+    /// A wait has lasted [`LAG_LIMITS_MAX`] times `replica.lag.time.max.ms`.
     Overdue,
 }
 
@@ -58,7 +59,8 @@ struct Progress {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Count {
     OfDevice(u64),
-    /// The broker's own completions stand in for counters that cannot be read.
+    /// The broker's own count of completed syncs and direct writes, which is used if the device's
+    /// counters cannot be read.
     OfBroker(u64),
 }
 

@@ -60,7 +60,7 @@ fn replace_with(
 }
 
 /// Checks that the log in `directory` belongs to `topic_id`, or stores that id in a new directory.
-/// Returns the log's stored trailer settings.
+/// Returns the stored settings of the trailers that end its commit groups, if it has ever had any.
 pub(in crate::cluster::storage) fn claim(
     directory: &Path,
     topic_id: TopicId,
@@ -143,7 +143,8 @@ pub(in crate::cluster::storage) fn store_epochs(
         text.push_str(&format!("{epoch} {start_offset}\n"));
     }
     let path = directory.join(EPOCHS_FILE);
-    // Epochs seldom change between two seals, and every sync delays appends.
+    // Skip the write if nothing has changed. Epochs seldom change between two rolls, and every sync
+    // delays appends.
     if fs::read(&path).is_ok_and(|stored| stored == text.as_bytes()) {
         return Ok(());
     }

@@ -1,5 +1,6 @@
-//! Scans a segment whose end is unknown. If the log has trailers, a commit group's batches are
-//! returned only once the group's trailer has confirmed them.
+//! Scans a segment whose end is unknown. In a log that recycles its files, each commit group
+//! (appends that were written together) ends in a trailer, and its batches are returned only once
+//! that trailer has confirmed them.
 
 use std::borrow::Borrow;
 use std::fs::File;
@@ -33,8 +34,8 @@ impl GroupScan {
         base_offset: Offset,
         next: Option<Offset>,
     ) -> GroupScan {
-        // Require trailers from the next segment's base offset on, because stale bytes may follow a
-        // rolled segment until it is sealed.
+        // Require trailers from the next segment's base offset on at the latest, because stale
+        // bytes may follow a rolled segment's batches until its file is trimmed or zeroed.
         let limit = |from: Offset| next.map_or(from, |next| from.min(next));
         let trailers = trailers.and_then(|stored| Some((stored.key, limit(stored.from?))));
         GroupScan { trailers, position: 0, expected: base_offset, end_position: 0 }

@@ -47,7 +47,7 @@ impl LogStart {
     }
 }
 
-/// Replaces the file durably.
+/// Durably replaces the file `log-start-offset`.
 pub(in crate::cluster::storage) fn store(
     directory: &Path,
     start: LogStart,
@@ -56,8 +56,8 @@ pub(in crate::cluster::storage) fn store(
     device::sync_directory(directory)
 }
 
-/// Creates the file in the form that [`overwrite_unsynced`] needs. It is durable once the directory
-/// is synced.
+/// Creates the file `log-start-offset` in the form that [`overwrite_unsynced`] needs. It is durable
+/// once the directory is synced.
 pub(in crate::cluster::storage) fn create_unsynced(
     directory: &Path,
     start: LogStart,
@@ -65,8 +65,8 @@ pub(in crate::cluster::storage) fn create_unsynced(
     checkpoint::replace(&directory.join(FILE), start.unsynced_text().as_bytes())
 }
 
-/// Overwrites the file in place without a sync. The new start survives a crash of the process, but
-/// not necessarily a power loss.
+/// Overwrites the file `log-start-offset` in place without a sync. The new start survives a crash
+/// of the process, but not necessarily a power loss.
 pub(in crate::cluster::storage) fn overwrite_unsynced(
     directory: &Path,
     start: LogStart,

@@ -30,8 +30,9 @@ pub(in crate::cluster::storage) struct Placement {
 }
 
 impl Placement {
-    /// Returns whether storing `batch` would put a lookalike header at a sector boundary of the
-    /// segment. `previous` returns the last bytes of the preceding batch, if that is in memory.
+    /// Returns whether storing `batch` would put a lookalike (payload bytes that recovery could
+    /// take for a batch header) at a sector boundary of the segment. `previous` returns the last
+    /// bytes of the preceding batch, if that is in memory.
     pub(in crate::cluster::storage) fn has_lookalike<'a>(
         self,
         batch: &[u8],
@@ -39,8 +40,9 @@ impl Placement {
     ) -> bool {
         let behind = (self.position % PADDING_UNIT_BYTES as u64) as usize;
         let mut at = PADDING_UNIT_BYTES - behind;
-        // A header that begins just before or just after the batch's start overlaps the fields that
-        // are not stamped yet, so those two cases stamp a copy.
+        // A false header that begins just before or just after the batch's start overlaps its base
+        // offset and leader epoch, which may not be set yet. So those two cases check a copy with
+        // these fields set.
         if (1..=MAGIC_AT).contains(&behind) && self.completes_header(batch, behind, previous) {
             return true;
         }
@@ -63,7 +65,8 @@ impl Placement {
         false
     }
 
-    /// Returns whether `batch` completes a lookalike header that begins `behind` bytes before it.
+    /// Returns whether `batch` completes what recovery could take for a batch header that begins
+    /// `behind` bytes before it.
     #[cold]
     fn completes_header<'a>(
         self,
@@ -83,8 +86,8 @@ impl Placement {
         })
     }
 
-    /// Returns whether `bytes` begin with a lookalike header, or with a part of one that later
-    /// bytes could complete.
+    /// Returns whether `bytes` begin with what recovery could take for the header of an earlier
+    /// batch of this segment, or with a part of one that later bytes could complete.
     fn is_header(self, bytes: &[u8]) -> bool {
         let offsets = self.segment.0 + 1..=self.base_offset.0;
         bytes[MAGIC_AT] == MAGIC

@@ -60,8 +60,8 @@ impl MetadataFile {
     }
 
     /// Appends `bytes`, and queues a sync. Returns `false` if the file has to be replaced instead:
-    /// it is too long, a write or sync has failed, or the append would use up the space that the
-    /// disk reserve has released.
+    /// it is too long, a write or sync has failed, or the disk is so full that the append would
+    /// take space from the file `disk-reserve`.
     pub(crate) fn append(&mut self, bytes: &[u8]) -> bool {
         self.appended_bytes += bytes.len();
         let is_appended = self.appended_bytes <= APPENDED_BYTES_MAX

@@ -21,7 +21,7 @@ use crate::cluster::storage::segment::remove_if_there;
 pub(in crate::cluster::storage) const FILE: &str = "producer-state";
 const VERSION: &str = "0";
 
-/// Writes the file, which is durable once the directory is synced.
+/// Writes the file `producer-state`, which is durable once the directory is synced.
 pub(in crate::cluster::storage) fn store(
     directory: &Path,
     producers: &Producers,
@@ -52,7 +52,7 @@ pub(in crate::cluster::storage) fn load(directory: &Path, start: Offset) -> Prod
     stored.unwrap_or_else(|| Producers::starting_at(start))
 }
 
-/// Removes the file, so that the next start rebuilds the state from the batches.
+/// Removes the file `producer-state`, so that the next start rebuilds the state from the batches.
 pub(in crate::cluster::storage) fn remove(directory: &Path) -> Result<(), StorageError> {
     remove_if_there(&directory.join(FILE))
 }

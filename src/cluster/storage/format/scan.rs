@@ -29,8 +29,8 @@ pub(in crate::cluster::storage) const PADDING_UNIT_BYTES: usize = 512;
 pub(in crate::cluster::storage) enum Step {
     /// The expected next batch. Its CRC has not been checked.
     Batch(BatchHeader),
-    /// Padding up to the next boundary, with its length in bytes. It consists of zeros, and may end
-    /// in a trailer.
+    /// Padding up to the next multiple of [`PADDING_UNIT_BYTES`], with its length in bytes. It
+    /// consists of zeros, and may end in a commit group's trailer.
     Padding(usize),
     /// The input is too short to decide. The field is the number of bytes needed at least.
     Short(usize),

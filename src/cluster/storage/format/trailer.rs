@@ -58,8 +58,8 @@ impl From<u64> for Key {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::cluster::storage) struct Trailers {
     pub(in crate::cluster::storage) key: Key,
-    /// The offset from which commit groups need a trailer; `None` once the log no longer recycles.
-    /// The offset is raised only past batches that are on the device.
+    /// The offset from which commit groups need a trailer; `None` once the log no longer recycles
+    /// its files. The offset is raised only past batches that are on the device.
     pub(in crate::cluster::storage) from: Option<Offset>,
 }
 
@@ -106,8 +106,9 @@ impl Trailers {
     }
 }
 
-/// A polynomial of the headers' words, evaluated at the key. Two different groups of up to `n`
-/// batches have the same digest for at most `4n` of the 2^61 keys.
+/// The digest in a commit group's trailer: a polynomial whose coefficients are the words of the
+/// batch headers, evaluated at the key. Two different groups of up to `n` batches have the same
+/// digest for at most `4n` of the 2^61 keys.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::cluster::storage) struct Digest {
     key: Key,

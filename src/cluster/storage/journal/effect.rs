@@ -64,7 +64,7 @@ impl Effect {
         })
     }
 
-    /// Adds `entry` to the net effect, during the first pass.
+    /// Adds `entry` to the net effect, during replay's first pass over the journal.
     pub(super) fn note(&mut self, number: u64, entry: &Entry<'_>) {
         (self.topic_id, self.entries.end) = (entry.topic_id, number + 1);
         self.restart = match entry.change {
@@ -82,13 +82,14 @@ impl Effect {
         (self.entries.start, self.start_offset) = (number, Offset::ZERO);
     }
 
-    /// Removes the log if an entry deleted it. This runs between the two passes.
+    /// Removes the log if an entry deleted it. This runs after replay has read all entries once,
+    /// and before it copies the batches.
     pub(super) fn delete(&self) -> Result<(), StorageError> {
         if self.deletes { delete::remove_log(&self.directory) } else { Ok(()) }
     }
 
-    /// Buffers the batch of `entry` during the second pass, unless a later entry drops it. Returns
-    /// the bytes buffered.
+    /// Buffers the batch of `entry` during replay's second pass over the journal, unless a later
+    /// entry drops it or the log's files do not match. Returns the bytes buffered.
     pub(super) fn hold(&mut self, number: u64, entry: &Entry<'_>) -> usize {
         let Ok(header) = parse_batch(entry.batch) else { return 0 };
         let mut later = self.truncations.iter().rev().take_while(|(at, _)| *at > number);
@@ -100,8 +101,8 @@ impl Effect {
         entry.batch.len()
     }
 
-    /// Writes the held batches without a sync. The log keeps no memory for them and no open file,
-    /// since thousands may be replayed at once.
+    /// Writes the buffered batches without a sync. The log keeps no memory for them and no open
+    /// file, since thousands of logs may be replayed at once.
     pub(super) fn write_held(&mut self, replay: &mut Replay<'_>) -> Result<(), StorageError> {
         if self.held.is_empty() {
             return Ok(());
@@ -123,7 +124,8 @@ impl Effect {
         let Some(mut log) = self.log else { return Ok(()) };
         log.expire_below(self.start_offset.min(log.log_end_offset()));
         log.finish_background()?;
-        // Only the active segment needs a sync, because the earlier ones were sealed.
+        // Only the active segment needs a sync, because the earlier ones were synced after their
+        // roll.
         let path = &log.segments.active().path;
         if self.needs_sync && path.exists() {
             let synced = device::sync_data(&device::open_segment(path, false, false)?);
@@ -192,8 +194,8 @@ impl Effect {
     }
 }
 
-/// Describes the mismatch if the log neither has `batch` nor can append it next. After a corrupt
-/// journal group, the files may reflect a truncation that replay does not see.
+/// Describes the mismatch if the log neither has `batch` nor can append it next. Replay stops at a
+/// corrupt part of the journal, so the files may reflect a later truncation that it does not see.
 fn discontinuity(log: &PartitionLog, batch: &BatchHeader) -> Option<String> {
     let (base_offset, end) = (batch.base_offset, log.log_end_offset());
     if base_offset > end {

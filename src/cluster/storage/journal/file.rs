@@ -42,9 +42,9 @@ impl JournalFile {
         Ok(header.map(|header| JournalFile { path: path.to_path_buf(), file, header }))
     }
 
-    /// Begins a new incarnation in the journal at `path`, which must have been replayed. If the
-    /// file is missing or has another size, it is created and zero-filled once, so that no append
-    /// allocates blocks.
+    /// Starts to reuse the journal at `path`, which must have been replayed, under a new random
+    /// incarnation id. If the file is missing, invalid or has another size, it is created and
+    /// zero-filled once, so that no append allocates blocks.
     pub(super) fn begin(
         path: &Path,
         ring_bytes: u64,

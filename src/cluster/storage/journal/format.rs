@@ -32,12 +32,13 @@ const ENTRY_HEADER_BYTES: usize = 30;
 /// than reading the batch again.
 const COMBINED_BYTES_MIN: usize = 4 << 10;
 
-/// A position in the journal, between two groups.
+/// A position in the journal, between two groups. A group is the entries of one write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::cluster::storage) struct Mark {
     /// The sequence number of the group that follows.
     pub(in crate::cluster::storage) sequence: u64,
-    /// The total bytes of the ring before this point, counted over all laps.
+    /// The total bytes written to or skipped in the ring buffer before this point, counted over all
+    /// laps.
     pub(in crate::cluster::storage) position: u64,
 }
 
@@ -141,7 +142,7 @@ impl GroupHeader {
 /// Returns the CRC-32C of `group` from its fifth byte on, without reading the records of large
 /// batches.
 fn group_crc(group: &[u8]) -> u32 {
-    // `crc` covers the bytes up to `covered`.
+    // `crc` is the checksum of the bytes before index `covered`.
     let (mut crc, mut covered) = (0, 4);
     let mut rest = &group[GROUP_HEADER_BYTES..];
     while rest.len() >= COMBINED_BYTES_MIN

@@ -31,8 +31,8 @@ pub(super) enum Owner {
     ThisBroker,
     /// Another data directory, of which this broker's is a copy.
     Another,
-    /// The directory has no `owner` file, as early releases wrote none, and is not where the
-    /// settings say.
+    /// The directory has no `owner` file, as early releases wrote none, and is not in the
+    /// configured `journal_directory`.
     Unknown,
 }
 
@@ -121,7 +121,8 @@ impl Location {
         self.files(TEMPORARY_SUFFIX)?.iter().try_for_each(|path| remove_if_there(path))
     }
 
-    /// Durably removes the in-use markers, which says that no journal holds records any more.
+    /// Durably removes the `.in-use` marker files from the data directory, which says that no
+    /// journal holds records any more.
     pub(in crate::cluster::storage) fn remove_markers(&self) -> Result<(), StorageError> {
         let markers = Marker::list(&self.data_directory)?;
         markers.iter().try_for_each(Marker::remove)?;

@@ -1,7 +1,8 @@
 //! A shard's journal, which makes the appends of all its logs durable with one write and one sync.
 //!
-//! An idle journal writes a group at once, and entries that arrive meanwhile form the next group.
-//! The space before the last checkpoint is reused, and a full journal holds groups back.
+//! The file is a ring of groups, each of which is the entries of one write. An idle journal writes
+//! a group at once, and entries that arrive meanwhile form the next group. The space before the
+//! last checkpoint is reused, and a full journal holds groups back.
 //!
 //! `format` defines the bytes, `file` has the blocking operations, `location` finds the directory,
 //! `marker` records which journals a start must find, and `replay` with `effect` does the recovery.
@@ -37,10 +38,10 @@ use crate::runtime::engine::{FileId, Io, OperationId, Write};
 use crate::runtime::measure::clock;
 use crate::runtime::measure::storage::{Awaited, Counter, StorageCounters};
 
-/// The bit that marks an operation id as a journal group's. The other bits hold the group's
-/// sequence number.
+/// The bit that marks an operation id as that of a journal write. The other bits hold the sequence
+/// number of the group of entries that it writes.
 const OPERATION_FLAG: u64 = 1 << 63;
-/// The largest journal group in bytes, unless a single batch is larger.
+/// The largest journal group (the entries of one write) in bytes, unless a single batch is larger.
 const GROUP_BYTES_MAX: u64 = 512 << 10;
 /// The number of group buffers that are prefaulted at start-up and then reused.
 const BUFFERS: usize = 8;
@@ -50,8 +51,8 @@ const BUFFERS: usize = 8;
 pub(super) struct NewJournal {
     path: PathBuf,
     header_file: JournalFile,
-    /// A second descriptor of the file, for the ring. It is opened separately so that a failed sync
-    /// is reported on both.
+    /// A second descriptor of the file, for writing the entries. It is opened separately so that a
+    /// failed sync is reported on both.
     ring_file: File,
     marker: Marker,
     config: LogConfig,
@@ -81,7 +82,7 @@ impl NewJournal {
         Ok(NewJournal { path: path.to_path_buf(), header_file, ring_file, marker, config: *config })
     }
 
-    /// Marks the unused journal as closed, and removes its marker. The call blocks.
+    /// Marks the unused journal as closed, and removes its `.in-use` marker file. The call blocks.
     pub(super) fn close(mut self) -> Result<(), StorageError> {
         self.header_file.close()?;
         self.marker.remove()
@@ -119,8 +120,8 @@ impl NewJournal {
     }
 }
 
-/// Fails unless a group of `bytes` takes at most half the ring. Such a group fits into an empty
-/// ring at any write position.
+/// Fails unless a write of `bytes` takes at most half of the journal's ring buffer. Such a write
+/// fits into an empty ring at any position.
 fn check_group_fits(bytes: usize, ring_bytes: u64, block_bytes: usize) -> Result<(), StorageError> {
     let needed = 2 * device::align_up(bytes as u64, block_bytes);
     if needed <= ring_bytes {
@@ -142,7 +143,7 @@ struct Submitted {
 }
 
 /// A running journal. Invariant: `header.checkpoint <= durable <= submitted`, and they are at most
-/// one ring apart.
+/// the ring buffer's size apart.
 #[derive(Debug)]
 pub(super) struct Journal {
     path: PathBuf,
@@ -163,8 +164,8 @@ pub(super) struct Journal {
     full_since: Option<MonotonicTime>,
     /// Tells the hung-disk check that the journal waits for its oldest group in flight.
     write_waiter: Waiter,
-    /// Tells the hung-disk check that the ring is full, and waits for the checkpoint that syncs the
-    /// logs.
+    /// The handle that tells the hung-disk check that the journal is full, and waits for the
+    /// checkpoint that syncs the logs.
     space_waiter: Waiter,
 }
 
@@ -173,24 +174,26 @@ impl Journal {
         operation.0 & OPERATION_FLAG != 0
     }
 
-    /// Returns the mark before which all groups are durable.
+    /// Returns the position in the journal before which all entries are durable.
     pub(super) fn durable(&self) -> Mark {
         self.durable
     }
 
-    /// Returns the last stored checkpoint.
+    /// Returns the last stored checkpoint: the position before which the logs' own files hold all
+    /// entries.
     pub(super) fn checkpoint(&self) -> Mark {
         self.header.checkpoint
     }
 
-    /// Returns the fraction of the ring that cannot be overwritten yet, or 1 while a group waits
+    /// Returns the fraction of the journal that cannot be overwritten yet, or 1 while a write waits
     /// for space.
     pub(super) fn usage(&self) -> f64 {
         let used = self.submitted.position - self.header.checkpoint.position;
         if self.full_since.is_some() { 1.0 } else { used as f64 / self.header.ring_bytes as f64 }
     }
 
-    /// Copies `entry` into a group, and returns the group's sequence number.
+    /// Copies `entry` into a group (the entries of one journal write), and returns the group's
+    /// sequence number.
     ///
     /// A vectored write cannot replace the copy: O_DIRECT needs each piece aligned to 512 bytes or
     /// more, and a batch follows its entry's header at any byte.
@@ -290,8 +293,8 @@ impl Journal {
         (!is_full).then_some(position)
     }
 
-    /// Handles the completion of a group's write. The durable mark never passes a group that
-    /// failed.
+    /// Handles the completion of a journal write. The journal's durable position never passes a
+    /// write that failed.
     pub(super) fn written(
         &mut self,
         operation: OperationId,

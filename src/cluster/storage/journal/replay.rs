@@ -27,9 +27,9 @@ pub(in crate::cluster::storage) struct Replay<'a> {
     pub(in crate::cluster::storage) data_directory: &'a Path,
     pub(in crate::cluster::storage) config: &'a LogConfig,
     pub(in crate::cluster::storage) preparer: &'a Preparer,
-    /// Receives a line for each damage found. Damage does not stop the broker: a journal has
-    /// entries only after an unclean shutdown, and the controller then no longer assumes that the
-    /// broker has all its records.
+    /// The list that receives a warning for each damage found. Damage does not stop the broker: a
+    /// journal has entries only after an unclean shutdown, and the controller then no longer
+    /// assumes that the broker has all its records.
     pub(in crate::cluster::storage) warnings: &'a mut Vec<String>,
 }
 
@@ -119,7 +119,7 @@ struct Ring<'a> {
 
 impl Ring<'_> {
     /// Calls `visit` with each entry from the checkpoint on, and its number. Returns the sequence
-    /// number of the first missing group.
+    /// number of the first group (journal write) that is missing or invalid.
     fn visit_entries(
         &mut self,
         mut visit: impl FnMut(u64, &Entry<'_>) -> Result<(), StorageError>,
@@ -154,8 +154,8 @@ impl Ring<'_> {
         Ok(false)
     }
 
-    /// Returns the encoded entries of the group at `position`, if it is intact, belongs to this
-    /// incarnation, and `is_wanted` accepts it.
+    /// Returns the encoded entries of the group at `position`, if it is intact, was written since
+    /// the journal was last started (has its incarnation id), and `is_wanted` accepts it.
     fn group_at(
         &mut self,
         position: u64,

@@ -14,7 +14,8 @@ use crate::kafka::record::HEADER_BYTES;
 
 #[derive(Debug)]
 struct Borrowed {
-    /// The positions in the chunk that the borrowed middle of `run` occupies.
+    /// The positions in the chunk that the middle of `run` occupies. Those bytes are not copied,
+    /// but stay in the buffer that received them.
     range: Range<usize>,
     run: Bytes,
     run_start: usize,
@@ -39,7 +40,8 @@ impl Spliced {
         Spliced { own, borrowed: Vec::new() }
     }
 
-    /// Returns the size in bytes of the chunk's own memory, without the borrowed pieces.
+    /// Returns the size in bytes of the chunk's own memory, without the pieces that stay in receive
+    /// buffers.
     pub(in crate::cluster::storage) fn capacity(&self) -> usize {
         self.own.capacity()
     }
@@ -66,8 +68,9 @@ impl Spliced {
         self.own.append(bytes, edit);
     }
 
-    /// Appends `run`, borrowing its middle. At each end it copies a header's length, and then up to
-    /// the nearest block boundary. `edit` may change the first header.
+    /// Appends the batches in `run`, keeping a reference to its middle instead of copying it. At
+    /// each end it copies a header's length, and then up to the nearest block boundary. `edit` may
+    /// change the first header.
     pub(in crate::cluster::storage) fn splice(
         &mut self,
         run: &Bytes,
@@ -96,7 +99,8 @@ impl Spliced {
         self.own.pad_to(end - self.borrowed_bytes());
     }
 
-    /// Empties the chunk as [`Chunk::recycle`] does, unless it has borrowed pieces.
+    /// Empties the chunk as [`Chunk::recycle`] does, unless it refers to pieces of receive buffers.
+    /// Returns whether it did.
     pub(in crate::cluster::storage) fn recycle(&mut self) -> bool {
         self.borrowed.is_empty() && self.own.recycle()
     }
@@ -141,7 +145,8 @@ impl Spliced {
         }
     }
 
-    /// Returns a range of whole batches as one buffer, which is a copy if some of it is borrowed.
+    /// Returns a range of whole batches as one buffer, which is a copy if some of the range lies in
+    /// a receive buffer.
     pub(in crate::cluster::storage) fn joined(&self, range: Range<usize>) -> Bytes {
         if let ([], before) = self.borrowed_in(&range) {
             return self.own.view(range.start - before..range.end - before);

@@ -30,24 +30,26 @@ use crate::cluster::storage::disk::allocation::SegmentSpec;
 use crate::cluster::storage::disk::device::{align_up, memory_alignment};
 use crate::cluster::storage::format::trailer::{Key, TRAILER_BYTES};
 
-/// The usual largest chunk, in bytes. It is large enough that ending a commit group at a chunk's
-/// end costs nothing: a 1 MiB write takes over twice as long as a 64 KiB one (spec/io.md section
-/// 2).
+/// The largest chunk of a log's memory in bytes, unless a batch needs more. A commit group (one
+/// write) ends with its chunk, which costs nothing at this size: a 1 MiB write takes over twice as
+/// long as a 64 KiB one (spec/io.md section 2).
 const CHUNK_BYTES_MAX: usize = 1 << 20;
 const CHUNK_BYTES_MIN: usize = 64 << 10;
 
-/// The most bytes that a chunk may borrow after [`Tail::gather_writes`]. Measured at maximum
-/// throughput, direct writes of this size used 4 % less total CPU time than writes of 1 MiB.
+/// The most bytes of large batches that a chunk, and so one direct write, refers to without copying
+/// after [`Tail::gather_writes`]. Measured at maximum throughput, direct writes of this size used 4
+/// % less total CPU time than writes of 1 MiB.
 const GATHERED_BYTES_MAX: usize = 4 << 20;
 
-/// The smallest batch or run that is spliced, in bytes. Smaller ones are copied.
+/// The smallest batch or run of batches that is spliced (kept in its receive buffer), in bytes.
+/// Smaller ones are copied.
 pub(in crate::cluster::storage) const SPLICED_BYTES_MIN: usize = PLACED_BYTES_MIN;
 
-/// The most evicted chunks that are kept for reuse. Two suffice, because views outlive an eviction
-/// by only about one socket write.
+/// The most evicted chunks that are kept for reuse. Two suffice, because readers' references to a
+/// chunk outlive its eviction by only about one socket write.
 const RETIRED_CHUNKS_MAX: usize = 2;
 
-/// The position in the ring at which the next commit group begins.
+/// The position among the chunks at which the next commit group (the batches of one write) begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Cursor {
     /// The chunk's number, counted from the log's opening.
@@ -55,7 +57,8 @@ struct Cursor {
     byte: usize,
 }
 
-/// The ring of chunks. Appends go to the last chunk, so there is always at least one.
+/// A log's most recent batches in memory, as a queue of chunks. Appends go to the last chunk, so
+/// there is always at least one.
 #[derive(Debug)]
 pub(in crate::cluster::storage) struct Tail {
     chunks: VecDeque<TailChunk>,
@@ -66,7 +69,8 @@ pub(in crate::cluster::storage) struct Tail {
     held_bytes: usize,
     retired: Vec<TailChunk>,
     chunk_bytes: usize,
-    /// The most bytes of large batches that a chunk borrows before the next chunk begins.
+    /// The most bytes of large batches that a chunk refers to in their receive buffers before the
+    /// next chunk begins.
     borrowed_bytes_max: usize,
     memory_bytes_max: usize,
     block_bytes: usize,
@@ -146,14 +150,16 @@ impl Tail {
         length + self.trailer_bytes() <= self.active().memory.room()
     }
 
-    /// Returns whether `batch` is large enough to splice and lies in the pool's memory. Borrowing
-    /// any other memory could keep a read buffer of any size alive.
+    /// Returns whether `batch` is large enough to splice (keep in its receive buffer instead of
+    /// copying) and lies in the pool's memory. A reference to any other memory could keep a read
+    /// buffer of any size alive.
     pub(in crate::cluster::storage) fn may_splice(&self, batch: &[u8]) -> bool {
         batch.len() >= SPLICED_BYTES_MIN && self.pool.as_ref().is_some_and(|pool| pool.holds(batch))
     }
 
-    /// Moves the append position to where `batch` can be spliced in, if there is such a position
-    /// and it `fits` the segment. Returns whether it did.
+    /// Moves the append position to where `batch` can be spliced in (kept in its receive buffer
+    /// instead of copied), if there is such a position and it `fits` the segment. Returns whether
+    /// it did.
     pub(in crate::cluster::storage) fn make_room_to_splice(
         &mut self,
         batch: &[u8],
@@ -165,8 +171,8 @@ impl Tail {
         let own_bytes = 2 * (HEADER_BYTES + TRAILER_BYTES + 2 * block_bytes);
         let alignment = if self.is_direct { block_bytes } else { 1 };
         let skew = batch.as_ptr().addr() % alignment;
-        // A batch that is not block-aligned in its frame cannot begin a chunk, so it may exceed the
-        // usual limit.
+        // A batch that is not block-aligned in its receive buffer cannot begin a chunk, so it may
+        // exceed the usual limit on a chunk's uncopied bytes.
         let borrowed_max = match skew {
             0 => self.borrowed_bytes_max,
             _ => self.borrowed_bytes_max.max(CHUNK_BYTES_MAX) + CHUNK_BYTES_MAX,
@@ -206,8 +212,8 @@ impl Tail {
     #[cold]
     pub(in crate::cluster::storage) fn start_chunk(&mut self, place: LogPosition, length: usize) {
         let mut chunk = self.take_chunk(length + self.trailer_bytes());
-        // The list is sized once, for batches like the first. One unusually small batch must not
-        // make it much longer than the previous chunk's.
+        // The chunk's list of batches is sized once, for batches like the first. One unusually
+        // small batch must not make it much longer than the previous chunk's.
         let fitting = chunk.memory.capacity().checked_div(length).unwrap_or(0);
         let previous = self.chunks.back().map_or(0, |chunk| chunk.batches.len());
         chunk.batches.reserve(fitting.min(2 * previous));
@@ -252,7 +258,8 @@ impl Tail {
         self.held_bytes += held_bytes - held_before;
     }
 
-    /// Splices in valid batches that carry their offsets, after [`Tail::make_room_to_splice`].
+    /// Appends `run`, valid batches that carry their offsets, copying only its ends.
+    /// [`Tail::make_room_to_splice`] must have succeeded first.
     pub(in crate::cluster::storage) fn append_run(&mut self, run: &Bytes) {
         let block_bytes = self.block_bytes;
         let chunk = self.active_mut();
@@ -268,8 +275,8 @@ impl Tail {
         self.held_bytes += held_bytes - held_before;
     }
 
-    /// Returns the next commit group: all batches that are not issued yet, up to the end of their
-    /// chunk. They count as issued from now on.
+    /// Returns the next commit group: all batches that have not been handed out for writing yet, up
+    /// to the end of their chunk. They count as issued from now on.
     pub(in crate::cluster::storage) fn next_group(&mut self) -> Option<GroupBytes> {
         let number = self.first_unissued_chunk()?;
         if number != self.unissued.chunk {
@@ -304,14 +311,14 @@ impl Tail {
         Some(self.chunks[(number - self.first_chunk) as usize].segment)
     }
 
-    /// Returns whether [`Tail::forget_oldest`] is held up by batches that are in no commit group
-    /// yet.
+    /// Returns whether [`Tail::forget_oldest`] is held up by batches that have not been handed out
+    /// for writing yet.
     pub(in crate::cluster::storage) fn is_held_by_unissued(&self) -> bool {
         self.held_bytes > CHUNK_BYTES_MIN && !self.is_issued(self.first_chunk)
     }
 
-    /// Returns the batches from offset `from` on, each with its end offset. None of them may be
-    /// spliced.
+    /// Returns the batches from offset `from` on, each with its end offset. All of them must have
+    /// been copied into the tail, not spliced.
     pub(in crate::cluster::storage) fn batches_from(
         &self,
         from: Offset,
@@ -342,7 +349,7 @@ impl Tail {
         self.chunks.range(first..)
     }
 
-    /// Returns the offset below which all batches have been issued in commit groups.
+    /// Returns the offset below which all batches have been handed out for writing.
     pub(in crate::cluster::storage) fn issued_offset(&self) -> Offset {
         let chunk = &self.chunks[(self.unissued.chunk - self.first_chunk) as usize];
         let issued = chunk.batches.partition_point(|batch| batch.end() <= self.unissued.byte);
@@ -385,7 +392,7 @@ impl Tail {
         self.chunks[0].end_offset() <= durable_offset && self.is_issued(self.first_chunk)
     }
 
-    /// Removes the oldest chunk, which must be issued and durable, and must not be the only one.
+    /// Removes the oldest chunk, which must be written and durable, and must not be the only one.
     fn take_oldest(&mut self) -> Option<TailChunk> {
         if self.unissued.chunk == self.first_chunk {
             self.unissued = Cursor { chunk: self.first_chunk + 1, byte: 0 };
@@ -462,8 +469,8 @@ impl Tail {
     }
 
     /// Begins a new chunk after the batches that a truncation kept in the last one. Kept batches
-    /// that are not issued yet are copied into it, because in the old chunk their padding would
-    /// consist of the truncated batches.
+    /// that have not been handed out for writing are copied into it, because in the old chunk their
+    /// padding would consist of the truncated batches.
     fn restart_after_kept(&mut self, boundary: LogPosition) {
         let number = self.first_chunk + self.chunks.len() as u64 - 1;
         let kept_end = self.active().batches_end();
@@ -516,7 +523,7 @@ impl Tail {
         self.start_chunk(start, 0);
     }
 
-    /// Returns the bytes of the batches that are not in a commit group yet.
+    /// Returns the bytes of the batches that have not been handed out for writing yet.
     pub(in crate::cluster::storage) fn unissued_bytes(&self) -> usize {
         let numbered = (self.first_chunk..).zip(&self.chunks);
         let unissued = numbered.map(|(number, chunk)| match number.cmp(&self.unissued.chunk) {
@@ -532,7 +539,8 @@ impl Tail {
         assert_eq!(self.held_bytes, held, "bytes held");
     }
 
-    /// Returns the number of the first chunk that has bytes still to be issued.
+    /// Returns the number of the first chunk that has bytes that have not been handed out for
+    /// writing.
     fn first_unissued_chunk(&self) -> Option<u64> {
         let end = self.first_chunk + self.chunks.len() as u64;
         (self.unissued.chunk..end).find(|number| !self.is_issued(*number))
@@ -562,9 +570,9 @@ impl Tail {
         &mut self.chunks[last]
     }
 
-    /// Returns a chunk of at least `length` bytes, reusing an evicted one that has no views left. A
-    /// new chunk is half as large as the whole tail, so chunks stay small for partitions that are
-    /// seldom written, and while memory is short.
+    /// Returns a chunk of at least `length` bytes, reusing an evicted one that no reader refers to.
+    /// A new chunk is half as large as the whole tail, within the limits on chunk size, so chunks
+    /// stay small for partitions that are seldom written, and while memory is short.
     fn take_chunk(&mut self, length: usize) -> TailChunk {
         if length <= self.chunk_bytes
             && let Some(at) = self.retired.iter_mut().position(|chunk| chunk.memory.recycle())

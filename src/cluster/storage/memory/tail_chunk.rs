@@ -10,8 +10,9 @@ use crate::cluster::storage::format::trailer::{self, Digest, Key, TRAILER_BYTES}
 use crate::kafka::record::HEADER_BYTES;
 use crate::kafka::types::Offset;
 
-/// Borrowed bytes are divided by this to estimate the extra memory of their frames. The frame of a
-/// 64 KiB batch occupies up to four pages besides the fourteen or more that are borrowed.
+/// The bytes that a chunk refers to in received frames are divided by this to estimate the extra
+/// memory that those frames keep alive. The frame of a 64 KiB batch occupies up to four pages
+/// besides the fourteen or more that are referred to.
 const FRAME_OVERHEAD_PARTS: usize = 4;
 
 /// Whether a read from memory may return a batch in several pieces.
@@ -92,7 +93,8 @@ impl TailChunk {
                 let header = batch.start as usize;
                 digest.add(self.memory.bytes(header..header + HEADER_BYTES));
             }
-            // Chunks of a log with trailers begin at block boundaries.
+            // Positions in the chunk have the same sector alignment as in the file, because the
+            // chunks of a log with trailers begin at block boundaries.
             let trailer_end = trailer::end_after(self.memory.filled() as u64) as usize;
             self.memory.pad_to(trailer_end - TRAILER_BYTES);
             self.memory.append(&digest.trailer(), |_| ());
@@ -126,8 +128,9 @@ impl TailChunk {
         self.batches_after(byte).map(|batch| batch.length as usize).sum()
     }
 
-    /// Returns the bytes of memory that the chunk occupies, including borrowed frames. An empty
-    /// chunk counts as none, because memory is allocated at the first write.
+    /// Returns the bytes of memory that the chunk occupies, including an estimate for the received
+    /// frames that it refers to. An empty chunk counts as none, because memory is allocated at the
+    /// first write.
     pub(in crate::cluster::storage) fn held_bytes(&self) -> usize {
         let borrowed = self.memory.borrowed_bytes();
         let frames = borrowed + borrowed / FRAME_OVERHEAD_PARTS;
@@ -160,7 +163,8 @@ pub(in crate::cluster::storage) struct GroupBytes {
     pub(in crate::cluster::storage) position: u64,
     /// The batches with any trailer and padding, or the first piece of them.
     pub(in crate::cluster::storage) data: Bytes,
-    /// The further pieces after `data`, if the group has spliced batches.
+    /// The further pieces after `data`, if some of the group's bytes are still in their receive
+    /// buffers.
     pub(in crate::cluster::storage) more: Vec<Bytes>,
     /// The total bytes of all pieces.
     pub(in crate::cluster::storage) length: usize,

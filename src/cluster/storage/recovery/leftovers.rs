@@ -1,4 +1,5 @@
-//! Inspects the prepared segment files that a crash has left.
+//! Inspects the files that were prepared to become a log's next segment, and that a crash has left
+//! under their temporary names.
 
 use std::fs::File;
 use std::io::ErrorKind;
@@ -20,8 +21,8 @@ pub(in crate::cluster::storage) fn is_unused(path: &Path) -> Result<bool, Storag
     Ok(links > 1 || window.piece(0, PIECE_BYTES)?.iter().all(|byte| *byte == 0))
 }
 
-/// Opens a prepared file, or returns `None` if it is gone. The preparer thread removes a file whose
-/// order was cancelled.
+/// Opens a prepared segment file, or returns `None` if it is gone. The preparer thread removes a
+/// file whose request was cancelled.
 fn open_if_there(path: &Path) -> Result<Option<File>, StorageError> {
     match File::open(path) {
         Ok(file) => Ok(Some(file)),

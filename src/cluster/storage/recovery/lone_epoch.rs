@@ -17,12 +17,13 @@ pub(crate) struct LoneEpoch {
     pub(crate) epoch: LeaderEpoch,
     pub(crate) offset: Offset,
     /// Whether an intact batch followed whose epoch is lower, but consistent with the earlier
-    /// batches.
+    /// batches, which shows that `epoch` is corrupt.
     pub(crate) is_contradicted: bool,
 }
 
 impl PartitionLog {
-    /// Returns the lone epoch that recovery found when the log was opened.
+    /// Returns the last batch that recovery found when the log was opened, if no other batch has
+    /// its leader epoch. Such an epoch may be corrupt.
     pub(crate) fn lone_epoch(&self) -> Option<LoneEpoch> {
         self.lone_epoch
     }

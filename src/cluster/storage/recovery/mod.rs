@@ -104,7 +104,7 @@ impl Recovered {
 }
 
 /// Recovers the log in `directory`. With `is_of_broker`, a batch that follows padding must also
-/// pass [`has_counts`].
+/// have a record count that matches its offsets ([`has_counts`]).
 pub(super) fn recover(
     directory: &Path,
     spec: SegmentSpec,
@@ -216,7 +216,7 @@ struct Recoverer<'d> {
     trailers: Option<Trailers>,
     recovery_point: Offset,
     was_closed: bool,
-    /// The files that were prepared for a roll, in no particular order.
+    /// The files that were created in advance to become the next segment, in no particular order.
     prepared: Vec<PathBuf>,
     segments: Vec<Segment>,
     epochs: Vec<(LeaderEpoch, Offset)>,
@@ -241,8 +241,8 @@ impl Recoverer<'_> {
             self.is_torn = true;
             return self.discard(&path);
         }
-        // This segment continues the log, so whatever followed the previous segment's last batch
-        // was no hole.
+        // This segment continues the log, so any batch found after the previous segment's end was
+        // stale, and no sign of lost writes.
         self.report.hole = false;
         let metadata = fs::metadata(&path).map_err(StorageError::io("open the segment", &path))?;
         let modified_ms = metadata.mtime() * 1000 + metadata.mtime_nsec() / 1_000_000;
@@ -256,7 +256,8 @@ impl Recoverer<'_> {
             }
             None => self.scan(&mut segment, next, modified_ms)?,
         }
-        // Earlier releases accepted any timestamp, and such a segment would never expire.
+        // Replace a timestamp far in the future by the file's modification time. Earlier releases
+        // accepted any timestamp, and such a segment would never expire.
         let now_ms = clock::wall_ms().max(modified_ms);
         if segment.largest_timestamp_ms > now_ms.saturating_add(TIMESTAMP_AHEAD_MS_MAX) {
             segment.largest_timestamp_ms = modified_ms;
@@ -266,8 +267,8 @@ impl Recoverer<'_> {
     }
 
     /// Returns whether the `stored` index can replace a scan. It must be below the recovery point
-    /// and cover the whole segment, which holds after a seal or, for the last segment, after a
-    /// clean close.
+    /// and cover the whole segment, which holds once a rolled segment has been synced or, for the
+    /// last segment, after a clean close.
     fn is_trusted(&self, stored: &StoredIndex, next: Option<Offset>) -> bool {
         let is_whole = next.map_or(self.was_closed, |next| stored.end_offset == next);
         is_whole && stored.end_offset <= self.recovery_point
@@ -284,8 +285,8 @@ impl Recoverer<'_> {
         Ok(())
     }
 
-    /// Updates the producer state from the batches of a trusted segment, up to byte `end`, without
-    /// checking their CRCs.
+    /// Updates the producer state from the batches of a segment that needs no scan, up to byte
+    /// `end`, without checking their CRCs.
     fn read_producers(&mut self, segment: &mut Segment, end: u64) -> Result<(), StorageError> {
         let (path, mut offset) = (segment.path.clone(), segment.base_offset);
         let file = device::open_segment(&path, false, false)?;
@@ -328,7 +329,9 @@ impl Recoverer<'_> {
         self.report.scanned_bytes += window.length();
         segment.issued_end = end_position;
         if rest.nonzero_end > end_position {
-            // A recycled file ends in stale bytes, and the next segment may still continue it.
+            // Erase what follows the last valid batch, but do not end the log here: a recycled file
+            // ends in stale bytes, and the next segment may still continue it. Only the simulator's
+            // injected bug ends it.
             self.is_torn |= rest.has_batch && substitute::trusts_stale_batches();
             self.report.truncated_bytes += rest.nonzero_end - end_position;
             self.report.hole |= rest.has_batch;
@@ -337,7 +340,8 @@ impl Recoverer<'_> {
             segment.allocated_bytes =
                 segment.allocated_bytes.min(self.spec.allocation(end_position));
         } else if self.trailers.is_some() {
-            // Sync the segment, because its batches will no longer need a trailer.
+            // Sync the segment, because later recoveries will accept its batches without the
+            // trailers that otherwise prove them complete.
             device::sync_data(&file).map_err(StorageError::io("sync the segment", &path))?;
         }
         remove_if_there(&index_path(&path))
@@ -378,7 +382,9 @@ impl Recoverer<'_> {
                 self.end_offset = header.end_offset();
             }
         }
-        // In a recycled file, what follows the last trailer may be stale.
+        // If the scan stopped at a batch with a lower epoch, record whether that shows the last
+        // batch's epoch to be corrupt. Skip this for a log with trailers, since in a recycled file
+        // that batch may be stale.
         if let (Some(lone), Some(next), None) = (&mut self.lone_epoch, fell_to, self.trailers) {
             let before = self.epochs.iter().nth_back(1);
             lone.is_contradicted = before.is_none_or(|(epoch, _)| *epoch <= next);
@@ -386,8 +392,8 @@ impl Recoverer<'_> {
         Ok(())
     }
 
-    /// Adopts the prepared files that continue the log. They are segments whose rename was lost in
-    /// a power failure, and are identified by their first batch.
+    /// Adopts the files that were created in advance for a roll and that continue the log. They are
+    /// segments whose rename was lost in a power failure, and are identified by their first batch.
     fn adopt_prepared(&mut self) -> Result<(), StorageError> {
         while !self.is_torn {
             let Some(at) = self.find_next_prepared()? else { break };
@@ -412,7 +418,8 @@ impl Recoverer<'_> {
         Ok(None)
     }
 
-    /// Removes the remaining prepared files, which are not part of the log.
+    /// Removes the remaining files that were created in advance for a roll, which are not part of
+    /// the log.
     fn drop_prepared(&mut self) -> Result<(), StorageError> {
         for path in std::mem::take(&mut self.prepared) {
             if is_unused(&path)? {

@@ -16,9 +16,9 @@ use crate::cluster::storage::format::scan::Window;
 /// further ahead cannot belong to the same log.
 const OFFSETS_AHEAD_MAX: i64 = 1 << 31;
 
-/// The search's budget: candidates are checked until their sizes add up to this multiple of the
-/// bytes examined. Torn batches do not overlap, so they use at most one multiple, which leaves one
-/// for the first intact batch.
+/// The budget of the search for batches after a segment's valid end: candidates are checked until
+/// their sizes add up to this multiple of the bytes examined. Torn batches do not overlap, so they
+/// use at most one multiple, which leaves one for the first intact batch.
 const SEARCH_BUDGET_FACTOR: u64 = 2;
 
 /// What follows the last valid batch of a segment.

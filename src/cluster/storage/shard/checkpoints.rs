@@ -1,8 +1,9 @@
 //! Decides when the journal is checkpointed, and which log syncs next. This module does no I/O.
 //!
 //! A checkpoint notes the journal's durable end, makes every log that was written before it sync
-//! its files, and then stores the mark. The syncs are spread out as the ring fills, so that they do
-//! not reach the device in a burst. An idle shard finishes them at once.
+//! its files, and then stores that position, which frees the journal's space before it. The syncs
+//! are spread out as the journal fills, so that they do not reach the device in a burst. An idle
+//! shard finishes them at once.
 //!
 //! Each sync flushes the device and so delays the journal's syncs. If there are many logs, they
 //! therefore only write their files, and share syncs of the whole file system.
@@ -25,14 +26,14 @@ pub(super) const LOGS_PER_SHARED_SYNC: usize = 32;
 
 #[derive(Debug, Default)]
 pub(super) struct Checkpoints {
-    /// The logs with entries that no begun checkpoint covers, each with the sequence number of its
-    /// last group.
+    /// The logs with journal entries that no begun checkpoint covers, each with the sequence number
+    /// of the last journal write that has one.
     dirty: BTreeMap<TopicPartition, u64>,
     running: Option<Running>,
-    /// The mark of the last checkpoint begun.
+    /// The journal position up to which the last checkpoint that was begun reaches.
     begun: Mark,
-    /// The number of logs from which a checkpoint shares syncs; `None` if the file system does not
-    /// support that.
+    /// The number of logs from which a checkpoint syncs the whole file system instead of each log's
+    /// files; `None` if the file system does not support that.
     pub(super) logs_per_shared_sync: Option<usize>,
 }
 
@@ -42,7 +43,8 @@ struct Running {
     waiting: BTreeSet<TopicPartition>,
     /// The logs that are due to sync, each with whether it has queued its sync yet.
     syncing: BTreeMap<TopicPartition, bool>,
-    /// The number of logs that have written their files since the last shared sync began.
+    /// The number of logs that have written their files since the last sync of the whole file
+    /// system began.
     unsynced: usize,
 }
 
@@ -72,8 +74,8 @@ impl Checkpoints {
         self.dirty.insert(log, sequence);
     }
 
-    /// Returns how many logs of the running checkpoint share a sync; `None` if each syncs its own
-    /// files.
+    /// Returns how many logs of the running checkpoint share one sync of the whole file system;
+    /// `None` if each syncs its own files.
     pub(super) fn sharing(&self) -> Option<usize> {
         let running = self.running.as_ref()?;
         self.logs_per_shared_sync.filter(|logs| running.log_count >= *logs)
@@ -118,8 +120,9 @@ impl Checkpoints {
         }
         let sharing = self.sharing();
         let running = self.running.as_mut()?;
-        // A deleted log's files no longer follow the journal, so its entries stay until they are
-        // gone. Nor can a log that reuses the directory write before that.
+        // Wait for urgent deletions. A deleted log's files lack its latest entries, so the journal
+        // must keep them until the files are gone. Nor can a new log in the same directory write
+        // its files before that.
         if now.is_deleting {
             return None;
         }

@@ -19,7 +19,8 @@ use crate::runtime::engine::Waker;
 pub(super) struct Deletion {
     pub(super) directory: PathBuf,
     pub(super) queue: Arc<Queue<LogFiles>>,
-    /// The journal group that must be durable before the directory is used again.
+    /// The sequence number of the journal write that records the deletion, and must be durable
+    /// before the directory is used again.
     pub(super) sequence: Option<u64>,
 }
 
@@ -66,8 +67,8 @@ pub(super) struct Deletions {
     urgent: Vec<Deletion>,
     renaming: Vec<Deletion>,
     is_renaming_urgent: bool,
-    /// The directories that are already renamed. Each stays here until the journal group with its
-    /// deletion is durable too.
+    /// The directories that are already renamed. Each stays here until the journal write that
+    /// records its deletion is durable too.
     renamed: Vec<(PathBuf, Option<u64>)>,
     /// The number of removals queued with `remover`.
     removals: usize,
@@ -107,8 +108,9 @@ impl Deletions {
         self.directories.contains_key(directory)
     }
 
-    /// Arranges for `successor` to be reported as ready once `directory` is gone. Returns whether
-    /// that has made its deletion urgent.
+    /// Arranges for the new log `successor` to be reported as ready once the deleted log's
+    /// `directory` is gone. Returns whether that has made the deletion urgent, so that it goes
+    /// first.
     pub(super) fn await_directory(&mut self, directory: &Path, successor: TopicPartition) -> bool {
         if let Some((_, waiting)) = self.directories.get_mut(directory) {
             *waiting = Some(successor);
@@ -123,7 +125,8 @@ impl Deletions {
         is_hurried
     }
 
-    /// Returns whether the directory of an urgent deletion may still be there after a crash.
+    /// Returns whether a directory whose deletion a new log or a journal checkpoint waits for may
+    /// still be there after a crash.
     pub(super) fn has_urgent(&self) -> bool {
         !self.urgent.is_empty() || self.is_renaming_urgent
     }

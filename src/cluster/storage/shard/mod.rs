@@ -40,8 +40,8 @@ use crate::runtime::engine::{FrameBuffer, Io, OperationId};
 /// The bytes that fallocate reserves for a log's first records.
 const FIRST_ALLOCATION_BYTES: u64 = 1 << 20;
 
-/// The time without a new entry after which a journal is checkpointed, so that the segment files
-/// hold all records.
+/// The time without a new entry after which a journal is checkpointed, so that the logs' own
+/// segment files hold all its records.
 const IDLE: Duration = Duration::from_millis(500);
 
 /// The parameters for opening a broker's storage.
@@ -109,7 +109,8 @@ pub(crate) struct ShardStorage {
     notified: Receiver<TopicPartition>,
     journal: Option<Journal>,
     shared_syncs: Option<FileSystemSyncs>,
-    /// Logs that wait for a journal group, in the order of the groups.
+    /// The logs that wait for a journal write to become durable, each with that write's sequence
+    /// number, in ascending order.
     awaiting: VecDeque<(u64, TopicPartition)>,
     checkpoints: Checkpoints,
     /// The background deletions; `None` until the first log is deleted.
@@ -132,9 +133,10 @@ impl ShardStorage {
         &self.preparer
     }
 
-    /// Returns a function that leases pool memory for a frame, so that logs can keep its batches
-    /// without a copy. That function takes the byte range of the frame's first records, and the
-    /// length to lease.
+    /// Returns a function that leases pool memory to receive a frame into, so that logs can keep
+    /// its batches without a copy. That function takes the byte range of the frame's first records
+    /// and the length to lease, and returns `None` if the records are too short or the pool has no
+    /// room.
     pub(crate) fn frame_memory(
         &self,
     ) -> impl Fn(Range<usize>, usize) -> Option<Box<dyn FrameBuffer>> + use<> {
@@ -214,8 +216,8 @@ impl ShardStorage {
             log.writes.set_group_commit(self.config.group_commit);
             log.segments.background.awaits_directory = true;
             if deletions.await_directory(directory, id) {
-                // A checkpoint may have passed the deletion, and the new log's entries must not be
-                // replayed into the old one.
+                // Journal the old log's deletion again: a checkpoint may have dropped that entry,
+                // and the new log's entries must not be replayed into the old log.
                 self.journal_deletion(&log)?;
                 log.segments.background.wake();
             }
@@ -346,7 +348,8 @@ impl ShardStorage {
         Ok(())
     }
 
-    /// Lets tests with few logs share syncs.
+    /// Makes checkpoints sync the whole file system once for every `logs` logs, so that tests with
+    /// few logs reach that path.
     #[cfg(test)]
     pub(super) fn share_syncs_among(&mut self, logs: usize) {
         self.checkpoints.logs_per_shared_sync = self.shared_syncs.as_ref().map(|_| logs);
@@ -398,7 +401,7 @@ impl ShardStorage {
     }
 
     /// Journals the deletion of `log`, so that a replay removes its directory. Returns the sequence
-    /// number of the entry's group.
+    /// number of the journal write that carries the entry, or `None` if the log uses no journal.
     fn journal_deletion(&mut self, log: &PartitionLog) -> Result<Option<u64>, StorageError> {
         let (Some(journal), Some(journaled)) = (&mut self.journal, &log.journaled) else {
             return Ok(None);

@@ -20,8 +20,8 @@ use crate::config::node::LogConfig;
 use crate::config::storage::StorageConfig;
 use crate::kafka::types::{LogLayout, MonotonicTime, TopicPartition};
 
-/// The shortest pause between two attempts, unless a log was deleted meanwhile. Without it, a shard
-/// would try again for each of thousands of logs.
+/// The shortest pause between two attempts to complete a start-up on a full disk, unless a log was
+/// deleted meanwhile. Without it, a shard would try again for each of thousands of logs.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// One shard's result of the start-up.
@@ -51,7 +51,8 @@ pub(super) struct Startup {
 }
 
 impl Startup {
-    /// Makes the first attempt. A full disk is only a warning.
+    /// Makes the first attempt to replay the old journals and create the new ones. A full disk is
+    /// only a warning, and the attempt is repeated later.
     pub(super) fn begin(options: &StorageOptions<'_>) -> Result<Startup, StorageError> {
         let mut startup = Startup {
             data_directory: options.data_directory.to_path_buf(),
@@ -83,7 +84,8 @@ impl Startup {
         self.started.as_mut()?.get_mut(shard).map(std::mem::take)
     }
 
-    /// Makes another attempt if one is needed.
+    /// Tries again to replay and create the journals, unless that has succeeded. Within
+    /// `RETRY_PAUSE` of the last retry, it fails at once as on a full disk.
     pub(super) fn retry(&mut self, now: MonotonicTime) -> Result<(), StorageError> {
         if self.started.is_some() {
             return Ok(());

@@ -249,7 +249,7 @@ impl Substitute for State {
 
 impl Drop for State {
     fn drop(&mut self) {
-        // Nothing can be done about a failure.
+        // Ignore a failure to remove the directory, since `drop` cannot report it.
         let _ = fs::remove_dir_all(&self.path);
     }
 }

@@ -99,7 +99,8 @@ impl OpenFiles {
         self.start(Pending::Read { operation, file, position, length })
     }
 
-    /// Executes a transfer, unless that was done before.
+    /// Executes the read or write `transfer`, unless it was executed early, and returns its
+    /// completion. Returns `None` if it is no longer pending.
     pub(crate) fn complete(&mut self, transfer: Transfer) -> Option<Completion> {
         Some(match self.pending.remove(&transfer)? {
             Pending::Written(operation, result) => Completion::Written(operation, result),

@@ -227,7 +227,8 @@ fn tear(states: &[Vec<u8>], random: &mut ChaCha8Rng) -> Vec<u8> {
     content
 }
 
-/// Returns the name and inode of the spare that `name` was exchanged with.
+/// Returns the name and inode of the `.spare.tmp` file with which `name` exchanged its name between
+/// the listings `before` and `after`, if it did.
 fn exchanged(before: &Listing, after: &Listing, name: &OsString) -> Option<(OsString, u64)> {
     let mut spare = name.clone();
     spare.push(SPARE_SUFFIX);

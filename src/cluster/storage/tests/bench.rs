@@ -266,7 +266,8 @@ impl Bench {
         }
     }
 
-    /// Drops from the model what is at or above `end`.
+    /// Drops the batches that end after `end` from the model, the list of batches that the log must
+    /// hold.
     pub(super) fn cut_model(&mut self, end: Offset) {
         self.batches.retain(|batch| batch.end_offset <= end);
     }

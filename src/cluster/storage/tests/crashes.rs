@@ -40,11 +40,12 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Crashes, recovers, and compares with the model.
+/// Simulates a crash, recovers the log, and compares it with the batches that it must hold.
 fn crash(bench: &mut Bench, uncut: &mut Vec<Batch>) {
     let durable = bench.log.durable_offset();
     if bench.log.segments.background.blocks_writes() {
-        // The disk still holds what a truncation dropped, and nothing that came after it.
+        // A truncation has not reached the files yet, so they still hold what it dropped, and
+        // nothing that came after it.
         bench.batches = std::mem::take(uncut);
     }
     let mut random = bench.random.clone();
@@ -101,7 +102,8 @@ fn truncate(bench: &mut Bench, back: usize, uncut: &mut Vec<Batch>) {
     bench.check_content();
 }
 
-/// The second cut comes before the first has reached the disk, which still holds what that dropped.
+/// Tests a second truncation that comes before the first has reached the disk, which still holds
+/// what the first dropped.
 #[test]
 fn a_cut_after_a_cut_leaves_the_producers_that_the_disk_holds() {
     let small = Step::Append { records: 1, record_bytes: 1 };

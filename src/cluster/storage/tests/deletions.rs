@@ -44,7 +44,7 @@ fn the_journal_goes_on_while_a_large_topic_is_removed() {
         let mut rig = Rig::start(root.path(), &Settings { logs: 101, ..settings });
         write_all(&mut rig, is_checkpointed);
         delete_all_but_first(&mut rig);
-        // Write twice the size of the journal's ring.
+        // Write twice the size of the journal, so that it needs checkpoints.
         (0..24).for_each(|_| commit_slowly(&mut rig));
         let directories = || {
             let names = list_names(root.path()).unwrap();
@@ -88,7 +88,7 @@ fn a_task_that_failed_does_not_fail_the_deletion_of_its_log() {
     let settings = Settings::small(DurabilityMode::Fsync, LogLayout::Segments);
     let mut rig = Rig::start(root.path(), &settings);
     fill(&mut rig, 1);
-    // A directory where the index goes makes the seal fail.
+    // A directory in the index file's place makes storing the rolled segment's index fail.
     std::fs::create_dir(rig.directory(0).join("00000000000000000000.index")).unwrap();
     rig.replicas[0].log.roll();
     drop(rig.replicas[0].log.segments.background.queue.drain());

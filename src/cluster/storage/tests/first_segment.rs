@@ -1,5 +1,5 @@
-//! Tests that the name of a journaled log's first segment is durable before later ones, while its
-//! seals are deferred.
+//! Tests that the file name of a journaled log's first segment is durable before later ones, while
+//! the syncs of its rolled segments are deferred.
 
 use bytes::Bytes;
 

@@ -63,7 +63,8 @@ enum Variant {
     /// The settings of the fast preset: whole commit groups and paced write-back, with or without
     /// recycled files.
     Fast,
-    /// As `Fast`, with batches and runs of several blocks that stay where they were received.
+    /// As `Fast`, with batches of several blocks that stay in their receive buffers instead of
+    /// being copied.
     Splices,
 }
 
@@ -132,7 +133,8 @@ impl History {
         let images =
             power::simulate(interrupts.then_some(root.path()), self.random.random(), || {
                 let mut rig = Rig::start(root.path(), &settings);
-                // Only a log on its way to deletion may fall behind the journal.
+                // Recovery may report damage only if some log has a truncation, restart or deletion
+                // that may not have reached the disk.
                 let is_settled = self.logs.iter().all(|versions| versions.len() == 1);
                 assert!(rig.damages.is_empty() || !is_settled, "{:?}", rig.damages);
                 for index in 0..self.logs.len() {

@@ -119,7 +119,8 @@ fn segments_behind_a_damaged_one_are_dropped() {
         }
         bench.append_some(2);
         bench.commit();
-        // Remove the checkpoints, as if power had failed before the segments were sealed.
+        // Remove the checkpoints, as if power had failed before the rolled segments were synced and
+        // indexed.
         bench.log.segments.abandon();
         for file in ["recovery-point", "leader-epoch-checkpoint"] {
             let path = bench.directory.path().join(file);

@@ -103,7 +103,8 @@ fn a_roll_frees_no_checkpoint_or_index() {
     }
 }
 
-/// Two segments expire at every second roll, and early ones end a block short of later ones.
+/// In this test, two segments expire at every second roll, and the early segments end a block short
+/// of the later ones.
 #[test]
 fn every_write_is_an_overwrite_once_files_recycle() {
     for (_root, settings, mut rig) in MODES.into_iter().filter_map(start) {
@@ -148,7 +149,7 @@ fn spare_files_in_use_are_replaced_while_their_renames_wait() {
     rig.settle();
     assert_eq!(spares(&rig), 2);
 
-    // The background threads stand still while the log uses both files.
+    // No background job runs while the log uses both recycled files.
     expire_three(&mut rig);
     write_segment(&mut rig);
     write_segment(&mut rig);
@@ -184,7 +185,8 @@ fn stale_batches_behind_a_rolled_segment_do_not_end_the_log() {
         rig.replicas[0].log.roll();
         written.extend(commit(&mut rig, &[200]));
         drop(rig);
-        // Restore the segment to its state before the seal.
+        // Restore the rolled segment to its state before its stale bytes were removed and its index
+        // was stored.
         fs::write(&recycled, stale).unwrap();
         let _ = fs::remove_file(recycled.with_extension("index"));
 
@@ -196,7 +198,8 @@ fn stale_batches_behind_a_rolled_segment_do_not_end_the_log() {
     }
 }
 
-/// Both generations have batches of the same sizes, so each new batch lies on a stale one.
+/// The old and the new segment in the recycled file have batches of the same sizes, so each new
+/// batch lies on a stale one.
 #[test]
 fn no_torn_write_gives_a_stale_batch_a_new_offset() {
     for first_size in 410..440 {
@@ -272,7 +275,8 @@ fn recovered(root: &Path, settings: &Settings) -> Vec<u8> {
     stored
 }
 
-/// The stale sector begins with the very bytes that end the new batch, whose CRC therefore holds.
+/// In this test, the stale sector after a torn write begins with the very bytes that end the new
+/// batch, whose CRC therefore holds.
 #[test]
 fn a_stale_value_that_lies_exactly_where_a_torn_batch_ends_is_not_the_next_batch() {
     // The forged header is inside a sector, across a boundary, and at one.
@@ -308,7 +312,8 @@ fn a_trailer_does_not_confirm_another_batch_of_the_same_size() {
     assert_eq!(recovered(root.path(), &settings), kept);
 }
 
-/// The sizes put the end of a group's last batch before, into and at the end of the trailer's place.
+/// The sizes put the end of a commit group's last batch before, inside and at the end of the
+/// sector's last bytes, where its trailer would go.
 #[test]
 fn groups_survive_truncations_restarts_and_changes_of_mode() {
     for size in [3826, 3827, 3835, 3842] {

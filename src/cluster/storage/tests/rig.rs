@@ -58,7 +58,7 @@ pub(super) struct Rig {
     pub(super) damages: Vec<String>,
     pub(super) disk: Disk,
     pub(super) replicas: Vec<Replica>,
-    /// Whether batches are spliced, as large ones are, instead of copied.
+    /// Whether batches stay in their receive buffers, as large ones do, instead of being copied.
     pub(super) splices: bool,
     opened: u64,
     scheduled: Receiver<Arc<dyn Job>>,
@@ -125,8 +125,8 @@ impl Rig {
         self.append_all(index, epoch, &[value]).remove(0)
     }
 
-    /// Appends one batch per value, like [`Rig::append`]. If the rig splices, several batches
-    /// arrive as one run.
+    /// Appends one batch per value, like [`Rig::append`]. With `splices`, several batches arrive in
+    /// one buffer, as from a fetch.
     pub(super) fn append_all(
         &mut self,
         index: usize,

@@ -1,4 +1,5 @@
-//! Tests how far a log's appends may run ahead of its seals.
+//! Tests how far a log's appends may run ahead of its seals: the background tasks that sync and
+//! index rolled segments.
 
 use std::sync::Arc;
 
@@ -23,7 +24,8 @@ fn with_log(free_gib: u64, test: impl FnOnce(&mut Rig, &LimitedDisk)) {
     });
 }
 
-/// Rolls and appends while only the preparer runs. Returns whether the append has to wait.
+/// Rolls and appends while only the job that prepares the next segment's file runs. Returns whether
+/// the append has to wait.
 fn waits_at_roll(rig: &mut Rig) -> bool {
     rig.replicas[0].log.roll();
     rig.append(0, EPOCH, b"next");
@@ -116,9 +118,9 @@ fn log_starts_that_come_faster_than_they_are_stored_do_not_queue_up() {
     });
 }
 
-/// Appends at maximum throughput, on a disk that needs `seal_ms(n)` milliseconds for seal `n`.
-/// Returns how many milliseconds each append waited, after checking that the disk never ran out of
-/// work.
+/// Appends at maximum throughput, on a disk that needs `seal_ms(n)` milliseconds to sync rolled
+/// segment `n`. Returns how many milliseconds each append waited, after checking that the disk
+/// never ran out of work.
 fn waits_behind_drive(rig: &mut Rig, seal_ms: impl Fn(u64) -> u64) -> Vec<u64> {
     rig.replicas[0].log.set_segment_bytes(32 << 10);
     let (mut waits, mut appended_ms, mut sealed_ms) = (Vec::new(), 0, 0);

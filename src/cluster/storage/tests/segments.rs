@@ -51,7 +51,8 @@ fn segments_are_rolled_by_size_and_named_by_their_base_offset() {
     }
 }
 
-/// This matters because most partitions of a broker with thousands are never written to.
+/// Creating files lazily matters because most partitions of a broker with thousands are never
+/// written to.
 #[test]
 fn an_empty_log_has_no_files_until_its_first_record() {
     let mut bench = Bench::new(inline(DurabilityMode::PageCache), 1).expect("any directory");
@@ -151,7 +152,7 @@ fn a_rolled_segment_ends_with_its_last_batch() {
         fill(&mut bench, 3);
         wait_sealed(&bench);
         fill(&mut bench, 4);
-        // Reopen, possibly before the last seal has run.
+        // Reopen, possibly before the last rolled segment has been synced and indexed.
         bench.reopen(config(mode));
         let ends: Vec<u64> = bench.log.segments.list.iter().map(|one| one.end_position).collect();
         let lengths =
@@ -239,7 +240,8 @@ fn a_roll_whose_name_was_lost_with_the_power_is_found_by_its_content() {
 fn a_failed_seal_takes_the_log_offline() {
     let mut bench = Bench::new(inline(DurabilityMode::PageCache), 1).expect("any directory");
     fill(&mut bench, 1);
-    // A directory where the index goes makes the seal fail, on the background thread.
+    // A directory in the index file's place makes storing the rolled segment's index fail, on the
+    // background thread.
     let index = bench.segment_paths()[0].with_extension("index");
     fs::create_dir(&index).expect("made");
     while bench.log.stats().segments < 2 {

@@ -275,7 +275,7 @@ fn rolls_of_the_direct_mode_do_not_flush_the_device() {
 
 #[test]
 fn retention_syncs_the_active_segment_only_for_compaction_or_a_start_within_it() {
-    // Two segments are sealed, and the active one holds the offsets from 12 to 16.
+    // Two segments are rolled and synced, and the active one holds the offsets from 12 to 16.
     for (is_compacted, start, kept_end) in [(false, 6, 12), (true, 6, 16), (false, 14, 16)] {
         let root = directory(DurabilityMode::PageCache).unwrap();
         let settings = Settings::small(DurabilityMode::PageCache, LogLayout::Segments);
@@ -336,7 +336,7 @@ fn retention_of_the_direct_mode_does_not_flush_the_device_and_leaves_no_hole() {
     }
 }
 
-/// A later topic of the same name would mistake such records for its own.
+/// A later topic of the same name would mistake records without a stored topic id for its own.
 #[test]
 fn no_power_loss_leaves_records_without_their_topic_id() {
     let mode = DurabilityMode::PageCache;

@@ -229,8 +229,8 @@ fn a_recycling_topic_that_begins_to_flush_keeps_its_earlier_records() {
     }
 }
 
-/// Returns a page-cache log whose segment is over half full, with the next file ordered but not
-/// prepared.
+/// Returns a page-cache log whose segment is over half full, with the next segment's file requested
+/// but not created yet.
 pub(super) fn about_to_roll(root: &Path) -> Rig {
     let mut rig = Rig::start(root, &one_log(DurabilityMode::PageCache));
     rig.append(0, EPOCH, b"first");

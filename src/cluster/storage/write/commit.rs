@@ -17,7 +17,8 @@ use crate::runtime::engine::OperationId;
 struct Group {
     /// The operation whose completion the group waits for; `None` once it has completed.
     waits_for: Option<OperationId>,
-    /// The latest operation that may have received this group's error.
+    /// The latest sync that was in flight when this group's own completed, and so may have received
+    /// its write-back error.
     overlaps: Option<OperationId>,
     /// The offset after the group's last batch.
     end_offset: Offset,

@@ -1,5 +1,6 @@
 //! The write path of the segments layout: issues commit groups to the engine, and advances the
-//! durable offset as they complete.
+//! durable offset as they complete. A commit group is a set of appends that are written and made
+//! durable together.
 //!
 //! In the direct modes, the write and its sync are one operation on the configured commit route.
 //! The same holds for `fsync` on a helper thread, which leaves the event loop free to serve
@@ -7,9 +8,10 @@
 //! always costs a kernel worker (spec/io.md finding 3); a sync follows on the configured route if
 //! the mode needs one. Whatever is appended while groups are in flight goes out as the next group.
 //!
-//! A write covers at most one chunk of the tail, and so does a [`GroupCommit::Bounded`] group. A
-//! [`GroupCommit::Whole`] group has one write for each waiting chunk. Its direct writes overlap,
-//! and its writes under `fsync` share the sync of the last.
+//! A write covers at most one chunk of the log's memory, and so does a [`GroupCommit::Bounded`]
+//! group. A [`GroupCommit::Whole`] group has one write for each waiting chunk of one segment, up to
+//! `GROUP_WRITES_MAX`. Its direct writes overlap, and its writes under `fsync` share the sync of
+//! the last.
 
 pub(super) mod commit;
 pub(super) mod flushing;
@@ -47,10 +49,11 @@ use crate::config::node::LogConfig;
 /// throttling (spec/io.md section 4).
 const WRITEBACK_STALL: Duration = Duration::from_millis(1);
 
-/// The most writes in one [`GroupCommit::Whole`] group.
+/// The most writes in one commit group under [`GroupCommit::Whole`], which takes all of a log's
+/// waiting appends.
 const GROUP_WRITES_MAX: usize = 16;
 
-/// A log's tail in memory, and the state of its writes to disk.
+/// A log's most recent batches in memory, and the state of its writes to disk.
 #[derive(Debug)]
 pub(super) struct Writes {
     plan: Plan,
@@ -70,7 +73,7 @@ pub(super) struct Writes {
     pub(super) waiter: Waiter,
     /// The log's counters, except those about segments, which `Segments` keeps.
     pub(super) stats: LogStats,
-    /// The disk space promised to a new log, which is released at its first write.
+    /// The claim on disk space for a new log's first files, which is released at its first write.
     pub(super) promise: Option<Promise>,
 }
 
@@ -153,8 +156,8 @@ impl Writes {
         StorageCounters::global().add(Counter::Syncs, 1);
     }
 
-    /// Empties the tail, so that the next append goes to `place`. Everything before it must be
-    /// synced.
+    /// Drops the batches in memory, so that the next append goes to `place`. Everything before it
+    /// must be synced.
     pub(super) fn begin_at(&mut self, place: LogPosition) {
         self.tail.reset(place);
         self.flushing.cut(place.segment, place.offset);
@@ -218,7 +221,8 @@ impl Writes {
         Ok(())
     }
 
-    /// Reports the progress of seals to the throttle, in the modes whose writes do not wait for the
+    /// Tells the write throttle how many rolled segments wait for their sync and how many have
+    /// finished. This applies only to a shard's logs in the modes whose writes do not wait for the
     /// disk.
     fn observe_seals(&mut self, io: &dyn Io, segments: &mut Segments) {
         let (mode, queued) = (self.plan.mode, segments.seals_queued);
@@ -251,7 +255,8 @@ impl Writes {
         segments.issued(group.segment, group.position + group.length as u64);
         self.count(&group);
         StorageCounters::global().add(Counter::Records, group.records);
-        // A write that shares a later sync makes nothing durable.
+        // Under `fsync`, only the group's last write is synced, so an earlier one does not advance
+        // the durable offset.
         let shares_sync = !is_last && self.plan.mode == DurabilityMode::Fsync;
         let (sync, end_offset) = match shares_sync {
             true => (Sync::None, self.commits.end_offset().unwrap_or(self.durable_offset)),
@@ -270,8 +275,8 @@ impl Writes {
         Ok(())
     }
 
-    /// Returns whether writes take the commit route instead of an inline pwrite. Buffered writes do
-    /// so only on a helper thread, which keeps their order.
+    /// Returns whether writes use the configured `commit_route` instead of a pwrite on the event
+    /// loop. Buffered writes do so only on a helper thread, which keeps their order.
     fn writes_by_route(&self) -> bool {
         match self.plan.mode {
             DurabilityMode::PageCache | DurabilityMode::Fsync => self.plan.route == Route::Helper,
@@ -365,7 +370,8 @@ impl Writes {
         Ok(())
     }
 
-    /// Syncs the segment with unsynced records, unless it has been sealed or deleted meanwhile.
+    /// Syncs the segment with unsynced records, unless its file has been closed meanwhile, after
+    /// its background sync or its deletion.
     fn sync_flushing(
         &mut self,
         engine: &mut Engine<'_>,
@@ -427,7 +433,8 @@ impl Writes {
         }
     }
 
-    /// Publishes whether records wait for the disk. [`Writes::advance`] ends a wait at any progress.
+    /// Tells the hung-disk check whether records wait for the disk. [`Writes::advance`] ends a wait
+    /// at any progress.
     fn publish_wait(&mut self) {
         self.waiter.set(self.undurable_bytes > 0);
     }

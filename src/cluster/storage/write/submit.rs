@@ -53,12 +53,13 @@ pub(in crate::cluster::storage) fn submit(
     let reaches_device = is_direct || is_synced;
     let is_spared = !reaches_device && faults.is_some_and(DiskFaults::spares_page_cache);
     if is_spared {
-        // During an injected hang, the shard holds back all completions of the other routes.
+        // Write inline so that this page-cache write completes: during an injected hang, the shard
+        // holds back all asynchronous completions.
         write.route = Route::Inline;
     }
     let Some(result) = io.submit_vectored(write, more) else { return Ok(Some(operation)) };
-    // An injected delay blocks the shard on the inline route. On the other routes, the shard holds
-    // the completion back instead.
+    // An injected delay or hang blocks the shard here, after an inline write. For an asynchronous
+    // write, the shard holds the completion back instead.
     if let Some(faults) = faults.filter(|_| result.is_ok() && !is_spared) {
         faults.block(is_synced);
     }

@@ -1,5 +1,7 @@
 //! Slows the writes of a page-cache log that outruns its disk, so that it does not stall for a
-//! whole segment at the limit on queued seals.
+//! whole segment at the limit on queued seals. A seal is the background task that syncs and indexes
+//! a rolled segment, and the headroom is the number of segments that may still be written before
+//! that limit.
 //!
 //! Near that limit a pause follows each write. The resulting write rate is the disk's rate,
 //! estimated from the duration of seals, times a factor that falls with the headroom. The backlog
@@ -10,34 +12,38 @@ use std::time::Duration;
 
 use crate::kafka::types::MonotonicTime;
 
-/// The weight of the latest seal in the moving average of seal durations is one over this. A seal
-/// that takes five times the usual time then only halves the rate of the next segment.
+/// In the moving average of the time to seal (sync and index) a rolled segment, the latest time has
+/// a weight of one over this. A seal that takes five times the usual time then only halves the
+/// write rate of the next segment.
 const SEALS_AVERAGED: u32 = 4;
 
-/// The fraction of the headroom below which writes are slowed, so that a short burst is not. Linux
-/// likewise begins to throttle a writer halfway between its two limits on dirty pages.
+/// Writes are slowed once the headroom (the segments that may be written before the log stalls)
+/// falls below this fraction of its maximum, so that a short burst is not. Linux likewise begins to
+/// throttle a writer halfway between its two limits on dirty pages.
 const SLOW_BELOW_HEADROOM: f64 = 0.5;
-/// The fraction of the headroom that must be free again before writes stop being slowed. The
-/// headroom settles at half of it.
+/// Writes stop being slowed once the headroom (the segments that may be written before the log
+/// stalls) is back at this fraction of its maximum. While they are slowed, it settles at half of
+/// that, or at one segment if that is more.
 ///
 /// The value was fitted to nine logs at maximum throughput on a virtual disk, whose slowest
 /// acknowledgement took three times as long with 0.5. Rerun `scripts/bench_stream.py --only max
 /// --modes page-cache` after a change.
 const RELEASE_AT_HEADROOM: f64 = 0.9;
 
-/// How far a log is ahead of its seals.
+/// How far a log's writes are ahead of the background syncs of its rolled segments.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::cluster::storage) struct Backlog {
     pub(in crate::cluster::storage) segment_bytes: u64,
     /// The number of segments that may still be written before the log has to stall.
     pub(in crate::cluster::storage) headroom: f64,
-    /// The headroom just after a roll, when one seal is queued.
+    /// The value of `headroom` just after a roll, when one rolled segment waits for its sync.
     pub(in crate::cluster::storage) headroom_max: f64,
 }
 
 #[derive(Debug, Default)]
 pub(in crate::cluster::storage) struct Throttle {
-    /// The time since which the oldest queued seal has been the oldest.
+    /// The time since which the oldest queued seal (the sync and indexing of a rolled segment) has
+    /// been the oldest.
     sealing_since: Option<MonotonicTime>,
     /// The number of seals that had finished at the last observation.
     finished: u64,
@@ -48,13 +54,13 @@ pub(in crate::cluster::storage) struct Throttle {
 }
 
 impl Throttle {
-    /// Returns whether the throttle has seen no queued seal since the last one finished.
+    /// Returns whether no rolled segment was waiting to be synced at the last observation.
     pub(in crate::cluster::storage) fn is_idle(&self) -> bool {
         self.sealing_since.is_none()
     }
 
-    /// Updates the throttle with the numbers of `queued` and `finished` seals at `now`. A newly
-    /// finished seal ends the pause early.
+    /// Updates the throttle with the numbers of `queued` and `finished` seals (syncs of rolled
+    /// segments) at `now`. A newly finished seal ends the pause in writes early.
     pub(in crate::cluster::storage) fn observe(
         &mut self,
         now: MonotonicTime,

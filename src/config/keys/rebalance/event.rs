@@ -34,7 +34,7 @@ pub enum GroupEventKind {
     Pause,
     /// A member leaves gracefully and rejoins.
     Bounce,
-    /// All members bounce one after the other, the group leader last.
+    /// All members leave gracefully and rejoin, one after the other, the group leader last.
     Rolling,
     /// As `Rolling`, but members are killed, so each is removed by its session timeout.
     RollingKill,

@@ -38,8 +38,9 @@ keys! {
         /// The interval between heartbeats while a member expects a follow-up rebalance. With 0,
         /// heartbeat_interval applies.
         followup_poll: Duration = key(Duration::from_millis(10), time());
-        /// How long a departed member's partitions stay unassigned in case it returns, under
-        /// coop-deferred, coop-incremental and connect. The same time caps backoff.
+        /// How long a departed member's partitions stay unassigned in case it returns, under the
+        /// policies coop-deferred, coop-incremental and connect. It is also the longest pause that
+        /// the key backoff causes.
         max_delay: Duration = key(Duration::from_secs(3), time());
         /// Whether a member that returns within max_delay gets its partitions back at once, or when
         /// the delay expires.
@@ -47,7 +48,8 @@ keys! {
         /// What a new group leader does with unowned partitions whose remaining delay it does not
         /// know: restart max_delay, or assign them at once.
         on_state_loss: OnStateLoss = key(OnStateLoss::RestartTimer, choice(&OnStateLoss::ALL));
-        /// Whether members report the remainder of max_delay to a new group leader.
+        /// Whether members tell a new group leader how much of max_delay is left for a departed
+        /// member's partitions.
         delay_hint: bool = key(true, Flag);
         /// How long a new group waits for more members before its first assignment; only for
         /// coop-deferred, coop-incremental and connect.
@@ -137,7 +139,7 @@ impl Policy {
 pub enum ReturnMode {
     /// In the rebalance in which the member returns.
     Immediate,
-    /// When the delay expires.
+    /// When `max_delay`, for which its partitions were kept unassigned, expires.
     AtExpiry,
 }
 
@@ -151,7 +153,7 @@ impl ReturnMode {
 /// (`group.on_state_loss`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnStateLoss {
-    /// Restarts the delay.
+    /// Waits for the whole of `max_delay` again.
     RestartTimer,
     /// Assigns the unowned partitions at once.
     AssignNow,
@@ -167,7 +169,8 @@ impl OnStateLoss {
 /// (`group.fencing`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fencing {
-    /// A member stops when its lease expires.
+    /// A member stops processing when its lease expires, which is before the coordinator can
+    /// reassign its partitions.
     Lease,
     /// A member continues until it gets an error, as Kafka's consumer does.
     None,

@@ -79,7 +79,8 @@ pub(crate) fn problem(
         let [until, duration] = [until, duration].map(show_duration);
         return Some(format!("ends at {until}, but must end within load.duration, {duration}"));
     }
-    // A member that the bounce missed would keep its protocols, and lock the upgraded ones out.
+    // Reject an event that overlaps the upgrade. A member that the rolling bounce missed would keep
+    // its protocols, and lock the upgraded members out.
     let (_, other) = events.iter().enumerate().find(|(position, other)| {
         *position != index && other.at <= until && end(other).is_none_or(|end| end >= bounce.at)
     })?;
