@@ -89,7 +89,7 @@ pub(super) struct CellRun<'a> {
     load_read_at: MonotonicTime,
     recorder: Recorder,
     /// The encoded records of batches, prepared in advance so that they can be sent repeatedly.
-    /// They move to the encoders when the load begins.
+    /// The encoders take them over when the load begins.
     bodies: Option<Bodies>,
     encoders: Option<Encoders>,
     times: Option<Times>,

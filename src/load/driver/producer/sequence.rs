@@ -102,8 +102,9 @@ impl Sequence {
         }
     }
 
-    /// Returns whether so many batches were refused as out of order that the log is assumed to have
-    /// lost acknowledged batches. No pending batch can then be appended.
+    /// Returns whether more than `OUT_OF_ORDER_ERRORS_MAX` batches were refused as out of order
+    /// since the last success. The log is then assumed to have lost acknowledged batches, so no
+    /// pending batch can be appended.
     pub(super) fn has_lost(&self) -> bool {
         self.out_of_order_errors > OUT_OF_ORDER_ERRORS_MAX
     }
