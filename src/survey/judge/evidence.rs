@@ -34,8 +34,9 @@ use crate::survey::tail::{Tail, records_by_second};
 /// The seconds without progress after which a disk counts as hung. The load generator waits equally
 /// long for its last responses.
 const HANG_S: f64 = 5.0;
-/// A control run clears the disk only if it would have had this many late seconds, had it fared
-/// like the brokers. By the Poisson distribution, nine such runs in ten have at least one.
+/// A control run (the same writes and syncs without brokers) shows the disk to be fast enough only
+/// if it would have had this many late seconds, had it fared like the brokers. By the Poisson
+/// distribution, nine such runs in ten have at least one.
 const LATE_SECONDS_EXPECTED: f64 = 2.3;
 /// The most syncs and round trips for which one record can wait: for each of the three replicas,
 /// those in progress and then the next.
@@ -62,7 +63,7 @@ pub(in crate::survey) struct Evidence {
     pub(super) quota: QuotaKind,
     pub(in crate::survey) flaw: Option<Flaw>,
     pub(in crate::survey) account: Account,
-    /// The undelivered records in `account`, rated like a queue.
+    /// The undelivered records in `account`, rated like a backlog: level, unclear or grown.
     pub(in crate::survey) balance: Queue,
     pub(in crate::survey) standstill: Option<Standstill>,
     /// The longest time, in seconds, for which a disk wrote nothing during the write-back after the
@@ -72,8 +73,8 @@ pub(in crate::survey) struct Evidence {
     pub(in crate::survey) followers: Queue,
     pub(in crate::survey) drive: Queue,
     pub(in crate::survey) consumers: Queue,
-    /// Whether this is one share that timed too few reads to judge the end-to-end limit, which is
-    /// then left to the merged shares.
+    /// Whether this is one of several processes (`--share`) that timed too few reads to judge the
+    /// end-to-end limit, which is then judged on their merged results.
     pub(in crate::survey) leaves_reads_to_whole: bool,
     /// The records that exceeded the latency limit. `None` if the user set no limit.
     pub(in crate::survey) lateness: Option<Lateness>,
@@ -133,11 +134,11 @@ pub(in crate::survey) struct Evidence {
 #[derive(Clone, Copy, Debug)]
 pub(in crate::survey) struct Control {
     pub(in crate::survey) p99_ms: f64,
-    /// The fraction of the control's records that exceeded the latency limit.
+    /// The fraction of the records that exceeded the latency limit in the run without brokers.
     pub(in crate::survey) late_share: f64,
     pub(in crate::survey) seconds: f64,
-    /// The number of the control's seconds that would have missed the p99 limit if it had fared
-    /// like the brokers.
+    /// The number of seconds of the run without brokers that would have missed the p99 limit if it
+    /// had fared like the brokers.
     pub(super) expected_late_seconds: f64,
 }
 
@@ -246,8 +247,8 @@ impl Evidence {
         let leaves_reads_to_whole = run.leaves_reads_to_whole();
         let end_to_end_p99_ms = need.end_to_end_p99_ms.filter(|_| !leaves_reads_to_whole);
         let judged_need = Need { end_to_end_p99_ms, ..need.clone() };
-        // A share on a common topic times the reads of only some of its batches, and so needs a
-        // longer run for a p99.
+        // With `--share` on a common topic, a process times the reads of only some of its batches,
+        // and so needs a longer run for a p99.
         let timed_fraction = match need.end_to_end_p99_ms {
             Some(_) if run.read_fraction() > 0.0 => run.read_fraction(),
             _ => 1.0,
@@ -373,7 +374,8 @@ impl Evidence {
         })
     }
 
-    /// Returns whether the control run shows that the disk is fast enough.
+    /// Returns whether the control run, which makes the same writes and syncs without brokers,
+    /// shows that the disk is fast enough.
     ///
     /// Twice its p99 must be within the limit, to allow for a follower's sync after the leader's.
     /// The control must also have run long enough to encounter whatever delayed the brokers.
@@ -489,8 +491,8 @@ fn delivered_bytes_per_s(run: Run<'_>) -> f64 {
     if run.producers().has_grown() && !last.is_empty() && !last.contains(&0.0) {
         per_s = last.iter().sum::<f64>() / last.len() as f64;
     }
-    // Use the period before the last, which includes the drain. A period without reads was spent on
-    // the warm-up's records.
+    // Use the period before the last, because the last also counts the reads after the load had
+    // ended. A period without reads was spent on the warm-up's records.
     if let (true, [.., period, _] | [period]) = (run.consumers().has_grown(), &run.cell.periods[..])
         && period.consumed.count > 0
     {

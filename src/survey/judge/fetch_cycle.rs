@@ -7,8 +7,9 @@ use crate::analysis::results::schema::{Cell, RunResult};
 use crate::config::units::{self, Scalar};
 use crate::runtime::measure::stage::Stage;
 
-/// A wait limits the fetch cycle once it is this fraction of the time in which the load fills one
-/// fetch. Transfers and appends take the remainder. The value is a convention.
+/// A wait limits a follower's fetch cycle once it is this fraction of the time in which the load
+/// produces enough bytes for one full fetch. Transfers and appends take the remainder. The value is
+/// a convention.
 const FULL_FRACTION: f64 = 0.7;
 
 /// The timing of the followers' fetch cycle. Each field is `None` if it was not observed.

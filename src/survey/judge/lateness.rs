@@ -29,8 +29,8 @@ pub(in crate::survey) struct Lateness {
 pub(in crate::survey) enum ReadWait {
     HighWatermark,
     Fetches,
-    /// Either of the two. Brokers other than ackmark's do not report when their high watermark
-    /// moves.
+    /// The high watermark or the consumers' fetches; it is unknown which. Brokers other than
+    /// ackmark's do not report when their high watermark moves.
     Either,
 }
 
@@ -51,8 +51,9 @@ impl Lateness {
         }
     }
 
-    /// Returns the lateness under whichever of the two limits is further from being met. `tail` has
-    /// the acknowledgement latencies, whose limit is chosen if both are missed.
+    /// Returns the late records under the limit on acknowledgements or that on end-to-end latency,
+    /// whichever is further from being met. `tail` has the acknowledgement latencies, whose limit
+    /// is chosen if both are missed.
     pub(super) fn worst(
         need: &Need,
         cell: &Cell,

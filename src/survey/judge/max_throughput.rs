@@ -1,5 +1,5 @@
-//! Finds the limit of a round at maximum throughput, by presenting it to the table of limits as a
-//! load that fell behind.
+//! Finds the bottleneck of a round at maximum throughput, by presenting it to the rules in `limits`
+//! as a load that fell behind.
 
 use super::decision::Decision;
 use super::evidence::{Evidence, Outside};

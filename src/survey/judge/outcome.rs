@@ -1,5 +1,5 @@
-//! Decides whether a load holds. It does if every record is accounted for, no observable queue
-//! grew, and the p99 is within its limit.
+//! Decides whether a load holds. It does if the run was as requested, every record is accounted
+//! for, no observable backlog grew, and the p99 is confidently within its limit.
 
 use super::LATE_FRACTION_MAX;
 use super::evidence::{Evidence, Flaw};
@@ -36,7 +36,7 @@ pub(super) fn of(evidence: &Evidence) -> (Outcome, Reason) {
         return ended;
     }
     // A quota allows a burst at first, so a throttled client would only fall further behind in a
-    // longer run. Its unclear backlog therefore fails.
+    // longer run. A backlog that would otherwise be inconclusive therefore fails.
     let of_queue = |queue, throttled: u64| match queue {
         Queue::Level | Queue::Unseen => None,
         Queue::Unclear(lag) if throttled == 0 => Some((Inconclusive, Reason::Lag(lag))),

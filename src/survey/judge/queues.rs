@@ -20,8 +20,8 @@ use crate::survey::segments;
 use crate::survey::stored::Record;
 use crate::survey::tail::Tail;
 
-/// The number of final periods over which the consumers' lag must rise to count as growing. One
-/// stall can raise it in two.
+/// The number of final ten-second periods over which the consumers' lag must rise to count as
+/// growing. One stall can raise it in two.
 const RISING_PERIODS: usize = 3;
 /// From a write-back of `LONG_WRITE_BACK_S` seconds on, its rate is trusted to within the fraction
 /// `LONG_TOLERANCE`, because its end is then timed to within 2 %.
@@ -92,7 +92,7 @@ impl Queue {
     }
 }
 
-/// One unbroken run, as it is stored.
+/// One long continuous run, as it is stored.
 #[derive(Clone, Copy)]
 pub(in crate::survey) struct Run<'a> {
     pub(in crate::survey) need: &'a Need,
@@ -109,7 +109,7 @@ impl Run<'_> {
     }
 
     /// Returns the fraction of the acknowledged records that the run's own consumers had to read.
-    /// The fraction is below 1 for shares on one topic.
+    /// The fraction is below 1 for several processes (`--share`) on one topic.
     pub(super) fn read_fraction(&self) -> f64 {
         let counts = &self.repeat.counts;
         match counts.acknowledged_records {
@@ -118,8 +118,8 @@ impl Run<'_> {
         }
     }
 
-    /// Returns whether this is one share that timed too few reads to judge an end-to-end limit. The
-    /// merged shares judge it instead.
+    /// Returns whether this is one of several processes (`--share`) that timed too few reads to
+    /// judge an end-to-end limit. Their merged results judge it instead.
     pub(super) fn leaves_reads_to_whole(&self) -> bool {
         let supports_p99 = |reads: Tail<'_>| reads.records.supports(1.0 - LATE_FRACTION_MAX);
         self.need.end_to_end_p99_ms.is_some()
@@ -229,8 +229,8 @@ impl Run<'_> {
         if is_read && behind_s <= BACKLOG_S_MIN {
             return Queue::Level;
         }
-        // One stall raises the lag of one period only, and the drain makes up for it. A lasting lag
-        // rises over several periods.
+        // One stall raises the lag of one ten-second period only, and the consumers catch up
+        // afterwards. A lasting lag rises over several periods.
         let rises = lags_s.get(1).is_some_and(|before_s| *before_s > BACKLOG_S_MIN)
             && lags_s.is_sorted_by(|later, earlier| later > earlier);
         let is_lasting = rises || unread_s > BACKLOG_S_MIN;
@@ -242,8 +242,8 @@ impl Run<'_> {
         self.rate() * stored_record_bytes(self.cell)
     }
 
-    /// Returns how many times each byte is written. Padding is not counted, because it shrinks as
-    /// commit groups grow under load.
+    /// Returns how many times each byte is written. Padding is not counted, because it shrinks
+    /// under load as more batches are committed together.
     pub(super) fn writes_per_byte(&self) -> f64 {
         footprint::writes_per_byte(has_journal(self.cell), is_zero_filled(self.cell))
     }

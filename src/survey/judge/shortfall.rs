@@ -58,7 +58,8 @@ impl Shortfall<'_> {
         let is_clear = !is_contended || seen.outside.is_disk_bound || seen.outside.is_always_late;
         let is_as_when_idle =
             is_clear && seen.is_slow_when_idle() && self.is_mostly(seen.idle_ms_max());
-        // A CPU quota also slows the control run, which then proves nothing about the disk.
+        // A CPU quota also slows the control run (the same writes without brokers), which then
+        // proves nothing about the disk.
         let is_the_drives = seen.is_drive_at_fault() && !seen.usage.is_quota_spent();
         let is_elsewhere = self.waited_by_design() || is_as_when_idle || is_the_drives;
         self.is_behind() || self.is_of_reads() || !is_elsewhere
@@ -147,7 +148,8 @@ impl Shortfall<'_> {
         self.stalls().filter(|cause| self.shows_machine() && is_telling(cause))
     }
 
-    /// Describes what was observed, for a trial's `cause`.
+    /// Describes what the records were observed to wait for, for the `cause` of a capacity search's
+    /// trial.
     pub(super) fn symptom(&self) -> String {
         let words = match self.loss() {
             _ if self.has_failed_over() => "partitions changed their leader",

@@ -9,8 +9,8 @@ use crate::analysis::results::schema::Cell;
 use crate::survey::slices::LATE_TIMER;
 use crate::survey::tail::records_by_second;
 
-/// The fewest consecutive whole seconds without an acknowledgement that count as a standstill. The
-/// value is a convention.
+/// The fewest consecutive whole seconds without an acknowledgement that count as a standstill, in
+/// addition to the linger's whole seconds. The value is a convention.
 const SECONDS_MIN: usize = 2;
 
 #[derive(Clone, Copy, Debug)]

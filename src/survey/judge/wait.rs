@@ -58,7 +58,8 @@ impl Wait {
             _ => Wait::Cpu,
         };
         // A broker that is blocked in an append neither reads nor fetches, so it lengthens the same
-        // stages as one that waits for a CPU. Only the stalls' samples tell the two apart.
+        // stages as one that waits for a CPU. Only the samples of the brokers' threads taken during
+        // stalls tell the two apart.
         let is_blocked = || {
             cell.cause_of_late(Duration::from_nanos(p99_ns / 2)).is_some_and(Cause::blocks_broker)
         };

@@ -16,8 +16,9 @@ const TITLE: &str = "Latency against throughput";
 const NOISY_POINTS: &str =
     "Values whose range spans more than a factor of 3 are too noisy, and are not drawn.";
 
-/// The load axis is logarithmic if a maximum exceeds the highest measured load by this factor. On a
-/// linear axis, all points would then be crowded at its left end.
+/// The load axis is logarithmic if a durability mode's maximum throughput exceeds the highest
+/// measured load by this factor. On a linear axis, all points would then be crowded at its left
+/// end.
 const LOG_AXIS_FROM: f64 = 5.0;
 
 /// One survey in a chart: the suffix of its names in the legend, the survey and its findings. A
@@ -156,8 +157,8 @@ fn series<'a>(sides: &[Side<'a>]) -> Vec<Series<'a>> {
     series
 }
 
-/// Returns whether the tables mark `figure` with `?`. The p99 of an unbroken run never has that mark,
-/// because its wide range comes from stalls, which the chart must show.
+/// Returns whether the tables mark `figure` as very noisy (`?`). The p99 of a long continuous run
+/// never has that mark, because its wide range comes from stalls, which the chart must show.
 fn is_too_noisy(figure: &Figure) -> bool {
     figure.too_noisy && figure.few_stalls.is_none()
 }

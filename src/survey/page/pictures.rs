@@ -66,8 +66,8 @@ pub(super) fn of(survey: &Survey, findings: &Findings) -> Vec<Gallery> {
     galleries
 }
 
-/// Draws latency over time for each unbroken run at a fixed rate, with its stalls and storage
-/// events.
+/// Draws latency over time for each long continuous run at a fixed rate, with its stalls and
+/// storage events.
 pub(in crate::survey) fn over_time(survey: &Survey) -> Vec<Picture> {
     let (titles, cells): (Vec<_>, Vec<_>) = labelled_runs(survey).into_iter().unzip();
     let limit_ns =

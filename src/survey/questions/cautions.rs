@@ -19,8 +19,8 @@ use crate::survey::workloads::{MODES, Part, mode_named};
 
 /// The errors that the survey's own injected faults are meant to cause.
 const PROVOKED_ERRORS: [&str; 3] = ["NOT_ENOUGH_REPLICAS", "NOT_LEADER", "DISCONNECTED"];
-/// The fraction of disturbed slices above which the summary mentions the disturbance. The value is
-/// a convention.
+/// The fraction of short repeats (slices) that other processes must have disturbed before the
+/// summary mentions it. A single disturbed long run is mentioned too. The value is a convention.
 const DISTURBED_FRACTION_NOTED: f64 = 0.1;
 
 /// Returns the cells that the summary is based on.
@@ -50,8 +50,8 @@ pub(in crate::survey) fn of_modes(survey: &Survey) -> Vec<Warning> {
     warnings
 }
 
-/// Returns the other warnings for the summary, the most important first. These may change the
-/// user's decision, and no other line of the summary shows them.
+/// Returns the warnings for the summary other than those of `of_modes`, the most important first.
+/// These may change the user's decision, and no other line of the summary shows them.
 pub(in crate::survey) fn decisive(survey: &Survey) -> Vec<String> {
     let is_plain = survey.record.need.is_none();
     let warnings = raised(survey);
@@ -147,7 +147,8 @@ fn is_provoked(cell: &Cell, warning: &str) -> bool {
     !cell.is_steady() && PROVOKED_ERRORS.iter().any(|error| warning.contains(error))
 }
 
-/// Returns all cautions, and the warnings that only describe the setup.
+/// Returns the warnings that change how the measurements should be read, and separately those that
+/// only describe the setup.
 pub(super) fn of(survey: &Survey, sections: &[Section]) -> (Vec<String>, Vec<String>) {
     let warnings = raised(survey);
     let texts = |severities: RangeInclusive<Severity>| {
@@ -197,7 +198,8 @@ fn of_cpu_time(survey: &Survey) -> impl Iterator<Item = (String, &'static str)> 
     })
 }
 
-/// Describes what disturbed the unbroken runs. Unlike slices, they are never excluded.
+/// Describes what disturbed the long continuous runs. Unlike short repeats, they are never
+/// excluded.
 fn of_unbroken_runs(survey: &Survey) -> Option<String> {
     let cells = survey.results.iter().flat_map(|result| &result.cells);
     let runs = cells.filter(|cell| cell.is_unbroken_run()).flat_map(|cell| &cell.repeats);
@@ -207,7 +209,7 @@ fn of_unbroken_runs(survey: &Survey) -> Option<String> {
     (!causes.is_empty()).then(|| format!("of {runs}, {}", causes.join("; ")))
 }
 
-/// Describes how many slices were excluded as disturbed, and why.
+/// Describes how many short repeats (slices) were excluded for a disturbance on the host, and why.
 fn disturbances(survey: &Survey) -> Option<String> {
     let cells = survey.results.iter().flat_map(|result| &result.cells);
     let mut series: Vec<(Vec<&Value>, bool)> = cells

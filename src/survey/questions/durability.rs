@@ -102,8 +102,8 @@ pub(super) fn ratios(findings: &Findings, load: Load) -> Option<String> {
     (!clauses.is_empty()).then(|| clauses.join(" and "))
 }
 
-/// Compares the brokers' latency with the bare writer's, and says how much of it is spent in the
-/// followers' syncs.
+/// Compares the brokers' latency with that of the same writes without brokers, and says how much of
+/// it is spent in the followers' syncs.
 fn share(findings: &Findings) -> Option<String> {
     let brokers = findings.latency(Load::Light, Fsync, Acks::All)?;
     Some(format!(

@@ -131,7 +131,7 @@ fn uncertainty(sections: &[Section]) -> String {
     sentences.map(|sentence| format!("{sentence}.")).collect::<Vec<_>>().join(" ")
 }
 
-/// Returns every unbroken run at a fixed rate, with a label.
+/// Returns every long continuous run at a fixed rate, with a label.
 pub(super) fn labelled_runs(survey: &Survey) -> Vec<(String, &Cell)> {
     let runs = findings::stalls::runs(survey).map(|(part, cell)| {
         let load = if part == Part::LightTails { ", light" } else { "" };
@@ -163,8 +163,8 @@ pub(super) fn mode_label(mode: &str) -> &str {
     }
 }
 
-/// Formats the linger of half and heavy load, as in `6 ms`. Returns `None` if those loads were not
-/// measured or had no linger.
+/// Formats the linger of the loads at half and three quarters of the maximum throughput, as in `6
+/// ms`. Returns `None` if those loads were not measured or had no linger.
 pub(super) fn loaded_linger(survey: &Survey) -> Option<String> {
     let result = survey.result(Part::Half).or(survey.result(Part::Heavy))?;
     let linger = duration_from_str(result.workload.load.get("linger")?.as_str()?).ok()?;

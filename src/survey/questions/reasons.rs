@@ -25,13 +25,13 @@ use crate::survey::{budget, segments};
 #[serde(default)]
 pub(in crate::survey) struct Explanation {
     pub(in crate::survey) result: String,
-    /// The limit's name, for programs. `limit_words` is the summary's sentence on it. Both are null
-    /// if the load was sustained.
+    /// The bottleneck's name, for programs. `limit_words` is the summary's sentence on it. Both are
+    /// null if no bottleneck was named, as when the load was sustained.
     pub(in crate::survey) limit: Option<String>,
     pub(in crate::survey) limit_words: Option<String>,
-    /// The name of another limit that the evidence supports as well.
+    /// The name of a second bottleneck that the evidence supports as well.
     pub(in crate::survey) second_limit: Option<String>,
-    /// The advice that addresses the limit.
+    /// The advice that addresses the bottleneck.
     pub(in crate::survey) remedy: Option<String>,
     pub(in crate::survey) usage: Usage,
 }
@@ -53,14 +53,14 @@ impl Explanation {
         }
     }
 
-    /// Names the one or two limits in a few words. Returns `None` if the run has no limit.
+    /// Names the one or two bottlenecks in a few words. Returns `None` if the run has none.
     pub(in crate::survey) fn limited_by(&self) -> Option<String> {
         let names = self.limit.iter().chain(&self.second_limit);
         names.map(|name| limits::in_words(name)).reduce(|first, second| first + " and " + &second)
     }
 
-    /// Names the limits as [`Explanation::limited_by`] does, but returns `None` if no row of the
-    /// table of limits applied.
+    /// Names the bottlenecks as [`Explanation::limited_by`] does, but returns `None` if the
+    /// bottleneck could not be identified.
     pub(in crate::survey) fn named_limit(&self) -> Option<String> {
         self.limited_by().filter(|_| self.limit.as_deref() != Some(limits::UNKNOWN_NAME))
     }

@@ -353,7 +353,7 @@ fn is_one_per_thread(run: &Shortfall<'_>) -> bool {
 }
 
 /// Returns the value of `--producers` that gives `count` producers to this process, given that all
-/// shares divide it.
+/// processes of a shared load (`--share`) divide that value.
 fn of_all_shares(run: &Shortfall<'_>, count: u32) -> u32 {
     count.saturating_mul(run.record.share().map_or(1, |share| share.count)).min(PRODUCERS_MAX)
 }

@@ -97,8 +97,8 @@ pub(super) const CONTROL_WAS_FAST: Fact =
     fact("the same writes and syncs without brokers were fast enough", |run| {
         run.seen.is_drive_cleared()
     });
-/// Sync times include run-queue waits. On busy CPUs, blame the disk only if the control run is slow
-/// too.
+/// Sync times include run-queue waits. On busy CPUs, blame the disk only if the control run, which
+/// makes the same writes without brokers, is slow too.
 const LATE_WAKE_UPS: Fact =
     fact("threads also queued for the CPUs, which makes syncs look slow", |run| {
         !run.is_behind() && cpus::CROWDED_CPUS.holds(run)
@@ -466,8 +466,8 @@ fn fast_alone(run: &Shortfall<'_>) -> Option<String> {
     ))
 }
 
-/// Returns a sentence on the control run only if it missed the limit. A control that met the limit
-/// may merely have missed rare stalls.
+/// Returns a sentence on the control run (the same writes and syncs without brokers) only if it
+/// missed the latency limit. A control that met the limit may merely have missed rare stalls.
 pub(super) fn late_alone(run: &Shortfall<'_>) -> String {
     let control = run.seen.control.filter(|control| control.late_share > LATE_FRACTION_MAX);
     let Some((control, lateness)) = control.zip(run.seen.lateness.as_ref()) else {

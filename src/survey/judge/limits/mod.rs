@@ -48,7 +48,7 @@ impl Fact {
     }
 }
 
-/// The strength of a row's evidence, from strongest to weakest.
+/// The strength of the evidence for a bottleneck (a row of the table), from strongest to weakest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Grade {
     /// The kernel or the brokers reported the limit.
@@ -63,7 +63,8 @@ enum Grade {
     Likely,
 }
 
-/// Whether a failure at this limit would recur, so that a capacity search need not repeat the run.
+/// Whether a failure at this bottleneck would recur, so that a capacity search need not repeat the
+/// run.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Recurs {
     Always,
@@ -73,7 +74,7 @@ pub(super) enum Recurs {
     If(Test),
 }
 
-/// One row of the table. Several rows may have the same name.
+/// One bottleneck that can be named, as a row of `TABLE`. Several rows may have the same name.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::survey) struct Limit {
     /// The limit's name in `survey.json`.
@@ -84,8 +85,8 @@ pub(in crate::survey) struct Limit {
     place: Place,
     shown_by: Fact,
     ruled_out_by: &'static [Fact],
-    /// For a row that gives the underlying cause of another row, the test of whether it explains
-    /// that row. Such a row is named only in place of the other.
+    /// For a bottleneck that is the underlying cause of another, the test of whether it explains
+    /// that other row of the table. Such a row is named only in place of the other.
     explains: Option<fn(&Shortfall<'_>, &Limit) -> bool>,
     /// Formats the summary's *Limit* line: the name from `in_words`, a full stop, and the evidence.
     pub(super) sentence: Words,
@@ -96,10 +97,10 @@ pub(in crate::survey) struct Limit {
     /// INCONCLUSIVE.
     pub(super) excuse: fn(&Shortfall<'_>) -> Option<String>,
     pub(super) recurs: Recurs,
-    /// Whether the preset `fast` helps against this limit. The preset saves syncs, fetch cycles,
-    /// block allocation and bursts of write-back, but writes no fewer bytes.
+    /// Whether the preset `fast` helps against this bottleneck. The preset saves syncs, fetch
+    /// cycles, block allocation and bursts of write-back, but writes no fewer bytes.
     pub(super) is_eased_by_fast: bool,
-    /// Tests whether a lighter load would hit this limit just the same.
+    /// Tests whether a lighter load would hit this bottleneck just the same.
     pub(super) ignores_load: Test,
     #[cfg(test)]
     example: fn() -> super::evidence::Evidence,
@@ -182,7 +183,7 @@ fn rows() -> impl Iterator<Item = &'static Limit> {
     TABLE.into_iter().flatten()
 }
 
-/// Returns the one or two rows that explain `run`.
+/// Returns the one or two bottlenecks (rows of `TABLE`) that explain `run`.
 pub(super) fn of(run: &Shortfall<'_>) -> Vec<&'static Limit> {
     let (mut found, explaining): (Vec<&Limit>, Vec<&Limit>) =
         rows().filter(|row| row.applies(run)).partition(|row| row.explains.is_none());

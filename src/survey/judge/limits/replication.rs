@@ -14,14 +14,14 @@ pub(super) const ROWS: &[Limit] =
     &[DISTANCE, DISTANCE_UNDER_LOAD, NETWORK, FETCHERS, HIGH_WATERMARK, FOLLOWERS_OR_CONSUMERS];
 
 pub(super) const FOR_DISTANCE: &str = "put less distance between the nodes";
-/// A wait that takes at least this fraction of the fetch cycle is named as its only limit. Fitted
-/// on throttled disks and links.
+/// A wait that takes at least this fraction of a follower's fetch cycle is named as that cycle's
+/// only bottleneck. Fitted on throttled disks and links.
 const DOMINANT_FRACTION: f64 = 0.6;
 /// The sync and the round trip are each named as a limit if they make up at least this fraction of
 /// their sum.
 const NAMED_FRACTION: f64 = 1.0 - DOMINANT_FRACTION;
-/// A failure recurs if the consumers' lag grew, because that takes a rise over several periods of
-/// ten seconds.
+/// A failure is taken to recur if the consumers' lag grew in a run that was otherwise as requested,
+/// because such growth normally takes a rise over several periods of ten seconds.
 pub(super) const IF_LAG_ROSE: Recurs =
     Recurs::If(|run| run.seen.consumers.has_grown() && run.seen.flaw.is_none());
 
