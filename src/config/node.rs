@@ -253,9 +253,9 @@ keys! {
         commit_delay: Duration = Cluster::commit_delay();
         /// The largest request accepted, in bytes (`socket.request.max.bytes`).
         request_bytes_max: usize = BrokerConfig::request_bytes_max();
-        /// The election timeout (`controller.quorum.election.timeout.ms`). A voter that hears from
-        /// no leader first waits twice this time, during which the last leader must not be
-        /// replaced. It starts an election after a further one to two times this time.
+        /// The election timeout (`controller.quorum.election.timeout.ms`). A voter rejects other
+        /// candidates for this time after it has heard from a leader. It starts an election itself
+        /// after a random 1 to 1.5 times this time without hearing from one.
         election_timeout: Duration = Cluster::controller_election_timeout();
         /// The number of new metadata log entries after which a snapshot replaces them.
         // The entries are kept in memory, where this many take a few megabytes. Kafka's limit is 20

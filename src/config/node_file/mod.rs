@@ -194,8 +194,8 @@ impl BrokerConfig {
     /// Returns the TOML text that reads back as this configuration, with every value written out.
     ///
     /// # Errors
-    /// [`ConfigError::Unwritable`] if the data directory's path is not UTF-8; use a relative path
-    /// instead.
+    /// [`ConfigError::Unwritable`] if a path, such as the data directory's, is not UTF-8; use a
+    /// relative path instead.
     pub fn to_toml(&self) -> Result<String, ConfigError> {
         let mut file = File::default();
         file.add("node_id", Scalar::Integer(self.node_id.0.into()));

@@ -1,5 +1,5 @@
-//! Maps the properties of Kafka's brokers to the settings of the control run, which follows them as
-//! closely as ackmark's brokers can.
+//! Maps the properties of Kafka's brokers to the settings of the control run: the same load on
+//! ackmark's own brokers, which follow those properties as closely as they can.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,8 @@ pub(crate) const SHARED: [(&str, &str, &str); 8] = [
     ("broker.session.timeout.ms", "session_timeout", "ms"),
     ("broker.heartbeat.interval.ms", "heartbeat_interval", "ms"),
 ];
-/// One day in milliseconds, which caps the control's timeouts. No verdict runs that long.
+/// One day in milliseconds, which caps the timeouts that ackmark's brokers take over from Kafka's
+/// properties. No verdict runs that long.
 pub(crate) const DAY_MS: u64 = 86_400_000;
 /// The most bytes by which a batch of one record is larger than its value.
 const BATCH_OVERHEAD_BYTES: u64 = 128;
@@ -71,8 +72,8 @@ pub(crate) fn fit_control(keys: &mut BTreeMap<&str, String>, record_bytes: u32) 
             continue;
         };
         keys.insert(key, format!("{}{unit}", wanted.min(most).max(least)));
-        // Do not pass the heartbeat interval on: the session timeout is the controller's setting,
-        // and would expire between such heartbeats.
+        // Do not pass the original heartbeat interval to Kafka: the session timeout is the
+        // controller's setting, and would expire between heartbeats that far apart.
         if key != "heartbeat_interval" {
             let list = keys.entry(PROPERTIES_KEY).or_default();
             *list = format!("{property}={wanted},{list}");

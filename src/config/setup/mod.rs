@@ -1,7 +1,8 @@
-//! Describes a user's producers and brokers, as given by a verdict's flags and properties files.
+//! Describes a user's producers and brokers, as given by the flags and properties files of `ackmark
+//! verdict`.
 //!
-//! This setup is part of the need that a verdict checks. The workloads, the judge, the summary and
-//! the dry run derive from it.
+//! This setup is part of the requirement that a verdict checks. The workloads, the evaluation, the
+//! summary and the dry run derive from it.
 
 pub(crate) mod brokers;
 pub(crate) mod keys;
@@ -13,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use self::brokers::Flushing;
 use self::producers::Producers;
 
-/// The message that follows the name of a `--producer-config` file for which
-/// [`Setup::uses_defaults`] is true.
+/// The message that follows the name of a `--producer-config` file that sets no key that `ackmark
+/// verdict` applies (see [`Setup::uses_defaults`]).
 pub(crate) const USES_DEFAULTS: &str = "sets nothing that a verdict applies, so the producers' defaults \
     are used wherever no flag or --command-config gives a value";
 

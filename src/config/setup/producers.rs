@@ -23,9 +23,9 @@ pub(crate) const LIBRDKAFKA_UNANSWERED_MAX: u64 = 5;
 /// The most requests in flight per connection that ackmark supports. It stands in for librdkafka's
 /// default of a million.
 pub(crate) const IN_FLIGHT_MAX: u32 = 65_536;
-/// The most requests in flight per connection for threads that divide the partitions among
-/// themselves. Above it, such threads would shrink their requests to bound their memory, so
-/// independent producers are used.
+/// The most requests in flight per connection for load generator threads that divide the partitions
+/// among themselves. Above it, such threads would shrink their requests to bound their memory, so a
+/// configuration file with a higher value gets independent producers.
 const SHARED_IN_FLIGHT_MAX: u32 = 256;
 /// The bytes that a batch takes besides its records. `FRAMING_BYTES` is roughly what a record takes
 /// besides its value.
@@ -76,9 +76,9 @@ impl Producers {
         self.compression != Codec::None
     }
 
-    /// Returns whether a batch of `plain_bytes` before compression repeats samples often enough to
-    /// compress better than real records would. At a tenth of the samples' size, one record in
-    /// twenty is a repeat.
+    /// Returns whether a batch of `plain_bytes` before compression repeats sample records often
+    /// enough to compress better than real records would. That is assumed above a tenth of the
+    /// samples' size, where one record in twenty is a repeat.
     pub(crate) fn is_ratio_flattered(&self, plain_bytes: u64) -> bool {
         self.compresses()
             && self.distinct_payload_bytes.is_some_and(|bytes| bytes < 10 * plain_bytes)

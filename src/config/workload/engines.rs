@@ -1,5 +1,6 @@
-//! The engines of a workload. `Matrix::engines` holds their [`Engine::kind`]s, and the later
-//! settings hold the engines themselves in the same order.
+//! The I/O engines of a workload. `Matrix::engines` holds their [`Engine::kind`]s, which do not
+//! tell `uring` from `epoll`, and `LaterSettings::engines` holds the engines themselves in the same
+//! order.
 
 use super::Workload;
 use crate::config::cells::Cell;
@@ -34,7 +35,8 @@ impl Workload {
             .as_ref()
             .map_or(1, |experiment| experiment.varied.groups(experiment.group).len());
         let (systems, engines) = (self.matrix.systems.len(), self.matrix.engines.len());
-        // Within a preset, only the system varies more slowly than the engine.
+        // Count the consecutive cells with one engine. Within a preset, only the system varies more
+        // slowly than the engine.
         let cells_each = groups * self.matrix.cell_count() / (systems * engines);
         self.cluster.engine_at(cell.index / cells_each % engines, cell.engine)
     }

@@ -26,32 +26,32 @@ pub struct Fault {
     pub at: Duration,
     /// The interval between injections; `None` for a single one.
     pub every: Option<Duration>,
-    /// The time from an injection to its recovery, which is shorter than `every`. With `None`, the
-    /// fault lasts until the load ends.
+    /// The time from an injection to its recovery (when the fault is undone), which is shorter than
+    /// `every`. With `None`, the fault lasts until the load ends.
     pub lasts: Option<Duration>,
 }
 
 /// What a fault does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultKind {
-    /// `kill`: the node gets SIGKILL, and is restarted at the recovery. Its page cache survives, so
-    /// this is no power loss.
+    /// `kill`: the node gets SIGKILL, and is restarted when the fault ends. Its page cache
+    /// survives, so this is no power loss.
     Kill,
-    /// `pause`: the node gets SIGSTOP, and SIGCONT at the recovery.
+    /// `pause`: the node gets SIGSTOP, and SIGCONT when the fault ends.
     Pause,
-    /// `stop`: the node gets SIGTERM, and is restarted at the recovery. A broker hands its
+    /// `stop`: the node gets SIGTERM, and is restarted when the fault ends. A broker hands its
     /// leaderships over and closes its logs cleanly.
     Stop,
     /// `page-cache-loss`: the broker loses the data that its kernel had not written, as in a power
-    /// cut that spares the device's own cache. It is restarted on what is left at the recovery.
+    /// cut that spares the device's own cache. It is restarted on what is left when the fault ends.
     PageCacheLoss,
     /// `slow-sync`: every sync of the broker is delayed by this duration (`by`).
     SlowSync(Duration),
-    /// `disk-full`: the broker's writes fail with ENOSPC. It is restarted at the recovery.
+    /// `disk-full`: the broker's writes fail with ENOSPC. It is restarted when the fault ends.
     DiskFull,
-    /// `write-error`: the broker's writes fail with EIO. It is restarted at the recovery.
+    /// `write-error`: the broker's writes fail with EIO. It is restarted when the fault ends.
     WriteError,
-    /// `sync-error`: the broker's syncs fail with EIO. It is restarted at the recovery.
+    /// `sync-error`: the broker's syncs fail with EIO. It is restarted when the fault ends.
     SyncError,
     /// `bucket-down`: no broker can reach the bucket of the target's zone.
     BucketDown,
@@ -68,16 +68,16 @@ pub enum FaultKind {
     /// `delay`: everything on a network link is delayed by this duration (`by`).
     Delay(Duration),
     /// `min-isr`: a node is asked to set the topic's `min.insync.replicas` to this value (`to`),
-    /// and to restore it at the recovery.
+    /// and to restore it when the fault ends.
     MinIsr(u64),
     /// `elr-level`: a node is asked to set the cluster's `eligible.leader.replicas.version` to this
-    /// value (`to`), and to restore it at the recovery.
+    /// value (`to`), and to restore it when the fault ends.
     ElrLevel(i16),
     /// `replace-disk`: the broker gets SIGKILL once all replicas are in sync, and is restarted with
-    /// an empty data directory at the recovery.
+    /// an empty data directory when the fault ends.
     ReplaceDisk,
     /// `recreate-topic`: the broker gets SIGKILL, and a second topic of which it holds a record is
-    /// deleted and recreated under the same name. The broker is restarted at the recovery.
+    /// deleted and recreated under the same name. The broker is restarted when the fault ends.
     RecreateTopic,
 }
 
@@ -188,7 +188,8 @@ impl FaultKind {
         self.to().is_some()
     }
 
-    /// Returns whether the fault leaves its target running and connected.
+    /// Returns whether the fault leaves its target running and its network links untouched: it
+    /// slows syncs, changes a setting or affects a bucket.
     pub fn is_harmless(self) -> bool {
         matches!(self, FaultKind::SlowSync(_)) || self.is_of_settings() || self.is_of_buckets()
     }

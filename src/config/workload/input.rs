@@ -76,9 +76,9 @@ impl Input {
         Ok((workload, text))
     }
 
-    /// Returns the workload followed by its editions from earlier releases, each with `overrides`.
-    /// If those set the rate, only the current edition is returned, because the rate is what tells
-    /// the editions' cells apart.
+    /// Returns the workload, followed by the versions that earlier releases had of it if it is
+    /// built in, each with `overrides`. If those set the rate, only the current version is
+    /// returned, because the rate is what tells the versions' cells apart.
     pub(crate) fn editions(self, overrides: &[Override]) -> Result<Vec<Workload>, InputError> {
         let mut editions = vec![self.clone().read(overrides)?.0];
         for mut keys in self.shipped.into_iter().flat_map(Shipped::earlier_editions) {

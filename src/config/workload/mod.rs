@@ -95,8 +95,8 @@ impl Workload {
 
     /// Shortens the workload for `--quick`, to one repeat of about a second per cell.
     ///
-    /// A workload with a consumer group or a single fault keeps its duration, because those events
-    /// have fixed times. With repeated faults, cells last until each has occurred
+    /// A workload with a consumer group or a fault that does not repeat keeps its duration, because
+    /// those events have fixed times. With repeated faults, cells last until each has occurred
     /// [`defaults::QUICK_FAULTS`] times. Of the rates given as percentages, four are kept at about
     /// half a second each, since each mode's saturation rate must be searched for first.
     pub fn quick(mut self) -> Workload {

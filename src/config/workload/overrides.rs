@@ -59,7 +59,8 @@ impl Override {
             [name, number, key] if REPEATED.contains(&name) => {
                 self.put(numbered(document, name, number)?, key, literal(&self.value))
             }
-            // No key has a dot, so this is one of Kafka's names, or a mistake.
+            // No workload key has a dot in its name, so this is the name of a Kafka setting, or a
+            // mistake.
             [name, ..] if !REPEATED.contains(&name) => {
                 let table = if is_table(name) { name } else { "" };
                 let key = self.key[table.len()..].trim_start_matches('.');

@@ -133,7 +133,8 @@ fn unreadable_kind(text: &[u8]) -> Option<&'static str> {
     if let Some((_, kind)) = CONTAINERS.iter().find(|(magic, _)| text.starts_with(magic)) {
         return Some(kind);
     }
-    // Text may separate its fields by one or two kinds of control character, as FIX and Hive do.
+    // Tolerate up to three kinds of control character in UTF-8 text, since formats such as FIX and
+    // Hive separate their fields by them.
     let controls = (1..9).chain(14..27).filter(|control| text.contains(control)).count();
     if text.contains(&0) || controls > 3 || (controls > 0 && str::from_utf8(text).is_err()) {
         return Some("binary, or UTF-16 without a byte order mark");
@@ -169,7 +170,8 @@ fn is_json(text: &[u8]) -> bool {
         Ok(length) => {
             let rest = &first[length..];
             let next = rest.strip_prefix(b",").unwrap_or(rest).trim_ascii();
-            // The console consumer prints a key, a tab or another separator, and the value.
+            // Do not mistake a key and a value for two documents: Kafka's console consumer prints a
+            // key, a tab or another separator, and the value.
             let is_pair = next.len() < rest.len() && value_bytes(next).ok() == Some(next.len());
             let has_key = rest.starts_with(b"\t") || (is_pair && !has_one_line);
             (first[0] == b'{' && next.starts_with(b"{") && !has_key)

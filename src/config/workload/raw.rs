@@ -264,8 +264,9 @@ fn check_journal_directory(
     Err(source.refused("cluster.journal_directory", written.span(), written.get_ref(), problem))
 }
 
-/// Rejects republishing modes that need other brokers' announcements of their objects, which plain
-/// `remote-wal` does not make.
+/// Rejects the `republish` values `comprehensive` and `optimized` under `replication =
+/// "remote-wal"`. They need every object to be announced to all brokers, which only
+/// `remote-wal-topic` does.
 fn check_republish(
     source: &Source<'_>,
     raw: &RawWorkload,
@@ -399,8 +400,8 @@ fn matrix(
             Reader { source, prefix: "load.", raw: &raw.load.within::<Load>("") },
         ),
     };
-    // Read the engines separately, since `uring` and `epoll` have the same kind and would count as
-    // a value listed twice.
+    // Read the engines separately, since `uring` and `epoll` have the same `EngineKind` and would
+    // count as a value listed twice.
     let engines = reader.several("engine", &key(Engine::Uring, choice(&Engine::ALL)))?;
     if raw.matrix.get("engine").is_some() || raw.cluster.get("engine").is_some() {
         cluster.set_engines(&engines);

@@ -7,9 +7,9 @@ use super::overrides::Override;
 /// The name and the contents of each built-in workload, sorted by name.
 const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/workloads.rs"));
 
-/// The overrides that turn a built-in workload into its edition from an earlier release. A built-in
-/// workload's cells are a released interface, since baselines and histories refer to them. Each
-/// edition has a different rate, which tells its cells apart.
+/// The overrides that turn a built-in workload into the version (edition) that an earlier release
+/// had. A built-in workload's cells are a released interface, since baselines and histories refer
+/// to them. Each edition has a different rate, which tells its cells apart.
 const EARLIER_EDITIONS: [(&str, &[(&str, &str)]); 1] = [(
     "ci-replication",
     &[
@@ -33,7 +33,7 @@ pub(crate) struct Shipped {
 impl Shipped {
     pub(crate) fn all() -> impl Iterator<Item = Shipped> {
         FILES.iter().map(|&(name, text)| {
-            // The schema's relative path means nothing outside a checkout.
+            // Drop the `#:schema` line, whose relative path means nothing outside a checkout.
             let schema = text.split_once('\n').filter(|(line, _)| line.starts_with("#:schema"));
             Shipped { name, text: schema.map_or(text, |(_, rest)| rest) }
         })
@@ -58,7 +58,8 @@ impl Shipped {
         Shipped::find(FILES.iter().find(|(_, text)| *text == content)?.0)
     }
 
-    /// Returns the overrides that turn this workload into each of its earlier editions.
+    /// Returns the overrides that turn this workload into each version that earlier releases had of
+    /// it.
     pub(super) fn earlier_editions(self) -> impl Iterator<Item = Vec<Override>> {
         let set = |&(key, value): &(&str, &str)| Override { key: key.into(), value: value.into() };
         let own = EARLIER_EDITIONS.iter().filter(move |(name, _)| *name == self.name);

@@ -1,7 +1,8 @@
 //! Explains an unknown workload key. The message names ackmark's key for one of Kafka's settings,
 //! the table that a misplaced key belongs in, or the key that is closest to a misspelt one.
 //!
-//! The known keys are those of the schema, whose tests hold it to the reader's.
+//! The known keys are taken from the JSON Schema. Its tests check that they are the keys that the
+//! parser accepts.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +14,9 @@ use super::json_schema;
 /// The table name that stands for the top level of a file.
 const TOP_LEVEL: &str = "";
 
-/// The most edits by which a suggested key may differ from the written one. A key with fewer than
-/// three letters per edit allows fewer, so that short words do not resemble every short key.
+/// The most edits by which a suggested key may differ from the written one. At most one edit is
+/// allowed for every three letters of the shorter key, so that short words do not resemble every
+/// short key.
 const EDITS_MAX: usize = 2;
 
 /// The most keys that a message lists. For a larger table, it says where the keys are listed.
@@ -82,7 +84,8 @@ pub(super) fn find(text: &str) -> Option<(usize, String)> {
         for (key, value) in entries.iter() {
             let name: &str = key.get_ref();
             let dotted = dotted_key(name, value.get_ref());
-            // TOML reads `linger.ms` as a table under `linger`, which is a known key.
+            // Report a Kafka setting such as `linger.ms` too. TOML reads it as a table under
+            // `linger`, which is a known key.
             let is_kafka_name =
                 table != TOP_LEVEL && dotted != name && kafka_equivalent(&dotted).is_some();
             if is_kafka_name || !known.has(&table, name) {

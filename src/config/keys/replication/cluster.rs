@@ -24,13 +24,14 @@ use crate::kafka::types::{
 };
 
 keys! {
-    /// The cluster that each cell runs on. A fresh one is started for each engine, durability mode
-    /// and [`ClusterVariant`](super::matrix::ClusterVariant).
+    /// The cluster that each cell runs on. A fresh one is started for each engine, durability mode,
+    /// preset and [`ClusterVariant`](super::matrix::ClusterVariant); Apache Kafka's cells share one
+    /// across durability modes.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Cluster in "cluster" {
         /// The number of controller processes, which replicate the metadata log.
-        // A single controller exercises the whole controller path except the replication of its
-        // log, and leaves the CPUs to the brokers.
+        // The default is one controller, which exercises the whole controller path except the
+        // replication of its log, and leaves the CPUs to the brokers.
         controllers: usize = key(1, Controllers);
         /// The number of broker processes.
         brokers: usize = key(3, count(1..=64));
@@ -62,14 +63,16 @@ keys! {
         // section 3).
         pin: bool = key(false, Flag);
         /// The size of a log segment (segment.bytes); at least message_bytes_max.
-        // With Kafka's 1 GiB a short cell would never roll.
+        // The default is 64 MiB, because with Kafka's 1 GiB a short measurement would never roll a
+        // segment.
         segment_bytes: u64 = key(64 << 20, bytes(1 << 20..=1 << 30));
         /// The most memory that each partition uses for its recent batches. Older batches are read
         /// from disk.
-        // This holds some seconds of a modest rate, and bounds the memory under overload.
+        // The default holds some seconds of a modest rate, and bounds the memory under overload.
         memory_bytes: usize = key(32 << 20, bytes(1 << 20..=1 << 36));
         /// The most memory that each shard uses for recent batches, over all its partitions.
-        // Without this limit, a thousand partitions could take 32 GiB.
+        // Without this limit, a thousand partitions at the default `memory_bytes` could take 32
+        // GiB.
         memory_bytes_max: usize = key(128 << 20, bytes(1 << 20..=1 << 36));
         /// The size of the largest record batch that a broker accepts (max.message.bytes).
         message_bytes_max: usize = key(1_048_588, bytes(1 << 10..=64 << 20));
@@ -79,7 +82,8 @@ keys! {
         /// synced. With by-mode, each durability mode uses its own default.
         commit_route: CommitRouteChoice =
             key(CommitRouteChoice::ByMode, choice(&COMMIT_ROUTES));
-        /// The most commit groups that a partition has in flight at once.
+        /// The most commit groups (appends that share a sync) that a partition has in flight at
+        /// once.
         // The default is one, so that all appends that arrive during a sync form the next group.
         commit_pipeline_depth: usize = key(1, count(1..=64));
         /// How long a follower may lag before the leader removes it from the ISR
@@ -99,8 +103,9 @@ keys! {
         /// The time without a heartbeat after which the controller fences a broker
         /// (broker.session.timeout.ms).
         session_timeout: Duration = key(Duration::from_secs(9), time_above_zero());
-        /// How long a controller waits for a silent quorum leader before it starts an election
-        /// (controller.quorum.election.timeout.ms). It applies only with 3 controllers.
+        /// The controllers' election timeout (controller.quorum.election.timeout.ms). A controller
+        /// starts an election after three to four times this time without hearing from the quorum's
+        /// leader. It applies only with 3 controllers.
         controller_election_timeout: Duration = key(Duration::from_secs(1), time_above_zero());
         /// The longest time that the controller waits to batch metadata records before it appends
         /// them.
@@ -142,7 +147,8 @@ keys! {
         /// records in its memory that followers lack and no bucket has. With none, it uploads
         /// nothing, and followers fetch those records. With comprehensive, it also uploads the
         /// whole log if a bucket is lost. With optimized, it does the same but skips closed
-        /// segments that were copied to a slow tier. The last two need remote-wal-topic.
+        /// segments that were copied to the slow tier, a bucket outside all zones. The last two
+        /// need replication = "remote-wal-topic".
         republish: Republish = key(Republish::Minimal, choice(&Republish::ALL));
         /// Under the remote WAL, an S3-compatible store to use instead of folders beside the
         /// brokers' data. Credentials come from the environment (AWS_ACCESS_KEY_ID,
@@ -156,8 +162,8 @@ keys! {
         log_layout: LogLayout = key(LogLayout::Segments, choice(&LogLayout::ALL));
         /// How a segment's disk space is allocated before appends reach it. With zero-fill, every
         /// byte is written twice; with recycle, the files of expired segments are overwritten. With
-        /// by-mode, each durability mode uses its own default. Segments behind a journal always
-        /// grow.
+        /// by-mode, each durability mode uses its own default. Where a journal is used, segments
+        /// are never allocated ahead.
         segment_preparation: Option<Preparation> = key(None, choice(&PREPARATIONS));
         /// An existing directory, for example on another disk, in which each broker gets a
         /// directory for its journals until the run ends. A relative path starts at the working
@@ -171,7 +177,7 @@ keys! {
         retention_bytes: Option<u64> = key(None, SizeLimit);
         /// The Java heap size of each Apache Kafka broker. In a workload with Kafka, the default is
         /// sized to the host's memory, up to 6GiB.
-        // Small enough for several brokers on one host.
+        // The default is small enough for several brokers on one host.
         kafka_heap_bytes: u64 = key(256 << 20, bytes(128 << 20..=1 << 40));
         /// Additional properties for Apache Kafka's brokers, such as "num.io.threads=4".
         kafka_properties: Vec<(String, String)> = key(Vec::new(), Properties);
@@ -184,7 +190,8 @@ keys! {
         offsets_topic: OffsetsTopic = OffsetsTopic::plain();
         /// The data directories after the first, from a repeated `--data`.
         more_data_dirs: Vec<PathBuf> = Vec::new();
-        /// The most bytes of ballast to write per file system, if `--precondition` is given.
+        /// The most bytes of filler data to write to each file system before measuring, if
+        /// `--precondition` is given.
         precondition_bytes: Option<u64> = None;
     }
 }

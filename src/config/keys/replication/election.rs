@@ -25,8 +25,8 @@ keys! {
         elr_level: i16 = key(ELR_LEVEL, count(0..=ELR_LEVEL as u64));
         /// Whether the controller compares the replicas' logs to elect a leader when no eligible
         /// replica is left.
-        // This applies only at level 2. If it is off, an unclean election takes the first live
-        // replica without looking at its log.
+        // This applies only at `elr_level` 2. If it is off, an unclean election takes the first
+        // live replica without looking at its log.
         unclean_recovery_manager: bool = key(true, Flag);
     }
     besides {}

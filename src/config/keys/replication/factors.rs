@@ -51,7 +51,7 @@ pub struct Factors {
     /// Whether the leader serves followers `before` or `after` its own sync.
     #[serde(default = "unvaried::serve_followers")]
     pub serve_followers: String,
-    /// The most commit groups in flight per partition.
+    /// The most commit groups (appends that share a sync) in flight per partition.
     #[serde(default = "unvaried::commit_pipeline_depth")]
     pub commit_pipeline_depth: usize,
     /// The delay added to each commit of the metadata log, as a duration such as `5ms`.
@@ -88,7 +88,7 @@ pub struct Factors {
     /// field, which reads as false.
     #[serde(default)]
     pub idempotent: bool,
-    /// The kind of I/O with which commit groups were written and synced, such as `blocking-helper`.
+    /// The kind of I/O with which appends were written and synced, such as `blocking-helper`.
     pub commit_route: String,
     /// The consumer group's values for those keys of `[group]` that a matrix can vary; empty
     /// without a group. The map also holds [`Factors::preset`], if there is one.
@@ -104,7 +104,7 @@ pub struct Factors {
     pub zone_rtt: String,
 }
 
-/// Defaults for results that were written before a factor could be varied.
+/// The values that a factor gets in results that were written before it could be varied.
 mod unvaried {
     pub(super) fn system() -> String {
         "ackmark".to_owned()

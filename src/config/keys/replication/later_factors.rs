@@ -1,8 +1,8 @@
 //! The factors that were added after the fields of [`Factors`] were released.
 //!
-//! That struct cannot gain a field, so they are kept in its only extensible member, the map
-//! `group`. In a result they are fields like the others. They are absent at their defaults, so that
-//! a history's series continue.
+//! That struct cannot gain a field without breaking its users, so they are kept in its only
+//! extensible member, the map `group`. In a result they are fields like the others. They are absent
+//! at their defaults, so that new results still match earlier ones in a history.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use crate::config::keys::factor::{Factor, Level, setting};
 
 const OVERRIDES: &str = "preset_overrides";
 
-/// These factors follow the released ones in a cell's name.
+/// The factors that are not fields of [`Factors`]. They follow the others in a cell's name.
 pub(crate) const FACTORS: &[Factor<Factors>] =
     &[setting(PRESET, Level::Block, PRESET, PRESET, |factors| {
         factors.preset().unwrap_or(Preset::Default.name()).to_owned()
@@ -64,7 +64,7 @@ impl Factors {
     }
 }
 
-// The fields that `Factors::group` is stored as.
+// The JSON fields into which the map `Factors::group` is split in a result.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub(super) struct Stored {
     /// The values of those keys of `[group]` that a matrix can vary; absent without a consumer

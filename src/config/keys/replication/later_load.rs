@@ -23,8 +23,9 @@ keys! {
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct LaterLoad in "load" {
         /// The number of independent producers, each of which writes to all partitions and batches
-        /// as the library in client does. They need a fixed rate and no faults. With 0, the load
-        /// generator's threads divide the partitions among themselves instead.
+        /// like the library that the key client names. They need a fixed rate, no faults and no
+        /// consumer group. With 0, the load generator's threads divide the partitions among
+        /// themselves instead.
         producers: u32 = key(0, count(0..=PRODUCERS_MAX.into()));
         /// The client library whose batching the independent producers imitate. It does not change
         /// the default of any other key.

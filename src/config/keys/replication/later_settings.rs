@@ -28,16 +28,16 @@ keys! {
     /// The keys of `[cluster]` that are not fields of [`Cluster`].
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct LaterSettings in "cluster" {
-        /// A set of defaults for other keys. With default, brokers replicate as Kafka does, but
-        /// group their commits, use smaller segments and have no metadata_append_linger. With fast,
-        /// they use faster settings that keep each durability mode's guarantees and help the synced
-        /// modes most. Keys that the workload sets override the preset.
+        /// A set of defaults for other keys. With default, brokers replicate as Kafka does, except
+        /// that waiting appends share a sync, segments are smaller and metadata_append_linger is 0.
+        /// With fast, they use faster settings that keep each durability mode's guarantees and help
+        /// the synced modes most. Keys that the workload sets override the preset.
         preset: Preset = key(Preset::Default, choice(&Preset::ALL));
         /// The round-trip time that is added to every connection between zones. Without zones, each
         /// broker is its own zone.
         zone_rtt: Duration = key(Duration::ZERO, RoundTrip);
-        /// The most by which each emulated round trip is randomly shorter or longer; at most
-        /// zone_rtt.
+        /// The most by which each emulated round trip is randomly shorter or longer; at most the
+        /// shortest of zone_rtt and controller_rtt that is not 0.
         zone_jitter: Duration = key(Duration::ZERO, RoundTrip);
         /// The zone of the load generator under zone_rtt; own means a zone without brokers. It
         /// defaults to the first of zones, or to own if there are none.
@@ -45,16 +45,17 @@ keys! {
         /// The round-trip time that is added between brokers and controllers. With 0, zone_rtt
         /// applies.
         controller_rtt: Duration = key(Duration::ZERO, RoundTrip);
-        /// Under the remote WAL, the local.retention.ms of the cells' topics. Comprehensive
-        /// republishing into another zone's bucket skips segments older than this. No segment is
-        /// deleted.
+        /// The local.retention.ms of the cells' topics, which matters only under the remote WAL
+        /// with republish = "comprehensive". A new leader that uploads its log again because a
+        /// bucket is lost then skips segments older than this. No segment is deleted.
         local_retention: Option<Duration> = key(None, super::storage::TimeLimit);
-        /// Above 1, a leader streams records to a pipelined follower without waiting for its next
-        /// fetch. The bytes in flight are then limited to this number times
-        /// replica_fetch_bytes_max. It does not apply to the remote WAL.
+        /// Above 1, a leader streams records to a follower without waiting for its next fetch. The
+        /// bytes in flight are then limited to this number times replica_fetch_bytes_max. It needs
+        /// fetch_pipeline = "pipelined", and does not apply to the remote WAL.
         fetch_depth: usize = key(1, count(1..=1_024));
-        /// How much a commit group may hold. With bounded, it is one write of at most about 1 MiB.
-        /// With whole, it takes all of a partition's waiting appends.
+        /// How much a commit group (the appends that share a sync) may hold. With bounded, it is
+        /// one write of at most about 1 MiB. With whole, it takes all of a partition's waiting
+        /// appends to one segment, in up to 16 writes.
         group_commit: GroupCommit = key(GroupCommit::Bounded, choice(&GroupCommit::ALL));
         /// When the segments of the page-cache mode are written to the disk. With at-roll, they are
         /// synced when they roll, as in Kafka. With paced, write-back also follows the appends
@@ -87,8 +88,8 @@ impl Table for LaterMatrix {
 
 static DEFAULTS: LazyLock<LaterSettings> = LazyLock::new(LaterSettings::plain);
 
-/// Stores the later settings. It is empty while every key has its default, so that a constant can
-/// be built without repeating the defaults.
+/// The storage of a [`LaterSettings`]. It is empty while every key has its default, so that a
+/// constant can be built without repeating the defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Holder(Option<Box<LaterSettings>>);
 
@@ -101,7 +102,8 @@ impl Holder {
 }
 
 impl Cluster {
-    /// Returns the later settings as `[cluster]` has them. A cell's own `zone_rtt` may differ.
+    /// Returns the keys of `[cluster]` that are not fields of this struct. A cell's own `zone_rtt`
+    /// may differ.
     pub(crate) fn later_settings(&self) -> &LaterSettings {
         self.zones.later.get()
     }
@@ -120,7 +122,8 @@ impl Cluster {
         Engine::of(kind, self.later_settings().engines.get(position).copied())
     }
 
-    /// Replaces the zones. An assignment to the field would reset the later settings.
+    /// Replaces the zones, but keeps the [`LaterSettings`] that are stored inside them. An
+    /// assignment to the field would reset those.
     pub(crate) fn set_zones(&mut self, zones: Zones) {
         let replaced = std::mem::replace(&mut self.zones, zones);
         self.zones.later = replaced.later;

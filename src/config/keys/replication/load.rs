@@ -33,8 +33,8 @@ keys! {
         /// consecutive rounds of steady_round show a steady state.
         duration: Duration = key(Duration::from_secs(5), Length);
         /// The duration of each trial load in the search for the highest sustained rate.
-        // In 2 s, an overload of 3 % leaves the cluster 60 ms behind, which can be told from a slow
-        // sync.
+        // The default is 2 s: in that time, an overload of 3 % leaves the cluster 60 ms behind,
+        // which can be told from a slow sync.
         saturation_probe: Duration = key(Duration::from_secs(2), time_above_zero());
         /// The number of times that the matrix is run. Repeats are interleaved: every cell runs
         /// once before any runs again.
@@ -46,7 +46,8 @@ keys! {
         /// The most unanswered produce requests per connection
         /// (max.in.flight.requests.per.connection). It defaults to 5 if matrix.system includes
         /// kafka.
-        // Kafka's default of 5 would turn an open loop into a closed one.
+        // The default is 256, because with Kafka's 5 the limit would hold records back, and turn an
+        // open loop into a closed one.
         in_flight_max: usize = key(256, count(1..=65_536));
         /// The size of the largest record batch that a producer builds (batch.size); at most
         /// cluster.message_bytes_max.
@@ -61,9 +62,9 @@ keys! {
         /// The fraction of each payload that compression can remove.
         // The default is zero, so that no layer can shrink the writes (spec/measurement.md M35).
         compressibility: f64 = key(0.0, Ratio);
-        /// Which failed batches are sent again: none, only those known not to be appended
-        /// (if-refused), or all. It defaults to if-refused with faults, and to until-acknowledged
-        /// with idempotence.
+        /// Which failed batches are sent again: none (never), only those known not to be appended
+        /// (if-refused), or all (until-acknowledged). It defaults to if-refused with faults, and to
+        /// until-acknowledged with idempotence.
         retry: Retry = key(Retry::Never, choice(&Retry::ALL));
         /// Whether producers are idempotent, so that a retried batch is appended only once
         /// (enable.idempotence).
@@ -157,8 +158,8 @@ keys! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct FlushTable in "flush" {
         /// The number of unsynced records at which a partition is synced (flush.messages).
-        // At 2000 records/s this is a sync every 50 ms, so that p50 shows the page cache and p99
-        // the sync.
+        // With the default, 2000 records/s cause a sync every 50 ms, so that p50 shows the page
+        // cache and p99 the sync.
         messages: u64 = key(100, count(1..=UNBOUNDED));
         /// The longest time that a record stays unsynced before a sync starts (flush.ms).
         interval: Duration = key(Duration::from_secs(1), time_above_zero());
@@ -185,7 +186,8 @@ pub enum Mode {
     Open,
     /// Closed loop: a record waits for the response to the previous one.
     Closed,
-    /// A record waits only for a free slot in the request window.
+    /// Maximum throughput: a record waits only until its connection has fewer than `in_flight_max`
+    /// requests in flight.
     Max,
 }
 

@@ -21,8 +21,8 @@ use crate::kafka::types::{
 pub const RECORD_BYTES_MIN: u64 = 32;
 
 /// Declares the keys of the matrix in the order in which cells nest, the last varying fastest.
-/// `block` has the keys that define a block of cells, `cluster` the other settings that its cluster
-/// is started with, and `cell` those that may differ on one cluster.
+/// `block` has the system, the engine and the durability mode, `cluster` the other settings that a
+/// cluster is started with, and `cell` those that may differ on one cluster.
 macro_rules! matrix {
     (
         block { $($block:tt)* }

@@ -21,15 +21,15 @@ const FAST: &[(&str, &str, Modes)] = &[
 type Modes = fn(DurabilityMode) -> bool;
 const ALL: Modes = |_| true;
 
-/// The key's name in `[cluster]`, in `[matrix]` and among a cell's factors.
+/// The name of the key `preset` in `[cluster]`, in `[matrix]` and among a cell's factors.
 pub(crate) const PRESET: &str = "preset";
 
 /// A set of defaults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Preset {
-    /// The brokers behave as Kafka's do.
+    /// No default is changed, so the brokers replicate much as Kafka's do.
     Default,
-    /// The fastest settings with the same guarantees.
+    /// Faster settings that keep each durability mode's guarantees.
     Fast,
 }
 
@@ -94,7 +94,8 @@ impl Cluster {
             LaterSettings { preset, presets: Vec::new(), ..self.later_settings().clone() };
         let mut changed = Vec::new();
         for &(key, value, applies_to) in preset.rows() {
-            // Where no segment expires, recycling adds nothing to `fallocate` but its padding.
+            // Without a retention limit no segment expires, so `recycle` would act like
+            // `fallocate`, and only add padding to each write.
             let is_futile = value == "recycle" && self.retention_bytes.is_none();
             let value = if is_futile { "fallocate" } else { value };
             let written = Scalar::Text(value.to_owned());

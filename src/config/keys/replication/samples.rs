@@ -25,8 +25,8 @@ impl Samples {
     pub(crate) const VALUE_BYTES_MAX: usize = 1 << 20;
     /// The most bytes of a payload file that are used.
     pub(crate) const BYTES_MAX: usize = 64 << 20;
-    /// The most values that are read. With this many within `BYTES_MAX`, the mean length is
-    /// certainly too short, so further values need no memory.
+    /// The most values that are read. If this many fit into `BYTES_MAX`, their mean length is below
+    /// the minimum, so the file is rejected and further values need not be stored.
     pub(crate) const COUNT_MAX: usize = 2 * Samples::BYTES_MAX / RECORD_BYTES_MIN as usize;
 
     /// Parses `text` with one value per line, as `kafka-producer-perf-test` does.
@@ -110,7 +110,7 @@ impl Samples {
     }
 }
 
-/// The values are the user's data, and are never printed.
+/// Prints only the number of samples, because the values are the user's data.
 impl fmt::Debug for Samples {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} samples", self.count())

@@ -30,8 +30,8 @@ pub struct Zones {
     names: Vec<String>,
     /// The load generator's zone in a multi-host run.
     load: Option<String>,
-    /// The cluster's later settings, which are stored here because `Cluster` cannot gain a field:
-    /// see [`super::later_settings`].
+    /// The keys of `[cluster]` that were added after `Cluster` was released, and are stored here
+    /// because it cannot gain a field: see [`super::later_settings`].
     pub(super) later: Holder,
 }
 

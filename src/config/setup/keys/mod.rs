@@ -1,4 +1,4 @@
-//! Lists every producer key of each client library, and what a verdict does with it.
+//! Lists every producer key of each client library, and what `ackmark verdict` does with it.
 //!
 //! `scripts/check_producer_keys.py` checks the two tables against the clients' own listings.
 
@@ -9,9 +9,11 @@ use crate::config::workload::Client;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
     Applied,
-    /// The key is not modelled, and any value but the default can change the verdict.
+    /// The load generator does not imitate the key, and any value but the default can change the
+    /// verdict.
     Unmodelled,
-    /// The key is a timeout that is not modelled. Only a short one makes records fail.
+    /// The key is a timeout that the load generator does not imitate. Only a short one makes
+    /// records fail.
     Timeout,
     /// The key has no effect on the load.
     Harmless,

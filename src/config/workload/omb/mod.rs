@@ -60,7 +60,8 @@ const UNPACED_RATE: u64 = 10_000_000;
 /// is planned.
 const UNPACED_BYTES_PER_S: u64 = 100_000_000;
 
-/// Reads `WORKLOAD` or `WORKLOAD,DRIVER`.
+/// Reads an OpenMessaging Benchmark workload. `file` is its path, optionally followed by a comma
+/// and the path of a driver file.
 ///
 /// # Errors
 /// [`ConfigError`] if a file cannot be read, is not a YAML mapping, or has a value that is not
@@ -181,7 +182,8 @@ impl Translation<'_> {
                 self.matrix.push(format!("rate = [\"{rate}/s\"]"));
                 return Ok(rate * record_bytes);
             }
-            // The search for the saturation needs acknowledgements.
+            // A rate of 0 becomes the highest sustained rate, unless `acks` is 0: the search for
+            // that rate needs acknowledgements.
             0 if driver.acks != "0" => self.matrix.push("rate = [\"100%\"]".to_owned()),
             _ => {
                 self.note("producerRate", "producers send as fast as they can");
@@ -229,7 +231,7 @@ impl Translation<'_> {
     fn times(&mut self, backlog_minutes: u64) -> Result<(), ConfigError> {
         let test = self.yaml.whole("testDurationMinutes", None, 0..=INT_MAX)?;
         let mut minutes = test + backlog_minutes;
-        // OMB runs without end at 0.
+        // With a test duration of 0, OMB runs without end.
         if test == 0 || minutes > MINUTES_MAX {
             self.note("testDurationMinutes", "the run ends after 24 hours");
             minutes = MINUTES_MAX;

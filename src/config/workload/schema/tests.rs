@@ -155,7 +155,8 @@ fn the_bounds_are_the_reader_s() {
                 verdict(table, key, &value)
             };
             bounds += 2;
-            // A record's true limit is that of its batch, less the batch's own bytes.
+            // The real limit of `record_bytes` is that of a batch, less 128 bytes for the batch's
+            // header and framing.
             let spare = if key == "record_bytes" { 128 } else { 0 };
             for good in [i128::from(least), i128::from(most) - spare] {
                 judge(good).unwrap_or_else(|error| panic!("{good}: {error}"));
@@ -188,12 +189,14 @@ fn the_choices_and_defaults_are_the_reader_s() {
                     assert!(clashes, "{error}");
                 }
             }
-            // Keys that clash with others' defaults are tried beside other values.
+            // Set the key explicitly to its default. If that would conflict with other keys'
+            // defaults, `verdict` changes those.
             let spelled_out = verdict(table, key, &wrap(&item["default"]))
                 .unwrap_or_else(|error| panic!("{error}"));
             let is_varied = table == "matrix" && Varied::KEYS.contains(&key.as_str());
             let has_group = table == "group" || is_varied;
-            // A group's heartbeats are tried beside a longer session.
+            // `verdict` sets a longer session timeout along with `heartbeat_interval`, so that
+            // workload is not the default one.
             let is_beside = (table, key.as_str()) == ("group", "heartbeat_interval");
             if key == "engine" {
                 // Naming the default engine rules out the fallback to epoll.
