@@ -85,8 +85,8 @@ impl Workload {
     fn padding_per_s(&self, cell: &Cell, rate_per_s: u64) -> u64 {
         let (layout, preparation) = self.storage_method(cell);
         let is_direct = cell.durability.is_direct() && cell.system != SystemKind::Kafka;
-        // Only direct writes and recycled files are padded, and under the journal layout segments
-        // get so few writes that their padding is negligible.
+        // Only direct writes and recycled files are padded. Under the journal layout, segments get
+        // few and large writes, so their padding is negligible.
         if layout == LogLayout::Journal || !(is_direct || preparation == Preparation::Recycle) {
             return 0;
         }

@@ -1,5 +1,5 @@
-//! Describes a user's producers and brokers, as given by the flags and properties files of `ackmark
-//! verdict`.
+//! Describes a user's producers and brokers, as given by the flags and properties files of a
+//! verdict: a run that judges whether the requirement in `--need` is met.
 //!
 //! This setup is part of the requirement that a verdict checks. The workloads, the evaluation, the
 //! summary and the dry run derive from it.
@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use self::brokers::Flushing;
 use self::producers::Producers;
 
-/// The message that follows the name of a `--producer-config` file that sets no key that `ackmark
-/// verdict` applies (see [`Setup::uses_defaults`]).
+/// The message that follows the name of a `--producer-config` file that sets no key that ackmark
+/// applies to its producers (see [`Setup::uses_defaults`]).
 pub(crate) const USES_DEFAULTS: &str = "sets nothing that a verdict applies, so the producers' defaults \
     are used wherever no flag or --command-config gives a value";
 

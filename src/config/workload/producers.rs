@@ -20,9 +20,8 @@ impl Workload {
     }
 }
 
-/// Reads a payload file, or returns its samples if they are still in memory. A command such as
-/// `ackmark verdict` parses many workloads that name the same file, and a pipe can be read only
-/// once.
+/// Reads a payload file, or returns its samples if they are still in memory. `ackmark survey`
+/// parses many workloads that name the same file, and a pipe can be read only once.
 pub(crate) fn read_samples(path: &str) -> Result<Arc<Samples>, String> {
     static IN_USE: Mutex<BTreeMap<String, Weak<Samples>>> = Mutex::new(BTreeMap::new());
     let mut in_use = IN_USE.lock().unwrap_or_else(PoisonError::into_inner);

@@ -104,7 +104,7 @@ keys! {
         /// (broker.session.timeout.ms).
         session_timeout: Duration = key(Duration::from_secs(9), time_above_zero());
         /// The controllers' election timeout (controller.quorum.election.timeout.ms). A controller
-        /// starts an election after three to four times this time without hearing from the quorum's
+        /// starts an election after 1 to 1.5 times this time without hearing from the quorum's
         /// leader. It applies only with 3 controllers.
         controller_election_timeout: Duration = key(Duration::from_secs(1), time_above_zero());
         /// The longest time that the controller waits to batch metadata records before it appends

@@ -1,4 +1,5 @@
-//! Lists every producer key of each client library, and what `ackmark verdict` does with it.
+//! Lists every producer key of each client library, and what a verdict (a run with `--need`) does
+//! with it.
 //!
 //! `scripts/check_producer_keys.py` checks the two tables against the clients' own listings.
 
