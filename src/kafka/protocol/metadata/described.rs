@@ -47,7 +47,8 @@ impl ClusterMetadata {
     }
 
     /// Returns the log settings (retention, segments, flushes) of `topic`, or the cluster-wide ones
-    /// if `None`. A setting whose default comes from the broker's node file has no default entry.
+    /// if `None`. A setting whose default comes from the broker's configuration file has no default
+    /// entry.
     pub(crate) fn described_log_configs(&self, topic: Option<&str>) -> Vec<DescribedConfig> {
         let fixed = log_policy::fixed(topic.unwrap_or_default());
         let topic = topic.map(|name| ConfigResource::Topic(name.to_owned()));

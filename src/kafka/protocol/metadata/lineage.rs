@@ -1,36 +1,38 @@
 //! The lineage of a metadata log: the sequence of its timelines, by which brokers' copies of the
-//! log are compared.
+//! log are compared. A timeline is the stretch of the log that one active controller wrote.
 //!
 //! A log forks only when the controllers are restored from a backup or emptied, and offsets cannot
-//! be compared beyond a fork. The branch with the latest rebuild counts as the cluster's history.
-//! Without a rebuild, it is the branch that stayed longer on the last common timeline or, if both
-//! left it at the same offset, the one that did so earlier.
+//! be compared beyond a fork. The branch with the latest rebuild from a broker's copy counts as the
+//! cluster's history. Without a rebuild, it is the branch that stayed longer on the last common
+//! timeline or, if both left it at the same offset, the one that did so earlier.
 
 use std::cmp::Reverse;
 
 use super::timeline::{MetadataMark, Timeline};
 use crate::kafka::types::{LeaderEpoch, Offset};
 
-/// The maximum number of takeovers that a broker sends; a longer lineage is omitted. At five
-/// integers per takeover, this stays far below the limit on a request's elements.
+/// The maximum number of controller takeovers that a broker lists when it describes its metadata; a
+/// longer list is omitted. At five integers per takeover, this stays far below the limit on a
+/// request's elements.
 const TAKEOVERS_SENT_MAX: usize = 10_000;
 
-/// The placeholder start time of the timeline that a rebuild begins. A real time cannot be used,
-/// because all voters must write identical records.
+/// The placeholder for `Takeover::began_ms` that marks a rebuild of the metadata from a broker's
+/// copy. A real time cannot be used, because all voters must write identical records.
 pub(super) const REBUILD_MS: i64 = -1;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Takeover {
     pub(super) start: Offset,
     pub(super) timeline: Timeline,
-    /// The wall-clock time at which the timeline began, in milliseconds, or 0 if the release that
-    /// wrote it did not record that.
+    /// The wall-clock time at which this controller took over, in milliseconds, or 0 if the release
+    /// that wrote it did not record that. `REBUILD_MS` marks a metadata rebuild.
     pub(super) began_ms: i64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Lineage {
-    /// The takeovers, each of which began a timeline, earliest first.
+    /// The controller takeovers in the metadata log, earliest first. Each began a new stretch of
+    /// the log with its own id (a timeline).
     pub(super) takeovers: Vec<Takeover>,
     pub(crate) end: Offset,
 }
@@ -38,7 +40,8 @@ pub(crate) struct Lineage {
 impl Lineage {
     pub(crate) const EMPTY: Lineage = Lineage { takeovers: Vec::new(), end: Offset::ZERO };
 
-    /// The diverging epoch for a broker that has missed a rebuild. No timeline has this epoch.
+    /// The diverging epoch and offset with which a controller answers the metadata fetch of a
+    /// broker that has missed a metadata rebuild. No stretch of the metadata log has this epoch.
     pub(crate) const SUPERSEDED: (LeaderEpoch, Offset) = (LeaderEpoch(0), Offset::ZERO);
 
     pub(crate) fn mark(&self) -> MetadataMark {
@@ -70,8 +73,8 @@ impl Lineage {
         rebuilds.map(|pair| pair[1].began_ms).max()
     }
 
-    /// Encodes the lineage as five 32-bit integers per takeover, which a broker sends together with
-    /// its `MetadataMark`.
+    /// Encodes the history of controller takeovers as five 32-bit integers each, which a broker
+    /// sends to describe its copy of the metadata.
     pub(crate) fn to_words(&self) -> Vec<i32> {
         if self.takeovers.len() > TAKEOVERS_SENT_MAX {
             return Vec::new();
@@ -88,10 +91,11 @@ impl Lineage {
         self.takeovers.iter().flat_map(words).collect()
     }
 
-    /// Decodes the lineage of a broker that has sent `mark` and `words`.
+    /// Decodes another broker's history of controller takeovers from `words`, and from `mark`,
+    /// which says where its metadata ends.
     ///
-    /// An earlier release sends no `words`. Its timeline is then looked up in this lineage and, if
-    /// it is not there, assumed to follow this lineage.
+    /// An earlier release sends no `words`. The last takeover that `mark` names is then looked up
+    /// in this history and, if it is not there, assumed to follow it.
     pub(crate) fn of_other(&self, mark: MetadataMark, words: &[i32]) -> Lineage {
         let join = |high: i32, low: i32| (i64::from(high) << 32) | i64::from(low.cast_unsigned());
         let takeover = |words: &[i32; 5]| Takeover {

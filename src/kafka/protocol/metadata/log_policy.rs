@@ -26,7 +26,8 @@ const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 const NEVER: &str = "9223372036854775807";
 const INT_MAX: i64 = i32::MAX as i64;
 
-/// Every log setting with its default, or `None` if the default comes from the broker's node file.
+/// Every log setting with its default, or `None` if the default comes from the broker's
+/// configuration file.
 pub(super) const KEYS: [(&str, Option<&str>); 11] = [
     (RETENTION_MS, Some("-1")),
     (RETENTION_BYTES, Some("-1")),
@@ -70,8 +71,8 @@ pub(crate) fn check_fixed(topic: &str, key: &str, value: &str) -> Result<(), Con
 pub(crate) struct LogPolicy {
     pub(crate) retention_ms: Option<u64>,
     pub(crate) retention_bytes: Option<u64>,
-    /// `local.retention.ms`. The remote WAL's comprehensive republishing skips segments older than
-    /// this.
+    /// `local.retention.ms`. When a topic has `ackmark.remote.wal.republish=comprehensive`,
+    /// segments older than this are not uploaded to the remote WAL again.
     pub(crate) local_retention_ms: Option<u64>,
     pub(crate) segment_bytes: Option<u64>,
     pub(crate) segment_ms: Option<u64>,

@@ -4,16 +4,17 @@ use std::sync::Arc;
 
 use super::{ClusterMetadata, PartitionRegistration};
 
-/// The amount by which offsets and leader epochs are raised, so that they exceed those of the lost
-/// changes. At one change per second, using up this many takes 194 days. A leader epoch has room
-/// for 63 rebuilds.
+/// The amount by which offsets and leader epochs are raised when outdated metadata is put back into
+/// use, so that they exceed those of the changes it lacks. At one change per second, using up this
+/// many takes 194 days. A leader epoch has room for 63 such raises.
 const STEP: i32 = 1 << 24;
-/// The number of producer ids to skip: each lost record may have allocated a block of 1000.
+/// The number of producer ids to skip when outdated metadata is put back into use: each record that
+/// it lacks may have allocated a block of 1000.
 const PRODUCER_ID_STEP: i64 = 1000 * STEP as i64;
 
 impl ClusterMetadata {
-    /// Discards everything that lost changes may have invalidated, and keeps topics, assignments
-    /// and settings.
+    /// Discards everything in this outdated metadata that its missing changes may have invalidated,
+    /// and keeps topics, assignments and settings.
     ///
     /// Afterwards no broker is registered and no replica is eligible, so that an unclean recovery
     /// compares the logs of all replicas.

@@ -1,19 +1,21 @@
 //! The records that are appended to a broker's copy of the metadata when the controllers are
 //! rebuilt from it.
 //!
-//! An absent broker may have acted on later changes, which the rebuild supersedes. Its replicas may
-//! still become leaders, so the rebuild skips the leader epochs and producer ids that those changes
-//! could have used.
+//! An absent broker may have acted on later changes, which the copy lacks and the rebuild discards.
+//! That broker's replicas may still become leaders, so the rebuild skips the leader epochs and
+//! producer ids that those changes could have used.
 
 use super::lineage::REBUILD_MS;
 use super::{ClusterMetadata, MetadataMark, PartitionRegistration, Record, Timeline};
 use crate::kafka::types::crc::crc32c;
 use crate::kafka::types::{BrokerEpoch, BrokerId};
 
-/// The number of leader epochs that a rebuild skips. A replica's restart uses two epochs, so this
+/// The number of leader epochs that are skipped when the controllers' metadata is rebuilt from a
+/// broker's copy, which may lack later elections. A replica's restart uses two epochs, so this
 /// covers 5,000 restarts.
 const SKIPPED_EPOCHS: i32 = 10_000;
-/// The number of producer ids that a rebuild skips: `SKIPPED_EPOCHS` blocks of 1000.
+/// The number of producer ids that are skipped when the metadata is rebuilt from a broker's copy:
+/// `SKIPPED_EPOCHS` blocks of 1000.
 const SKIPPED_PRODUCER_IDS: i64 = 1000 * SKIPPED_EPOCHS as i64;
 
 impl ClusterMetadata {

@@ -14,11 +14,12 @@ use super::{ClusterMetadata, ConfigResource, Record};
 use crate::kafka::types::{BrokerId, LeaderEpoch, Offset};
 
 const RESOURCE: ConfigResource = ConfigResource::Broker(BrokerId(-1));
-/// The prefix of the key that stores a timeline's id. The timeline's first offset follows,
-/// zero-padded so that the keys sort by offset.
+/// The prefix of the configuration key that stores the id of a timeline (the records that one
+/// active controller wrote). The timeline's first offset follows, zero-padded so that the keys sort
+/// by offset.
 const KEY_PREFIX: &str = "ackmark.timeline.";
-/// The prefix of the key that stores the wall-clock time at which a timeline began. The timeline's
-/// first offset follows.
+/// The prefix of the configuration key that stores the wall-clock time at which a controller took
+/// over. The offset of that controller's first record follows.
 const TIME_PREFIX: &str = "ackmark.takeover-ms.";
 
 /// The id of a timeline: the records that one active controller wrote.
@@ -76,17 +77,19 @@ fn parse(key: &str, value: &str) -> Option<(Offset, Timeline)> {
     Some((Offset(key.strip_prefix(KEY_PREFIX)?.parse().ok()?), Timeline(value.parse().ok()?)))
 }
 
-/// Identifies a metadata log up to an offset.
+/// Identifies the contents of a metadata log up to `end`, so that a copy of it can be compared with
+/// another log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MetadataMark {
-    /// The timeline of the last record.
+    /// The id of the stretch of the log, written by one active controller, that holds the last
+    /// record.
     pub(crate) timeline: Timeline,
     pub(crate) end: Offset,
 }
 
 impl MetadataMark {
-    /// Returns the mark that a metadata fetch carries, or `None` if its sender does not know
-    /// timelines.
+    /// Returns the timeline id and end offset that a broker's metadata fetch carries, or `None` if
+    /// `last_epoch` holds no timeline id, as from an earlier release.
     pub(crate) fn of_fetch(last_epoch: Option<LeaderEpoch>, end: Offset) -> Option<MetadataMark> {
         let epoch = last_epoch.filter(|epoch| epoch.0 >= Timeline::FIRST.0)?;
         Some(MetadataMark { timeline: Timeline(epoch.0), end })
@@ -100,9 +103,9 @@ impl ClusterMetadata {
         settings.filter_map(|(key, value)| parse(key, value))
     }
 
-    /// Returns the same as [`ClusterMetadata::divergence`], except that it returns
-    /// [`Lineage::SUPERSEDED`] if the broker has missed a rebuild of this log. `words` is the
-    /// broker's encoded lineage.
+    /// Returns the same as [`ClusterMetadata::divergence`], except that a divergence is reported as
+    /// [`Lineage::SUPERSEDED`] if the broker has missed a rebuild of this metadata log. `words` is
+    /// the broker's encoded history of controller takeovers.
     pub(crate) fn diverging_epoch(
         &self,
         mark: MetadataMark,
@@ -124,9 +127,10 @@ impl ClusterMetadata {
         Lineage { takeovers, end: self.end_offset() }
     }
 
-    /// Returns `None` if this log continues the one that `mark` identifies. Otherwise returns the
-    /// diverging epoch for a fetch response: the mark's timeline and the offset at which it ends in
-    /// this log, or offset 0 if this log lacks it.
+    /// Returns `None` if this metadata log continues the copy that `mark` describes. Otherwise
+    /// returns the diverging epoch for a fetch response: the id of the copy's last timeline (one
+    /// controller's records), and the offset at which that ends in this log, or offset 0 if this
+    /// log lacks it.
     pub(crate) fn divergence(&self, mark: MetadataMark) -> Option<(LeaderEpoch, Offset)> {
         let mut end = self.end_offset();
         let all = self.timelines().chain([(Offset::ZERO, Timeline::FIRST)]);

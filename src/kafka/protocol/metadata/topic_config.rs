@@ -22,7 +22,8 @@ pub const ISR_EXPAND: &str = "ackmark.isr.expand";
 /// The key that chooses between KIP-966 as written and released Kafka, where the two differ.
 pub const COMPAT: &str = "ackmark.compat";
 
-/// The key that says which records a new leader uploads to the remote WAL again.
+/// The key that says which records a new leader uploads again to the remote WAL, the object store
+/// through which followers replicate.
 pub const REPUBLISH: &str = "ackmark.remote.wal.republish";
 const REPUBLISHES: &str = "minimal, none, comprehensive or optimized";
 

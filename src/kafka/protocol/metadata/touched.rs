@@ -58,9 +58,9 @@ impl Touched {
     /// Returns the inputs for the replica of `id`, in order.
     ///
     /// A partition's state and its topic's settings come in one input, as of the end of `metadata`:
-    /// with either ahead of the other, a leader could commit under a min ISR that the controller
-    /// no longer assumes. Shipped Kafka applies partitions first, then settings
-    /// (spec/kip966.md 1.2 item 7).
+    /// with either ahead of the other, a leader could commit under a min ISR that the controller no
+    /// longer assumes. Under `ackmark.compat = kafka-4.2` they come separately, the partition
+    /// first, as in released Kafka (spec/kip966.md 1.2 item 7).
     pub fn inputs(
         &self,
         metadata: &ClusterMetadata,

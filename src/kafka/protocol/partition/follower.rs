@@ -5,10 +5,10 @@
 //! next fetch, which therefore waits for the sync. A pipelined follower reports its durable offset
 //! in a separate field (see [`FetchPipeline`]).
 //!
-//! Restarting the log at the leader's log start offset takes several syncs, during which that
-//! offset may advance again. The follower therefore *runs ahead* of its log files: it fetches like
-//! a pipelined follower, and acknowledges offset 0 until the files have caught up. That cannot
-//! admit it to the ISR, because this leader's high watermark is above 0.
+//! Emptying the log and restarting it at the leader's log start offset takes several syncs, during
+//! which that offset may advance again. The follower therefore *runs ahead* of its log files: it
+//! fetches like a pipelined follower, and acknowledges offset 0 until the files have caught up.
+//! That cannot admit it to the ISR, because this leader's high watermark is above 0.
 //!
 //! Source: spec/kip966.md 1.2 (6), 1.7.
 
@@ -20,8 +20,8 @@ use super::local::{Local, Term};
 use super::message::{BatchSpan, FollowerFetch, Output};
 use crate::kafka::types::{BrokerId, ErrorCode, FetchPipeline, LeaderEpoch, MonotonicTime, Offset};
 
-/// A fetch for a topic that the leader does not know yet is retried after the backoff divided by
-/// this.
+/// A fetch for a topic that the leader does not know yet is retried after
+/// `replica.fetch.backoff.ms` divided by this number.
 const UNKNOWN_TOPIC_BACKOFF_DIVISOR: u32 = 20;
 
 /// The follower's state.
@@ -32,19 +32,20 @@ pub(super) struct Follower {
     pub(super) waits: Waits,
     /// Leader epoch of a fetch to this same leader that was in flight when a newer epoch began.
     superseded: Option<LeaderEpoch>,
-    /// Whether the follower fetches without waiting for its log files. This is true from a log
-    /// restart in this leader epoch until the files have reached the log start offset.
+    /// Whether the follower fetches without waiting for its log files. This is true from when the
+    /// log is emptied and restarted at the leader's log start offset, in this leader epoch, until
+    /// the files have reached that offset.
     runs_ahead: bool,
 }
 
 /// What a follower is waiting for. Each state is ended by one kind of input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Waits {
-    /// The follower waits for the response to its fetch at the log end offset. Unless it is
-    /// pipelined, its log is durable up to that offset.
+    /// The follower waits for the response to its fetch at the log end offset. Unless it fetches
+    /// without waiting for its syncs (pipelined), its log is durable up to that offset.
     Answer,
-    /// The follower waits until its log, including any truncation or restart, is durable. Then it
-    /// fetches.
+    /// The follower waits until its log is durable, including any truncation or reset to a new
+    /// start offset. Then it fetches.
     Durable {
         /// The earliest time of that fetch.
         not_before: MonotonicTime,
@@ -148,8 +149,8 @@ impl Follower {
         }
     }
 
-    /// Handles the news that the log files now reflect a truncation, a restart or a new log start
-    /// offset.
+    /// Handles the news that the log files now reflect a truncation, an emptying of the log, or a
+    /// new log start offset.
     pub(super) fn stored(&mut self, local: &Local, out: &mut Vec<Output>) {
         match self.waits {
             Waits::Durable { not_before } => self.fetch_next(local, not_before, out),
@@ -189,8 +190,8 @@ impl Follower {
             }
             if start > Offset::ZERO && truncation.to <= start {
                 // Leader epochs before a log start offset are forgotten, so the logs may also
-                // differ below the truncation offset, which may even lie inside a batch. Restart
-                // the log instead of truncating it.
+                // differ below the truncation offset, which may even lie inside a batch. Empty the
+                // whole log instead of truncating it.
                 self.restart(local, truncation.to.max(fetched.leader_start), out);
                 self.runs_ahead = fetched.leader_start > Offset::ZERO;
             } else {
@@ -214,7 +215,8 @@ impl Follower {
         follow_high_watermark(local, fetched.leader_high_watermark, out);
         local.log.raise_log_start(fetched.leader_start);
         if let Some(first) = spanning {
-            // The files must also store the log start offset, which lies inside that batch.
+            // The log files must also store the new log start offset, which lies inside the first
+            // fetched batch.
             local.outdate_files(first.base_offset);
         }
         let refused_all = count == 0 && !fetched.batches.is_empty();
@@ -235,7 +237,8 @@ impl Follower {
         let retry_at = now.plus(local.settings.fetch_backoff);
         let asked = self.waits == Waits::LeaderOffsets;
         if request_leader_epoch != self.term.leader_epoch {
-            // The next fetch to the same leader was held back behind this one, so it backs off. A
+            // A fetch of an older leader epoch has failed. If it went to the current leader, the
+            // next fetch was queued behind it, and now waits for `replica.fetch.backoff.ms`. A
             // fetch to another leader is unaffected.
             if self.forget_superseded(request_leader_epoch) && self.waits == Waits::Answer {
                 self.fetch_next(local, retry_at, out);
@@ -247,8 +250,9 @@ impl Follower {
         } else {
             match error {
                 ErrorCode::FencedLeaderEpoch => self.waits = Waits::NewEpoch,
-                // Wait until the files have stored the last restart, so that restarts do not queue
-                // up faster than they are stored.
+                // The log files do not yet reflect the last truncation or emptying of the log. Wait
+                // for them before fetching again, so that such resets do not queue up faster than
+                // they are stored.
                 ErrorCode::OffsetOutOfRange if local.has_stale_files() => {
                     self.runs_ahead = false;
                     self.fetch_next(local, now, out);
@@ -283,13 +287,15 @@ impl Follower {
         }
         let mut next = now;
         if leader.end < local.log.log_end_offset {
-            // This happens only after an unclean election, and committed records may be lost.
+            // The leader's log is shorter than this one. That happens only after an unclean
+            // election, and committed records may be lost.
             self.cut(local, leader.end, out);
         } else if leader.start > local.log.log_end_offset {
             self.restart(local, leader.start, out);
             self.runs_ahead = true;
         } else {
-            // Back in range, so there is nothing to repair. Back off to avoid a tight loop.
+            // The log end offset is within the leader's range again, so there is nothing to repair.
+            // Delay the next fetch to avoid a tight loop.
             next = now.plus(local.settings.fetch_backoff);
         }
         self.fetch_next(local, next, out);
@@ -297,9 +303,9 @@ impl Follower {
 
     /// Sends the next fetch at the log end offset, or starts waiting until it may be sent.
     ///
-    /// A classic follower first waits until its log is durable. Unless it runs ahead, any follower
-    /// also waits for its files to store a truncation or restart: the fetch may admit it to the
-    /// ISR, after which the other replicas may be removed.
+    /// A follower that is not pipelined first waits until its log is durable. Unless `runs_ahead`
+    /// is set, any follower also waits for its files to store a truncation or an emptying of the
+    /// log: the fetch may admit it to the ISR, after which the other replicas may be removed.
     fn fetch_next(&mut self, local: &Local, not_before: MonotonicTime, out: &mut Vec<Output>) {
         let log = &local.log;
         let is_behind_start = local.files.is_some() && log.durable_offset < log.log_start_offset;
@@ -374,7 +380,8 @@ impl Follower {
         assert!(self.superseded.is_none_or(|epoch| epoch < self.term.leader_epoch));
     }
 
-    /// Notes the response to a fetch of an older epoch. Returns whether it was the superseded one.
+    /// Notes the response to a fetch of an older leader epoch. Returns whether it was the fetch
+    /// that was in flight to the current leader when that leader's new epoch began.
     fn forget_superseded(&mut self, request_leader_epoch: LeaderEpoch) -> bool {
         let superseded = self.superseded == Some(request_leader_epoch);
         if superseded {
@@ -388,7 +395,8 @@ impl Follower {
     }
 }
 
-/// Returns the offset below which the leader may rely on this log.
+/// Returns the offset to acknowledge to the leader: the durable offset, or 0 while the log files do
+/// not yet reflect a truncation or an emptying of the log.
 fn acknowledged(local: &Local) -> Offset {
     if local.has_stale_files() { Offset::ZERO } else { local.log.durable_offset }
 }

@@ -11,7 +11,8 @@ use crate::kafka::types::{BrokerId, HwmGate, Offset};
 /// The leader's inputs to the decision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Question {
-    /// The min-ISR gate in force (`hwm.gate`).
+    /// The min-ISR gate in force (`hwm.gate`): the rule for whether the high watermark may advance
+    /// while the ISR is under min ISR.
     pub gate: HwmGate,
     /// The ISR size that the min-ISR gate checks: that of the committed or of the maximal ISR,
     /// depending on `gate`.
@@ -32,7 +33,8 @@ pub struct FollowerEnd {
     /// The follower's log end offset as of its last fetch. `None` before its first fetch, and while
     /// that fetch's broker epoch is newer than the local metadata.
     pub log_end_offset: Option<Offset>,
-    /// Whether the follower is in the maximal ISR.
+    /// Whether the follower is in the maximal ISR: the committed ISR plus a replica whose addition
+    /// is pending.
     pub in_maximal_isr: bool,
     /// Whether the follower is outside the maximal ISR but caught up and eligible. The high
     /// watermark waits for such a follower, so that it can join.

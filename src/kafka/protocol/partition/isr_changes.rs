@@ -20,7 +20,8 @@ pub(super) struct CommittedProposal {
 }
 
 impl Leader {
-    /// Proposes to add the follower at `index` if it meets the join rule and nothing is pending.
+    /// Proposes to add the follower at `index` to the ISR, if it has caught up enough to join and
+    /// no other ISR change is pending.
     pub(super) fn maybe_expand(
         &mut self,
         local: &mut Local,
@@ -189,7 +190,7 @@ impl Leader {
         self.refresh_followers(&local.settings, &local.peers);
         out.push(Output::ProposeIsr(proposal));
         if local.settings.isr_wait == IsrWait::None {
-            // The proposal counts as committed immediately.
+            // With `isr.wait = none`, the proposal counts as committed immediately.
             self.advance_high_watermark(local, now, out);
         }
     }

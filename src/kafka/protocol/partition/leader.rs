@@ -93,8 +93,8 @@ impl Leader {
     ) {
         let epochs_passed = metadata.leader_epoch.0 - self.term.leader_epoch.0;
         if epochs_passed > 1 {
-            // Another broker may have led in between and made followers truncate, so their progress
-            // is unknown, as for a new leader (simulation, seed 9747).
+            // Another broker may have led in the skipped leader epochs and made followers truncate,
+            // so their progress is unknown, as for a new leader.
             self.followers.clear();
         }
         self.adopt(local, metadata);
@@ -250,7 +250,8 @@ impl Leader {
         settings.min_isr.min(self.followers.len() + 1)
     }
 
-    /// Returns whether the ISR that counts as committed is under effective min ISR.
+    /// Returns whether the committed ISR is under effective min ISR. With `isr.wait = none`, a
+    /// pending proposal counts as committed.
     pub(super) fn is_under_min_isr(&self, settings: &Settings) -> bool {
         self.isr.counted(settings.isr_wait) < self.effective_min_isr(settings)
     }
@@ -308,7 +309,8 @@ impl Leader {
         self.fetches.check_invariants(local);
     }
 
-    /// Returns the error, if any, for an `acks=all` request that the high watermark has passed.
+    /// Returns NOT_ENOUGH_REPLICAS_AFTER_APPEND for an `acks=all` request that the high watermark
+    /// has passed, if the maximal ISR is under min ISR.
     fn release_error(&self, settings: &Settings) -> Option<ErrorCode> {
         let enough = self.isr.maximal_count(settings.isr_wait) >= self.effective_min_isr(settings);
         (!enough).then_some(ErrorCode::NotEnoughReplicasAfterAppend)
@@ -345,7 +347,7 @@ impl Leader {
     }
 
     /// Starts a leader epoch. Only ISR members count as caught up at its start; any other replica
-    /// would hold the high watermark back for a lag period.
+    /// would hold the high watermark back for up to `replica.lag.time.max.ms`.
     fn begin_epoch(&mut self, local: &mut Local, now: MonotonicTime) {
         self.epoch_start_offset = local.log.log_end_offset;
         local.log.epochs.assign(self.term.leader_epoch, self.epoch_start_offset);

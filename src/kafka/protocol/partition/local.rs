@@ -27,22 +27,25 @@ pub(super) struct Local {
 pub(super) struct Files {
     /// The log start offset that is stored durably, below which no crash can move it.
     pub(super) start_offset: Offset,
-    /// Whether the files do not yet reflect a truncation or restart, or the log start offset that
-    /// came with it.
+    /// Whether the files do not yet reflect a truncation or an emptying of the log, or the log
+    /// start offset that came with it.
     pub(super) are_stale: bool,
-    /// The log start offset at that truncation or restart, which the files must reach. Later ones
-    /// are not awaited, since the start may never stop advancing.
+    /// The log start offset at the last truncation or emptying of the log, which the files must
+    /// reach to be current again. Later log start offsets are not awaited, since the start may
+    /// never stop advancing.
     pub(super) awaited_start: Offset,
 }
 
 impl Local {
-    /// Returns the log start offset that others may rely on.
+    /// Returns the log start offset to report to other replicas: the one that the log files have
+    /// stored, if that is lower than the one in memory.
     pub(super) fn stored_start(&self) -> Offset {
         let start = self.log.log_start_offset;
         self.files.map_or(start, |files| files.start_offset.min(start))
     }
 
-    /// Marks the files as stale because the log was truncated to `offset` or restarted there.
+    /// Notes that the log files lag behind, because the log was truncated to `offset`, or emptied
+    /// and restarted there.
     pub(super) fn outdate_files(&mut self, offset: Offset) {
         if let Some(files) = &mut self.files {
             let (start_offset, awaited_start) =

@@ -19,7 +19,8 @@ impl Partition {
     /// changed.
     ///
     /// `start_offset` is the stored log start offset, and `has_pending_cut` says whether a
-    /// truncation or restart is not yet stored. The first call must precede the first metadata.
+    /// truncation or an emptying of the log is not yet stored. The first call must precede the
+    /// first metadata.
     pub(crate) fn step_stored(
         &mut self,
         start_offset: Offset,
@@ -30,8 +31,9 @@ impl Partition {
         let files = match local.files {
             None => Files { start_offset, are_stale: has_pending_cut, awaited_start: start_offset },
             Some(_) if has_pending_cut => return false,
-            // The files stay stale until they reach the awaited start. A log that restarted at a
-            // batch's base offset reaches a start inside that batch only once the batch is stored.
+            // After a truncation or an emptying of the log, the files stay stale until they have
+            // stored the log start offset of that moment. If that offset lies inside the first
+            // batch, they reach it only once the batch is stored.
             Some(known) => {
                 let are_stale = known.are_stale && start_offset < known.awaited_start;
                 Files { start_offset, are_stale, ..known }

@@ -18,7 +18,8 @@ pub struct RequestId(pub u64);
 pub struct Settings {
     /// `min.insync.replicas` as configured; the effective value is capped by the replica count.
     pub min_isr: usize,
-    /// The min-ISR gate of the high watermark (`hwm.gate`).
+    /// The min-ISR gate (`hwm.gate`): the rule for whether the high watermark may advance while the
+    /// ISR is under min ISR.
     pub hwm_gate: HwmGate,
     /// Whether the leader waits for the controller to commit an ISR change (`isr.wait`).
     pub isr_wait: IsrWait,
@@ -80,7 +81,8 @@ pub struct PartitionMetadata {
 pub enum Fetcher {
     /// A consumer reads up to the high watermark.
     Consumer,
-    /// A follower reads up to the log end offset, and acknowledges by its fetch offset.
+    /// A follower reads beyond the high watermark, and acknowledges with its fetch offset or with a
+    /// separate durable offset.
     Follower {
         /// The follower's broker id.
         id: BrokerId,
@@ -102,7 +104,8 @@ pub struct Fetch {
     pub current_leader_epoch: Option<LeaderEpoch>,
     /// The leader epoch of the fetcher's last record, if sent.
     pub last_fetched_epoch: Option<LeaderEpoch>,
-    /// A pipelined follower's durable offset, which it acknowledges instead of the fetch offset.
+    /// The durable offset of a follower that fetches without waiting for its syncs (pipelined),
+    /// which it acknowledges instead of the fetch offset.
     pub durable_offset: Option<Offset>,
     /// False for a pure acknowledgement, which completes at once without records.
     pub wants_records: bool,
@@ -124,7 +127,9 @@ pub struct IsrProposal {
     pub partition_epoch: PartitionEpoch,
     /// Proposed members, each with the broker epoch known to the leader (`None` skips the check).
     pub isr: Vec<(BrokerId, Option<BrokerEpoch>)>,
-    /// `LeaderRecoveryState` of the proposal (always recovered: local recovery is instant).
+    /// The proposal's `LeaderRecoveryState`. It is false in a leader's ISR changes, because local
+    /// recovery is instant. Proposals that only carry a fault report to the controller set it as a
+    /// marker.
     pub recovering: bool,
 }
 
@@ -339,13 +344,14 @@ pub struct FollowerFetch {
     pub last_fetched_epoch: Option<LeaderEpoch>,
     /// This replica's log start offset.
     pub log_start_offset: Offset,
-    /// Do not send before this (back-off after an error).
+    /// The earliest time at which to send the fetch, which is in the future after an error.
     pub not_before: MonotonicTime,
 }
 
 impl FollowerFetch {
-    /// Returns the fetch that a streaming leader anticipates once it has sent the batches up to
-    /// `last`. The new fetch acknowledges no more records than this one does.
+    /// Returns the fetch that a leader which streams records without waiting for requests assumes
+    /// to come next, once it has sent the batches up to `last`. The new fetch acknowledges no more
+    /// records than this one does.
     pub fn continued(self, last: &BatchSpan) -> FollowerFetch {
         FollowerFetch {
             offset: last.end_offset,

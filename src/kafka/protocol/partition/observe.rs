@@ -80,8 +80,8 @@ impl Partition {
         self.leading().into_iter().flat_map(|leader| leader.fetches.requests())
     }
 
-    /// Extends a follower's unsent response by what may be served by now, if the leader epoch is
-    /// still the one in its fetch.
+    /// Extends a follower's unsent fetch response to include the records that have become available
+    /// since, if the leader epoch is still the one in its fetch.
     pub(crate) fn extend_response(&self, fetch: &Fetch, response: FetchAnswer) -> FetchAnswer {
         let epoch = self.leading().map(|leader| leader.term.leader_epoch);
         let is_current = epoch.is_some() && epoch == fetch.current_leader_epoch;
@@ -154,7 +154,8 @@ impl Partition {
         })
     }
 
-    /// Returns whether this replica leads with a committed ISR under effective min ISR.
+    /// Returns whether this replica leads with a committed ISR under effective min ISR. With
+    /// `isr.wait = none`, a pending proposal counts as committed.
     pub fn is_under_min_isr(&self) -> bool {
         self.leading().is_some_and(|leader| leader.is_under_min_isr(&self.local.settings))
     }

@@ -139,8 +139,9 @@ impl FetchAnswer {
     }
 }
 
-/// Returns the range that `fetch` may read now: up to the served end for a follower, up to the high
-/// watermark for a consumer, and nothing for a pure acknowledgement.
+/// Returns the range that `fetch` may read now. A follower reads up to the log end offset, or the
+/// durable offset if followers are served only after the sync. A consumer reads up to the high
+/// watermark, and a pure acknowledgement reads nothing.
 pub(super) fn readable(fetch: &Fetch, local: &Local) -> FetchAnswer {
     let log = &local.log;
     let limit: Offset = match fetch.fetcher {

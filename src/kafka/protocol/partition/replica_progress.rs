@@ -13,7 +13,8 @@ use crate::kafka::types::{BrokerEpoch, BrokerId, MonotonicTime, Offset};
 pub(super) enum FetchEpoch {
     /// The follower has not fetched yet.
     Unseen,
-    /// The fetch carried -1: the check against metadata is skipped.
+    /// The fetch carried the broker epoch -1, so it is not checked against the broker's
+    /// registration.
     NotGiven,
     Given(BrokerEpoch),
 }
@@ -31,8 +32,9 @@ pub(super) struct ReplicaProgress {
     pub(super) in_maximal_isr: bool,
     /// The broker epoch of the follower's last fetch.
     pub(super) fetch_epoch: FetchEpoch,
-    /// The end of what followers could fetch, at this follower's last fetch. For a pipelined follower
-    /// it is updated only once the follower has reached it.
+    /// The end of what followers could fetch, at this follower's last fetch. For a follower that
+    /// reports a separate durable offset (pipelined), it is updated only once that offset has
+    /// reached it.
     pub(super) leader_end_at_last_fetch: Option<Offset>,
     /// When `leader_end_at_last_fetch` was recorded.
     pub(super) last_fetch_time: Option<MonotonicTime>,
@@ -40,7 +42,8 @@ pub(super) struct ReplicaProgress {
     pub(super) last_caught_up_time: Option<MonotonicTime>,
     /// The broker's registration.
     pub(super) peer: Option<Peer>,
-    /// For a replica outside the ISR: since when it has continuously met the join rule.
+    /// For a replica outside the ISR: since when it has continuously been caught up enough, and
+    /// eligible, to join.
     pub(super) joinable_since: Option<MonotonicTime>,
 }
 
@@ -70,9 +73,10 @@ impl ReplicaProgress {
 
     /// Records a fetch. Returns whether the acknowledged offset changed.
     ///
-    /// A classic follower keeps up if each fetch reaches the leader's end as of the previous one. A
-    /// pipelined follower always trails by what it is syncing, so that target is kept until
-    /// reached; the follower was then caught up as of the time the target was set.
+    /// An ordinary follower keeps up if each fetch reaches the leader's end as of the previous one.
+    /// A pipelined follower, which fetches while it is still syncing, always trails by the unsynced
+    /// records. Its target is therefore kept until reached, and it was then caught up as of the
+    /// time the target was set.
     pub(super) fn acknowledge(
         &mut self,
         now: MonotonicTime,

@@ -118,7 +118,8 @@ impl DeletedTopics {
         for topic in metadata.topics().filter(|topic| snapshot.topic(topic.id).is_none()) {
             self.insert(&topic.name, snapshot.next_producer_id());
         }
-        // The snapshot may also hide an ISR expansion.
+        // The snapshot may also hide an ISR expansion, by a replica that has emptied its log and
+        // forgotten the earlier producers. New producers therefore get ids from here on.
         self.latest = snapshot.next_producer_id();
     }
 
@@ -135,8 +136,8 @@ impl DeletedTopics {
     /// Returns the smallest id that should be given to a new producer.
     ///
     /// A producer with a smaller id would be taken for one that wrote to a deleted topic, or for
-    /// one that a replica forgot when it restarted its log. Such a replica must join the ISR before
-    /// it can lead, so this id advances at every ISR expansion.
+    /// one that a replica forgot when it emptied its log to catch up. Such a replica must join the
+    /// ISR before it can lead, so this id advances at every ISR expansion.
     pub(crate) fn first_new_id(&self) -> i64 {
         self.latest
     }

@@ -21,16 +21,16 @@ const READAHEAD: usize = 4;
 /// The maximum number of index entries per partition, which covers minutes of uploads at the
 /// default interval. A follower that is further behind fetches from the leader.
 const ENTRIES_MAX: usize = 10_000;
-/// The maximum number of index entries of all partitions together, divided equally among them. This
-/// many take about 80 MB of memory.
+/// The maximum number of index entries of all partitions together, divided equally among them;
+/// entries of tiered storage are never evicted for it. This many take about 80 MB of memory.
 const ENTRIES_MAX_OF_ALL: usize = 200_000;
 /// `gc.max.hold`: objects older than this are no longer offered.
 const HOLD_MAX: Duration = Duration::from_secs(15 * 60);
 /// `gc.interval`: how often to check which objects all replicas have fetched.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The initial value of a partition's released epoch and offset, before any leader has announced
-/// one.
+/// The initial value of `Partition::released`, before any leader has announced an offset that all
+/// replicas have reached.
 const NOTHING: (LeaderEpoch, Offset) = (LeaderEpoch(-1), Offset::ZERO);
 
 /// Batches of one partition in an object.
@@ -38,7 +38,7 @@ const NOTHING: (LeaderEpoch, Offset) = (LeaderEpoch(-1), Offset::ZERO);
 pub struct Slice {
     /// The partition.
     pub partition: TopicPartition,
-    /// The publisher's leader epoch.
+    /// The leader epoch of the leader that uploaded the object.
     pub publisher_epoch: LeaderEpoch,
     /// The offsets of the batches.
     pub offsets: Range<Offset>,
@@ -70,8 +70,8 @@ struct Known<T> {
 pub enum Found<'a, T> {
     /// These slices hold the records from the fetch offset to this end, in order.
     Stored(Vec<&'a T>, Offset),
-    /// The slice is in this zone's bucket, which must first be probed to see if it is readable. The
-    /// follower waits.
+    /// The records are in another zone's bucket, which must first be probed to see if it is
+    /// readable. The fields are that zone and the records' location. The follower waits.
     Unsure(&'a str, &'a T),
     /// An upload or a probe is in flight. The follower waits.
     Soon,
@@ -95,11 +95,12 @@ pub enum Role<'a> {
 /// An event to announce to other brokers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// This broker became leader, which invalidates published offsets.
+    /// This broker became leader, so what earlier leaders uploaded beyond the start of its epoch is
+    /// invalid.
     Voided(Voided),
     /// The offset that all replicas have reached has advanced.
     Released(Released),
-    /// An object was added to the slow tier.
+    /// An object was added to tiered storage.
     Tiered(Tiered),
 }
 
@@ -108,9 +109,10 @@ struct Partition<T> {
     index: Index<Known<T>>,
     /// The offset that all replicas have reached, and the epoch of the leader that announced it.
     released: (LeaderEpoch, Offset),
-    /// Whether to announce the released offset again, because a broker may have missed it.
+    /// Whether to announce again the offset that all replicas have reached, because a broker may
+    /// have missed it.
     must_repeat_release: bool,
-    /// The end of the log in the slow tier, and the leader epoch of its last record.
+    /// The end of the log in tiered storage, and the leader epoch of its last record.
     tiered: Option<(LeaderEpoch, Offset)>,
 }
 
@@ -124,7 +126,7 @@ pub struct Catalogue<T> {
     pub(super) entries_max: usize,
     /// Deletes this shard's objects.
     pub collector: Collector,
-    /// What this broker copies into the store.
+    /// The ranges that this broker must upload again as a new leader, or copy to tiered storage.
     pub copies: Copies,
     /// The reachability of other zones' buckets.
     pub reach: Reach,
@@ -157,12 +159,12 @@ impl<T> Catalogue<T> {
         let partition = self.partition(slice.partition);
         let is_other = matches!(owner, Owner::Other(..));
         if is_other && slice.offsets.end <= partition.released.1 {
-            // The slice's publisher has missed the release of these offsets. If this broker leads,
-            // it announces the release again.
+            // The slice's publisher has missed the announcement that all replicas already have
+            // these offsets. If this broker leads, it repeats that announcement.
             partition.must_repeat_release = true;
         }
         if let (Owner::Tier, Some(&(epoch, _))) = (owner, slice.epochs.last()) {
-            // The tier is filled in order, so everything before this slice is there.
+            // Tiered storage is filled in offset order, so everything before this slice is there.
             let known = partition.tiered.filter(|(_, end)| *end >= slice.offsets.end);
             partition.tiered = known.or(Some((epoch, slice.offsets.end)));
         }
@@ -200,7 +202,8 @@ impl<T> Catalogue<T> {
         self.predecessors.insert(id, zone);
     }
 
-    /// Applies a new leader's DELETE_RANGE event: see [`Index::delete_range`].
+    /// Applies a new leader's DELETE_RANGE event, which invalidates what earlier leaders uploaded
+    /// beyond the start of its epoch; see [`Index::delete_range`].
     pub fn delete_range(&mut self, voided: &Voided) {
         self.partition(voided.partition).index.delete_range(voided.epoch, voided.from);
     }
@@ -256,7 +259,7 @@ impl<T> Catalogue<T> {
         if found.is_empty() { Found::Never } else { Found::Stored(found, end) }
     }
 
-    /// Returns what a new leader republishes; see [`plan`].
+    /// Returns the offset ranges that a new leader uploads to the object store again; see [`plan`].
     pub fn plan(
         &self,
         now: MonotonicTime,
@@ -276,12 +279,12 @@ impl<T> Catalogue<T> {
         self.partitions.keys().copied()
     }
 
-    /// Returns the offset up to which the slow tier holds the records of a log with these `epochs`,
-    /// or 0 if the tier's records are from a diverged log.
+    /// Returns the offset up to which tiered storage holds the records of a log with these
+    /// `epochs`, or 0 if its records are from a diverged log.
     fn tier_end(&mut self, partition: TopicPartition, epochs: Epochs<'_>) -> Offset {
         let Some(partition) = self.partitions.get_mut(&partition) else { return Offset::ZERO };
-        // It suffices to compare the tier's last record: logs that share a record share all earlier
-        // ones.
+        // It suffices to compare the last record in tiered storage: logs that share a record share
+        // all earlier ones.
         let is_another = |&mut (epoch, end): &mut (LeaderEpoch, Offset)| {
             epoch_at(epochs, end.plus(-1)) != Some(epoch)
         };
@@ -289,12 +292,12 @@ impl<T> Catalogue<T> {
         partition.tiered.map_or(Offset::ZERO, |(_, end)| end)
     }
 
-    /// Queues the ranges that the partition's leader, in `zone`, must republish or copy to the slow
-    /// tier.
+    /// Queues the ranges that the partition's leader, in `zone`, must upload again or copy to
+    /// tiered storage.
     ///
-    /// Republishing is planned only once the previous leader's bucket and the buckets of all
-    /// indexed objects have been probed. If one of the latter still needs a probe, returns its zone
-    /// and the location of an object in it.
+    /// The repeated uploads are planned only once the previous leader's bucket and the buckets of
+    /// all indexed objects have been probed. If one of the latter still needs a probe, returns its
+    /// zone and the location of an object in it.
     pub fn find_copies(
         &mut self,
         now: MonotonicTime,
@@ -373,7 +376,7 @@ impl<T> Catalogue<T> {
                 notices.extend(partition.release(id, (*epoch, lacking.start)));
             }
             // A leader that started late cannot invalidate objects it never saw, so a follower also
-            // does it from its own log.
+            // invalidates what earlier leaders uploaded beyond the start of its log's last epoch.
             if let Role::Follows(epochs) = &role
                 && let Some(&(epoch, start)) = epochs.last()
             {
@@ -393,9 +396,11 @@ impl<T> Catalogue<T> {
                 };
                 is_there && is_wanted && now < entry.location.at.plus(HOLD_MAX)
             }));
-            // The limit shrinks as partitions are added.
+            // Evict the entries above the per-partition limit, which shrinks as partitions are
+            // added.
             forgotten.extend(partition.index.shrink(share, is_of_tier));
-            // Keep the released offset, so that late announcements count as released.
+            // Keep a partition that has no entries if the offset that all replicas have reached is
+            // known, so that objects announced late are recognised as unneeded.
             let has_announced_offsets = partition.released != NOTHING || partition.tiered.is_some();
             if role == Role::Nothing {
                 self.predecessors.remove(id);
@@ -409,8 +414,8 @@ impl<T> Catalogue<T> {
     }
 }
 
-/// Returns whether an entry belongs to the slow tier. Such entries are never evicted: they are
-/// announced only once, and an empty replica may have no other source.
+/// Returns whether an entry belongs to tiered storage. Such entries are exempt from the limit on
+/// entries: they are announced only once, and an empty replica may have no other source.
 fn is_of_tier<T>(entry: &Entry<Known<T>>) -> bool {
     entry.location.owner == Owner::Tier
 }

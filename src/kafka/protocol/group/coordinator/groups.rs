@@ -47,7 +47,7 @@ pub(super) struct Replayed {
     pub(super) reconciled: Option<reconcile::StoredGroup>,
     pub(super) offsets: BTreeMap<GroupPartition, CommittedOffset>,
     pub(super) subscriptions: Vec<reconcile::Subscription>,
-    /// Offsets of deleted topics that have no tombstone yet.
+    /// The partitions of deleted topics whose committed offsets have no tombstone yet.
     pub(super) orphans: BTreeSet<GroupPartition>,
 }
 
@@ -177,8 +177,8 @@ impl Coordinator {
 
     // --- loading ---------------------------------------------------------------------------------
 
-    /// Replays a record like [`Input::Replay`], together with the annotation that was stored with
-    /// it.
+    /// Replays a record like [`Input::Replay`]. `annotation` is the extra data stored with it: an
+    /// offset's topic id, or a KIP-848 group's subscriptions.
     pub(crate) fn replay(&mut self, record: Record, annotation: Annotation) {
         let Phase::Loading(groups) = &mut self.phase else { return };
         let group = groups.entry(record.group).or_default();

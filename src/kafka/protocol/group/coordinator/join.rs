@@ -38,7 +38,8 @@ impl Group {
         }
     }
 
-    /// Adds a new member, or first responds with MEMBER_ID_REQUIRED.
+    /// Adds a new member. A dynamic member without an id, from JoinGroup version 4 on, first gets
+    /// MEMBER_ID_REQUIRED with the id to rejoin with.
     fn join_new(&mut self, cx: &mut Scope<'_>, request: RequestId, join: Join) {
         let id = match &*join.identity.member.0 {
             "" if join.returns_with_id && join.identity.instance.is_none() => {
@@ -62,8 +63,8 @@ impl Group {
         self.on_membership_change(cx);
     }
 
-    /// Handles the JoinGroup of an existing member. This triggers a rebalance only if the member's
-    /// protocols changed or it leads a stable group.
+    /// Handles the JoinGroup of an existing member. The join triggers a new rebalance only if the
+    /// member's protocols changed or it leads a stable group.
     fn rejoin(
         &mut self,
         cx: &mut Scope<'_>,

@@ -41,7 +41,7 @@ pub(super) struct Member {
 }
 
 impl Member {
-    /// Creates a new member with its JoinGroup `request` parked.
+    /// Creates a new member whose JoinGroup `request` is waiting for its response.
     pub(super) fn new(
         now: MonotonicTime,
         id: MemberId,
@@ -107,8 +107,8 @@ impl Member {
         self.expires_at
     }
 
-    /// Returns when the member's session expires, or `None` while an existing member's request is
-    /// parked.
+    /// Returns when the member's session expires, or `None` while a member that is not new waits
+    /// for a JoinGroup or SyncGroup response.
     pub(super) fn expires_at(&self) -> Option<MonotonicTime> {
         (self.parked.is_none() || self.is_new_member).then_some(self.expires_at)
     }

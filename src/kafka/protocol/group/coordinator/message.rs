@@ -73,8 +73,8 @@ pub struct Join {
 }
 
 impl Join {
-    /// Returns whether every string is short enough to store in a record. Flexible request versions
-    /// can carry longer ones.
+    /// Returns whether every string is short enough to store in a record of the offsets topic.
+    /// Flexible request versions can carry longer ones.
     pub(super) fn fits_a_record(&self) -> bool {
         let names = self.protocols.iter().map(|(name, _)| name);
         let texts = names.chain([&self.client.id, &self.client.host, &self.protocol_type]);

@@ -1,7 +1,8 @@
-//! Committed offsets, and the completion of appends.
+//! Committed offsets, and the completion of appends to the offsets topic.
 //!
-//! A record takes effect only once it is committed, so this coordinator and the next see the same
-//! state. Source: spec/rebalancing.md 3.2, rules 7 and 11.
+//! An offset commit, or a deletion that a client requests, takes effect only once its record is
+//! committed, so this coordinator and the next see the same state. Source: spec/rebalancing.md 3.2,
+//! rules 7 and 11.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -162,7 +163,8 @@ impl Group {
             return cx.respond(request, Answer::DeleteOffsets(Err(ErrorCode::NonEmptyGroup)));
         }
         let subscriptions = self.members.iter().flat_map(|member| &member.protocols);
-        // A subscription that cannot be read may name any topic.
+        // `None` if any member's subscription cannot be decoded. Every topic then counts as
+        // subscribed, so no offset is deleted.
         let subscribed: Option<Vec<_>> =
             subscriptions.map(|(_, bytes)| topics_of?(bytes)).collect();
         let subscribed =
@@ -240,7 +242,8 @@ impl Group {
             Appending::Deleted { request, partitions } => {
                 self.offsets.forget(&partitions);
                 if self.state == State::Empty && !self.reconciling.has_members() {
-                    // The group's records are all deleted.
+                    // The tombstones for all of the group's records are committed, so reset the
+                    // group to its initial state.
                     self.generation = Generation(0);
                     self.reconciling = Reconciling::default();
                 }

@@ -52,8 +52,8 @@ impl Group {
         }
     }
 
-    /// Completes the join phase if all members and pending ids have joined and the initial delay is
-    /// over.
+    /// Completes the join phase if the group is empty, or if all members have rejoined, no id sent
+    /// with MEMBER_ID_REQUIRED is still awaited, and the initial rebalance delay is over.
     pub(super) fn try_complete_join(&mut self, cx: &mut Scope<'_>) {
         let State::PreparingRebalance(join_phase) = self.state else { return };
         let is_delayed = join_phase.initial_delay_until.is_some_and(|until| cx.now < until);

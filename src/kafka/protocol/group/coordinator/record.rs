@@ -72,7 +72,8 @@ pub struct Record {
     pub change: Change,
 }
 
-/// Extra data that newer versions of the record's value store in addition to a [`Record`].
+/// Extra data that newer format versions store in the value of an offsets-topic record, in addition
+/// to what [`Record`] holds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Annotation {
     None,

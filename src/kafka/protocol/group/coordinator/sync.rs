@@ -61,7 +61,8 @@ impl Group {
         self.appending.insert(append, Appending::Assignments(assignments));
     }
 
-    /// Completes the parked requests with the result of the metadata append.
+    /// Answers the members' waiting JoinGroup and SyncGroup requests once the append of the group's
+    /// metadata has ended with `result`.
     pub(super) fn stored(
         &mut self,
         cx: &mut Scope<'_>,

@@ -28,7 +28,7 @@ pub(super) struct Lease {
 /// The part of a rebalance that determines what a heartbeat response proves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    /// No request is in flight, or SyncGroup is.
+    /// The member is not rebalancing, or has already sent its SyncGroup.
     Settled,
     /// From sending JoinGroup until sending SyncGroup. After the join phase, heartbeats succeed
     /// although the coordinator is waiting for this member.

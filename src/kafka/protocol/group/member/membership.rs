@@ -145,8 +145,8 @@ impl Member {
         match error {
             ErrorCode::None => {}
             ErrorCode::RebalanceInProgress | ErrorCode::IllegalGeneration => {
-                // The error is stale, and ignored, if the heartbeat was sent during a rebalance or
-                // before the last assignment.
+                // Rejoin, unless the error is stale because the heartbeat was sent during a
+                // rebalance or before the last assignment.
                 if about.idle && about.applied_count == self.rebalance.applied_count() {
                     self.rebalance.join_soon(now);
                 }
@@ -155,7 +155,8 @@ impl Member {
         }
     }
 
-    /// Abandons all partitions once the lease has expired, and rejoins with the same id.
+    /// Abandons all partitions once the coordinator could have reassigned them (the lease has
+    /// expired), and rejoins with the same id.
     pub(super) fn expire_lease_if_due(&mut self, now: MonotonicTime, out: &mut Vec<Output>) {
         let is_over = self.runs_until().is_some_and(|until| until <= now);
         if self.applied.is_some() && is_over {

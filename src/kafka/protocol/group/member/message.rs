@@ -116,7 +116,8 @@ pub enum Answer {
     Heartbeat {
         /// The response's error code.
         error: ErrorCode,
-        /// The tagged field `Joined`: the in-flight JoinGroup has reached the coordinator.
+        /// Whether the member's in-flight JoinGroup has reached the coordinator, from the
+        /// response's tagged field `Joined`.
         joined: bool,
     },
     /// The response to [`Request::Reconcile`].

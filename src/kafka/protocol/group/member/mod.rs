@@ -74,7 +74,8 @@ pub struct Settings {
     /// The delay from an assignment to the next heartbeat, below `heartbeat_interval`. It should
     /// differ between members, which would otherwise heartbeat in lockstep.
     pub heartbeat_phase: Duration,
-    /// Time between heartbeats while a follow-up rebalance is expected.
+    /// The time between heartbeats while other members are revoking partitions, so that a further
+    /// rebalance is expected.
     pub followup_poll: Duration,
     /// Time between commits.
     pub commit_interval: Duration,
@@ -99,7 +100,8 @@ pub enum Input {
     /// All partitions of the subscribed topics, sent after each metadata refresh. The member joins
     /// after the first.
     Partitions(Vec<GroupPartition>),
-    /// Completes [`Output::FindCoordinator`]: the three connections are open.
+    /// Completes [`Output::FindCoordinator`]: the connections to the coordinator for rebalances,
+    /// commits and heartbeats are open.
     CoordinatorFound,
     /// The coordinator cannot be found or reached, or one of its connections broke.
     CoordinatorLost,
@@ -116,7 +118,8 @@ pub enum Input {
 /// An action for the caller. Actions are carried out in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// Close any connections to the coordinator, look it up, and open three new ones.
+    /// Close any connections to the coordinator, look it up, and open three new ones: for
+    /// rebalances, commits and heartbeats.
     FindCoordinator,
     /// Send this request.
     Send(RequestId, Request),
@@ -168,8 +171,8 @@ pub struct Member {
     settings: Settings,
     coordinator: Coordinator,
     next_request: u64,
-    /// The member id. It is kept when the lease expires, because a new id would leave the old one
-    /// in the group until it timed out.
+    /// The member id. It is kept when the member gives up its partitions after a timeout, because a
+    /// new id would leave the old one in the group until its session expired.
     id: Option<MemberId>,
     /// The newest generation received, which requests carry.
     known: Option<Generation>,
@@ -212,8 +215,9 @@ impl Member {
         }
     }
 
-    /// Returns when the lease ends. No record may be processed from that time on. Returns `None` if
-    /// there is no lease.
+    /// Returns when the member's lease ends, which is the earliest time at which the coordinator
+    /// could reassign its partitions. No record may be processed from then on. Returns `None` if
+    /// fencing is off or there is no lease yet.
     pub fn runs_until(&self) -> Option<MonotonicTime> {
         match self.settings.fencing {
             Fencing::Lease => self.lease.until(),
@@ -263,8 +267,8 @@ impl Member {
         if self.is_over {
             return;
         }
-        // The lease is checked before the input, because no input can restore the partitions of an
-        // expired lease.
+        // Check the lease (the time for which the member may process its partitions) before the
+        // input, because no input can restore the partitions once it has expired.
         self.expire_lease_if_due(now, out);
         match input {
             Input::Partitions(partitions) => match &mut self.reconciled {

@@ -17,7 +17,7 @@ pub(super) struct Offsets {
     /// The last commit failed because of a rebalance; the next waits for the new assignment.
     refused: bool,
     fetch: Option<RequestId>,
-    /// The end of the retry back-off, for both kinds of request.
+    /// The earliest time at which an OffsetFetch or OffsetCommit may be sent after one has failed.
     retry_at: Option<MonotonicTime>,
 }
 

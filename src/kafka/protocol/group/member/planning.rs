@@ -42,7 +42,8 @@ impl Planning {
         self.leads && self.has_changed
     }
 
-    /// Updates the subscribed partitions. Returns whether this member must trigger a rebalance.
+    /// Updates the subscribed partitions. Returns whether they changed and this member is the group
+    /// leader, which must then trigger a rebalance.
     pub(super) fn take_partitions(&mut self, mut partitions: Vec<GroupPartition>) -> bool {
         partitions.sort_unstable();
         partitions.dedup();

@@ -114,7 +114,8 @@ impl Rebalance {
         }
     }
 
-    /// Aborts the rebalance. The owned partitions, the timer and the old generation are kept.
+    /// Aborts the rebalance and schedules a rejoin at `join_at`. The owned partitions, the time of
+    /// any scheduled rebalance and the old generation are kept.
     fn fail(&mut self, lease: &mut Lease, join_at: MonotonicTime) {
         lease.rebalance_failed();
         self.phase = Phase::Idle;
@@ -135,8 +136,8 @@ impl Rebalance {
     /// Aborts the rebalance after the coordinator was lost, since in-flight requests will get no
     /// response.
     ///
-    /// The next coordinator cannot confirm an assignment either: while it loads, it accepts every
-    /// heartbeat, even of an old generation.
+    /// An assignment that still awaits a successful heartbeat is dropped too. The next coordinator
+    /// cannot confirm it: while it loads, it accepts every heartbeat, even of an old generation.
     pub(super) fn coordinator_lost(&mut self, lease: &mut Lease, now: MonotonicTime) {
         if !self.is_idle() {
             self.fail(lease, now);
@@ -292,8 +293,9 @@ impl Member {
         }
     }
 
-    /// Handles the response to a heartbeat sent at `sent`: an unconfirmed assignment is applied if
-    /// the lease now holds, or dropped if it is obsolete.
+    /// Handles the response to a heartbeat sent at `sent`, for an assignment that arrived after the
+    /// member's lease (its time to process records) had expired. The assignment is applied if the
+    /// heartbeat has renewed the lease, and dropped if it is obsolete.
     pub(super) fn confirm(
         &mut self,
         now: MonotonicTime,

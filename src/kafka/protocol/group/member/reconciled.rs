@@ -12,12 +12,13 @@ pub(super) struct Reconciled {
     id: MemberId,
     /// The partitions of the subscribed topics.
     partitions: Vec<GroupPartition>,
-    /// The owned partitions as last acknowledged; `None` makes the next heartbeat a full one.
+    /// The owned partitions as the coordinator last acknowledged them. `None` makes the next
+    /// heartbeat a full one, which sets every field.
     reported: Option<Vec<GroupPartition>>,
     in_flight: Option<Beat>,
     /// When the next heartbeat is due if nothing changes.
     next: MonotonicTime,
-    /// The end of the retry back-off.
+    /// The earliest time at which a heartbeat may be sent after one has failed.
     retry_at: MonotonicTime,
     /// Whether the leave heartbeat has been sent. No other heartbeat follows it.
     has_left: bool,
@@ -30,7 +31,8 @@ struct Beat {
     owned: Vec<GroupPartition>,
     /// Whether a revocation was in progress when the heartbeat was sent.
     is_revoking: bool,
-    /// Whether a full heartbeat became necessary after this one was sent, and so is still needed.
+    /// Whether a full heartbeat, which sets every field, became necessary after this one was sent,
+    /// and so is still needed.
     is_outdated: bool,
 }
 
@@ -56,7 +58,8 @@ impl Reconciled {
         }
     }
 
-    /// Makes the next heartbeat a full one, whatever the response to the one in flight.
+    /// Makes the next heartbeat a full one, which sets every field, whatever the response to the
+    /// one in flight.
     pub(super) fn require_full_heartbeat(&mut self) {
         self.reported = None;
         if let Some(beat) = &mut self.in_flight {

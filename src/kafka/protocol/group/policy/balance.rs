@@ -47,8 +47,9 @@ fn caps(kept: &[Option<usize>], member_count: usize) -> Vec<usize> {
 struct Recipients {
     share: usize,
     below: BinaryHeap<Reverse<(usize, usize)>>,
-    /// The members that will have exactly the base count of partitions once none has fewer, by
-    /// descending id. Each may take one partition of the remainder.
+    /// The members that will have exactly `share` partitions (partitions divided by members,
+    /// rounded down) once none has fewer, by descending id. Each may take one partition of the
+    /// remainder.
     at_share: Vec<usize>,
 }
 
@@ -62,8 +63,8 @@ fn recipients_below(loads: &[usize], share: usize) -> Recipients {
 }
 
 impl Recipients {
-    /// Returns the member that receives the next partition: the least loaded one below the base
-    /// count or, when none is left, each member at the base count once.
+    /// Returns the member that receives the next partition: the least loaded one with fewer than
+    /// `share` partitions or, when none is left, each member with exactly `share` once.
     fn take(&mut self) -> usize {
         let Some(Reverse((load, member))) = self.below.pop() else {
             return self.at_share.pop().expect("shares add up to all partitions");

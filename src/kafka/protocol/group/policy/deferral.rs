@@ -9,15 +9,16 @@ use super::{Deferral, ReturnMode, StateLoss};
 use crate::kafka::protocol::group::{GroupPartition, MemberId};
 use crate::kafka::types::MonotonicTime;
 
-/// The previous owner of a deferred partition.
+/// The previous owner of a partition that is left unassigned in case that owner returns.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum PreviousOwner {
     Member(MemberId),
-    /// The partition was lost before this member became group leader.
+    /// The partition's owner left before this member became group leader.
     Unknown,
 }
 
-/// What the group leader keeps from one rebalance, to distinguish lost partitions from new ones.
+/// What the group leader keeps from one rebalance, to distinguish the partitions of departed
+/// members from new partitions.
 #[derive(Clone, Debug)]
 pub(super) struct Memory {
     /// Each partition's owner after the rebalance, sorted by partition. A deferred partition keeps
@@ -27,9 +28,10 @@ pub(super) struct Memory {
     members: Vec<MemberId>,
     /// The previous owners of the deferred partitions, in order of departure.
     departed: Vec<PreviousOwner>,
-    /// The end of the delay.
+    /// The time until which departed members' partitions are left unassigned.
     deadline: Option<MonotonicTime>,
-    /// Members that owned nothing in some rebalance during the delay.
+    /// The members that owned nothing in some rebalance while the reassignment was delayed. With
+    /// `ReturnMode::AtExpiry`, they get the departed members' partitions when the delay ends.
     candidates: Vec<MemberId>,
     /// Whether the delay is the initial delay of a new group.
     forming: bool,
@@ -42,7 +44,8 @@ pub(super) struct Inputs<'a> {
     pub(super) members: &'a [&'a MemberId],
     pub(super) partitions: &'a [GroupPartition],
     pub(super) claims: &'a Claims,
-    /// The end of the delay according to the members' subscriptions, if the policy uses that.
+    /// The end of a running reassignment delay according to the members' subscriptions, for a group
+    /// leader that does not remember it.
     pub(super) hint: Option<MonotonicTime>,
 }
 
@@ -50,22 +53,22 @@ pub(super) struct Inputs<'a> {
 pub(super) struct Decision {
     /// For each partition, the member that validly claims it or to which it is returned.
     pub(super) kept: Vec<Option<usize>>,
-    /// The partitions that remain deferred.
+    /// The partitions that stay unassigned for now, grouped by their previous owner.
     waiting: Vec<Bundle>,
-    /// The end of the delay; `None` if nothing is deferred.
+    /// The time until which partitions are left unassigned; `None` if none is.
     pub(super) deadline: Option<MonotonicTime>,
     candidates: Vec<MemberId>,
     forming: bool,
 }
 
-/// The lost partitions that had the same previous owner.
+/// The unowned partitions that belonged to the same departed member.
 struct Bundle {
     origin: PreviousOwner,
     partitions: Vec<usize>,
 }
 
 impl Decision {
-    /// Returns, for each partition, whether it is deferred.
+    /// Returns, for each partition, whether it is left unassigned until the delay ends.
     pub(super) fn deferred(&self) -> Vec<bool> {
         let mut deferred = vec![false; self.kept.len()];
         for &partition in self.waiting.iter().flat_map(|bundle| &bundle.partitions) {
@@ -100,7 +103,8 @@ impl Decision {
     }
 }
 
-/// Decides what to defer. `last` is the state kept from the members' previous generation.
+/// Decides which unowned partitions stay unassigned in case their owner returns, and until when.
+/// `last` is the state kept from the members' previous generation.
 pub(super) fn decide(rule: &Deferral, round: &Inputs<'_>, last: Option<&Memory>) -> Decision {
     let kept = round.claims.valid();
     if let Some(deadline) = forming_until(rule, round, last) {
@@ -180,8 +184,8 @@ fn lost_since(round: &Inputs<'_>, memory: &Memory) -> Vec<Bundle> {
     before.into_iter().chain(by_origin).map(bundle).collect()
 }
 
-/// Returns the partitions that a new group leader treats as lost. It cannot tell lost partitions
-/// from new ones, so `rule.on_state_loss` decides for all unowned partitions.
+/// Returns the partitions whose owner a new group leader assumes to have left. It cannot tell those
+/// from new partitions, so `rule.on_state_loss` decides for all unowned partitions.
 fn lost_before(rule: &Deferral, round: &Inputs<'_>) -> Vec<Bundle> {
     let anybody_owns = (0..round.members.len()).any(|member| !round.claims.is_idle(member));
     let partitions: Vec<usize> = unowned(round).collect();
@@ -198,8 +202,8 @@ fn unowned(round: &Inputs<'_>) -> impl Iterator<Item = usize> {
     outcomes.filter(|(_, claim)| **claim == Claim::Nobody).map(|(partition, _)| partition)
 }
 
-/// Returns the members that share the lost partitions when the delay expires. If there are none,
-/// the partitions are assigned like new ones.
+/// Returns the members that share the departed members' partitions when the reassignment delay
+/// expires. If there are none, the partitions are assigned like new ones.
 fn recipients(rule: &Deferral, round: &Inputs<'_>, last: Option<&Memory>) -> Vec<usize> {
     let takes = |&member: &usize| match rule.return_mode {
         ReturnMode::Immediate => round.claims.is_idle(member),
@@ -226,8 +230,8 @@ fn returned(round: &Inputs<'_>, last: Option<&Memory>) -> Vec<usize> {
     idle.filter(|&member| is_new(member)).collect()
 }
 
-/// Gives each member in `returned` the lost partitions of one previous owner, longest departed
-/// first. Returns the remaining bundles.
+/// Gives each member in `returned` the partitions of one departed member, longest departed first.
+/// Returns the partitions that are left, grouped by previous owner.
 fn give_back(kept: &mut [Option<usize>], mut lost: Vec<Bundle>, returned: &[usize]) -> Vec<Bundle> {
     let left = lost.split_off(returned.len().min(lost.len()));
     for (bundle, &member) in lost.iter().zip(returned) {

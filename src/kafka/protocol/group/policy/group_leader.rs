@@ -45,7 +45,8 @@ struct Memory {
 
 /// The target assignment of a cooperative rebalance.
 struct Plan {
-    /// For each partition, its target member, or `None` if it is deferred.
+    /// For each partition, its target member, or `None` if it stays unassigned in case its departed
+    /// owner returns.
     targets: Vec<Option<usize>>,
     /// The time of the scheduled rebalance.
     timer: Option<MonotonicTime>,
@@ -137,7 +138,8 @@ impl GroupLeader {
         self.memories.retain(|memory| Some(memory.generation) == newest);
     }
 
-    /// Returns the targets when nothing is deferred.
+    /// Returns the balanced target assignment, for a rebalance in which no partition is held back
+    /// for a departed member.
     fn balance(
         &self,
         now: MonotonicTime,
@@ -171,9 +173,9 @@ impl Policy {
     }
 }
 
-/// Returns the end of the delay as a new group leader learns it from the subscriptions. With
-/// `delay_hint` this is the earliest that any member reports, and otherwise the one that the leader
-/// itself reports.
+/// Returns when the delay in reassigning departed members' partitions ends, as a new group leader
+/// learns it from the subscriptions. With `delay_hint` this is the earliest end that any member
+/// reports, and otherwise the one that the leader itself reports.
 fn reported_deadline(
     rule: &Deferral,
     now: MonotonicTime,
@@ -187,8 +189,8 @@ fn reported_deadline(
     remaining.map(|remaining| now.plus(remaining))
 }
 
-/// Returns the targets during a delay: nothing moves, and new partitions go to the least loaded
-/// members.
+/// Returns the target assignment while partitions are held back for departed members: nothing
+/// moves, and new partitions go to the least loaded members.
 fn wait(decision: &deferral::Decision, member_count: usize) -> Plan {
     let mut loads = Loads::count(&decision.kept, member_count);
     let place = |(kept, deferred): (&Option<usize>, bool)| match *kept {
@@ -200,7 +202,8 @@ fn wait(decision: &deferral::Decision, member_count: usize) -> Plan {
 }
 
 impl Plan {
-    /// Cancels all moves during a back-off. Returns whether it did.
+    /// Cancels the planned moves between members if the pause that is required between two revoking
+    /// rebalances is not over. Returns whether it did.
     fn apply_backoff(
         &mut self,
         now: MonotonicTime,

@@ -26,7 +26,8 @@ pub enum Policy {
     Immediate,
     /// A departed member's partitions stay unassigned for a while, in case it returns.
     Deferred(Deferral),
-    /// As `Deferred`, but only a few partitions move per rebalance.
+    /// A departed member's partitions stay unassigned for a while, as with `Deferred`, and only a
+    /// few partitions move per rebalance.
     Incremental(Deferral, Pace),
 }
 
@@ -45,22 +46,23 @@ pub struct Deferral {
     /// The longest delay, like Kafka Connect's `scheduled.rebalance.max.delay.ms`. Zero disables
     /// it.
     pub delay_max: Duration,
-    /// When a returning member gets the deferred partitions.
+    /// When a member that returns gets the partitions that were left unassigned for it.
     pub return_mode: ReturnMode,
     /// What a new group leader does with unowned partitions.
     pub on_state_loss: StateLoss,
-    /// Whether a new group leader resumes the delay from the time left that members report.
+    /// Whether a new group leader resumes a running delay from the shortest time left that any
+    /// member reports, instead of only from its own.
     pub delay_hint: bool,
     /// How long a new group waits for more members before its first assignment.
     pub initial_delay: Duration,
 }
 
-/// When a returning member gets the deferred partitions.
+/// When a member that returns gets the partitions that were left unassigned for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReturnMode {
-    /// In the rebalance in which it joins.
+    /// The member gets the partitions in the rebalance in which it joins.
     Immediate,
-    /// When the delay expires, as in Kafka Connect.
+    /// The member gets the partitions when the reassignment delay expires, as in Kafka Connect.
     AtExpiry,
 }
 
@@ -68,9 +70,10 @@ pub enum ReturnMode {
 /// partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StateLoss {
-    /// Treats them as lost and starts the delay.
+    /// The leader assumes that the unowned partitions' owners have left, and starts the
+    /// reassignment delay.
     RestartTimer,
-    /// Assigns them at once, as Kafka Connect does.
+    /// The leader assigns the unowned partitions at once, as Kafka Connect does.
     AssignNow,
 }
 

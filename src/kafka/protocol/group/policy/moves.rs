@@ -9,7 +9,8 @@ use super::balance::Loads;
 use super::claims::Claim;
 use crate::kafka::types::MonotonicTime;
 
-/// The first back-off in milliseconds, and the factor by which it grows.
+/// The first pause between consecutive revoking rebalances, in milliseconds, and also the factor by
+/// which each further pause grows.
 const BACKOFF_BASE_MS: u64 = 40;
 
 /// The progress of incremental moves.
@@ -118,12 +119,13 @@ pub(super) enum Pause {
 }
 
 impl Backoff {
-    /// Resets the back-off after a rebalance with nothing to revoke.
+    /// Resets the pause between revoking rebalances, after a rebalance with nothing to revoke.
     pub(super) fn reset(&mut self) {
         *self = Backoff::default();
     }
 
-    /// Decides whether this rebalance may revoke. The back-off is capped at `pause_max`.
+    /// Decides whether this rebalance may revoke partitions, or must pause because the previous one
+    /// did. The pause grows exponentially, up to `pause_max`.
     pub(super) fn ask(&mut self, now: MonotonicTime, pause_max: Duration) -> Pause {
         if self.until.is_none() && self.revoked && !pause_max.is_zero() {
             self.count += 1;

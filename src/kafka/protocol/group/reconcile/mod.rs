@@ -187,7 +187,9 @@ impl Group {
         Ok(is_new)
     }
 
-    /// Renews a member's session and checks its epoch.
+    /// Renews a member's session and checks its epoch. The previous epoch is accepted too if the
+    /// member owns only partitions that are still assigned to it, since it may have missed a
+    /// response.
     fn renew(&mut self, now: MonotonicTime, beat: &Heartbeat) -> Result<&mut Member, ErrorCode> {
         let id = &beat.member;
         let member = self.members.get_mut(id).ok_or(ErrorCode::UnknownMemberId)?;
@@ -278,8 +280,8 @@ impl Group {
         place.is_some_and(|place| place.holder.as_ref() == Some(id) && !place.is_revoked)
     }
 
-    /// Moves a member towards its target assignment as far as releases allow. Returns its new
-    /// epoch.
+    /// Moves a member towards its target assignment: it first revokes what it must, and then gets
+    /// the partitions that no other member still holds. Returns its new epoch.
     fn reconcile(&mut self, now: MonotonicTime, beat: &Heartbeat, epoch: i32) -> i32 {
         let id = &beat.member;
         let has_released = |partitions: &[GroupPartition]| {

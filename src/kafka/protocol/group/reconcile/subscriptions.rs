@@ -193,7 +193,8 @@ impl Group {
         names.into_iter().flat_map(|name| topics.partitions(name)).collect()
     }
 
-    /// Returns the assignor that most members ask for.
+    /// Returns `Range` if more than half of the members that name an assignor ask for it, and
+    /// otherwise `Uniform`.
     fn assignor(&self) -> Assignor {
         let votes =
             self.members.values().filter_map(|member| member.subscriber.subscription.assignor);

@@ -47,7 +47,8 @@ impl ClusterMetadata {
             .iter()
             .map(|(name, &level)| Record::FeatureLevel { name: name.clone(), level });
         let producer_ids = (self.next_producer_id > 0).then_some(Record::ProducerIds {
-            // The state does not record which broker got the last block.
+            // The metadata does not keep which broker got the last block of producer ids, so -1
+            // stands in for it.
             broker: BrokerId(-1),
             epoch: BrokerEpoch(-1),
             next_producer_id: self.next_producer_id,
