@@ -70,7 +70,8 @@ pub(crate) fn first_sibling(sysfs: &Path, cpu: usize) -> usize {
 }
 
 /// Chooses one of the `allowed` CPUs for each of the `shards` of broker `node_id`, and moves the
-/// calling thread, and every thread started later, to the CPUs that remain.
+/// calling thread, and every thread started later, to the CPUs that remain. If fewer remain than
+/// there are shards, those threads may use all allowed CPUs.
 pub(crate) fn reserve(allowed: &[usize], node_id: i32, shards: usize) -> io::Result<Vec<usize>> {
     let core_of = |cpu| first_sibling(Path::new("/sys/devices/system/cpu"), cpu);
     let (reserved, rest) = split(allowed, core_of, node_id.unsigned_abs() as usize, shards);
@@ -81,9 +82,10 @@ pub(crate) fn reserve(allowed: &[usize], node_id: i32, shards: usize) -> io::Res
 
 /// Divides the `allowed` CPUs, and returns those for the shards and those for all other threads.
 ///
-/// Shards avoid SMT siblings, and brokers with consecutive ids that were given the same CPUs choose
-/// different ones. A sync does its write-back on the calling helper thread, so if fewer CPUs remain
-/// than there are shards, the other threads may use all allowed CPUs.
+/// As far as there are enough cores, shards avoid SMT siblings, and brokers with consecutive ids
+/// that were given the same CPUs choose different ones. A sync does its write-back on the calling
+/// helper thread, so if fewer CPUs remain than there are shards, the other threads may use all
+/// allowed CPUs.
 pub(crate) fn split(
     allowed: &[usize],
     core_of: impl Fn(usize) -> usize,

@@ -1,5 +1,5 @@
-//! A shard's helper threads. Writes to one file run in order; syncs of different files overlap, so
-//! the device can serve them with one flush.
+//! A shard's helper threads, which make its blocking writes and syncs. Writes to one file run in
+//! order; syncs of different files can overlap, so the device can serve them with one flush.
 
 use std::collections::VecDeque;
 use std::io;

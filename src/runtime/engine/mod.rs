@@ -45,8 +45,8 @@ use crate::kafka::types::{Engine, Idle, MonotonicTime, Sync};
 
 /// How long an idle engine busy-polls before it sleeps, if it is configured to spin.
 ///
-/// The value is longer than any single wait on a record's path, including a write to a fast device.
-/// The same limit bounds how long another thread waits for the CPU.
+/// The value is meant to cover a single wait on a record's path, such as a write to a fast device.
+/// It also bounds how long the spinning keeps another thread from the CPU.
 const SPIN_MAX: Duration = Duration::from_micros(100);
 
 /// The number of bytes queued on a connection from which its frames are sent at once, instead of at
@@ -76,8 +76,8 @@ pub(crate) fn run<A: App>(
     }
 }
 
-/// Runs `app` like [`run`] on the [`available`] engine. This separate function avoids compiling
-/// glommio's executor for `A`.
+/// Runs `app` like [`run`] on the [`available`] engine, which is never glommio. This separate
+/// function avoids compiling glommio's executor for `A`.
 fn run_client<A: App>(app: A, limits: Limits, options: LoopOptions) -> Result<A, EngineError> {
     match uring::is_denied() {
         true => epoll::run(app, limits, options),
@@ -104,7 +104,8 @@ pub struct OperationId(pub u64);
 pub enum Route {
     /// The engine's asynchronous I/O; on `epoll`, which has none, a helper thread.
     Async,
-    /// One of the shard's helper threads, started at first use. Writes to one file keep their order.
+    /// One of the shard's helper threads, which make blocking calls on its behalf and are started
+    /// at first use. Writes to one file keep their order.
     Helper,
     /// The shard's own thread, before `submit_write` returns.
     Inline,
@@ -260,8 +261,8 @@ pub trait App {
     fn frame_placer(&self) -> Option<FramePlacer> {
         None
     }
-    /// Handles a frame that was received into the placer's memory. This is called instead of
-    /// delivering an [`Event::Frame`].
+    /// Handles a large frame that was received directly into memory that the app's [`FramePlacer`]
+    /// chose. This is called instead of delivering an [`Event::Frame`].
     #[doc(hidden)]
     fn on_placed_frame(
         &mut self,
@@ -309,17 +310,17 @@ pub trait Io {
     /// Sends one frame: a length prefix, then `head`, then the pieces of `payload` in order. Does
     /// nothing if the connection has closed.
     ///
-    /// A connection's pending frames are sent together in one system call. That happens before and
-    /// after [`App::on_batch_end`], before an inline write that waits for the device, and in
-    /// [`Io::submit_now`]. Whatever the socket does not accept then stays queued; see
-    /// [`Io::unsent_bytes`].
+    /// A connection's pending frames are sent together. That happens before and after
+    /// [`App::on_batch_end`], before an inline write that waits for the device, in
+    /// [`Io::submit_now`], and as soon as 64 KiB are pending. Whatever the socket does not accept
+    /// then stays queued; see [`Io::unsent_bytes`].
     fn send(&mut self, connection: ConnectionId, head: Bytes, payload: &[Bytes]);
     /// Returns the number of bytes that are queued for `connection` because its socket did not
     /// accept them.
     fn unsent_bytes(&self, connection: ConnectionId) -> usize;
     /// Stops or resumes reading from a connection (backpressure). Frames that were already read
-    /// completely are still delivered. While a connection is paused, the app gets a batch end
-    /// whenever the connection's unsent bytes decrease, so that it can resume.
+    /// completely are still delivered. While a connection is paused, [`App::on_batch_end`] is
+    /// called whenever the connection's unsent bytes decrease, so that the app can resume.
     fn pause_reading(&mut self, connection: ConnectionId, paused: bool);
     /// Closes the connection once its queued bytes are sent, or once the peer has accepted nothing
     /// for [`Limits::half_frame_idle_max`].

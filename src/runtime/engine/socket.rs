@@ -108,9 +108,9 @@ pub(super) fn set_no_delay(socket: &OwnedFd) -> io::Result<()> {
 /// Addresses that this process has listened on.
 static OWN_ADDRESSES: Mutex<BTreeSet<SocketAddr>> = Mutex::new(BTreeSet::new());
 
-/// Creates a listening socket whose address is shared only with the other shards of this process.
-/// SO_REUSEPORT alone would also share it with any other process of the same user, so the first
-/// socket binds without that option.
+/// Creates a listening socket whose address is shared with the other shards of this process. With
+/// SO_REUSEPORT, the bind would also succeed on an address that another process of the same user
+/// listens on, so the first socket sets that option only after it has bound.
 pub(super) fn listener(address: SocketAddr) -> io::Result<(OwnedFd, SocketAddr)> {
     let mut own = OWN_ADDRESSES.lock().unwrap_or_else(PoisonError::into_inner);
     let (socket, bound) = listen(address, own.contains(&address))?;

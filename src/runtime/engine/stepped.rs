@@ -167,8 +167,9 @@ impl SteppedLoop {
         self.sockets.insert(connection, socket);
     }
 
-    /// Reads the sockets as the reactor does: each one once, or repeatedly while large frames are
-    /// being placed. Returns whether there was anything to read.
+    /// Reads the sockets as the real event loop does: each one once, or repeatedly while large
+    /// frames are being received directly into the app's memory. Returns whether there was anything
+    /// to read.
     fn read_sockets(&mut self) -> io::Result<bool> {
         let (is_counted, now) = (self.is_counted, self.now);
         let mut has_read = false;

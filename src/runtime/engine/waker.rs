@@ -72,7 +72,8 @@ impl Waker {
         self.state.as_ref().is_some_and(|state| state.swap(AWAKE, Ordering::AcqRel) == NOTIFIED)
     }
 
-    /// Takes the pending wake, and makes the next one write to the descriptor even if the shard runs.
+    /// Clears the pending wake, and makes the next one write to the descriptor even if the shard is
+    /// not asleep.
     #[cfg_attr(not(feature = "glommio"), allow(dead_code, reason = "only glommio needs it"))]
     pub(super) fn rearm(&self) {
         if let Some(state) = &self.state {

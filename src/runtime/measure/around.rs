@@ -16,8 +16,8 @@ pub struct Span {
     pub until: MonotonicTime,
 }
 
-/// The spans of the batches in the measured period. Records that were due before or after that
-/// period are left out.
+/// The due and completion times of the batches in the measured period. Records that were due before
+/// or after that period are left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Spans {
     /// The spans that end at the acknowledgement.

@@ -1,10 +1,10 @@
-//! Attributes the bytes that a disk wrote to our processes or to others, for a single stall or a
-//! whole repeat.
+//! Attributes the bytes that a disk wrote to ackmark's processes ("ours") or to others, for a
+//! single latency stall or a whole repeat of a benchmark.
 //!
 //! The kernel charges a process when it dirties a page, which may be long before the disk writes
 //! it. The bytes that our processes have dirtied and that are not yet written are therefore a
-//! *credit*. Only what the disks write beyond that credit, and beyond the file system's own
-//! metadata, is attributed to other processes.
+//! *credit*. What the disks write beyond that credit is attributed to other processes, except for
+//! an allowance for the file system's own metadata.
 
 use super::stalls::sample::Drives;
 

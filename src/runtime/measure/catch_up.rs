@@ -8,7 +8,8 @@ use crate::kafka::types::MonotonicTime;
 /// A time later than any real one, which stands for an event that has not happened yet.
 pub(crate) const NEVER: MonotonicTime = MonotonicTime(u64::MAX);
 
-/// The period of one catch-up, from `from` to `until`.
+/// The period, from `from` to `until`, in which a lagging consumer or follower catches up with the
+/// log end.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Window {
     /// The start of the cache eviction or outage that precedes the catch-up. Records in flight
@@ -20,9 +21,11 @@ pub(crate) struct Window {
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Impact {
-    /// The latency of the records that were due during a catch-up.
+    /// The acknowledgement latency of the batches whose oldest record was due while a consumer or
+    /// follower was catching up.
     pub(crate) during: LatencyHistogram,
-    /// The latency of the records that overlapped neither a catch-up nor its preparation.
+    /// The acknowledgement latency of the batches that overlapped neither a catch-up nor the cache
+    /// eviction or outage that prepared it.
     pub(crate) outside: LatencyHistogram,
 }
 

@@ -48,12 +48,14 @@ impl LoadEvidence {
     }
 }
 
-/// The outcome of each batch in a cell with faults. Times are nanoseconds of the monotonic clock,
-/// and each range begins when the batch's oldest record was due.
+/// The outcome of each batch in a cell (one benchmarked configuration) with injected faults. Times
+/// are nanoseconds of the monotonic clock, and each range begins when the batch's oldest record was
+/// due.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct WaitEvidence {
     pub(crate) consumed: Vec<Range<u64>>,
-    /// For each batch that was given up, the time until its last attempt failed or the drain ended.
+    /// For each batch that was given up, the time until its last attempt failed, or until the wait
+    /// for outstanding responses after the load (the drain) ended.
     pub(crate) given_up: Vec<Range<u64>>,
     /// For each batch whose first attempt got an error response, the time of that response and the
     /// batch's number of records.
@@ -93,7 +95,8 @@ pub(crate) struct ProducerEvidence {
     /// Whether the topic's metadata lists the user's authorized operations without Write among
     /// them.
     pub(crate) lacks_write_permission: bool,
-    /// The produce responses that a quota throttled, including the warm-up and the drain.
+    /// The produce responses that a quota throttled, including those during the warm-up and the
+    /// final wait for outstanding responses.
     pub(crate) throttle: Throttle,
     /// The records and late records of each leader. Empty unless the load has a latency limit.
     pub(crate) by_leader: BTreeMap<BrokerId, LateCounts>,
@@ -101,13 +104,14 @@ pub(crate) struct ProducerEvidence {
     pub(crate) refusals: BTreeMap<i16, (u64, Option<String>)>,
     /// When a batch was first given up after an error response, and that response's error code.
     pub(crate) first_loss: Option<(MonotonicTime, i16)>,
-    /// The shortest time from a send to its acknowledgement, warm-up and drain included.
+    /// The shortest time from a send to its acknowledgement, including the warm-up and the final
+    /// wait for outstanding responses.
     pub(crate) fastest_response: Option<Duration>,
     pub(crate) reuse: Reuse,
 }
 
-/// How many batches were sent, and how many of them reused an already compressed body, including
-/// the warm-up. Both are zero in a cell that does not reuse bodies.
+/// How many batches were sent, and how many of them reused the already compressed records of an
+/// earlier batch, including the warm-up. Both are zero unless the load reuses compressed records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reuse {
     pub(crate) batches: u64,
@@ -160,7 +164,7 @@ pub(crate) struct LateCounts {
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct ConsumerEvidence {
-    /// Whether the cell has a measuring consumer.
+    /// Whether the load includes a consumer that reads the records back to measure their latency.
     pub(crate) is_present: bool,
     /// The rate at which the high watermarks advanced, in records per second, or `None` if no fetch
     /// response carried one.

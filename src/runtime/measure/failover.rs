@@ -1,7 +1,9 @@
 //! The timestamps of a leader failover, and the named intervals between them.
 //!
-//! This module defines the intervals E1 to E3 of spec/kip966.md 5.2, and their parts. It does no
-//! I/O: the observations come from the harness, the load generator and the metadata log.
+//! This module defines the three recovery times of spec/kip966.md 5.2, and their parts. From the
+//! loss of the leader, E1 lasts until the election, E2 until the first `acks=1` acknowledgement,
+//! and E3 until records are committed again. The module does no I/O: the observations come from the
+//! harness, the load generator and the metadata log.
 
 use std::time::Duration;
 
@@ -85,8 +87,8 @@ pub struct Marks {
     pub advanced: Vec<Mark>,
 }
 
-/// The timestamps of one leader's loss and of the recovery. A later step's timestamp is never
-/// before an earlier step's.
+/// The timestamps of one leader's loss and of the recovery. From `decided` to `answered`, a later
+/// step's timestamp is clamped so that it is not before an earlier step's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Failover {
     /// The leader that was lost.
@@ -98,7 +100,8 @@ pub struct Failover {
     pub successor: Option<(BrokerId, Successor)>,
     /// When the controller recorded that the lost leader is fenced or no longer leads.
     pub decided: Option<MonotonicTime>,
-    /// When the election of the next leader was committed and observed. This ends E1.
+    /// When the election of the next leader was committed and observed. This ends the interval that
+    /// spec/kip966.md 5.2 calls E1.
     pub elected: Option<MonotonicTime>,
     /// When the lost broker no longer led any partition of the cluster: the last such change was
     /// committed and observed.
@@ -107,10 +110,11 @@ pub struct Failover {
     pub known: Option<MonotonicTime>,
     /// When the producer's metadata showed the next leader.
     pub learned: Option<MonotonicTime>,
-    /// When the next leader's first acknowledgement arrived. This ends E2 under `acks=1`, and E3
-    /// under `acks=all`.
+    /// When the next leader's first acknowledgement arrived. This ends the interval that
+    /// spec/kip966.md 5.2 calls E2 under `acks=1`, and E3 under `acks=all`.
     pub answered: Option<MonotonicTime>,
-    /// When a consumer saw the high watermark advance under the next leader. This ends E3.
+    /// When a consumer saw the high watermark advance under the next leader. This ends the interval
+    /// that spec/kip966.md 5.2 calls E3.
     pub advanced: Option<MonotonicTime>,
 }
 
@@ -185,7 +189,8 @@ fn is_end_of(lost: BrokerId, ruling: Ruling) -> bool {
 pub enum Interval {
     /// From the loss of the leader until the controller fenced it, or replaced it without fencing.
     Detection,
-    /// From the detection until the next leader's election was committed.
+    /// From when the controller fenced or replaced the lost leader until the next leader's election
+    /// was committed.
     Election,
     /// From the election until the next leader learned of it.
     Propagation,

@@ -1,5 +1,6 @@
-//! The identity of a machine: the facts of an environment that stay the same after a reboot and on
-//! another machine of the same kind. Fingerprints, comparisons and histories are all based on it.
+//! The identity of a machine: the facts of a recorded environment that stay the same after a reboot
+//! and on another machine of the same kind. It decides whether two results count as measured on the
+//! same machine.
 
 use std::collections::{BTreeMap, BTreeSet};
 

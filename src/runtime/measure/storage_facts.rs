@@ -76,7 +76,8 @@ pub(crate) fn free_page_reporting(environment: &Value) -> Option<String> {
         .then(|| "the hypervisor's free page reporting slows buffered writes".to_owned())
 }
 
-/// Returns the warnings about a host's settings that change a mode's cost.
+/// Returns the warnings about a host's settings that change what a durability mode (such as page
+/// cache or fsync) costs.
 pub(crate) fn warnings(environment: &Value) -> impl Iterator<Item = Warning> + use<> {
     let write_back = unusual_write_back(environment, f64::INFINITY, f64::INFINITY).map(|list| {
         format!("unusual write-back settings change what the page cache costs: {list}")
@@ -88,7 +89,8 @@ pub(crate) fn warnings(environment: &Value) -> impl Iterator<Item = Warning> + u
         .map(Warning::background)
 }
 
-/// Returns the warnings about a data `directory` whose file system changes what a mode's name promises.
+/// Returns the warnings about a data `directory` whose file system makes writes take another path
+/// than the durability mode names, such as a `sync` or `dax` mount.
 pub(crate) fn directory_warnings(directory: &Value) -> impl Iterator<Item = Warning> + use<> {
     let synchronous = synchronous_setting(directory)
         .map(|setting| format!("{setting}, so every write waits for the disk, even without fsync"));

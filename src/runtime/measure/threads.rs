@@ -6,7 +6,8 @@ use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::{Builder, JoinHandle, Scope, ScopedJoinHandle};
 use std::time::Duration;
 
-/// The nice value of observer threads, which is the lowest scheduling priority.
+/// The nice value of threads that only observe a measurement, such as the metrics server. It is the
+/// lowest scheduling priority.
 const NICENESS: i32 = 19;
 
 /// Lowers the priority of the calling observer thread, so that measured threads run first when CPUs

@@ -22,7 +22,7 @@ use crate::kafka::wire;
 use crate::runtime::engine::ConnectionId;
 
 /// How long a follower fetches records directly from its leader after it failed to read an object
-/// from the object store. The specification calls this `bucket.retry`.
+/// from the object store.
 const BUCKET_RETRY: Duration = Duration::from_secs(1);
 
 impl Following {

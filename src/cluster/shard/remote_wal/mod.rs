@@ -38,15 +38,15 @@ use crate::kafka::protocol::remote_wal::{
 };
 use crate::kafka::types::{MonotonicTime, Replication, TopicPartition};
 
-/// The most uploads that one shard has in flight (`upload.max.inflight`).
+/// The most uploads to the object store that one shard has in flight.
 const IN_FLIGHT_MAX: usize = 8;
-/// The most bytes that may wait to be uploaded on one shard (`upload.unsent.max.bytes`).
+/// The most bytes of batches that may wait on one shard to be uploaded to the object store.
 const UNSENT_BYTES_MAX: usize = 64 << 20;
-/// The number of consecutive successful uploads after which a failed store counts as healthy again
-/// (`recover.successes`).
+/// The number of consecutive successful uploads after which a failed object store counts as healthy
+/// again.
 const RECOVER_SUCCESSES: u32 = 5;
-/// The number of upload intervals that a follower waits for an object before the leader sends it
-/// the records directly (`direct.after`). The wait is at least `DIRECT_AFTER_MIN`.
+/// The number of upload intervals that a follower waits for its records to reach the object store
+/// before the leader sends them directly. The wait is at least `DIRECT_AFTER_MIN`.
 const DIRECT_AFTER_INTERVALS: u32 = 4;
 const DIRECT_AFTER_MIN: Duration = Duration::from_millis(100);
 

@@ -2,7 +2,9 @@
 //! through mio, and threads make the disk calls that `uring` hands to the kernel.
 //!
 //! Readiness is edge-triggered, so a socket counts as readable until a read has emptied it. Each
-//! connection is read at most once per batch of events, which keeps a fast peer from starving others.
+//! connection is read at most once per batch of events, which keeps a fast peer from starving
+//! others. Only while large frames go directly into the app's memory is it read again, up to a
+//! limit in bytes.
 
 mod readers;
 mod timer;

@@ -11,18 +11,18 @@ use bytes::{Bytes, BytesMut};
 
 use super::{FrameReader, LENGTH_BYTES};
 
-/// The size in bytes of the smallest frame that is offered to the placer. Smaller frames gain
-/// little, because a log copies up to two blocks of a frame anyway. The value stays below 64 KiB so
-/// that the requests of a producer with that limit still qualify.
+/// The size in bytes of the smallest frame that the app is offered to receive directly into its own
+/// memory. Smaller frames gain little, because a log copies up to two blocks of a frame anyway. The
+/// value stays below 64 KiB so that the requests of a producer with that limit still qualify.
 pub(crate) const PLACED_BYTES_MIN: usize = 48 << 10;
-/// The number of bytes at the start of a frame (its head) that the placer sees. They hold the
-/// longest topic name and a client id of similar length.
+/// The number of bytes at the start of a frame (its head) that the app sees before it chooses
+/// memory for the frame. They hold the longest topic name and a client id of similar length.
 const HEAD_BYTES: usize = 768;
-/// The length in bytes of a short read, which has space for a small frame followed by the head of a
-/// large one.
+/// The length in bytes of the short reads that follow a frame received into the app's memory. One
+/// has space for a small frame followed by the first `HEAD_BYTES` of a large one.
 const LOOKAHEAD_BYTES: usize = 1024;
-/// The number of short reads without a placed frame after which a connection returns to full-size
-/// reads.
+/// The number of short reads (of `LOOKAHEAD_BYTES`) after which a connection returns to full-size
+/// reads, if no further frame has gone into the app's memory.
 const SHORT_READS: u8 = 4;
 
 /// Memory for one frame. Its bytes keep their address.
@@ -76,7 +76,8 @@ struct Arriving {
 
 /// A [`FrameReader`] that offers large frames to a [`FramePlacer`].
 pub(in crate::runtime::engine) struct PlacingReader {
-    /// The reader for frames that are not placed. Its buffer is empty while a frame is `arriving`.
+    /// The reader for frames that do not go into the app's memory. Its buffer is empty while a
+    /// frame is `arriving`.
     pub(in crate::runtime::engine) plain: FrameReader,
     placer: Option<FramePlacer>,
     is_outgoing: bool,
@@ -131,8 +132,8 @@ impl PlacingReader {
         self.plain.is_full() || (was_short && length == LOOKAHEAD_BYTES)
     }
 
-    /// Returns whether reads are currently limited to the end of a frame or a head, so that a read
-    /// may leave received data in the socket.
+    /// Returns whether reads are currently kept short, so that the next large frame can go directly
+    /// into the app's memory. Such a read may leave received data in the socket.
     pub(in crate::runtime::engine) fn is_placing(&self) -> bool {
         self.short_reads > 0
     }
@@ -160,9 +161,9 @@ impl PlacingReader {
         Ok(frame.map(Frame::Plain))
     }
 
-    /// Offers the frame at the front of `plain` to the placer. A frame that has already arrived
-    /// completely stays in `plain`, but if the placer accepts it, short reads are still switched on
-    /// for the next frames.
+    /// Lets the app choose memory for the frame at the front of `plain`. A frame that has already
+    /// arrived completely stays in `plain`, but if the app offers memory for it, the next reads are
+    /// still kept short, so that the next frame can go there directly.
     fn offer(&mut self, frame_bytes: usize) {
         let arrived = &self.plain.buffer[LENGTH_BYTES..];
         let (Some(placer), Some(head), false) =

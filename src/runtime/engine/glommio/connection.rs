@@ -27,7 +27,8 @@ use super::shard::Shard;
 use crate::runtime::measure::clock;
 
 /// The most bytes that one read takes from a socket. The value is well above a 64 KiB segment with
-/// its framing, because a read that fills its buffer costs an extra pass over glommio's rings.
+/// its framing, because after a read that fills its buffer, the task pauses to let glommio poll its
+/// io_uring rings.
 const READ_BYTES_MAX: usize = 256 * 1024;
 /// The most pieces passed to one `sendmsg`. Further pieces take another call.
 const SEND_PIECES_MAX: usize = 64;
@@ -395,8 +396,9 @@ async fn read(shard: Rc<Shard>, connection: Rc<Connection>) {
                 if let Err(length) = deliver(&shard, &connection, &mut reader) {
                     return shard.finish(&connection, CloseReason::BadFrameLength(length));
                 }
-                // Force a pass over the rings. A sender that fills every read would otherwise keep
-                // this task runnable, and glommio would not see the disk's completions.
+                // Make glommio poll its io_uring rings. A sender that fills every read would
+                // otherwise keep this task runnable, and glommio would not see the disk's
+                // completions.
                 if ring_is_due {
                     Timer::new(RING_PASS).await;
                 }

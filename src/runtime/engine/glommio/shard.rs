@@ -205,8 +205,8 @@ impl Shard {
                     File::release(file).await;
                 });
             }
-            // io_uring would pass a buffered write to a worker thread. A direct pwrite costs a
-            // tenth of that.
+            // io_uring would pass a buffered write to a worker thread. Calling pwrite on this
+            // thread costs a tenth of that.
             (Route::Async, Sync::None) => {
                 let result = helper::perform(&write, file.fd.as_raw_fd());
                 self.written(write.operation, result);

@@ -109,7 +109,7 @@ fn next_job<Job>(jobs: &Receiver<Job>) -> Option<Job> {
 }
 
 /// Performs `write` and its sync on the calling thread, and returns when both are done. A partial
-/// write is continued, and a write of zero bytes is an error.
+/// write is continued, and a system call that makes no progress is an error.
 pub fn perform(write: &Write, fd: RawFd) -> io::Result<()> {
     perform_vectored(write, &[], fd)
 }

@@ -24,9 +24,9 @@ const SEND_PIECES_MAX: usize = 64;
 /// room to spare.
 const SEND_PIECES_FEW: usize = 8;
 
-/// The most bytes read from one connection in one batch of events while its frames are being
-/// placed, which takes one read per frame. The value equals what a single read of small frames can
-/// return.
+/// The number of bytes after which one connection is not read again in the same batch of events. It
+/// applies while large frames are received directly into the app's memory, which takes one read per
+/// frame. The value equals what a single read of small frames can return.
 pub(in crate::runtime::engine) const READ_ON_BYTES_MAX: usize = 512 << 10;
 
 /// The number of low bits of a connection id that hold its slot. The bits above count the
@@ -209,7 +209,8 @@ impl<B: Backend> Reactor<B> {
                 return id;
             }
         };
-        // Frames are not placed on a TLS connection, because TLS decrypts into the plain reader.
+        // On a TLS connection, frames cannot be received directly into the app's memory, because
+        // TLS decrypts into the ordinary read buffer.
         let placer = self.placer.clone().filter(|_| self.tls.is_none());
         let reader = PlacingReader::new(self.response_bytes_max, placer, true);
         let id = self.add_connection(stream, reader, now);

@@ -26,7 +26,8 @@ use super::{
 use crate::kafka::types::MonotonicTime;
 use crate::runtime::measure::clock;
 
-/// An event or a placed frame that waits to be passed to the app.
+/// An event, or a frame that was received directly into the app's memory, that waits to be passed
+/// to the app.
 pub(super) enum Delivery {
     Event(Event),
     /// The arguments of [`App::on_placed_frame`].

@@ -190,8 +190,8 @@ impl Reactor<Uring> {
         }
     }
 
-    /// Handles a write's results `wrote` and `synced`, and passes any unwritten remainder to a
-    /// helper thread.
+    /// Handles the results of a write (`wrote`) and of its sync (`synced`), and passes any
+    /// unwritten remainder to a helper thread.
     ///
     /// A write that fails or is short cancels its linked sync, whose result is then ignored. A sync
     /// that fails is never repeated, since the kernel may have dropped the dirty pages.

@@ -26,8 +26,8 @@ const FIRST_TIMER: u64 = 1 << 62;
 /// of its own. A timeout per wait would start and cancel a kernel timer each time, which can cost
 /// two exits from a virtual machine.
 const TIMER_MIN: Duration = Duration::from_millis(5);
-/// The longest duration of a timer. A superseded timer is not cancelled but left to expire, so this
-/// bounds how long it lingers.
+/// The longest duration of a timer. When an earlier deadline needs a new timer, the old one is not
+/// cancelled but left to expire, so this bounds how long it lingers.
 const TIMER_MAX: Duration = Duration::from_secs(1);
 /// IORING_ENTER_GETEVENTS.
 const GET_EVENTS: u32 = 1;
@@ -184,7 +184,7 @@ impl Ring {
     /// so and the eventfd need not be read. Otherwise only the next write does.
     pub(super) fn watch(&mut self, eventfd: RawFd) {
         let poll = opcode::PollAdd::new(types::Fd(eventfd), libc::POLLIN as u32);
-        // A kernel with this flag has multishot polls.
+        // A kernel that grants `coop_taskrun` (5.19) also has multishot polls.
         self.push(poll.multi(self.flags.coop_taskrun).build(), WATCH);
         self.is_watching = true;
     }

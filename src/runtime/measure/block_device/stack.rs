@@ -15,8 +15,8 @@ pub(crate) struct Pool {
     pub(crate) redundancy: Redundancy,
 }
 
-/// The redundancy of a pool: of every `stored` bytes that its devices write, `data` bytes are
-/// payload rather than mirror copies or parity.
+/// The redundancy of a file system that spans several devices: of every `stored` bytes that its
+/// devices write, `data` bytes are payload rather than mirror copies or parity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Redundancy {
     data: u64,

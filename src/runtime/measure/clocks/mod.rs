@@ -29,8 +29,8 @@ pub struct Sighting {
 }
 
 impl Sighting {
-    /// Builds a sighting from `clock`'s reading `shown`, taken between the local times `asked` and
-    /// `answered`.
+    /// Estimates the offset of the remote `clock` from its reading `shown`, which was taken between
+    /// the local times `asked` and `answered`.
     pub fn new(
         clock: ClockId,
         shown: MonotonicTime,
@@ -46,9 +46,9 @@ impl Sighting {
         self.round_trip_ns.div_ceil(2)
     }
 
-    /// Returns whether `next`, taken `age` later, should replace this sighting. It should if it is
-    /// at least as precise as this one after allowing for drift, or if the two contradict each
-    /// other.
+    /// Returns whether the offset measurement `next`, taken `age` later, should replace this one.
+    /// It should if it is at least as precise as this one after allowing for drift, or if the two
+    /// contradict each other.
     pub(crate) fn is_superseded_by(&self, next: &Sighting, age: Duration) -> bool {
         let drifted_ns = (age.as_nanos() / NS_PER_DRIFTED_NS) as u64;
         next.uncertainty_ns() <= self.uncertainty_ns() + drifted_ns
@@ -70,7 +70,7 @@ impl PartialEq for Clocks {
 impl Eq for Clocks {}
 
 impl Clocks {
-    /// Keeps the sighting with the shortest round trip for each clock.
+    /// Keeps, for each remote clock, the offset that was measured with the shortest round trip.
     pub fn new(sightings: impl IntoIterator<Item = Sighting>) -> Clocks {
         let mut known: Vec<Sighting> = sightings.into_iter().collect();
         known.sort_by_key(|one| (one.clock.0, one.round_trip_ns));
@@ -220,16 +220,16 @@ impl Conversion {
 pub(crate) struct ClockHistory(Arc<Mutex<BTreeMap<(u64, u64), Sighting>>>);
 
 impl ClockHistory {
-    /// Records that `sighting` applies from the local time `now` on. Returns that time on the
-    /// sighted clock.
+    /// Records that the clock offset in `sighting` applies from the local time `now` on. Returns
+    /// that time on the remote clock.
     pub(crate) fn add(&self, now: MonotonicTime, sighting: Sighting) -> MonotonicTime {
         let from = now.0.wrapping_add_signed(sighting.ahead_ns);
         self.entries().insert((sighting.clock.0, from), sighting);
         MonotonicTime(from)
     }
 
-    /// Returns the sightings of `clock` that applied during the `length` after it showed `from`, in
-    /// order. A clock's first sighting also covers all earlier times.
+    /// Returns the offset measurements of `clock` that applied during the `length` after it showed
+    /// `from`, in order. A clock's first measurement also covers all earlier times.
     pub(crate) fn during(
         &self,
         clock: ClockId,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::Setting;
 
-/// A setting and the round trip that it is configured to.
+/// The workload key that sets an emulated network delay, and the round trip that it is set to.
 type Asked = (Setting, Duration);
 
 /// The base-2 logarithm of the number of buckets for each doubling of the value.
@@ -26,7 +26,8 @@ fn middle_ns(bucket: usize) -> u64 {
     (((bucket - (shift << FRACTION_BITS)) as u64) << shift) + (1 << shift) / 2
 }
 
-/// The number of one link's frames in each bucket of hold time.
+/// The number of one link's frames in each histogram bucket of the time for which they were
+/// delayed.
 #[derive(Debug)]
 pub(super) struct Counters(Box<[AtomicU64]>);
 
@@ -42,8 +43,9 @@ impl Counters {
     }
 }
 
-/// The number of frames for each configured round trip and bucket of hold time. The text form is a
-/// list of words, each `ROUND_TRIP_NS:BUCKET:FRAMES[/controller]`.
+/// The number of frames for each configured round trip and histogram bucket of the time for which
+/// they were really delayed. The text form is a list of words, each
+/// `ROUND_TRIP_NS:BUCKET:FRAMES[/controller]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Holds(BTreeMap<(Asked, usize), u64>);
 

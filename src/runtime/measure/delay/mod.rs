@@ -25,7 +25,8 @@ pub(crate) use self::timer::Timer;
 use super::clock;
 use crate::kafka::types::MonotonicTime;
 
-/// The key of a broker's [`Holds`] in its status.
+/// The key under which a broker's status reports its [`Holds`]: the histograms of how long it
+/// really delayed its frames.
 pub(crate) const STATUS_KEY: &str = "link_delay.holds";
 /// The placeholder address under which the table holds the link to the buckets outside a broker's
 /// zone, which have no real address.
@@ -33,8 +34,9 @@ pub(crate) const OTHER_BUCKETS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr
 /// The most nanoseconds by which a link sets its timers early. Lateness beyond this comes from a
 /// busy thread rather than from the timer.
 const LEAD_MAX_NS: u64 = 100_000;
-/// The most nanoseconds by which the first frame adjusts a link's lead. The n-th frame adjusts it
-/// by at most this divided by n, until that limit has fallen to [`STEP_LAST_NS`].
+/// The most nanoseconds by which the first frame adjusts a link's lead (how early its timers are
+/// set). The n-th frame adjusts it by at most this divided by n, until that limit has fallen to
+/// [`STEP_LAST_NS`].
 const STEP_FIRST_NS: u64 = 32_000;
 const STEP_LAST_NS: u64 = 250;
 
@@ -123,7 +125,7 @@ pub(crate) struct Hold {
 }
 
 /// Both directions of a delayed path. Threads share a link without locking, because a lost update
-/// costs only one adjustment of the lead.
+/// costs only one adjustment of how early the link sets its timers.
 #[derive(Debug, Default)]
 pub(crate) struct Link {
     delay: Delay,
@@ -181,8 +183,8 @@ impl Link {
         (draw(period) * (span - passed) + draw(period + 1) * passed) / span
     }
 
-    /// Records that the frame of `hold` was passed on at `now`, and adjusts the lead by its
-    /// lateness.
+    /// Records that the frame of `hold` was passed on at `now`, and uses its lateness to adjust how
+    /// early the link sets its timers.
     pub(crate) fn arrive(&self, hold: Hold, now: MonotonicTime) {
         if hold.length_ns == 0 {
             return;
@@ -200,7 +202,7 @@ impl Link {
         self.lead_ns.store(lead_ns, Relaxed);
     }
 
-    /// Adds this link's histogram of hold times to `holds`.
+    /// Adds this link's histogram of how long it really delayed its frames to `holds`.
     pub(crate) fn add_to(&self, holds: &mut Holds) {
         holds.add((self.delay.setting, self.delay.round_trip), &self.held);
     }
@@ -262,7 +264,8 @@ pub(crate) fn routes() -> Vec<Route> {
     links().iter().map(|(&address, link)| Route { address, delay: link.delay }).collect()
 }
 
-/// How long this process has held its frames, as an entry of a broker's status.
+/// Returns, as an entry of a broker's status, the histograms of how long this process has held
+/// frames back to emulate network delay.
 pub(crate) fn status() -> (&'static str, String) {
     let mut holds = Holds::default();
     links().values().for_each(|link| link.add_to(&mut holds));

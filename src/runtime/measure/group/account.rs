@@ -34,7 +34,7 @@ pub struct Cost {
     /// Each partition's pause, by partition index.
     pub felt: Vec<PartitionPause>,
     /// Each partition's longest pause in a quiet period just before the event, as a baseline. The
-    /// period is as long as the window, but begins no earlier than the end of the previous event's
+    /// period is as long as `window`, but begins no earlier than the end of the previous event's
     /// window.
     pub quiet_ns: Vec<u64>,
     /// The number of generations whose assignments were applied.
@@ -79,8 +79,9 @@ pub struct Account {
 }
 
 impl Account {
-    /// Computes the account from `observed`, which is in time order, and the `readings` derived
-    /// from it.
+    /// Computes the rebalance costs of the injected events in `happenings`, from the members'
+    /// observations in `observed`, which are in time order, and the per-partition `readings`
+    /// derived from them.
     pub fn of(
         observed: &[Observed],
         readings: &[Reading],
@@ -124,7 +125,8 @@ impl Account {
     }
 }
 
-/// Each event's window, which ends shortly after the group's last change before the next event.
+/// Returns the period in which each event's effects are measured. It ends `SETTLED_NS` after the
+/// group's last change before the next event, or at the next event if that is sooner.
 fn windows(observed: &[Observed], happenings: &[Happening], until_ns: u64) -> Vec<Window> {
     let window = |(index, happening): (usize, &Happening)| {
         let from_ns = happening.at_ns;

@@ -30,7 +30,7 @@ pub enum Sight {
         /// The partition index.
         partition: u32,
         /// Whether the partition was revoked or released for a rejoin, as opposed to lost with the
-        /// lease.
+        /// member's place in the group.
         is_revoked: bool,
     },
     /// The member applied an assignment.

@@ -41,7 +41,7 @@ pub struct Window {
     pub until_ns: u64,
 }
 
-/// The pauses of one partition in a window.
+/// The pauses in reading one partition between a group event and the end of its rebalance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionPause {
     /// How the partition's ownership changed.
@@ -50,7 +50,7 @@ pub struct PartitionPause {
     pub pause_ns: u64,
     /// The total length in nanoseconds of the partition's pauses that exceed [`PAUSE_NOTED_NS`].
     pub lost_ns: u64,
-    /// The time without an owner.
+    /// The nanoseconds in which no member owned the partition.
     pub unowned_ns: u64,
 }
 

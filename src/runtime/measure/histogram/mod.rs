@@ -67,8 +67,9 @@ impl Percentile {
         PERCENTILES.iter().find(|percentile| percentile.name == name)
     }
 
-    /// Returns the fewest independent events for which a verdict or the regression gate may rely on
-    /// this percentile, chosen so that a hundred lie above it (spec/measurement.md M15).
+    /// Returns the fewest independent events (a batch counts once) for which a verdict or the check
+    /// for regressions may rely on this percentile, chosen so that a hundred lie above it
+    /// (spec/measurement.md M15).
     pub const fn samples_min_to_gate(&self) -> u64 {
         self.samples_min * 10
     }
@@ -111,7 +112,8 @@ pub enum HistogramError {
 /// Latencies in nanoseconds, to three significant digits from 1 ns to an hour.
 ///
 /// Invariants: `min_ns <= value_at_quantile(a) <= value_at_quantile(b) <= max_ns` for `a <= b`;
-/// `count` includes `overflow_count` and never a clock anomaly.
+/// `count` includes `overflow_count` and never a clock anomaly (a sample that would have been
+/// negative).
 #[derive(Clone, Debug)]
 pub struct LatencyHistogram {
     counts: Counts,
@@ -298,7 +300,8 @@ impl LatencyHistogram {
         self.counts.iter().chain(above).collect()
     }
 
-    /// Returns the fraction of the samples that exceed `limit`, without allocating.
+    /// Returns the fraction of the samples that exceed `limit`, to the precision of a bucket and
+    /// without allocating. Samples above the tracked range are ignored.
     pub(crate) fn share_above(&self, limit: Duration) -> f64 {
         let last = index_of(limit.as_nanos() as u64);
         let above = self.counts.iter().filter(|(value_ns, _)| index_of(*value_ns) > last);

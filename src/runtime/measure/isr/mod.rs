@@ -224,7 +224,8 @@ intervals! {
     /// The length of a period in which the ISR was below min ISR.
     UnderMinIsr = "under_min_isr", "U",
         "the ISR is smaller than min ISR";
-    /// The length of a stall caused by the closed min-ISR gate.
+    /// The length of a period in which records waited because the high watermark is held while the
+    /// ISR is below min ISR (the min-ISR gate).
     GateStall = "gate_stall", "",
         "records wait at the closed min-ISR gate";
     /// From when a broker learns that it leads until its first append.

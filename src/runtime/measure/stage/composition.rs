@@ -64,8 +64,9 @@ impl Composition {
         self.record_lingered(gaps, lags, u64::MAX);
     }
 
-    /// Counts a batch like [`Composition::record`]. The part of each lag that exceeds `late_ns`
-    /// counts as [`Stage::Linger`].
+    /// Counts a batch like [`Composition::record`]. `late_ns` is the time from when the batch was
+    /// closed until it was sent. The part of each record's wait to be sent that exceeds it counts
+    /// as [`Stage::Linger`].
     pub(super) fn record_lingered(
         &mut self,
         gaps: &Gaps,

@@ -23,8 +23,8 @@ macro_rules! stages {
         }
 
         impl Stage {
-            /// All stages: first those of a [`Gaps::path`], in its order, and then those that are
-            /// split off them afterwards.
+            /// All stages: first those of a [`Gaps::path`], in its order, and then the two that are
+            /// split off those afterwards: the event loop stall and the linger.
             pub const ALL: [Stage; Stage::COUNT] = [$(Stage::$variant,)*];
             /// The number of stages.
             pub const COUNT: usize = [$($name,)*].len();
@@ -85,7 +85,8 @@ stages! {
     Response = "response", "the leader waited for the request's other partitions, and responded";
     /// From when the leader sent the response until the load generator read it.
     Return = "return", "the response crossed back and was read by the load generator";
-    /// The part of the transfers to brokers during which the receiving event loop was stalled.
+    /// The part of the time that a request or response took to reach a broker during which that
+    /// broker's event loop was stalled.
     EventLoopStall = "event_loop_stall",
         "a request or response waited unread while a broker's event loop was stalled";
     /// From the record's intended send time until its batch was closed, if the load lingers. The
@@ -165,12 +166,14 @@ impl Gaps {
         self.path().iter().map(|(_, gap_ns)| gap_ns).sum()
     }
 
-    /// Returns the stages after the schedule lag, which are the same for all records of the batch.
+    /// Returns the stages from the send on, which are the same for all records of the batch. Only
+    /// the schedule lag before them (the wait to be sent) differs between records.
     fn after_lag(&self) -> &[(Stage, u64)] {
         &self.path[1..self.path_len]
     }
 
-    /// Returns the total length in nanoseconds of the stages after the schedule lag.
+    /// Returns the total length in nanoseconds of the stages from the send on, which is the latency
+    /// without the schedule lag.
     fn after_lag_ns(&self) -> u64 {
         self.after_lag().iter().map(|(_, gap_ns)| gap_ns).sum()
     }
@@ -333,7 +336,8 @@ impl StageHistograms {
         }
     }
 
-    /// Adds the batches of another thread. Call it before event loop stalls are split off.
+    /// Adds the batches of another thread. Call it before `split_off_stalls`, which moves the time
+    /// spent in brokers' event loop stalls to a stage of its own.
     pub(crate) fn merge(&mut self, other: StageHistograms) {
         self.stages.iter_mut().zip(&other.stages).for_each(|(own, other)| own.merge(other));
         self.sum.merge(&other.sum);

@@ -15,10 +15,11 @@ use crate::runtime::measure::storage::stalls::StalledRead;
 
 /// The stages that end when a broker reads a frame.
 const TRANSFERS: [Stage; 3] = [Stage::Send, Stage::FetchTransfer, Stage::AcknowledgeTransfer];
-/// The initial length in nanoseconds from which a transfer is examined for stalls.
+/// The initial length in nanoseconds from which a frame's transfer to a broker is kept, to be
+/// compared later with the stalls of that broker's event loop.
 const SLOW_MIN_NS: u64 = 250_000;
-/// The number of bytes of kept batches after which the threshold for a slow transfer doubles, again
-/// and again. This bounds the memory.
+/// Each time that the batches kept for their slow transfers have grown by this many bytes, the
+/// threshold for a slow transfer doubles. This bounds the memory.
 const KEPT_BYTES_PER_DOUBLING: usize = 8 << 20;
 
 /// The transfer times of all batches, with the slow batches kept individually until the brokers'

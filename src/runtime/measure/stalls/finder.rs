@@ -1,4 +1,5 @@
-//! Groups late batches into stalls, and tells the sampler when a stall is under way.
+//! Groups late batches into stalls, and tells the sampler (the thread that records the state of the
+//! brokers' threads and disks) when a stall is under way.
 //!
 //! A batch is late if its latency exceeds a [threshold](threshold_ns) that follows the median. That
 //! median is measured from the actual send, so a backlog in the load generator does not raise it.
@@ -21,12 +22,12 @@ use crate::runtime::measure::stage::{Gaps, Stage};
 /// The number of worst stalls of a repeat that are kept to find their causes. Of the other stalls,
 /// a sample of at most the same size is kept.
 const KEPT: usize = 2_000;
-/// The shortest delay, in nanoseconds, for which the sampler is called. Shorter delays end before a
-/// sample can be taken.
+/// The shortest delay, in nanoseconds, for which the state of the brokers' threads and disks is
+/// sampled. Shorter delays end before a sample can be taken.
 pub(crate) const SAMPLED_MIN_NS: u64 = 10_000_000;
 /// The delay beyond the median, in nanoseconds, from which a batch is late if the load has no
-/// latency limit. A batch that takes `NOTABLE_MEDIANS` times the median is late too. Both values
-/// are conventions.
+/// latency limit. A batch that takes `NOTABLE_MEDIANS` times the median is late too, and one below
+/// `MEDIANS_MIN` times the median never is. The two values here are conventions.
 const NOTABLE_DELAY_NS: u64 = 1_000_000;
 const NOTABLE_MEDIANS: u64 = 10;
 /// The lowest threshold for a late batch, as a multiple of the median. A batch may have to wait for
@@ -70,8 +71,9 @@ impl Hold {
         matches!(self.stage, Some(Stage::LeaderSync | Stage::FollowerSync))
     }
 
-    /// Returns the length by which holds are ranked. A sync counts one and a half times, because
-    /// the batches behind a slow sync wait about as long in other stages.
+    /// Returns the length by which a batch's stages are ranked, to find the one that delayed it
+    /// most. A sync counts one and a half times, because the batches behind a slow sync wait about
+    /// as long in other stages.
     fn weight(&self) -> u64 {
         self.length_ns + if self.is_sync() { self.length_ns / 2 } else { 0 }
     }
@@ -150,8 +152,8 @@ fn sort_by_end(episodes: &mut [Episode]) {
     episodes.sort_unstable_by_key(|episode| episode.span_ns.end);
 }
 
-/// The flags through which one finder calls the sampler. The alignment gives them a cache line to
-/// themselves.
+/// The flags through which one thread of the load generator asks for the brokers' state to be
+/// sampled during a stall. The alignment gives them a cache line to themselves.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 struct Signal {
@@ -160,7 +162,8 @@ struct Signal {
     had_late_batch: AtomicBool,
 }
 
-/// The finders of one cell. Each takes the locks only when it starts and when it finishes.
+/// The stall finders of one benchmark cell, one for each thread of the load generator. Each takes
+/// the locks only when it starts and when it finishes.
 #[derive(Debug, Default)]
 pub(crate) struct Finders {
     /// Each finder's signal, with the id of its thread.
@@ -260,13 +263,15 @@ impl Default for Finder {
 }
 
 impl Finder {
-    /// The shortest wait for which the sampler is called.
+    /// Returns the shortest wait, in nanoseconds, for which the state of the brokers' threads and
+    /// disks is sampled.
     fn sampled_ns(&self) -> u64 {
         threshold_ns(self.episodes.median_ns, Some(u64::MAX))
     }
 
-    /// Tells the sampler when the oldest request in flight was sent. The request counts as overdue
-    /// after two thirds of the sampling threshold, so that a sample can still fall within its wait.
+    /// Tells the thread that samples the brokers' state when the oldest request in flight was sent.
+    /// The request counts as overdue after two thirds of `sampled_ns`, so that a sample can still
+    /// fall within its wait.
     pub(crate) fn awaits(&self, oldest: Option<MonotonicTime>) {
         let overdue_ns = oldest.map_or(0, |sent| sent.0 + self.sampled_ns() / 3 * 2);
         self.signal.overdue_ns.store(overdue_ns, Ordering::Relaxed);

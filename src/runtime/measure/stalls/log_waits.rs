@@ -13,11 +13,13 @@ use super::spans::Spans;
 use crate::kafka::types::{Acks, BrokerId};
 use crate::runtime::measure::storage::{Awaited, LogWait};
 
-/// Each broker's log waits, converted to the load generator's clock.
+/// The periods in which each broker's logs held their writes back for a segment or for journal
+/// space, converted to the load generator's clock.
 pub(crate) type LogWaits = BTreeMap<BrokerId, Vec<LogWait>>;
 
-/// Returns the cause and the broker, if that broker's log waits cover at least half of the wait of
-/// the stall's slowest record.
+/// Returns the cause and the broker, if that broker's logs were waiting for a segment, or for
+/// journal space, during at least half of the wait of the stall's slowest record. Followers count
+/// only under `acks=all`.
 pub(crate) fn explain(
     episode: &Episode,
     acks: Acks,

@@ -51,7 +51,7 @@ pub(crate) struct Thread {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
     EventLoop,
-    /// A thread that writes and syncs commit groups for an event loop.
+    /// A helper thread that writes and syncs groups of batches for an event loop.
     Writer,
 }
 

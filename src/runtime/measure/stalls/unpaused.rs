@@ -75,7 +75,8 @@ fn scattered(index: usize, limit: u64) -> u64 {
     (((index as u64).wrapping_mul(GOLDEN) >> 32) * limit) >> 32
 }
 
-/// Returns the latencies of the sampled records that pauses did not delay.
+/// Returns the latencies of the sampled records that were not delayed by `pauses`, the periods in
+/// which the whole machine did not run.
 ///
 /// A record is left out if it was due during a pause, during an equal time after it (while the
 /// backlog is worked off), or in one of the `stalls` that pauses caused. It is also left out if it

@@ -15,7 +15,8 @@ use crate::kafka::types::{LogLayout, MonotonicTime, Preparation};
 /// The most marks (timed rolls, checkpoints and deletions), waits and flushes that are kept, of
 /// each kind. Older ones are dropped, but stay in the counters.
 const MARKS_MAX: usize = 1 << 14;
-/// The most reads after event loop stalls that are kept. Older ones are dropped.
+/// The most recorded socket reads that closely followed a stall of their event loop. Older ones are
+/// dropped.
 const STALLED_READS_MAX: usize = 1 << 16;
 /// The shortest background job, in nanoseconds, that is recorded as a flush. Even a disk of 13 GB/s
 /// takes this long to flush a segment of 64 MiB.
@@ -127,7 +128,8 @@ pub(crate) struct StorageReport {
     /// How often the broker has declared its disk hung since the process started.
     #[serde(default)]
     pub(crate) disk_hangs: u64,
-    /// Whether marks, flushes, waits or stalled reads of the requested period were dropped.
+    /// Whether some events of the requested period may have been dropped, because `marks`,
+    /// `flushes_ns`, `waits` or `stalled_reads` is at its size limit.
     pub(crate) is_truncated: bool,
 }
 
@@ -154,7 +156,8 @@ impl StorageCounters {
         self.counts[counter as usize].fetch_add(amount, Ordering::Relaxed);
     }
 
-    /// Counts a write of a commit group.
+    /// Counts one write of a group of batches. `overwrites` says whether it goes over blocks that
+    /// were written before, rather than allocating new ones.
     pub(crate) fn count_write(&self, overwrites: bool) {
         if overwrites {
             self.add(Counter::Overwrites, 1);

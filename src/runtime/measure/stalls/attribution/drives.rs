@@ -8,33 +8,39 @@ use crate::runtime::measure::stalls::cause::Cause;
 use crate::runtime::measure::stalls::sample::{Drives, Process};
 use crate::runtime::measure::stalls::spans::Spans;
 
-/// The fewest discarded bytes for which discards are blamed. Smaller discards that take long were
-/// themselves waiting for a slow disk. The value is fitted.
+/// The fewest discarded bytes for which a stall is blamed on discards (TRIM). Smaller discards that
+/// take long were themselves waiting for a slow disk. The value is fitted to stalls with known
+/// causes.
 pub(super) const DISCARD_BYTES_MIN: u64 = 32 << 20;
 /// The fewest bytes beyond the usual that count as a burst of writes. A disk of 800 MB/s writes
 /// about this amount during the shortest stall that is sampled.
 const BURST_BYTES_MIN: u64 = 8 << 20;
-/// The fraction of its best observed speed from which a disk counts as working hard. The value is
-/// fitted.
+/// The fraction of its best observed speed from which a disk counts as working hard rather than
+/// slow, so that a stall is blamed on whoever gave it the work. The value is fitted to stalls with
+/// known causes.
 const WORKING_HARD_FRACTION: f64 = 1.0 / 3.0;
 /// The fewest bytes that count as work for a disk. Less is trivial for any disk, and may be the
-/// file system's own metadata. The value is fitted, as is the number of requests below.
+/// file system's own metadata. The value is fitted to stalls with known causes, as is the number of
+/// requests below.
 pub(super) const WORK_BYTES_MIN: u64 = 1 << 20;
 const WORK_REQUESTS_MIN: u64 = 32;
-/// The mean request size in bytes from which a request's duration is explained by its size. The
-/// value is fitted.
+/// The mean size in bytes of a disk's requests from which their duration is explained by their
+/// size. The value is fitted to stalls with known causes.
 const LARGE_REQUEST_BYTES: u64 = 64 << 10;
-/// The number of requests that a wait must have had time for before the disk's speed in it is
-/// judged. Given time for four, a working disk completes more than a third of them.
+/// The number of disk requests that a record's wait must have had time for, at the disk's best
+/// speed, before the disk's speed in that wait is judged. Given time for four, a working disk
+/// completes more than a third of them.
 const REQUESTS_TO_JUDGE: u64 = 4;
-/// The shortest wait, in nanoseconds, that has enough samples to show a busy disk. The few samples
-/// of a shorter wait may all meet a request by chance, so the disk then counts as slow only if it
-/// completed almost nothing. The value is fitted.
+/// The shortest wait of a record, in nanoseconds, that has enough samples to show a busy disk. The
+/// few samples of a shorter wait may all meet a request by chance, so the disk then counts as slow
+/// only if it completed almost nothing. The value is fitted to stalls with known causes.
 pub(super) const WELL_SAMPLED_NS: u64 = 50_000_000;
-/// The fraction of a limit from which the limit counts as reached. The value is fitted.
+/// The fraction of a control group's write limit, or of the time that a disk can be busy, from
+/// which that limit counts as reached. The value is fitted to stalls with known causes.
 pub(super) const LIMIT_REACHED_FRACTION: f64 = 0.8;
-/// The length of a wait, in nanoseconds, from which a disk that only wrote the brokers' commits is
-/// blamed for not sustaining the load. The value is fitted.
+/// The length of a record's wait, in nanoseconds, from which a disk that mostly wrote the brokers'
+/// synced batches is blamed for not sustaining the load. The value is fitted to stalls with known
+/// causes.
 const OVERLOAD_NS: u64 = 500_000_000;
 
 /// The most copies of a byte that the disks are assumed to write, as a mirror or RAID 6 does.
@@ -153,8 +159,9 @@ impl Suspect<'_> {
             && (most_bytes as u64) < REQUESTS_TO_JUDGE * request_bytes.max(WORK_BYTES_MIN)
     }
 
-    /// Returns the nanoseconds of the wait in which the machine was paused. If pauses may have been
-    /// missed, stolen time beyond the usual stands in for them.
+    /// Returns the nanoseconds of the record's wait in which the whole machine was paused. If
+    /// pauses may have been missed, the CPU time that the hypervisor stole beyond the usual is
+    /// returned instead, if it is longer.
     fn paused_ns(&self) -> u64 {
         let (window, evidence) = (self.window, self.rules.evidence);
         let is_unsure = evidence.misses_short_pauses || evidence.pauses.is_none();
@@ -162,8 +169,9 @@ impl Suspect<'_> {
         window.paused_ns.max(stolen.map_or(0, |(ns, usual_ns)| ns.saturating_sub(usual_ns)))
     }
 
-    /// Returns the cause for whoever gave the disks at least two thirds of `work`. A bare majority
-    /// would not do, because some file systems write the brokers' bytes twice.
+    /// Names the cause of a stall by who gave the disks at least two thirds of `work`: the brokers
+    /// or another writer. Returns `Unknown` if no rule applies. A bare majority would not do,
+    /// because some file systems write the brokers' bytes twice.
     pub(super) fn owner(&self, work: &Work) -> Cause {
         let all = work.own_bytes + work.other_bytes + work.read_bytes + work.stray_bytes;
         let prevails = |bytes: u64, least: u64| bytes >= least && 3 * bytes >= 2 * all;

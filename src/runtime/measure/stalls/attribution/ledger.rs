@@ -30,8 +30,9 @@ impl Ledger {
                 total.own += own;
                 total.others += others;
                 credit -= own;
-                // Cap the credit at the machine's dirty bytes, because a large folio is charged
-                // whole although only a part of it may be written.
+                // `credit` is what the brokers have dirtied and the disks have not written yet. Cap
+                // it at the machine's dirty bytes, because a large folio is charged whole although
+                // only a part of it may be written.
                 if now.in_flight == 0 || last.is_none() {
                     credit = credit.min(sample.dirty_bytes.unwrap_or(credit));
                 }

@@ -30,18 +30,19 @@ use super::spans::Spans;
 use crate::kafka::types::{Acks, BrokerId};
 use crate::runtime::measure::stage::Stage;
 
-/// The fraction of a wait that memory pressure must cover to explain it. The value is fitted, and
-/// is below a half because the kernel averages pressure over the busy CPUs, so one waiting thread
-/// counts for less than its time.
+/// The fraction of a late record's wait that memory pressure (PSI) must cover to explain it. The
+/// value is fitted to stalls with known causes, and is below a half because the kernel averages
+/// pressure over the busy CPUs, so one waiting thread counts for less than its time.
 const PRESSURE_FRACTION: f64 = 0.25;
-/// How long before a wait, in nanoseconds, memory reclaim may have happened and still be blamed for
-/// the write-back during it. The value is fitted.
+/// How long before a late record's wait, in nanoseconds, memory reclaim may have happened and still
+/// be blamed for the write-back during it. The value is fitted to stalls with known causes.
 const RECLAIM_LEAD_NS: u64 = 1_000_000_000;
 /// The least memory pressure, in nanoseconds, that shows a reclaim. The kernel throttles reclaim
 /// for 100 ms when it meets pages under write-back, and [`PRESSURE_FRACTION`] of that is counted.
 const RECLAIM_WAIT_NS_MIN: u64 = 25_000_000;
-/// The fraction of the time around a wait that CPU throttling must take to count as lasting. The
-/// value is a convention.
+/// The fraction of the time around a late record's wait for which a CPU quota must have throttled a
+/// process to be blamed, even if the counter did not show it during the wait itself. The value is a
+/// convention.
 const LASTING_THROTTLE_FRACTION: f64 = 2.0 / 3.0;
 /// The rounding error of stolen time, in nanoseconds: half of the 10 ms tick in which the kernel
 /// reports it.
@@ -95,7 +96,8 @@ pub(crate) struct Rules<'a> {
     evidence: &'a Evidence,
     acks: Acks,
     median_ns: u64,
-    /// The disk ledger of each sampled process.
+    /// For each sampled process, whose bytes its disks wrote and the highest speed that they have
+    /// shown.
     ledgers: Vec<Ledger>,
     pattern: Pattern,
 }
@@ -164,7 +166,8 @@ impl<'a> Rules<'a> {
     }
 }
 
-/// Attributes a stall from the sampled states of the suspects' threads.
+/// Names the cause of a stall from the sampled thread states of the `suspects`, the processes that
+/// its slowest record can have waited for.
 fn sampled(episode: &Episode, window: &Window<'_>, suspects: &[Suspect<'_>]) -> Attribution {
     let hold = episode.hold;
     // The stage counts only if one request spent a quarter of the wait in it. Otherwise a backlog
@@ -272,8 +275,8 @@ impl Suspect<'_> {
         Finding { cause, seen_ns, broker: self.broker, kernel_wait: None }
     }
 
-    /// Returns whether a thread was in the state `holds` both before and after the wait. The record
-    /// was then acknowledged without this broker, which therefore is not in the ISR.
+    /// Returns whether a thread satisfied `holds` both before and after the record's wait. The
+    /// record was then acknowledged without this broker, which therefore is not in the ISR.
     fn is_bystander(&self, holds: &dyn Fn(&Thread) -> bool) -> bool {
         let shows = |sample: &Sample| self.threads(&sample.processes[self.index]).any(holds);
         self.window.before.is_some_and(shows) && self.window.after.is_some_and(shows)

@@ -18,12 +18,13 @@ use crate::runtime::measure::stalls::spans::Spans;
 /// The factor by which stalls in syncs must outnumber those in all other stages to count as
 /// specific to syncs. The value is a convention.
 const SYNC_STALLS_RATIO_MIN: usize = 3;
-/// The number of stalls added to the count of the other stages, to guard against chance. At least
-/// six stalls in syncs are then needed, which at even odds happens once in 64 times.
+/// The number that is added to the count of stalls outside syncs before the stalls in syncs are
+/// compared with it, to guard against chance. At least six stalls in syncs are then needed, which
+/// at even odds happens once in 64 times.
 const CHANCE_STALLS: usize = 2;
 
-/// Returns whether a stall is too short for its samples to decide: it has at most two, or only a
-/// few that showed no cause.
+/// Returns whether a stall is too short for the samples of the brokers' threads to decide its
+/// cause: it has room for at most two, or for only a few that showed no cause.
 pub(super) fn is_short(episode: &Episode, sampled: Cause) -> bool {
     episode.latency_ns()
         < if sampled == Cause::Unknown { WELL_SAMPLED_NS } else { 2 * SAMPLED_MIN_NS }
@@ -35,7 +36,7 @@ fn is_in_sync(episode: &Episode) -> bool {
     episode.hold.is_sync() && episode.hold.length_ns >= half_ns && episode.driver_ns < half_ns / 2
 }
 
-/// All stalls of a repeat that no pause touched.
+/// The recorded stalls of a repeat that did not overlap a pause of the whole machine.
 pub(super) struct Pattern {
     waits: Spans,
     /// The sorted lengths of the stalls that were in a sync, and those of the other stalls.

@@ -16,7 +16,7 @@ pub(super) struct Window<'a> {
     pub(super) after: Option<&'a Sample>,
     /// The sample whose counters are subtracted from those of `after`.
     pub(super) base: Option<&'a Sample>,
-    /// The part of the wait in which the sampler could not run either.
+    /// The nanoseconds of the wait in which the thread that takes the samples was itself late.
     pub(super) late_ns: u64,
 }
 
@@ -42,8 +42,9 @@ impl<'a> Window<'a> {
         }
         let length_ns = wait.end - wait.start;
         let early = all.get(first).filter(|sample| sample.at_ns < wait.start + length_ns / 3);
-        // If the next sample is very late, the sampler may have been held up in the middle of this
-        // one and read its counters much later, so it is no usable base.
+        // If the next sample is very late, the sampling thread may have been held up in the middle
+        // of this one and read its counters much later, so they cannot serve as the starting
+        // values.
         let is_whole = all.get(first + 1).is_none_or(|next| next.late_ns < length_ns / 4);
         let base = early.filter(|_| is_whole).or(before);
         Window {
