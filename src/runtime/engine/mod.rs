@@ -46,7 +46,7 @@ use crate::kafka::types::{Engine, Idle, MonotonicTime, Sync};
 /// How long an idle engine busy-polls before it sleeps, if it is configured to spin.
 ///
 /// The value is meant to cover a single wait on a record's path, such as a write to a fast device.
-/// It also bounds how long the spinning keeps another thread from the CPU.
+/// The same limit bounds how long the spinning keeps another thread from the CPU.
 const SPIN_MAX: Duration = Duration::from_micros(100);
 
 /// The number of bytes queued on a connection from which its frames are sent at once, instead of at

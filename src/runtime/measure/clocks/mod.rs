@@ -47,7 +47,7 @@ impl Sighting {
     }
 
     /// Returns whether the offset measurement `next`, taken `age` later, should replace this one.
-    /// It should if it is at least as precise as this one after allowing for drift, or if the two
+    /// That is so if `next` is at least as precise after allowing for drift, or if the two
     /// contradict each other.
     pub(crate) fn is_superseded_by(&self, next: &Sighting, age: Duration) -> bool {
         let drifted_ns = (age.as_nanos() / NS_PER_DRIFTED_NS) as u64;

@@ -29,8 +29,8 @@ pub enum Sight {
     Stopped {
         /// The partition index.
         partition: u32,
-        /// Whether the partition was revoked or released for a rejoin, as opposed to lost with the
-        /// member's place in the group.
+        /// Whether the partition was revoked or released for a rejoin. False if the member is
+        /// leaving the group or has lost its place in it.
         is_revoked: bool,
     },
     /// The member applied an assignment.
