@@ -14,7 +14,8 @@ use crate::kafka::types::{
 /// calls that is one day, as with Kafka's `producer.id.expiration.ms`.
 const AGE_MAX: u8 = 24;
 
-/// The value of `forgotten_below` that means that any producer may have been forgotten.
+/// The value of `forgotten_below` that means that any unknown producer may have had batches whose
+/// state the log has lost.
 const UNBOUNDED: ProducerId = ProducerId(i64::MAX);
 
 /// The producers of one log.
@@ -23,7 +24,8 @@ pub struct Producers {
     known: BTreeMap<ProducerId, Producer>,
     /// All batches below this offset have been recorded.
     end_offset: Offset,
-    /// Producers with smaller ids may have been forgotten.
+    /// An unknown producer with a smaller id may have had batches in this log whose state has
+    /// expired or was deleted.
     forgotten_below: ProducerId,
 }
 
@@ -57,14 +59,14 @@ impl Producers {
         self.end_offset
     }
 
-    /// Returns the id below which an unknown producer may have been forgotten, rather than being
-    /// new.
+    /// Returns the id below which an unknown producer may have had batches whose state has expired
+    /// or was deleted, rather than being new.
     pub fn forgotten_below(&self) -> ProducerId {
         self.forgotten_below
     }
 
-    /// Returns whether every unknown producer counts as forgotten, even one whose id has not been
-    /// issued yet.
+    /// Returns whether every unknown producer is assumed to have had earlier batches whose state is
+    /// lost, even one whose id has not been issued yet.
     pub(crate) fn lacks_bound(&self) -> bool {
         self.forgotten_below == UNBOUNDED
     }

@@ -72,7 +72,8 @@ pub enum Sync {
     Fdatasync,
 }
 
-/// How a commit group reaches the disk from the shard (`commit.route`).
+/// How the batches that are written and synced together (a commit group) reach the disk from the
+/// shard (`commit.route`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CommitRoute {
     /// `async`: one asynchronous write without a sync; the `direct` mode only.

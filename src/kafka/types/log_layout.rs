@@ -6,10 +6,12 @@ use super::{DurabilityMode, FilePreparation};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum LogLayout {
-    /// In the partition's own segment file, as in Kafka: one sync per partition written.
+    /// Appends are made durable in the partition's own segment file, as in Kafka: one sync per
+    /// partition written.
     #[default]
     Segments,
-    /// In the shard's journal: one sync for all partitions. Segment files are written later.
+    /// Appends are made durable in a journal file that the shard's partitions share: one sync for
+    /// all of them. Segment files are written later.
     Journal,
 }
 
@@ -76,7 +78,8 @@ impl From<FilePreparation> for Preparation {
     }
 }
 
-/// How much of a log's backlog one commit group takes.
+/// How much of a log's unwritten data goes into one commit group: the batches that are written and
+/// synced together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum GroupCommit {
     /// A commit group is one write, of at most about 1 MiB.

@@ -66,7 +66,7 @@ pub struct AlterPartitionPolicy {
 }
 
 impl Default for AlterPartitionPolicy {
-    /// Enables both, as in Kafka.
+    /// Enables `single_flight` and `batched`, as in Kafka.
     fn default() -> AlterPartitionPolicy {
         AlterPartitionPolicy { single_flight: true, batched: true }
     }

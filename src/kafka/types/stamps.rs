@@ -31,13 +31,17 @@ pub struct BrokerStamps {
     pub follower_served: MonotonicTime,
     /// The clock of the follower's own timestamps, which are the next three fields.
     pub follower_clock: ClockId,
-    /// When that follower had read the fetch response.
+    /// When the follower whose acknowledgement moved the high watermark had read the fetch
+    /// response.
     pub follower_received: MonotonicTime,
-    /// When that follower had appended the batch in memory.
+    /// When the follower whose acknowledgement moved the high watermark had appended the batch in
+    /// memory.
     pub follower_appended: MonotonicTime,
-    /// When the batch met that follower's durability mode.
+    /// When the batch became durable on the follower whose acknowledgement moved the high
+    /// watermark.
     pub follower_durable: MonotonicTime,
-    /// When the leader had read that follower's next fetch, which acknowledges the batch.
+    /// When the leader had read the fetch with which the follower acknowledged the batch and moved
+    /// the high watermark.
     pub follower_acknowledged: MonotonicTime,
     /// When the high watermark passed the batch.
     pub committed: MonotonicTime,

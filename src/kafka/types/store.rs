@@ -35,12 +35,13 @@ impl Replication {
     }
 }
 
-/// Which records a new leader uploads again when followers may lack them and no bucket has them.
+/// Which records a new leader uploads to the object store again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Republish {
     /// The records that followers lack, and the whole log if a bucket is lost.
     Comprehensive,
-    /// As `Comprehensive`, except for records in the slow tier.
+    /// The records that followers lack and, if a bucket is lost, the whole log except what tiered
+    /// storage holds.
     Optimized,
     /// Only the records that followers lack.
     Minimal,
@@ -62,7 +63,8 @@ impl Republish {
         Republish::ALL.iter().find(|(_, policy)| *policy == self).map_or("", |(name, _)| name)
     }
 
-    /// Returns the policy that applies as soon as a follower lacks records.
+    /// Returns the policy for records that a follower lacks: `None` stays `None`, and every other
+    /// policy uploads just those records (`Minimal`).
     pub fn for_a_follower(self) -> Republish {
         if self == Republish::None { self } else { Republish::Minimal }
     }

@@ -19,7 +19,7 @@ pub enum Purpose {
     Put,
     /// Reads from the object store.
     Get,
-    /// The reads that were rejected: slices of damaged objects.
+    /// Reads from the object store whose data was rejected as damaged.
     Damaged,
 }
 

@@ -126,7 +126,8 @@ impl ApiKey {
     /// Returns the versions `listener` lists in ApiVersions.
     pub fn advertised_range(self, listener: Listener) -> Option<VersionRange> {
         let (served, listed_from) = (self.served_range(listener)?, self.spec().advertised_from?);
-        // The advertised range is extended only if the listener serves the codec's whole range.
+        // Versions that the codec lacks are advertised (`advertised_from`) only if the listener
+        // serves the codec's whole range.
         let is_whole = served == self.codec_range();
         let min = if is_whole { listed_from } else { served.min };
         Some(VersionRange { min, max: served.max })

@@ -13,8 +13,8 @@ pub(super) const NEWEST: i16 = i16::MAX;
 /// The largest response that a node sends, except for a controller's snapshot.
 pub(crate) const RESPONSE_BYTES_MAX: usize = 256 << 20;
 
-/// A name length in bytes that no legal topic name reaches. Each such length in a name adds one to
-/// `name_weight`.
+/// A name length in bytes that no legal topic name reaches. For every this many bytes of a name,
+/// each element listed under it counts once more towards the message's element limit.
 const NAME_BYTES: usize = 256;
 
 /// The wire layout of a value. Null is accepted wherever the encoding allows it, and the decoder
@@ -37,7 +37,8 @@ pub(super) enum Shape {
 #[derive(Debug)]
 pub(super) struct Field(pub(super) i16, pub(super) i16, pub(super) Shape);
 
-/// A tagged field: tag, first version, shape. The crate reads these without regard to their size.
+/// A tagged field: tag, first version, shape. The `kafka_protocol` crate reads these without regard
+/// to their declared size.
 #[derive(Debug)]
 pub(super) struct Tag(pub(super) u32, pub(super) i16, pub(super) Shape);
 
@@ -85,8 +86,8 @@ impl Walk {
     fn array(self, reader: &mut Reader<'_>, element: &'static Shape) -> Result<(), Problem> {
         if let Shape::Fixed(size) = element {
             let count = reader.nullable_count(*size)?.unwrap_or(0);
-            // Numbers do not grow when decoded, but each one in a request may produce its own
-            // result.
+            // Integers take no more memory when decoded, but in a request each one may produce its
+            // own result, so there they count towards the element limit.
             if self.is_request && *size > 1 {
                 reader.spend(count * self.weight)?;
             }

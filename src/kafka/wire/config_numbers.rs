@@ -9,7 +9,7 @@ pub const BROKER: i8 = 4;
 pub const SET_FOR_TOPIC: i8 = 1;
 /// Source of a value: set for all brokers.
 pub const SET_FOR_CLUSTER: i8 = 3;
-/// Source of a value: the node's own file.
+/// Source of a value: the node's configuration file.
 pub const NODE_FILE: i8 = 4;
 /// The source of a value that was never set.
 pub const DEFAULT: i8 = 5;

@@ -121,7 +121,7 @@ pub enum WireError {
         /// The decoding problem.
         problem: Problem,
     },
-    /// The schema crate could not decode a body whose lengths and counts are valid.
+    /// The `kafka_protocol` crate could not decode a body whose lengths and counts are valid.
     #[error("{api} {direction} version {version}: {source}")]
     Undecodable {
         /// The API.
@@ -130,7 +130,7 @@ pub enum WireError {
         direction: Direction,
         /// The API version of the message.
         version: i16,
-        /// The crate's reason.
+        /// The reason that the `kafka_protocol` crate gave.
         source: Box<dyn StdError + Send + Sync>,
     },
     /// A field is set that the version does not carry, or a value does not fit its type.
@@ -142,7 +142,7 @@ pub enum WireError {
         direction: Direction,
         /// The version asked for.
         version: i16,
-        /// The crate's reason.
+        /// Why the message cannot be encoded.
         source: Box<dyn StdError + Send + Sync>,
     },
 }

@@ -57,8 +57,8 @@ pub fn encode_group_record(record: &Record, timestamp_ms: i64) -> (Bytes, Option
     encode_annotated_record(record, &Annotation::None, timestamp_ms)
 }
 
-/// Encodes a record like [`encode_group_record`], in the value version that can hold the
-/// annotation.
+/// Encodes a record like [`encode_group_record`], in the value version that can also hold
+/// `annotation`: an offset's topic id, or a KIP-848 group's subscriptions.
 pub(crate) fn encode_annotated_record(
     record: &Record,
     annotation: &Annotation,
@@ -174,8 +174,8 @@ pub fn decode_group_record(key: &Bytes, value: Option<&Bytes>) -> Result<Record,
     decode_annotated_record(key, value).map(|(record, _)| record)
 }
 
-/// Decodes a record like [`decode_group_record`], together with the annotation that newer value
-/// versions add.
+/// Decodes a record like [`decode_group_record`], together with what newer value versions add: an
+/// offset's topic id, or a KIP-848 group's subscriptions.
 pub(crate) fn decode_annotated_record(
     key: &Bytes,
     value: Option<&Bytes>,

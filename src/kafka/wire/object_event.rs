@@ -19,8 +19,9 @@ const ADD: i8 = 0;
 const DELETE_RANGE: i8 = 1;
 const RELEASED: i8 = 2;
 const TIER_ADD: i8 = 4;
-/// The smallest encoded size of a slice, in bytes. The next two constants give the same for one of
-/// its epochs and for a range.
+/// The smallest encoded size, in bytes, of a slice: the description of one partition's batches in
+/// an object. `EPOCH_BYTES` is that of one of its leader epochs, and `RANGE_BYTES_MIN` that of one
+/// partition's entry in the other kinds of event.
 const SLICE_BYTES_MIN: usize = 56;
 const EPOCH_BYTES: usize = 12;
 const RANGE_BYTES_MIN: usize = 32;

@@ -102,7 +102,8 @@ impl<'a> Reader<'a> {
 
     #[inline(always)]
     pub(super) fn unsigned_varint(&mut self) -> Read<u32> {
-        // Nearly all are counts and tags of one byte.
+        // Nearly all unsigned varints are counts and tags of one byte, so that case is handled
+        // inline.
         if let Some(byte @ ..0x80) = self.peek() {
             self.at += 1;
             return Ok(u32::from(byte));

@@ -1,5 +1,6 @@
-//! The notation for the shapes of messages that the schema crate decodes, for [`super::bounds`].
-//! Messages with this module's own codecs need none, since those check bounds as they decode.
+//! The notation for the shapes (wire layouts) of messages that the `kafka_protocol` crate decodes,
+//! for [`super::bounds`]. Messages with this module's own codecs need none, since those check
+//! bounds as they decode.
 //!
 //! A field reads `name first-version: shape`, or `name first-version to last-version: shape`.
 
@@ -45,8 +46,8 @@ macro_rules! last_version {
     };
 }
 
-/// Implements `Message` with the schema crate's codec. A body is checked against the given shape
-/// before it is decoded.
+/// Implements `Message` with the `kafka_protocol` crate's codec. A body's lengths and counts are
+/// checked against the given wire layout before it is decoded.
 macro_rules! schema_message {
     ($message:ty, $shape:tt) => {
         impl Message for $message {

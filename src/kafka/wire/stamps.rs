@@ -20,14 +20,15 @@ pub(super) const FOLLOWER_STAMPS: u32 = 10_002;
 pub(super) const TRACE_HIGH_WATERMARK: u32 = 10_003;
 /// The tag of the [`HighWatermarkTrace`] in a partition of a Fetch response.
 pub(super) const HIGH_WATERMARK_TRACE: u32 = 10_004;
-/// The tag of a pipelined follower's durable offset (int64) in a partition of a Fetch request.
+/// The tag of the durable offset (int64), in a partition of a Fetch request, of a follower that
+/// fetches without waiting for its syncs.
 ///
 /// The fetch offset then only says what to send next, and acknowledges nothing. With
 /// `partition_max_bytes` 0, no records are to be sent.
 pub(super) const DURABLE_OFFSET: u32 = 10_005;
 
-/// The tag in a partition of a Fetch request by which a follower accepts object locations instead
-/// of records. It has no value.
+/// The tag in a partition of a Fetch request by which a follower accepts the records' locations in
+/// the object store instead of the records. It has no value.
 pub(super) const TAKES_OBJECTS: u32 = 10_008;
 
 pub(super) const BROKER_STAMPS_BYTES: usize = 13 * 8;

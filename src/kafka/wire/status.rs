@@ -1,5 +1,5 @@
-//! A broker's running settings and health as text, in a tagged field of DescribeCluster that other
-//! brokers skip.
+//! A broker's running settings and health as text, in a tagged field of DescribeCluster that
+//! Kafka's brokers skip.
 
 use std::collections::BTreeMap;
 

@@ -10,8 +10,8 @@ use crate::kafka::record::varint;
 const REUSED_BYTES_MIN: usize = 1 << 10;
 const REUSED_BYTES_MAX: usize = 128 << 10;
 
-/// A reused writer copies payloads of up to this many bytes, which costs less than sending them as
-/// separate pieces.
+/// A writer that is reused for many frames copies payloads of up to this many bytes into its buffer
+/// while that has room, which costs less than sending them as separate pieces.
 const COPIED_BYTES_MAX: usize = 2 << 10;
 
 /// A message under construction.

@@ -1,4 +1,5 @@
-//! The queue of log ranges that leaders republish or copy to the slow tier, one object at a time.
+//! The queue of log ranges that leaders republish (upload again after an earlier leader's bucket is
+//! lost) or copy to tiered storage, one object at a time.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -18,7 +19,7 @@ const NOTHING: Range<Offset> = Offset::ZERO..Offset::ZERO;
 pub struct Led<'a> {
     /// The current leader epoch.
     pub leader_epoch: LeaderEpoch,
-    /// The topic's republish policy.
+    /// The topic's policy for which records a new leader uploads again.
     pub republish: Republish,
     /// The log's start and end offsets.
     pub log: Range<Offset>,
@@ -35,7 +36,7 @@ pub struct Led<'a> {
 pub enum Purpose {
     /// To the local zone's bucket, because an earlier leader's is lost.
     Again,
-    /// To the slow tier.
+    /// To tiered storage.
     Tier,
 }
 
@@ -56,16 +57,18 @@ pub struct Copy {
 struct Wanted {
     leader_epoch: LeaderEpoch,
     again: Range<Offset>,
-    /// The range whose republishing made no progress, and is retried at the next periodic check.
+    /// The range that must be uploaded again but whose last copy made no progress. It is retried at
+    /// the next periodic check.
     later: Range<Offset>,
     tier: Range<Offset>,
 }
 
-/// The pending copies of one shard.
+/// The log ranges that one shard has yet to upload again or to copy to tiered storage.
 #[derive(Debug, Default)]
 pub struct Copies {
     look_at: Option<MonotonicTime>,
-    /// The leader epochs for which republishing has been planned.
+    /// For each partition, the leader epoch in which this broker has already decided which records
+    /// to upload again.
     planned: BTreeMap<TopicPartition, LeaderEpoch>,
     /// The ranges left to copy.
     wanted: BTreeMap<TopicPartition, Wanted>,
@@ -92,7 +95,7 @@ impl Copies {
         self.look_at = None;
     }
 
-    /// Returns whether some of the partition's planned republishing is left.
+    /// Returns whether any of the partition's records still have to be uploaded again.
     pub(super) fn is_republishing(&self, partition: TopicPartition) -> bool {
         self.wanted
             .get(&partition)
@@ -103,12 +106,14 @@ impl Copies {
         self.planned.get(&partition) == Some(&epoch)
     }
 
-    /// Returns whether something is left to republish.
+    /// Returns whether any partition has records that are ready to be uploaded again. Ranges that
+    /// wait for a retry do not count.
     pub(super) fn has_republishing(&self) -> bool {
         self.wanted.values().any(|wanted| !is_empty(&wanted.again))
     }
 
-    /// Records the republishing plan of `leader_epoch`.
+    /// Records that the leader of `leader_epoch` has decided to upload `offsets` again, or nothing
+    /// if `None`.
     pub(super) fn store_again(
         &mut self,
         partition: TopicPartition,
@@ -121,7 +126,7 @@ impl Copies {
         }
     }
 
-    /// Schedules `offsets` for the slow tier.
+    /// Schedules `offsets` to be copied to tiered storage.
     pub(super) fn store_in_tier(
         &mut self,
         partition: TopicPartition,
@@ -142,7 +147,7 @@ impl Copies {
         wanted
     }
 
-    /// Forgets partitions that have left the catalogue.
+    /// Forgets the planned copies of the partitions for which `is_known` is false.
     pub(super) fn retain(&mut self, is_known: impl Fn(&TopicPartition) -> bool) {
         self.planned.retain(|partition, _| is_known(partition));
         self.wanted.retain(|partition, _| is_known(partition));

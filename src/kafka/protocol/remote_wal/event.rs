@@ -16,12 +16,13 @@ pub enum Event {
     DeleteRange(Ranges<Voided>),
     /// Every replica has the records below an offset.
     Released(Ranges<Released>),
-    /// An object was added to the slow tier.
+    /// An object was added to tiered storage.
     TierAdd(Ranges<Tiered>),
 }
 
 impl Event {
-    /// Splits the event in two, each with half the slices or ranges; `None` if it has only one.
+    /// Splits the event in two, each with half of its per-partition entries; `None` if it has fewer
+    /// than two.
     pub fn halves(&self) -> Option<[Event; 2]> {
         Some(match self {
             Event::Add(added) => {
@@ -69,7 +70,7 @@ pub struct Added {
 pub struct AddedSlice {
     /// The partition.
     pub partition: TopicPartition,
-    /// The publisher's leader epoch.
+    /// The leader epoch of the leader that uploaded the object.
     pub publisher_epoch: LeaderEpoch,
     /// The offset of the slice's first record.
     pub base_offset: Offset,
@@ -103,7 +104,8 @@ impl<T: Clone> Ranges<T> {
     }
 }
 
-/// The published offsets of one partition that a new leader invalidates.
+/// The offsets of one partition that earlier leaders uploaded and that a new leader declares
+/// invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Voided {
     /// The partition.
@@ -112,7 +114,7 @@ pub struct Voided {
     pub epoch: LeaderEpoch,
     /// The first invalid offset.
     pub from: Offset,
-    /// The last published offset, inclusive.
+    /// The last offset that earlier leaders uploaded, inclusive.
     pub to: Offset,
 }
 
@@ -127,7 +129,7 @@ pub struct Released {
     pub below: Offset,
 }
 
-/// An object of the slow tier: batches of one partition, and nothing else.
+/// An object in tiered storage, which holds batches of only one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Tiered {
     /// The object key.

@@ -12,7 +12,7 @@ pub type Epochs<'a> = &'a [(LeaderEpoch, Offset)];
 /// A partition's slice of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry<T> {
-    /// The publisher's leader epoch.
+    /// The leader epoch of the leader that uploaded the object.
     pub publisher_epoch: LeaderEpoch,
     /// The offset of the slice's first record.
     pub base_offset: Offset,
@@ -32,7 +32,7 @@ pub struct Entry<T> {
 /// are of similar length, so a lookup is one short range scan per publisher epoch.
 #[derive(Clone, Debug)]
 pub struct Index<T> {
-    /// Keyed by publisher epoch, base offset and insertion order.
+    /// The entries, keyed by the uploading leader's epoch, the base offset and the insertion order.
     entries: BTreeMap<(LeaderEpoch, Offset, u64), Entry<T>>,
     read: u64,
     /// The record count of the longest entry so far.
@@ -80,7 +80,7 @@ impl<T> Index<T> {
         }
     }
 
-    /// Returns the last valid offset published before `epoch`.
+    /// Returns the last valid offset that leaders before `epoch` have uploaded.
     pub fn last_before(&self, epoch: LeaderEpoch) -> Option<Offset> {
         let earlier = self.entries.range(..(epoch, Offset(i64::MIN), 0));
         let ends = earlier.map(|(_, entry)| self.end_of(entry));
@@ -116,7 +116,7 @@ impl<T> Index<T> {
     }
 
     /// Returns the ranges of `offsets`, ascending, for which no entry matches the leader's log.
-    /// Entries in lost zones do not count.
+    /// Entries in zones whose bucket is unreadable (`is_lost`) do not count.
     pub fn missing(
         &self,
         offsets: Range<Offset>,
@@ -146,7 +146,8 @@ impl<T> Index<T> {
     }
 
     /// Returns the entries that match the leader's log at `offset`, each with the end of the match.
-    /// Ordered by preference: newest publisher, then the local `zone`, then most recently added.
+    /// They are ordered by preference: uploaded in the newest leader epoch, then in the local
+    /// `zone`, then most recently added.
     pub fn candidates<'a>(
         &'a self,
         offset: Offset,

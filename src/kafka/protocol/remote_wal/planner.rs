@@ -1,19 +1,20 @@
-//! Decides what a new leader republishes: records that followers lack and that no readable bucket
-//! holds.
+//! Decides what a new leader republishes, that is, uploads to the object store again. Depending on
+//! the topic's policy, this is the records that followers lack and that no readable bucket holds,
+//! or a whole range of the log after a bucket is lost.
 
 use std::ops::Range;
 
 use super::index::{Epochs, Index};
 use crate::kafka::types::{Offset, Republish};
 
-/// A new leader's inputs to the plan.
+/// What a new leader knows when it decides which records to upload again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outlook<'a> {
     /// The leader's log, up to its end at the election.
     pub log: Range<Offset>,
     /// Leader epochs of this log.
     pub epochs: Epochs<'a>,
-    /// The slow tier holds the records below this offset.
+    /// Tiered storage holds the records below this offset.
     pub tier_end: Offset,
     /// The lowest follower log end offset after divergence checks, which may truncate. A follower
     /// that has not fetched counts as [`Offset::ZERO`].
@@ -37,8 +38,8 @@ pub fn plan<T>(
     after_loss(republish, outlook).filter(|_| has_loss).into_iter().collect()
 }
 
-/// Returns the offsets to republish after the loss of a bucket, whether or not a follower lacks
-/// them.
+/// Returns the offsets to upload again after the loss of a bucket, whether or not a follower lacks
+/// them. The policies `none` and `minimal` upload nothing for this reason.
 pub(super) fn after_loss(republish: Republish, outlook: &Outlook<'_>) -> Option<Range<Offset>> {
     let Range { start, end } = outlook.log;
     let from = match republish {

@@ -1,7 +1,7 @@
 //! Tracks the zone of each partition's previous leader, and whether that zone's bucket is lost.
 //!
-//! The index cannot show this. It forgets an object once every replica has its records, so it is
-//! empty after a clean failover or a pause in the load.
+//! The index of stored objects cannot show this. It forgets an object once every replica has its
+//! records, so it is empty after a clean failover or a pause in the load.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +23,7 @@ enum Check {
 }
 
 /// The previous leader's zone for each partition. An entry exists from when this broker follows
-/// that leader until it has replaced it and finished republishing.
+/// that leader until it has replaced it and has uploaded again whatever was lost.
 #[derive(Debug, Default)]
 pub(crate) struct Predecessors {
     partitions: BTreeMap<TopicPartition, Predecessor>,

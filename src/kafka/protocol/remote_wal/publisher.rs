@@ -1,5 +1,5 @@
-//! Publishes objects in the shard's sequence order, whatever order their PUTs complete in, so that
-//! a reader never sees a gap that is filled later.
+//! Publishes objects (makes them available to followers) in the shard's sequence order, whatever
+//! order their PUTs complete in, so that a reader never sees a gap that is filled later.
 //!
 //! Brokers use this total order. A caller that declares each object's partitions gets a weaker
 //! guarantee: the order holds only within each partition.

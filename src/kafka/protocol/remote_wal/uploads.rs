@@ -14,8 +14,9 @@ use crate::kafka::types::{LeaderEpoch, MonotonicTime, Offset, TopicPartition};
 /// The maximum number of stored objects that are not yet announced to other brokers. PUTs that
 /// complete beyond this count as abandoned.
 const UNANNOUNCED_OBJECTS_MAX: usize = 1_000;
-/// The maximum number of slices in one announcement, so that the first objects do not wait for the
-/// last. An object with more slices is announced alone.
+/// The maximum number of slices (one partition's batches in an object) that one event announces to
+/// other brokers, so that the first objects do not wait for the last. An object with more slices is
+/// announced alone.
 const SLICES_MAX: usize = 2_000;
 
 /// How a shard uploads.
@@ -102,10 +103,12 @@ pub struct Uploads<D, T> {
     announcement_failed: bool,
     /// The objects that can be offered to followers.
     pub catalogue: Catalogue<T>,
-    /// The offsets that are neither published nor abandoned, ascending.
+    /// For each partition, the offsets whose upload has neither been offered to followers nor been
+    /// given up, ascending.
     pending: BTreeMap<TopicPartition, Vec<Range<Offset>>>,
     successes_missing: u32,
-    /// No object from this sequence number on holds republished batches.
+    /// No object from this sequence number on holds an earlier leader's batches that are being
+    /// uploaded again.
     republished_until: u64,
 }
 
@@ -186,7 +189,7 @@ impl<D, T> Uploads<D, T> {
         true
     }
 
-    /// Returns whether batches to republish are still being read or uploaded.
+    /// Returns whether an earlier leader's batches are still being read or uploaded again.
     pub(crate) fn is_republishing(&self) -> bool {
         let waiting = self.ready.front().map(|object| &object.sequence);
         let oldest = self.in_flight.keys().next().or(waiting);
@@ -205,8 +208,8 @@ impl<D, T> Uploads<D, T> {
         due.into_iter().for_each(|closed| self.close(closed));
     }
 
-    /// Notes that the shard has nothing else to do, which closes the open object if uploads are
-    /// eager.
+    /// Notes that the shard has nothing else to do. With `upload.eager`, that closes the open
+    /// object for upload.
     pub fn idle(&mut self) {
         let closed = self.batcher.take_idle();
         closed.into_iter().for_each(|closed| self.close(closed));
@@ -235,8 +238,8 @@ impl<D, T> Uploads<D, T> {
         Some(object)
     }
 
-    /// Completes the PUT of object `sequence`. `locations` are its slices; `None` if it was
-    /// abandoned.
+    /// Completes the PUT of object `sequence`. `locations` says where each partition's batches are
+    /// stored, and is `None` if the PUT was abandoned.
     pub fn ended(&mut self, now: MonotonicTime, sequence: u64, locations: Option<Vec<T>>) {
         let Some(InFlight { bytes, since, slices }) = self.in_flight.remove(&sequence) else {
             return;
@@ -301,7 +304,8 @@ impl<D, T> Uploads<D, T> {
         self.successes_missing == 0 && !self.announcement_failed
     }
 
-    /// Returns whether the store has spare capacity for copies.
+    /// Returns whether there is spare upload capacity for background copies: no object is waiting,
+    /// and fewer than half of the allowed PUTs are in flight.
     pub fn has_room(&self) -> bool {
         self.ready.is_empty() && 2 * self.in_flight.len() < self.settings.in_flight_max
     }
@@ -327,7 +331,7 @@ impl<D, T> Uploads<D, T> {
         }
     }
 
-    /// Removes `offsets` from the pending ones.
+    /// Removes `offsets` from the partition's ranges whose upload is still pending.
     fn settle(&mut self, partition: TopicPartition, offsets: &Range<Offset>) {
         let Some(pending) = self.pending.get_mut(&partition) else { return };
         let Range { start, end } = *offsets;

@@ -11,7 +11,8 @@ use std::time::Duration;
 use super::metadata::log_policy::LogPolicy;
 use crate::kafka::types::{MonotonicTime, Offset};
 
-/// The interval between checks of a log that is growing. It is also checked at each roll.
+/// The longest that a retention check is put off once a log's committed offset has advanced, and
+/// the shortest timer for an expiring segment. A log is also checked after each roll.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// The longest interval between checks of a log whose segments will expire, since the wall clock
 /// may be changed.
@@ -48,7 +49,7 @@ pub(crate) struct Progress {
     pub(crate) active_segment_start: Offset,
 }
 
-/// The result of a check.
+/// The result of a retention check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Decision {
     /// The new log start offset.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{Schedule, Segment};
 use crate::kafka::types::{MonotonicTime, Offset};
 
-/// The maximum number of size checks while a log grows by one segment.
+/// The maximum number of checks of `retention.bytes` while a log grows by one segment.
 const CHECKS_PER_SEGMENT_MAX: u64 = 16;
 
 impl Schedule {

@@ -25,7 +25,8 @@ impl BatchBuilder {
         let varints = [offset_delta, key_length, value_bytes as i64].map(varint::size_of_i64);
         let body_bytes = FIXED_BYTES + varints.iter().sum::<usize>() + key.len() + value_bytes;
         let start = self.buffer.len();
-        // The fixed bytes stay zero.
+        // Fill the record with zeros first, which sets its attributes, timestamp delta and header
+        // count.
         self.buffer.put_bytes(0, varint::size_of_i64(body_bytes as i64) + body_bytes);
         let mut rest = &mut varint::put_i64(&mut self.buffer[start..], body_bytes as i64)[2..];
         rest = varint::put_i64(rest, offset_delta);

@@ -1,6 +1,6 @@
 //! ElectLeaders (43): Kafka's versions 0 to 2, and KIP-966's version 3, which can name the desired
-//! leaders. The schema crate lacks version 3, so this API has its own codec. Source: spec/kip966.md
-//! 2.12.
+//! leaders. The `kafka_protocol` crate lacks version 3, so this API has its own codec. Source:
+//! spec/kip966.md 2.12.
 
 use kafka_protocol::protocol::StrBytes;
 

@@ -1,4 +1,5 @@
-//! Produce (0): appends batches. It has its own codec, so that records are never copied.
+//! Produce (0): appends batches. The API has its own codec, so that large record batches are not
+//! copied.
 //!
 //! Hot path: encoding makes one buffer for everything but the records, and one list of pieces.
 

@@ -76,7 +76,7 @@ fn told(event: &Event) -> Value {
     }
 }
 
-/// The conformance vectors have no event for the slow tier, so it is tested here.
+/// The conformance vectors have no event for tiered storage, so it is tested here.
 #[test]
 fn what_the_slow_tier_has_is_told() {
     let slice = |base: i64| AddedSlice {

@@ -1,5 +1,5 @@
-//! A broker's resources for replicas, as a tagged field of its heartbeat that Kafka's controllers
-//! skip.
+//! A broker's capacity for replicas (open files and disk space), as a tagged field of its heartbeat
+//! that Kafka's controllers skip.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::BrokerHeartbeatRequest;

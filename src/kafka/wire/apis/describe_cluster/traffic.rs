@@ -9,11 +9,12 @@ use crate::kafka::wire::writer::Writer;
 
 /// The tag of the traffic field, which is empty in the request.
 ///
-/// In the response it holds the broker epoch (int64, or -1) and an array of exchanges. Each has a
-/// zone (nullable string), an index into [`Purpose::ALL`] (int8), and the messages and bytes
-/// received and then sent (int64 each).
+/// In the response it holds the broker epoch (int64, or -1) and an array with one entry per peer
+/// zone and purpose. Each has a zone (nullable string), an index into [`Purpose::ALL`] (int8), and
+/// the messages and bytes received and then sent (int64 each).
 const TRAFFIC: i32 = 10_007;
-/// The smallest encoded size of an exchange, in bytes: a null zone, the purpose and four counters.
+/// The smallest encoded size, in bytes, of the traffic entry for one zone and purpose: a null zone,
+/// the purpose and four counters.
 const EXCHANGE_BYTES_MIN: usize = 34;
 
 /// Returns `request` with a tagged field that asks for the traffic counters.

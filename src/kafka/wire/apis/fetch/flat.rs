@@ -29,7 +29,9 @@ pub(crate) struct FetchParams {
     pub(crate) session_id: i32,
     pub(crate) session_epoch: i32,
     pub(crate) trace_high_watermark: bool,
-    /// The stream's credit in bytes, if the request belongs to a follower's fetch stream.
+    /// The total bytes of responses that the leader may have sent since the stream began, if the
+    /// request belongs to a follower's fetch stream, in which the leader sends without waiting for
+    /// requests.
     pub(crate) stream_credit: Option<u64>,
 }
 

@@ -1,4 +1,4 @@
-//! Fetch responses and their dedicated codec, which never copies records.
+//! Fetch responses and their dedicated codec, which does not copy large record batches.
 //!
 //! Hot path: encoding makes one buffer for everything but the records, and one list of pieces.
 

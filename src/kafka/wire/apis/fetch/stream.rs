@@ -1,4 +1,5 @@
-//! The tagged fields of a fetch stream (docs/internals/design.md, "Fetch streams").
+//! The tagged fields of a fetch stream, in which a leader sends responses to a follower without
+//! waiting for each request (docs/internals/design.md, "Fetch streams").
 
 use bytes::Bytes;
 
@@ -9,7 +10,7 @@ use crate::kafka::types::ErrorCode;
 use crate::kafka::wire::FrameEncoder;
 use crate::kafka::wire::reader::Reader;
 
-/// The only version of Fetch that streams.
+/// The only version of Fetch with which a leader streams responses to a follower.
 pub(super) const STREAM_VERSION: i16 = 17;
 /// The tag that marks a follower's Fetch request as part of the connection's stream, so that it
 /// gets no response of its own.
@@ -24,8 +25,8 @@ const REQUESTS_APPLIED: u32 = 10_011;
 /// follower's other requests.
 const CORRELATION_ID: i32 = -1;
 
-/// Returns how many requests the leader had applied when it sent `frame`; `None` if it is not
-/// streamed.
+/// Returns how many of the fetch stream's requests the leader had applied when it sent the response
+/// `frame`, or `None` if `frame` is not a streamed response.
 pub(crate) fn streamed_after(frame: &Bytes) -> Option<u64> {
     let (mut reader, mut applied) = (Reader::new(frame), None);
     if reader.i32().ok()? != CORRELATION_ID {
