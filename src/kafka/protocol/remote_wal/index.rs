@@ -146,7 +146,7 @@ impl<T> Index<T> {
     }
 
     /// Returns the entries that match the leader's log at `offset`, each with the end of the match.
-    /// They are ordered by preference: uploaded in the newest leader epoch, then in the local
+    /// The order is by preference: uploaded in the newest leader epoch, then in the local
     /// `zone`, then most recently added.
     pub fn candidates<'a>(
         &'a self,

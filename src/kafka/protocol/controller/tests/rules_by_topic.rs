@@ -316,7 +316,7 @@ fn set_level(world: &mut World, level: i16) {
 }
 
 /// The last known ELR means different things at ELR feature levels 1 and 2, so it is cleared when
-/// the level changes.
+/// the feature level changes.
 #[test]
 fn a_list_of_last_known_members_is_not_read_under_other_rules() {
     let mut world = two_topics(1, &[1], &[2], &[3]);
