@@ -20,7 +20,7 @@ pub struct Latency {
 
 impl Latency {
     /// Returns the latency of `profile`, or `None` if it adds none. The values are assumptions, not
-    /// measurements (spec/remote-wal.md 8).
+    /// measurements (spec/remote-wal.md 7).
     pub fn of(profile: StoreProfile) -> Option<Latency> {
         match profile {
             StoreProfile::None => None,

@@ -20,13 +20,13 @@ use crate::runtime::measure::delay::{self, OTHER_BUCKETS};
 use crate::runtime::measure::threads;
 use crate::runtime::measure::traffic::Traffic;
 
-/// The total time allowed for all attempts of one PUT (`upload.timeout` in spec/remote-wal.md).
+/// The total time allowed for all attempts of one PUT.
 const PUT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause before the second attempt of a PUT. It doubles with each further attempt.
 const PUT_PAUSE: Duration = Duration::from_millis(10);
-/// The time allowed for one attempt of a GET (`get.timeout` in spec/remote-wal.md).
+/// The time allowed for one attempt of a GET.
 const GET_TIMEOUT: Duration = Duration::from_millis(500);
-/// The number of attempts of a GET before it fails (`get.attempts` in spec/remote-wal.md).
+/// The number of attempts of a GET before it fails.
 const GET_ATTEMPTS: u32 = 3;
 
 /// A [`Request::Get`] with this key reads nothing, and succeeds if the bucket is reachable.

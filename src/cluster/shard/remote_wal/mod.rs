@@ -97,8 +97,8 @@ pub(super) struct RemoteWal<L: Log> {
     /// Fetches that wait for an upload, with their deadlines.
     waiting: BTreeMap<RequestId, (Slot, MonotonicTime)>,
     direct_after: Duration,
-    /// Whether another writer has used one of this shard's object keys. A fenced shard must neither
-    /// upload nor delete.
+    /// Whether another writer has used one of this shard's object keys. A fenced shard accepts no
+    /// further batches for upload and deletes no objects.
     is_fenced: bool,
 }
 

@@ -322,7 +322,7 @@ impl Leader {
     /// Newer epochs drop a pending proposal: either their ISR includes it, or the controller will
     /// reject it. Metadata with the same epochs only repeats the state that the proposal was based
     /// on, which the leader already had from an AlterPartition response, so the proposal stays
-    /// pending. Dropping it, as spec/kip966.md 1.2 does, would stop the high watermark from waiting
+    /// pending. Dropping it would stop the high watermark from waiting
     /// for a replica that the controller is about to add. If nothing is pending, the metadata's ISR
     /// is always adopted.
     fn adopt(&mut self, local: &mut Local, metadata: PartitionMetadata) {

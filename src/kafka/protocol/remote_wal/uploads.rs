@@ -24,12 +24,12 @@ const SLICES_MAX: usize = 2_000;
 pub struct Settings {
     /// When an object is closed.
     pub limits: ObjectLimits,
-    /// The maximum number of concurrent PUTs (`upload.max.inflight`).
+    /// The maximum number of concurrent PUTs.
     pub in_flight_max: usize,
-    /// The maximum number of bytes that await upload (`upload.unsent.max.bytes`). Batches beyond it
+    /// The maximum number of bytes that await upload. Batches beyond it
     /// are not uploaded.
     pub unsent_bytes_max: usize,
-    /// `recover.successes`: the consecutive successful PUTs needed after an abandoned one before
+    /// The number of consecutive successful PUTs needed after an abandoned one before
     /// followers use the store again.
     pub recover_successes: u32,
     /// The zone of the bucket.
