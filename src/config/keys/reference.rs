@@ -64,8 +64,10 @@ mod tests {
         let rows = FlushTable::rows();
         let tables = [TableRows { name: FlushTable::NAME, about: "", rows }];
         let made = "| key | default | allowed | meaning |\n|---|---|---|---|\n\
-                    | `messages` | 100 | 1 at least | Sync after this many messages. |\n\
-                    | `interval` | `1s` | longer than 0 | Sync after this interval. |\n";
+                    | `messages` | 100 | 1 at least | The number of unsynced records at which a partition is \
+                    synced (flush.messages). |\n\
+                    | `interval` | `1s` | longer than 0 | The longest time that a record stays \
+                    unsynced before a sync starts (flush.ms). |\n";
         let expected = page.replace("| old |\n| row |\n", made);
         assert_eq!(filled(page, &tables), expected);
         assert_eq!(filled(&expected, &tables), expected);
