@@ -11,21 +11,24 @@ use crate::survey::schedule::Cost;
 use crate::survey::stored::ControlWrites;
 use crate::survey::workloads::{Part, mode_named};
 
-/// The control lasts for `RUN_FRACTION` of the run that it explains, and uses at most `LEFT_FRACTION` of
-/// the remaining time, bytes and space. Both are conventions.
+/// The control run (the same writes without brokers) lasts for `RUN_FRACTION` of the run that it
+/// explains, and uses at most `LEFT_FRACTION` of the remaining time, bytes and space. Both are
+/// conventions.
 const RUN_FRACTION: f64 = 0.1;
 const LEFT_FRACTION: f64 = 0.7;
-/// The shortest control run, in seconds. A shorter one has too few syncs to measure tail latency.
+/// The shortest control run (the same writes without brokers), in seconds. A shorter one has too
+/// few syncs to measure tail latency.
 const LENGTH_S_MIN: f64 = 3.0;
-/// The control's warm-up, which excludes the first writes to new files and the stalls that follow
-/// the deletion of a probe's files.
+/// The warm-up of the control run without brokers, which excludes the first writes to new files and
+/// the stalls that follow the deletion of a probe's files.
 const WARMUP: Duration = Duration::from_secs(1);
-/// The most logs for which a control is run. Each log takes a thread, so with more the control
-/// would measure the scheduler.
+/// The most logs for which the control run without brokers is made. Each log takes a thread, so
+/// with more the control would measure the scheduler.
 const LOGS_MAX: u32 = 64;
 
 impl Steps<'_> {
-    /// Runs the control for the first deciding mode that needs one, if it fits what is `left`.
+    /// Runs the same writes and syncs without brokers for the first durability mode whose missed
+    /// p99 calls for that, if it fits what is `left`.
     pub(super) fn run_control(
         &mut self,
         left: Cost,

@@ -1,8 +1,9 @@
 //! Decides how much of its budget a survey spends on cool-downs, which keep one measurement from
 //! disturbing the next.
 //!
-//! Unbroken runs have priority, because a single stall can decide their tail latency. Slices are
-//! interleaved and give only medians, so they get a cool-down only after a deletion.
+//! Long continuous (unbroken) runs have priority, because a single stall can decide their tail
+//! latency. Short repeats (slices) are interleaved and give only medians, so they get a cool-down
+//! only after a deletion.
 
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -11,14 +12,15 @@ use super::WIND_DOWN;
 use super::steps::Steps;
 use crate::survey::schedule::Step;
 
-/// The cool-down before an unbroken run takes at most `RUN_FRACTION` of the run's length.
+/// The cool-down before a long continuous run takes at most `RUN_FRACTION` of the run's length.
 /// `RESERVED_FRACTION` of that length is reserved for it in advance. Both are conventions.
 const RUN_FRACTION: f64 = 2.0 / 3.0;
 const RESERVED_FRACTION: f64 = RUN_FRACTION / 2.0;
 /// The expected length of a cool-down, as a multiple of the stall-free time that it waits for. On
 /// average, a stall comes halfway through that time and restarts it.
 const QUIET_TIMES_PER_COOL_DOWN: f64 = 1.5;
-/// The largest fraction of the budget that any other cool-down may take. The value is a convention.
+/// The largest fraction of the budget that a cool-down may take, other than one before a long
+/// continuous run. The value is a convention.
 const BUDGET_FRACTION: f64 = 0.03;
 
 impl Steps<'_> {
@@ -50,13 +52,15 @@ impl Steps<'_> {
         Duration::from_secs_f64((spare_s / runs.max(1) as f64).min(RUN_FRACTION * run_s))
     }
 
-    /// Cools down before slices, before writes without brokers, or before the user's next command.
+    /// Cools down before short repeats, before writes without brokers, or before the user's next
+    /// command.
     pub(super) fn cool_down(&self, stop: &AtomicBool) {
         let allowed = Duration::from_secs_f64(BUDGET_FRACTION * self.planner.budget.total.seconds);
         self.machine.cool_down(allowed.min(self.time_left()), stop);
     }
 
-    /// Returns the seconds of each unbroken run of `step`, or zero if it consists of slices.
+    /// Returns the seconds of each long continuous run of `step`, or zero if it consists of short
+    /// repeats.
     fn unbroken_s(&self, step: Step) -> f64 {
         let has_slices = step.parts().iter().any(|part| part.method(0.0).keeps_clusters);
         if has_slices { 0.0 } else { self.planner.run_s(step).unwrap_or(0.0) }

@@ -54,7 +54,8 @@ pub(super) fn records_within(bytes: f64, record_bytes: u32) -> f64 {
     bytes / f64::from(REPLICAS) / batch_bytes(1.0, record_bytes.into(), 0.0)
 }
 
-/// Returns the bytes per second that the bare writer writes for all replicas together.
+/// Returns the bytes per second that `load`, which writes to the disks without brokers, writes for
+/// all replicas together.
 pub(super) fn bare_bytes_per_s(load: &BareLoad) -> f64 {
     let each = Footprint::plain(load.mode).bytes_per_s(
         load.records_per_s.into(),

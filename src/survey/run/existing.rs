@@ -177,7 +177,8 @@ impl PlannedVerdict {
         self.record.cluster.get_or_insert_default().blind_spots = spots;
     }
 
-    /// Stores the readings that show whether this share started at the same time as the others.
+    /// Stores the readings that show whether this process started its part of a shared load
+    /// (`--share`) at the same time as the others.
     pub(crate) fn note_timing(&mut self, offset_ms: Option<[i64; 2]>, readings: Vec<EndReading>) {
         let cluster = self.record.cluster.get_or_insert_default();
         cluster.start_offset_ms = offset_ms;
@@ -237,8 +238,8 @@ impl PlannedVerdict {
                 Some(threads) => producers::continue_unsized_series(&self.record, threads, result),
                 None => producers::continue_series(&self.record, result),
             }
-            // A share runs beside the other shares' load, so it must not continue the history
-            // series of a run on its own.
+            // With `--share`, this process runs beside the other processes' load, so it must not
+            // continue the history series of a run on its own.
             if let Some(share) = self.record.share() {
                 let topic = result.topic().map(|topic| format!("{topic}, ")).unwrap_or_default();
                 result.mark_topic(format!("{topic}{share}"));

@@ -1,5 +1,5 @@
-//! Runs a survey: first the runs of a verdict, then rounds of slices, and then the remaining
-//! unbroken runs.
+//! Runs a survey: first the runs of a verdict, then rounds of short repeats (slices), and then the
+//! remaining long continuous (unbroken) runs.
 
 mod control;
 mod cool_downs;
@@ -68,7 +68,8 @@ const WATCHING_PROBES: f64 = 5.0;
 /// The cool-down between deleting data and measuring tail latency, because a disk may stall for
 /// this long after a deletion.
 const DELETION_COOL_DOWN: Duration = Duration::from_secs(5);
-/// The longest that a survey may take, as a multiple of its budget. The value is a convention.
+/// The multiple of its budget up to which a survey's first throughput run, or a round of
+/// `isr-cost`, may run on before it is cut short. The value is a convention.
 const OVERRUN_MAX: f64 = 1.1;
 /// If the expected bytes written change by more than this factor after they were announced, the
 /// user is told the new estimate. The value is a convention.
@@ -363,8 +364,8 @@ impl Runner<'_> {
             }
         }
         if options.need.is_none() && schedule.missing_bytes() > 0.0 {
-            // Advise twice the missing bytes, because the unbroken runs and the probes also take
-            // their fractions of a larger cap.
+            // Advise twice the missing bytes, because the long runs and the probes also take their
+            // fractions of a larger write cap.
             return Err(SurveyError::Wear(
                 total.bytes,
                 total.bytes + 2.0 * schedule.missing_bytes(),
@@ -374,8 +375,8 @@ impl Runner<'_> {
         Ok(Some(schedule))
     }
 
-    /// Schedules the rounds. If the write cap leaves too little for the first round, the unbroken
-    /// runs are shortened, and if necessary left out.
+    /// Schedules the rounds. If the write cap leaves too little for the first round, the long
+    /// continuous runs are shortened, and if necessary left out.
     fn fit_writes(&mut self) -> Schedule {
         let mut schedule = self.schedule();
         if self.request.options.need.is_none() && schedule.missing_bytes() > 0.0 {
@@ -471,7 +472,8 @@ impl Runner<'_> {
         self.run_once(&Step::LAST)
     }
 
-    /// Tests the advice of a failed verdict, until a run holds or the time or bytes run out.
+    /// Tests the advice of a failed verdict (the preset `fast`, then a lighter load), until a run
+    /// holds or the time or bytes run out.
     fn try_advice(&mut self) -> Result<(), SurveyError> {
         let mut verdict = self.steps.judge();
         for step in [Step::Fast, Step::Lowered] {

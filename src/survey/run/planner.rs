@@ -23,7 +23,8 @@ use crate::survey::workloads::{PRESET_SLICES, Part, Site};
 /// The seconds for which a run at maximum throughput may always write, however low the write cap
 /// is. This covers its warm-up and two slices.
 const CUT_RUN_S_MIN: f64 = 0.3;
-/// The bare writer runs once for every `BARE_EVERY` repeats of a workload.
+/// The same writes are made without brokers (by the bare writer) once for every `BARE_EVERY`
+/// repeats of a workload.
 pub(super) const BARE_EVERY: usize = 3;
 
 pub(super) struct Planner<'a> {
@@ -157,7 +158,7 @@ impl<'a> Planner<'a> {
         self.record.drive.amplification() * bytes
     }
 
-    /// Returns the seconds of each unbroken run of `step`, or `None` if it gets no such run.
+    /// Returns the seconds of each long continuous run of `step`, or `None` if it gets no such run.
     pub(super) fn run_s(&self, step: Step) -> Option<f64> {
         if self.step_s.is_some() || matches!(step, Step::Fast | Step::Lowered) {
             return self.step_s.or(self.trial_s);
@@ -266,8 +267,8 @@ impl<'a> Planner<'a> {
     }
 }
 
-/// Returns the cells of `workload` that the bare writer is compared with: one for each durability
-/// mode.
+/// Returns the cells of `workload` that are compared with the same writes without brokers: one for
+/// each durability mode, and only at light and half load.
 pub(super) fn bare_cells(part: Part, workload: &Workload) -> Vec<Cell> {
     let mut cells = workload.cells();
     cells.retain(|cell| matches!(part, Part::Light | Part::Half) && cell.acks == Acks::All);

@@ -26,8 +26,8 @@ const FULL_SPEED_BYTES_MIN: u64 = 800_000_000;
 /// The most segments by which a log can exceed its retention. On a disk that is filling up, appends
 /// wait once this many are overdue for deletion.
 const OVERDUE_SEGMENTS: u64 = 2;
-/// The bytes that a slice occupies, as a multiple of its planned bytes. Warming the topic and the
-/// bare writer add about 60 % to the shortest slice.
+/// The bytes that a short repeat (slice) occupies, as a multiple of its planned bytes. Warming the
+/// topic and the comparison writes without brokers add about 60 % to the shortest slice.
 const SLICE_FACTOR: f64 = 1.6;
 /// The disk space that any survey needs, for the reserves of three clusters and the smallest
 /// probes.

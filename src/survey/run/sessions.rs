@@ -24,7 +24,7 @@ pub(super) struct Sessions {
     pub(super) open: BTreeMap<Part, Open>,
     /// The sessions of a search's earlier loads, whose files have not been deleted.
     pub(super) retired: Vec<Box<dyn Repeats>>,
-    /// The session that keeps Kafka running between the loads of a search.
+    /// The session that keeps Kafka running between the loads of a capacity search.
     pub(super) warm: Option<Box<dyn Repeats>>,
 }
 

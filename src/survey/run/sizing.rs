@@ -19,8 +19,9 @@ pub(super) const PROBE_AGREEMENT_FACTOR: f64 = 2.0;
 /// The most probes at the start of a survey. A required load is declared too high for the disk only
 /// after this many.
 const FIRST_PROBES_MAX: usize = 5;
-/// The tolerance that is added before the number of copies is rounded down. The probes' byte count
-/// includes a few percent for metadata, which the disk may not have written.
+/// The tolerance that is added before the number of times that the file system writes each byte is
+/// rounded down. The probes' byte count includes a few percent for metadata, which the disk may not
+/// have written.
 const COPIES_TOLERANCE: f64 = 0.2;
 
 /// Probes the disks, and returns the description of the machine that a plan needs.

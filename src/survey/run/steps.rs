@@ -50,8 +50,8 @@ pub(super) struct Steps<'a> {
     probes: Probes<'a>,
     /// The modes that have failed at the needed load.
     failed: Vec<String>,
-    /// The bytes that were written outside the open sessions, such as by the search and the bare
-    /// writer.
+    /// The bytes that were written outside the open sessions, such as by the search and by the
+    /// writes without brokers.
     pub(super) other_bytes: f64,
     /// The bytes that the survey had written before these steps, if they are one load of a search.
     earlier_bytes: f64,
@@ -173,8 +173,8 @@ impl<'a> Steps<'a> {
     /// Returns the time for deleting the data and storing the results.
     pub(super) fn closing_time(&self) -> Duration {
         let mut deleting = (self.machine.elapsed() - self.deleted_at).mul_f64(self.deletion_share);
-        // Retention has deleted most of what an unbroken run wrote, so bound the time by the space
-        // still in use. On remote hosts, that takes too long to find out.
+        // Retention has deleted most of what a long run wrote, so bound the time by the space still
+        // in use. On remote hosts, that takes too long to find out.
         if self.machine.hosts().is_none() {
             let occupied = self.planner.site.free_bytes.saturating_sub(self.machine.free_bytes());
             deleting = deleting.min(Duration::from_secs_f64(occupied as f64 / DELETED_BYTES_PER_S));
@@ -418,7 +418,8 @@ fn bare_load(workload: &Workload, cell: &Cell) -> BareLoad {
         records_per_s: cell.pacing.rate_per_s().unwrap_or(1) as u32,
         record_bytes: cell.record_bytes as u64,
         linger: workload.load.linger,
-        // The bare writer has no connections or caches to warm, so a shorter warm-up is enough.
+        // A writer without brokers has no connections or caches to warm, so a shorter warm-up is
+        // enough.
         warmup: workload.load.warmup / 4,
         duration: workload.load.duration,
     }

@@ -9,8 +9,9 @@ use crate::analysis::results::schema::Status;
 use crate::survey::need::Finding;
 use crate::survey::summary::number;
 
-/// The largest allowed difference between the shares' start times, in milliseconds. This is half of
-/// the shortest warm-up, so that every share measures under the whole load.
+/// The largest allowed difference, in milliseconds, between the start times of the processes
+/// (shares) that run one load. This is half of the shortest warm-up, so that every share measures
+/// under the whole load.
 const SKEW_MS_MAX: i64 = 500;
 const FOR_ONE_RUN: &str = "name the folders of one run, whose shares all had the same flags";
 const FOR_CLOCKS: &str = "synchronise the machines' clocks, and repeat all shares";
@@ -114,8 +115,8 @@ fn attendance(shares: &[StoredShare]) -> Option<Finding> {
     Some(Finding::inconclusive(reason).advising(advice))
 }
 
-/// Objects to a share that measured nothing or ended early. A share that was stopped to protect the
-/// cluster counts as finished, because the judge handles that case.
+/// Returns an INCONCLUSIVE verdict for a share that measured nothing or ended early. A share that
+/// was stopped to protect the cluster counts as finished, because the judge handles that case.
 fn unfinished(stored: &StoredShare) -> Option<Finding> {
     let StoredShare { share, verdict, .. } = stored;
     let Some((run, repeat)) = verdict.run.as_ref().zip(stored.repeat()) else {
@@ -134,8 +135,8 @@ fn unfinished(stored: &StoredShare) -> Option<Finding> {
     Some(Finding::inconclusive(reason).advising(FOR_REPEAT))
 }
 
-/// Objects if the controller's clock shows that the shares started too far apart. Only the
-/// difference that the readings prove counts.
+/// Returns an INCONCLUSIVE verdict if the controller's clock shows that the shares started too far
+/// apart. Only the difference that the readings prove counts.
 fn skew(shares: &[StoredShare]) -> Option<Finding> {
     let offsets = || {
         shares
@@ -152,8 +153,8 @@ fn skew(shares: &[StoredShare]) -> Option<Finding> {
     (skew_ms > SKEW_MS_MAX).then(|| Finding::inconclusive(reason).advising(FOR_CLOCKS))
 }
 
-/// Objects as [`skew`] does, but from the topic's end offsets, for shares that cannot read the
-/// controller's clock.
+/// Checks the start times as [`skew`] does, but from the topic's end offsets, for shares that
+/// cannot read the controller's clock.
 fn skew_in_topic(shares: &[StoredShare]) -> Option<Finding> {
     let Skew { ms, early, late } = topic_clock::least_skew(&end_readings(shares))?;
     let reason = format!(

@@ -13,20 +13,21 @@ use crate::kafka::types::MonotonicTime;
 use crate::load::client::blocking::Client;
 use crate::runtime::measure::clock;
 
-/// The earliest that a share begins to prepare before `--start-at`. Until then it holds no
-/// connection and no topic.
+/// The earliest that a process of a shared load (`--share`) begins to prepare before `--start-at`.
+/// Until then it holds no connection and no topic.
 const PREPARATION_MAX: Duration = Duration::from_secs(60);
 /// The time before the start that is reserved for creating the topic and connecting. The value is a
 /// convention.
 const CONNECTING_MIN: Duration = Duration::from_secs(10);
-/// The fraction of the preparation time, after subtracting `CONNECTING_MIN`, over which the shares'
-/// planning slots are spread.
+/// The fraction of the preparation time, after subtracting `CONNECTING_MIN`, over which the
+/// processes of a shared load take their turns to plan.
 const PLANNING_TIME_FRACTION: f64 = 0.75;
 /// The planning slots are spread over at least the preparation time divided by this number. If all
 /// shares counted connections at once, their test connections would add up.
 const PLANNING_TIME_DIVISOR: u32 = 8;
-/// A share delays connecting to reach its own polling phase only if at least this many polling
-/// intervals remain. The value is a convention.
+/// A process of a shared load delays connecting, so that it polls the brokers at its own offset
+/// within the polling interval, only if at least this many intervals remain. The value is a
+/// convention.
 const PHASED_INTERVALS_MIN: u128 = 6;
 const POLL: Duration = Duration::from_millis(50);
 /// The number of times that the controller's clock is read. The reading with the shortest round

@@ -39,7 +39,7 @@ pub(crate) struct ShareFigures {
     /// nothing.
     pub(in crate::survey) acknowledged: Option<(f64, Latency)>,
     pub(in crate::survey) is_clock_known: bool,
-    /// Whether a queue grew at this share's producers, followers and consumers.
+    /// Whether a backlog grew at this share's producers, followers and consumers.
     queues: [Queue; 3],
 }
 
@@ -168,8 +168,8 @@ fn worst_contamination(shares: &[StoredShare]) -> Value {
         .unwrap_or_default()
 }
 
-/// Merges the shares' queues into `whole`. A queue that grew in one share counts as grown for the
-/// whole load, however small it is by comparison.
+/// Merges the backlogs of the shares (the processes that ran one load) into `whole`. A backlog that
+/// grew in one share counts as grown for the whole load, however small it is by comparison.
 pub(in crate::survey) fn add_queues(record: &Record, whole: &mut Evidence) {
     let gravity = |queue: Queue| match queue {
         Queue::Level | Queue::Unseen => 0,

@@ -31,8 +31,8 @@ pub(super) fn answer(survey: &Survey, summary: &Summary) -> Vec<Block> {
         (Some(verdict), None) => verdict::answer(survey, verdict),
         (None, _) => plain::answer(survey, &summary.findings),
     };
-    // Warnings about syncs qualify what was tested, so they follow that line. They are never left
-    // out.
+    // Warnings about syncs qualify what was tested, so they follow the line *Tested*. They are
+    // never left out.
     let of_modes = cautions::of_modes(survey).into_iter().map(|warning| warning.brief().to_owned());
     lines.insert((lines.len() - 1).min(1), ("Syncs", lines::stacked(of_modes)));
     let mut cautions = cautions::decisive(survey);

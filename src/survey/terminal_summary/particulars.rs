@@ -116,8 +116,8 @@ fn of_run(record: &Record, need: &Need, mode: &ModeVerdict, run: &UnbrokenRun) -
         .limit_ms()
         .filter(|_| !is_behind && has_causes)
         .and_then(|ms| shares_text(&format!("over {ms} ms"), &run.evidence.shares));
-    // Show the symptom only if no limit was named, because it can mislead. On busy CPUs, for
-    // example, syncs look slow.
+    // Show what the records waited for only if no bottleneck was named, because it can mislead. On
+    // busy CPUs, for example, syncs look slow.
     let symptom = run.decision.symptom.clone().filter(|_| mode.named_limit().is_none());
     let control = run.evidence.control.map(|control| {
         let p99 = number(control.p99_ms);

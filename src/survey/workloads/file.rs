@@ -279,8 +279,8 @@ impl<'a> File<'a> {
         self.duration = format!("{}s", site.run_s);
     }
 
-    /// Makes a fixed-rate load one unbroken run with retention. The logs of all `cells` cells stay
-    /// on the disk until the last has run.
+    /// Makes a fixed-rate load one long continuous run with retention. The logs of all `cells`
+    /// cells stay on the disk until the last has run.
     fn sustained(&mut self, record: &Record, site: &Site, cells: usize) {
         self.keys.remove("memory_bytes_max");
         self.unbroken(site);

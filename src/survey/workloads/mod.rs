@@ -32,7 +32,8 @@ pub(super) const ZONE_RTT_MS: u8 = 1;
 pub(super) const LINGER: Duration = Duration::from_millis(1);
 /// The batch size, in bytes, of a fixed-rate load on ackmark's brokers.
 pub(super) const BATCH_BYTES: u64 = 512 << 10;
-/// The number of slices for each preset. The first half of them only fills the logs.
+/// The number of short repeats (slices) for each preset. The first half of them only fills the
+/// logs.
 pub(super) const PRESET_SLICES: usize = 20;
 
 /// Returns the mode that results call `name`, if a survey can measure it.
@@ -47,7 +48,8 @@ pub(super) enum Part {
     PeakCached,
     Light,
     Half,
-    /// The load of `Light` in one unbroken run per cell. `HalfTails` does the same for `Half`.
+    /// The load of `Light` in one long continuous run per cell, for tail latency. `HalfTails` does
+    /// the same for `Half`.
     LightTails,
     HalfTails,
     /// As `Half` under fsync, with retention, for each preset.
@@ -64,7 +66,8 @@ pub(super) enum Part {
     DistantGate,
     Partitions,
     Steady,
-    /// One unbroken run of the required load in each mode that decides the verdict.
+    /// One long continuous run of the required load in each durability mode that decides the
+    /// verdict.
     Need,
     /// The runs of `Need` on ackmark's brokers, if `Need` runs on Kafka.
     Control,
@@ -85,7 +88,7 @@ pub(super) struct Site {
     pub(super) modes: Vec<DurabilityMode>,
     pub(super) free_bytes: u64,
     pub(super) memory_bytes: u64,
-    /// The measured length of each unbroken run, in seconds.
+    /// The measured length of each long continuous run, in seconds.
     pub(super) run_s: f64,
 }
 
@@ -129,7 +132,7 @@ impl Part {
         is_of_client.then(|| Duration::from_secs_f64(limit_s))
     }
 
-    /// Returns whether this part is an unbroken run that the judge evaluates.
+    /// Returns whether this workload is a long continuous run that gets a verdict.
     pub(super) fn is_judged(self) -> bool {
         matches!(self, Part::Need | Part::Control | Part::Fast | Part::Lowered | Part::OtherModes)
     }
@@ -144,7 +147,8 @@ impl Part {
         if self == Part::Preset { PRESET_SLICES } else { 1 }
     }
 
-    /// Returns how this part is measured. An unbroken run ends early after `records_max` records.
+    /// Returns how this workload is measured. A long continuous run ends early after `records_max`
+    /// records.
     pub(super) fn method(self, records_max: f64) -> Method {
         let is_peak = matches!(self, Part::PeakSynced | Part::PeakCached);
         let is_unbroken =

@@ -66,7 +66,7 @@ impl Work {
         Ok(Work { kind, mode, workload, cells, round, rounds_min })
     }
 
-    /// Returns the cost of the fewest rounds that give findings.
+    /// Returns the cost of the fewest rounds from which a conclusion can be drawn.
     pub(super) fn least(&self) -> Cost {
         self.round.times(self.rounds_min as f64)
     }
@@ -154,7 +154,8 @@ pub(super) struct Schedule {
 }
 
 impl Schedule {
-    /// Fails if the budget, the cap on writes or the free space is too small for a finding.
+    /// Plans the durability modes that fit. Fails if the budget, the cap on writes or the free
+    /// space is too small to draw a conclusion.
     pub(super) fn new(
         request: &Request,
         choices: &Choices,

@@ -73,8 +73,8 @@ fn score(seed: u64, budget: &str) -> Vec<Count> {
             .iter()
             .rposition(|run| (run.bytes_per_s - held).abs() <= need.record_bytes.into())
             .unwrap();
-        // If any load of the search used up the burst credit, that credit cannot excuse too high an
-        // answer.
+        // If any load of the search used up the disk's burst credit, that credit cannot explain too
+        // high an answer.
         let met =
             Met { has_spent_credit: runs.iter().any(|run| run.has_spent_credit), ..runs[own] };
         let need = Need { bytes_per_s: held / 1.1, ..need.clone() };
