@@ -2,7 +2,6 @@ use super::*;
 use crate::analysis::report::document::{WIDTH, text};
 use crate::analysis::report::entries::statistic;
 use crate::analysis::results::schema::{Check, ErrorCount, Event, Latency};
-use crate::runtime::measure::warning::{Severity, Warning};
 
 #[test]
 fn a_percentile_without_samples_enough_says_how_many_it_needs() {
@@ -84,18 +83,6 @@ fn the_brief_report_begins_with_the_conclusion_and_keeps_the_warnings_on_figures
     let start = "conclusion of paced\n  acks=1    The ack p50 is 2.12 ms with page-cache and ";
     assert!(brief.starts_with(start) && brief.contains("! oversubscribed"), "{brief}");
     assert!(!brief.contains("volatile") && !brief.contains("peak memory"), "{brief}");
-}
-
-#[test]
-fn the_stored_severity_and_not_the_wording_keeps_a_warning_out_of_the_brief_report() {
-    let stored = include_str!("../../../../fixtures/results/v2/paced.json");
-    let mut result: RunResult = serde_json::from_str(stored).unwrap();
-    result.add_warnings([
-        Warning::new(Severity::Setup, "sdb is a rotating disk"),
-        Warning::new(Severity::Caveat, "sdc is a virtual disk that lost a write"),
-    ]);
-    let brief = crate::analysis::report::terminal::brief(&result);
-    assert!(brief.contains("lost a write") && !brief.contains("rotating"), "{brief}");
 }
 
 #[test]

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use super::expected_errors;
 use crate::analysis::results::schema::{Cell, Repeat, RunResult, Status};
-use crate::runtime::measure::warning::Severity;
 
 /// The CPU steal in a repeat, in percent, above which the report warns (spec/measurement.md M40).
 const STEAL_PERCENT_NOTED: f64 = 1.0;
@@ -13,24 +12,10 @@ const STEAL_PERCENT_NOTED: f64 = 1.0;
 /// The maximum number of cells that a warning names. More cells are only counted.
 const NAMED_MAX: usize = 3;
 
-/// Releases up to 2afb42f6 stored no severities. These phrases identify those of their warnings that
-/// would now have [`Severity::Setup`].
-const STORED_SETUP_PHRASES: [&str; 4] = [
-    "has a volatile write cache",
-    "is a virtual disk",
-    "is not an NVMe device",
-    "are injected in the broker",
-];
-
 /// Returns the warnings that may put a measurement in doubt, which are all except those that only
 /// describe the setup.
 pub(crate) fn of_measurements(result: &RunResult) -> Vec<String> {
-    let typed = result.typed_warnings();
-    let describes_setup = |text: &str| match typed.iter().find(|warning| warning.text == text) {
-        Some(warning) => warning.severity == Severity::Setup,
-        None => STORED_SETUP_PHRASES.iter().any(|phrase| text.contains(phrase)),
-    };
-    of(result).into_iter().filter(|text| !describes_setup(text)).collect()
+    of(result).into_iter().filter(|text| !result.is_setup_warning(text)).collect()
 }
 
 /// Returns all warnings about `result`, beginning with those stored for the whole run.
