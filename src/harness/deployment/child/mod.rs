@@ -57,7 +57,7 @@ pub enum ChildError {
         source: io::Error,
     },
     /// The child did not announce its address, or acknowledge a command, in time.
-    #[error("{name} did not listen within {}{said}", seconds(*waited))]
+    #[error("{name} did not start listening, or confirm a command, within {}{said}", seconds(*waited))]
     Silent {
         /// The node's name.
         name: String,
@@ -67,8 +67,11 @@ pub enum ChildError {
         /// none.
         said: String,
     },
-    /// The child printed something other than its address.
-    #[error("{name} announced `{line}`: must be {{\"listening\":\"ip:port\"}}")]
+    /// The child printed something other than its address, or than the echo of a command.
+    #[error(
+        "{name} announced `{line}`: must be {{\"listening\":\"ip:port\"}} at its start, and \
+         afterwards the echo of a command"
+    )]
     Announcement {
         /// The node's name.
         name: String,
