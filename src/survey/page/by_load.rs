@@ -14,7 +14,7 @@ use crate::survey::workloads::{ALL_MODES, MODES};
 
 const TITLE: &str = "Latency against throughput";
 const NOISY_POINTS: &str =
-    "Values whose range spans more than a factor of 3 are too noisy, and are not drawn.";
+    "Values whose 95 % interval spans more than a factor of 3 are too noisy, and are not drawn.";
 
 /// The load axis is logarithmic if a durability mode's maximum throughput exceeds the highest
 /// measured load by this factor. On a linear axis, all points would then be crowded at its left
