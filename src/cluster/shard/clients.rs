@@ -74,8 +74,8 @@ impl Client {
             || self.is_at_limit(cx)
     }
 
-    /// Returns the time since which the client has been idle. While responses are unsent, only
-    /// reading them counts as activity.
+    /// Returns the time since which the client has been idle. While responses are unsent, the
+    /// client counts as active only if it is reading them from its socket.
     fn idle_since(&mut self, now: MonotonicTime, unsent_bytes: usize) -> MonotonicTime {
         let taken = self.responses.sent_bytes().saturating_sub(unsent_bytes);
         if self.stalled.take_if(|(before, _)| *before != taken).is_some() {

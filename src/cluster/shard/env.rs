@@ -63,8 +63,8 @@ pub trait ShardEnv {
         Ok(())
     }
 
-    /// Does the same as [`ShardEnv::delete_stored_log`], but renames the log's directory instead of
-    /// deleting its files.
+    /// Moves the log of `id` aside by renaming its directory, if it is one of
+    /// [`ShardEnv::stored_logs`] and has not been opened. Its files are kept.
     ///
     /// # Errors
     /// The rename failed, so the log's directory name may still be taken.
@@ -81,7 +81,8 @@ pub trait ShardEnv {
     #[doc(hidden)]
     fn expect_epoch(&mut self, _current: LeaderEpoch) {}
 
-    /// The highest offset that an earlier process passed to [`ShardEnv::adding_replica`].
+    /// Returns the metadata log offset below which lies the latest reassignment that gave an
+    /// earlier process of this broker a replica, as recorded by [`ShardEnv::adding_replica`].
     fn last_replica_added_at(&self) -> Offset {
         Offset::ZERO
     }

@@ -165,6 +165,6 @@ fn keys<'a>(topic: &'a str, partitions: &'a [i32]) -> impl Iterator<Item = (&'a 
 
 fn repeats<'a>(keys: impl Iterator<Item = (&'a [u8], i32)>) -> bool {
     let mut seen = BTreeSet::new();
-    // The number comes first because it is cheaper to compare.
+    // The set's key has the number before the name, because numbers are cheaper to compare.
     keys.filter(|&(name, number)| !seen.insert((number, name))).nth(REPEATS_MAX).is_some()
 }

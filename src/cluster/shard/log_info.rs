@@ -98,10 +98,12 @@ pub(super) fn rank_superseded(shard: &Shard, id: TopicPartition, info: &mut Repl
     }
 }
 
-/// The entry for a hosted replica.
+/// Returns the GetReplicaLogInfo entry of a replica that this broker hosts: its log end offset and
+/// leader epochs.
 pub(super) fn present<L: Log>(replica: &Replica<L>) -> ReplicaLogInfo {
     let end = replica.machine.log_end_offset();
-    // Unlike the state machine, the log keeps the last record's epoch after that record expires.
+    // If retention has deleted every record, the state machine no longer knows the last record's
+    // leader epoch, but the log still does.
     let expired = replica.log.contents().epochs.last().map(|(epoch, _)| *epoch);
     ReplicaLogInfo {
         partition: replica.id.partition,

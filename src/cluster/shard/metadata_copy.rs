@@ -53,7 +53,8 @@ pub(crate) fn decode(file: &[u8]) -> Option<ClusterMetadata> {
     let (batches, mut metadata) =
         (Bytes::copy_from_slice(parts.next()?), ClusterMetadata::default());
     for (header, range) in record::batches(&batches).map_while(Result::ok) {
-        // The checksum does not cover the base offset.
+        // A batch's checksum does not cover its base offset, so check that each batch after the
+        // snapshot begins where the previous one ended.
         let end = metadata.end_offset();
         let is_in_place = end < snapshot_end || header.base_offset == end;
         let batch = batches.get(range)?;

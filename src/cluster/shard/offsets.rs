@@ -188,7 +188,8 @@ pub(super) fn split_epoch_ends(
             let mut entry = EpochEndOffset::default().with_partition(requested.partition);
             match locate(metadata, id, requested.partition, requested.current_leader_epoch) {
                 Err(error) => entry.error_code = error.code(),
-                // An undefined epoch has an undefined end.
+                // A negative leader epoch means "undefined", so the entry keeps its default end
+                // offset, which means the same.
                 Ok(_) if requested.leader_epoch < 0 => {}
                 Ok(id) => {
                     let position =

@@ -148,7 +148,8 @@ impl Produces {
         {
             clients.skip_response(cx.io, request);
         } else {
-            // Without a response, only closing the connection reports the error.
+            // An `acks=0` request gets no response, so closing the connection is the only way to
+            // tell the client of the error.
             clients.close(cx.io, request.connection);
         }
         if pending.response.entries().max(pending.names.len()) > REUSED_ENTRIES_MAX {

@@ -126,7 +126,8 @@ impl Requests {
         self.scatter(cx, clients, request, split);
     }
 
-    /// Handles a request that needs no partition: this shard or the controller responds.
+    /// Handles a request that involves no partition's replica, by answering it on this shard or
+    /// forwarding it to the controller.
     fn start_unsplit<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,

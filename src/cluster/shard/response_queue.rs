@@ -29,8 +29,9 @@ impl ResponseQueue {
         Turn(self.first + self.entries.len() as u64 - 1)
     }
 
-    /// Completes a request with the pieces of its frame, or none for `acks=0`. Calls `send` with
-    /// head and payload of each response that can be sent now.
+    /// Completes the request at `turn`. `pieces` are the buffers of its response frame, and are
+    /// empty for `acks=0`. Calls `send` with the first buffer and the remaining buffers of each
+    /// response that no longer waits for an earlier one.
     pub(super) fn complete(
         &mut self,
         turn: Turn,
@@ -60,7 +61,8 @@ impl ResponseQueue {
         }
     }
 
-    /// Counts a frame of `bytes` that was sent without a request.
+    /// Adds to `sent_bytes` a frame of `bytes` bytes that bypassed this queue, because the leader
+    /// pushed it to a follower without a request.
     pub(super) fn count_streamed(&mut self, bytes: usize) {
         self.sent_bytes += size_of::<i32>() + bytes;
     }

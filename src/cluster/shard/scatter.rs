@@ -76,10 +76,11 @@ struct PendingPart {
     owner: ShardId,
 }
 
-/// The pending requests, and the state that some requests need.
+/// A shard's client requests that wait for other shards or the controller, and its state for
+/// issuing producer ids and group member ids and for creating the offsets topic.
 #[derive(Default)]
 pub(super) struct Requests {
-    /// The pending requests, by ticket.
+    /// The pending requests, keyed by ticket: the number that this shard gave the request.
     pending: BTreeMap<u64, Pending>,
     last_ticket: u64,
     producer_ids: ProducerIds,
@@ -93,7 +94,8 @@ impl Requests {
         Part::new(shard.id, Sender::Client, self.last_ticket)
     }
 
-    /// Posts each part to the shard that owns its partition.
+    /// Sends each per-partition part of a request to the shard (event-loop thread) that owns the
+    /// partition. A request without parts is answered at once.
     pub(super) fn scatter<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -205,8 +207,8 @@ impl Requests {
         }
     }
 
-    /// Tells each group that the closed `connection` was joining that it need not wait for that
-    /// member.
+    /// Cancels the pending JoinGroup requests of the closed `connection`, so that their groups need
+    /// not wait for that member.
     pub(super) fn abandon(&self, shard: &mut Shard, connection: ConnectionId) {
         for (&ticket, pending) in &self.pending {
             if let State::Gathering(gathering) = &pending.state

@@ -71,8 +71,9 @@ pub struct Shard {
     /// Whether the broker has halted: it takes no roles and closes its clients' connections. See
     /// `roles::halting`.
     pub(super) is_halted: bool,
-    /// The broker epoch of the last clean shutdown, if there is no stored copy of the metadata to
-    /// check the controllers against. Set only on shard 0.
+    /// The broker epoch of the previous process, if it shut down cleanly but left no copy of the
+    /// metadata. In place of that copy, it is used to check that the controllers' metadata is not
+    /// older than this broker's logs. Set only on shard 0.
     pub(super) unverified_stop: Option<BrokerEpoch>,
     /// Whether the controllers were rebuilt from metadata that lacks this broker's last changes, so
     /// that each stored log must be moved aside once another replica leads its partition. Set only

@@ -72,8 +72,8 @@ impl Stopping {
         let closed = replicas.close(cx);
         self.closed_logs.extend(closed);
         if cx.shard.failure.is_some() {
-            // Shard 0 never gets this shard's `Stopped`, or has failed itself, so no clean shutdown
-            // marker is written.
+            // A failed shard does not report its logs as closed, so the broker writes no clean
+            // shutdown marker.
             return;
         }
         if cx.shard.is_first() {

@@ -240,7 +240,8 @@ impl Trace {
         self.steps.clear();
     }
 
-    /// Sets `stage` of the batches up to `offset` that have not reached it before.
+    /// Sets the timestamp that `stage` selects to `at`, in each traced batch that ends at or below
+    /// `offset` and does not have that timestamp yet.
     fn stamp_up_to(
         &mut self,
         offset: Offset,
@@ -291,7 +292,9 @@ mod tests {
 
     #[test]
     fn responses_that_share_an_acknowledgement_keep_their_own_arrival() {
-        // The last three wait for a slow sync, or for a follower that is paused until 500.
+        // Four fetch responses arrive at these times, and the last three share one acknowledgement.
+        // In the first case they wait for a slow sync, and in the second for a follower that is
+        // paused until time 500.
         for arrivals in [[105, 205, 305, 405], [105, 500, 500, 500]] {
             let (mut leader, mut follower) = (Trace::new(CLOCK), FollowerTrace::default());
             for (number, arrival) in (1..).zip(arrivals) {

@@ -32,7 +32,9 @@ impl Peer {
         Peer { is_follower: false, counted: traffic.with(None) }
     }
 
-    /// Switches to a follower's zone once a request names a `replica` that the metadata knows.
+    /// Counts this connection's further traffic as replication with the zone of `replica`, the
+    /// broker that a request names as its sender. Does nothing if the metadata lacks that broker,
+    /// or the peer is already known to be a follower.
     pub(super) fn identify(&mut self, shard: &Shard, traffic: &Traffic, replica: Option<BrokerId>) {
         if !self.is_follower
             && let Some(follower) = replica.and_then(|id| shard.metadata.broker(id))

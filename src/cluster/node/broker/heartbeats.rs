@@ -79,7 +79,7 @@ impl HeartbeatRepeater {
     }
 
     /// Records whether the disk is hung (`reason` is `Some`), and logs any change. The flag is set
-    /// first, because the log may be on the hung disk.
+    /// before logging, because standard error may go to a file on the hung disk.
     fn set_drive_hung(&self, reason: Option<String>) {
         match (self.is_drive_hung.swap(reason.is_some(), Ordering::Relaxed), reason) {
             (false, Some(reason)) => {

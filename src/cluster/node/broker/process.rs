@@ -125,7 +125,8 @@ impl Process {
         Process { events, ..self }
     }
 
-    /// Tells the disk monitor that the event loop has made progress, and begins another step.
+    /// Tells the disk monitor that the event loop has made progress and is starting its next event
+    /// or log operation. Does nothing while the shard recovers or closes its logs.
     pub(super) fn begin_step(&mut self) {
         if matches!(self.phase, Phase::Starting | Phase::Serving) {
             self.loop_waiter.restart();

@@ -19,7 +19,8 @@ pub(super) struct Shard {
     pub(super) host: Host<Process>,
     mailbox: Mailbox,
     inbox: Receiver<Message>,
-    /// The batching handles through which the host posts to other shards.
+    /// The mailboxes through which this shard sends to the broker's other shards. They wake their
+    /// receivers only when they are flushed.
     pub(super) peers: Vec<Mailbox>,
     /// Publishes the shard's gauges. `None` unless the broker serves metrics.
     pub(super) publisher: Option<Publisher>,
@@ -125,7 +126,8 @@ impl App for Shard {
 
     fn on_batch_end(&mut self, io: &mut dyn Io) {
         self.stalls.working(|| io.now());
-        // Wake the other shards before the host's writes, which may block.
+        // Wake the other shards now, because `on_batch_end` starts disk writes, which may block
+        // this thread.
         self.peers.iter().for_each(Mailbox::flush);
         self.set_writing(true);
         self.host.place_mut().begin_step();

@@ -417,7 +417,8 @@ fn only_the_first_recovery_of_stored_logs_may_take_any_time() {
         }
         let mut broker = Broker::registered(dir.path(), 1);
         broker.apply(vec![registration(OWN_ID, OWN_EPOCH, "127.0.0.1:9094")]);
-        // The shard creates a log before and after the one that it recovers.
+        // Of the three partitions that are opened in order, only the middle one has a stored log to
+        // recover. The other two get new logs.
         let mut records = followed_partition();
         records.extend([1, 2].map(|index| partition_led_by(LEADER_ID, partition(index))));
         broker.begin_to_apply(records);

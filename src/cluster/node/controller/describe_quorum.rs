@@ -162,8 +162,8 @@ fn in_version(version: i16, mut response: DescribeQuorumResponse) -> DescribeQuo
     response
 }
 
-/// Forwards the request. Returns `None` if the other voter disconnects or sends an invalid
-/// response.
+/// Forwards a DescribeQuorum request to the voter at `address`. Returns `None` if that voter closes
+/// the connection without a DescribeQuorum response.
 async fn forward(
     address: SocketAddr,
     request: DescribeQuorumRequest,

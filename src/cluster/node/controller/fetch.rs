@@ -132,8 +132,9 @@ impl MetadataReader {
         }
         let log = self.quorum.voter.log.borrow();
         if asked.fetch_offset < log.start_offset() {
-            // A snapshot is consistent only as a whole. Entries may have been purged during the
-            // wait.
+            // The requested records have been purged, perhaps while the fetch waited. Only a fetch
+            // at offset 0 gets the snapshot that replaced them, because a snapshot is consistent
+            // only as a whole.
             let is_whole = asked.fetch_offset == Offset::ZERO;
             let records = is_whole.then(|| self.quorum.snapshot_records());
             return records.ok_or(ErrorCode::OffsetOutOfRange);

@@ -65,7 +65,8 @@ pub(super) struct Metrics {
 impl Default for Metrics {
     fn default() -> Metrics {
         let alter_partition: Stages = Family::new_with_constructor(latency);
-        // Create every stage now, because an empty family is not exported.
+        // Create the histogram of every AlterPartition stage now, because a metric family without
+        // members is not exported.
         for stage in Stage::ALL {
             drop(alter_partition.get_or_create(&stage.label()));
         }

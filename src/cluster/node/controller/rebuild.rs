@@ -54,8 +54,9 @@ impl<'a> Rebuild<'a> {
         Ok(Some(Rebuild { config, path, metadata }))
     }
 
-    /// Checks the copy against the brokers (unless it is marked as outdated), turns it into a
-    /// snapshot, and deletes the copy. Every voter derives the same snapshot from the same copy.
+    /// Writes the broker's copy of the metadata as this controller's snapshot, and then deletes the
+    /// copy. Unless the copy is marked as outdated, it is first checked against what the brokers
+    /// report. Every voter derives the same snapshot from the same copy.
     pub(super) async fn run(mut self, listener: &TcpListener) -> Result<(), MetadataLogError> {
         if self.path.ends_with(OUTDATED_FILE) {
             self.metadata.distrust();
@@ -86,8 +87,9 @@ impl<'a> Rebuild<'a> {
                         check.hear(clock::now(), broker, mark, &words);
                     }
                 } else if self.config.voters.len() > 1 && check.better().is_none() {
-                    // A Raft message shows that another voter has accepted the copy. Brokers stay
-                    // with the active controller, so they may never report to this one.
+                    // A Raft message shows that another voter has accepted the metadata copy and
+                    // started, so accept it here too. Brokers stay with the active controller, so
+                    // they may never report to this voter.
                     return Ok(());
                 }
             }

@@ -141,7 +141,8 @@ fn registration(request: BrokerRegistrationRequest) -> Registration {
         features: request.features.into_iter().map(feature).collect(),
         rack: request.rack.map(|rack| rack.to_string()),
         log_dirs: request.log_dirs.iter().copied().map(directory).collect(),
-        // An unreadable list of damaged replicas could name any, so the shutdown counts as unclean.
+        // If the broker's list of damaged replicas cannot be decoded, any of its replicas may be
+        // damaged, so its last shutdown counts as unclean.
         previous_epoch: known_epoch(request.previous_broker_epoch).filter(|_| damaged.is_some()),
         damaged: damaged.unwrap_or_default(),
     }

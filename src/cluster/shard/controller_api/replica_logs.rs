@@ -8,7 +8,7 @@ use crate::kafka::wire::{self, ApiKey, ReplicaLogInfo, ReplicaLogInfoRequest};
 
 const VERSION: i16 = 0;
 
-/// Encodes the request; `None` if encoding fails.
+/// Encodes a GetReplicaLogInfo request for `partitions`. Returns `None` if encoding fails.
 pub fn request(partitions: &[TopicPartition]) -> Option<Bytes> {
     let mut topics: Vec<(TopicId, Vec<_>)> = Vec::new();
     for id in partitions {

@@ -60,7 +60,8 @@ pub struct ControllerLink {
     has_asked_for_restart: bool,
     /// The last registration or heartbeat, kept to resend it after NOT_CONTROLLER.
     lifecycle_frame: Bytes,
-    /// The request to resend to the next controller.
+    /// The registration or heartbeat that was refused with NOT_CONTROLLER, and is to be resent to
+    /// the next controller.
     to_resend: Option<Pending>,
     registration: Registration,
     heartbeat_interval: Duration,
@@ -76,7 +77,8 @@ pub struct ControllerLink {
     /// request.
     feed: Channel,
     position: Position,
-    /// End offset of the metadata that each shard has applied.
+    /// The offset up to which each shard (event-loop thread of this broker) has applied the
+    /// metadata log, exclusive.
     applied: BTreeMap<ShardId, Offset>,
     /// The time from which `silence_max` is measured: the latest response on either connection, the
     /// latest connection attempt, or the latest request sent while none was outstanding.
@@ -153,7 +155,8 @@ impl ControllerLink {
         (awaits_metadata || awaits_response).then(|| self.timeout_start.plus(self.silence_max))
     }
 
-    /// Starts registering. Called once the broker listens.
+    /// Starts registering this broker with the controller. Called once the broker listens on
+    /// `bound`.
     pub(super) fn start<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, bound: SocketAddr) {
         match self.earlier_run {
             EarlierRun::Unknown => cx.shard.unverified_stop = self.registration.previous_epoch,
@@ -204,7 +207,8 @@ impl ControllerLink {
         self.feed = Channel::Connecting(io.connect(self.address()));
     }
 
-    /// Handles an established connection; ignores those of other components.
+    /// Handles a newly established connection to the controller by sending its first request.
+    /// Ignores any other connection.
     pub(super) fn connected<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -242,7 +246,7 @@ impl ControllerLink {
         self.step_proposals(cx, IsrProposalsInput::Connected);
     }
 
-    /// Handles a closed connection; ignores those of other components.
+    /// Handles the closing of a connection to the controller. Ignores any other connection.
     pub(super) fn closed<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,

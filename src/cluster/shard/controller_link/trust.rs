@@ -82,8 +82,8 @@ impl ControllerLink {
     }
 
     /// Accepts that the controllers were rebuilt from metadata that lacks this broker's last
-    /// changes. The registration starts over as unclean, since the clean shutdown marker no longer
-    /// vouches for the logs.
+    /// changes. The broker then registers anew, as after a crash, because its earlier clean
+    /// shutdown no longer shows that its logs match the metadata.
     fn accept_rebuild<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>) {
         if std::mem::replace(&mut cx.shard.yields_logs, true) {
             return;

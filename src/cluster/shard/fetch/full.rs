@@ -26,8 +26,8 @@ use crate::runtime::engine::ConnectionId;
 /// The full fetches in flight.
 #[derive(Default)]
 pub(super) struct FullFetches {
-    /// The requests in flight, by ticket. Tickets are not reused, because a [`Message::Finish`] may
-    /// outlive its request.
+    /// The requests in flight, keyed by ticket (a serial number). Tickets are not reused, because a
+    /// [`Message::Finish`] may outlive its request.
     pending: IdMap<u64, FullFetch>,
     last_ticket: u64,
     spare: Vec<Lists>,
@@ -46,8 +46,9 @@ pub(super) struct FullFetch {
     lists: Lists,
 }
 
-/// The lists of one request, which the next request reuses. A part's index is valid in all three
-/// lists.
+/// The per-partition vectors of one fetch request, which a later request reuses to avoid
+/// allocating. The requested partitions, the outstanding reads and the response's entries share the
+/// same indexes.
 #[derive(Default)]
 struct Lists {
     requested: FetchTopics,
@@ -142,7 +143,7 @@ impl FullFetches {
         None
     }
 
-    /// Ends the wait of a closed connection's requests.
+    /// Makes the full fetches of the closed `connection` stop waiting for records.
     pub(super) fn abandon(&mut self, shard: &mut Shard, connection: ConnectionId) {
         let own = self.pending.iter_mut().filter(|(_, full)| full.request.connection == connection);
         let mut own: Vec<_> = own.collect();
@@ -211,7 +212,8 @@ impl FullFetch {
         Some(read)
     }
 
-    /// Adds a result. Returns whether the other reads need not wait any longer.
+    /// Stores the result of reading the request's partition at `index`. Returns whether the request
+    /// now has enough to respond with, so that its other partitions need not wait for records.
     fn add(&mut self, index: usize, mut fetched: Fetched, clock: ClockId) -> bool {
         if let Some(accumulator) = &mut self.accumulator {
             accumulator.add(index, fetched);

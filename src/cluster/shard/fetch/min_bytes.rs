@@ -47,8 +47,8 @@ impl<K: Ord> Accumulator<K> {
             None => {
                 self.held.insert(key, Held { fetched: new, bytes, bytes_max: usize::MAX });
             }
-            // Keep the held records. If the new result is an error, the client's next request will
-            // get it.
+            // The new read returned no records, so keep those already gathered for this partition.
+            // If it failed, the client's next request will get the error.
             Some(_) if bytes == 0 => {}
             Some(held) if held.bytes + bytes > held.bytes_max => self.missing_bytes = 0,
             Some(held) => {

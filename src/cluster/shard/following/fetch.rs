@@ -119,7 +119,8 @@ impl FetchWriter {
 /// One partition of a fetch response.
 pub(super) struct PartitionData<'a> {
     pub(super) response: &'a FetchPartitionResponse,
-    /// The response's records, or the slices read from its objects.
+    /// The partition's record batches, either from the response itself or read from the object
+    /// store at the locations that the response names.
     pub(super) records: &'a [Bytes],
     pub(super) received: MonotonicTime,
 }
@@ -132,7 +133,8 @@ pub(super) struct BatchLists {
 }
 
 impl BatchLists {
-    /// Handles a session's response to `fetch`.
+    /// Passes one partition of a fetch session's response to the follower's state machine, and
+    /// drops the next fetch if it would only repeat `fetch`, which the leader still holds.
     pub(super) fn apply<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -142,8 +144,8 @@ impl BatchLists {
         data: &PartitionData<'_>,
     ) {
         self.step(cx, replicas, id, fetch, data);
-        // If the response carried only offsets, the leader still has the fetch parked, so an
-        // identical next fetch need not be sent.
+        // If the response carried only a high watermark and log start offset, the leader still
+        // holds the fetch and waits for records, so an identical next fetch need not be sent.
         if data.records.is_empty()
             && !data.response.has_news()
             && let Some(replica) = replicas.slot(id).and_then(|slot| replicas.get_mut(slot))

@@ -35,8 +35,8 @@ pub(super) fn wanted<L: Log>(replicas: &mut Replicas<L>, leader: BrokerId) -> Op
     let slot = loop {
         let slot = replicas.followed.of(leader).asking.pop()?;
         let take_request = |replica: &mut Replica<L>| {
-            // A stale entry in an earlier leader's list must not consume the request that is meant
-            // for the current leader.
+            // The replica may have changed leaders since it was listed under `leader`. Its wish for
+            // an offset lookup is then meant for the new leader, and must not be cleared here.
             replica.machine.leader() == Some(leader)
                 && std::mem::take(&mut replica.wants_leader_offsets)
         };
@@ -93,8 +93,9 @@ pub(super) fn answer(frame: Bytes) -> Option<Result<Offset, ErrorCode>> {
 }
 
 impl OffsetLookup {
-    /// Handles the offset or error in a response. Continues with the second request, or ends the
-    /// lookup with an input for the state machine.
+    /// Handles the leader's offset or error from a ListOffsets response. After the log start
+    /// offset, returns `Continue`, so that the log end is requested next. After the log end or an
+    /// error, returns `Break` with the input for the follower's state machine.
     pub(super) fn found(
         self,
         found: Result<Offset, ErrorCode>,

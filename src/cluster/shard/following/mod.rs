@@ -203,8 +203,9 @@ impl Fetcher {
         let is_looking_up = !replicas.followed.of(leader).asking.is_empty()
             || self.in_flight.iter().any(|request| matches!(request, InFlight::ListOffsets(_)));
         let config = &cx.shard.config;
-        // Stop fetching ahead while too many bytes are not yet durable, so that a disk slower than
-        // the leader's cannot fill the memory. This is checked again after each completed write.
+        // A pipelining follower fetches before its earlier records are durable. It stops doing so
+        // while too many bytes are not yet durable, so that a disk slower than the leader's cannot
+        // fill the memory. This is checked again after each completed write.
         let has_room = replicas.overview.undurable_bytes <= config.undurable_bytes_max;
         let is_behind = config.replica_fetch_pipeline != FetchPipeline::Classic && !has_room;
         if is_looking_up || is_behind || !self.session.may_send() {

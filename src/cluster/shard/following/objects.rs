@@ -299,8 +299,8 @@ mod tests {
                 let mut flipped = object.to_vec();
                 flipped[at] ^= 0x10;
                 let expected = match at as u64 {
-                    // The header is not read, so damage to it goes unnoticed, when it makes up most
-                    // of the object.
+                    // With tiny slices, the header makes up most of the object, so it is not read
+                    // and damage to it goes unnoticed.
                     at if at < first.start && slice_bytes == 2 => (vec![2, 1, 0], vec![]),
                     at if at < first.start => both_refused.clone(),
                     at if at < first.end => (vec![0, 1, 0], vec![(0, true)]),

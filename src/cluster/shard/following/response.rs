@@ -116,8 +116,9 @@ impl Following {
         };
         fetcher.in_flight.pop_front();
         fetcher.session.handle_response(session_id);
-        // Partitions without objects are applied at once instead of waiting for the others' object
-        // reads, because what they report about the session holds only for this connection.
+        // Partitions whose response names no objects in the object store are applied at once. They
+        // must not wait for other partitions' objects to be read, because what they report about
+        // the fetch session holds only for this connection.
         let mut with_objects = Vec::new();
         for (topic, partitions) in self.response.iter() {
             for (response, records) in partitions {
@@ -177,8 +178,9 @@ impl Following {
     }
 }
 
-/// Passes the outcome of a lookup to the state machine. The log's files are created first if the
-/// log may restart at the leader's log start, because a log without files would reopen at offset 0.
+/// Passes `input`, the result of looking up the leader's log start and log end offsets, to the
+/// follower's state machine. If the follower's log may restart at the leader's log start, its files
+/// are created first, because a log without files would reopen at offset 0.
 fn finish_lookup<P: ShardEnv>(
     cx: &mut Context<'_, P>,
     replicas: &mut Replicas<P::Log>,

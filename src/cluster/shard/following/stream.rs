@@ -67,8 +67,8 @@ impl Fetcher {
             ..acknowledging
         };
         if matches!(self.streaming, Streaming::Undecided) {
-            // A leader without streams treats this request as an empty fetch and answers it
-            // normally.
+            // A leader whose release cannot push records (has no fetch streams) treats this opening
+            // request as an empty fetch, and answers it normally.
             let credit = Some(window_bytes(config));
             self.writer.send_with(cx, connection, &acknowledging, credit, &[]);
             self.in_flight.push_back(InFlight::OpenStream);
@@ -82,8 +82,8 @@ impl Fetcher {
         let Streaming::Open(OpenStream { stream, renew_at, due }) = &mut self.streaming else {
             return None;
         };
-        // Fetches may always run ahead of the disk here, because the stream's credit (the bytes
-        // that the leader is allowed to push) bounds the memory.
+        // In a stream, a follower may always fetch beyond its durable offset, because the stream's
+        // credit (the bytes that the leader is allowed to push) bounds the memory.
         let backoff_end = take_due_fetches(now, replicas, leader, true, due);
         for (id, fetch) in due.drain(..) {
             if let Some(replica) = replicas.slot(id).and_then(|slot| replicas.get_mut(slot)) {

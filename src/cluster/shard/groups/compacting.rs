@@ -11,7 +11,7 @@ use crate::kafka::protocol::compaction::{Compaction, Step};
 use crate::kafka::record;
 use crate::kafka::types::{Offset, TopicPartition};
 
-/// The compaction state of one partition in one leader epoch.
+/// The compaction state of one partition of the offsets topic, in one leader epoch.
 #[derive(Default)]
 pub(super) struct Compacting {
     rule: Compaction,

@@ -35,7 +35,8 @@ pub(in crate::cluster::shard) fn reconcile(
             return respond(shard, head.version, Response::ConsumerGroupHeartbeat(response));
         }
     };
-    // Partitions of deleted topics are not owned any more.
+    // Leave out the partitions of unknown (deleted) topics from those that the member reports as
+    // its own.
     let owned = request.topic_partitions.as_ref().map(|owned| {
         let known = owned.iter().filter_map(|claimed| {
             let topic = shard.metadata.topic(TopicId(claimed.topic_id.into_bytes()))?;

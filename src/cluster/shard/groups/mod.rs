@@ -88,7 +88,8 @@ impl Groups {
         }
     }
 
-    /// Loads the partitions that this broker now leads and unloads the others.
+    /// Starts loading the group coordinator of each partition of the offsets topic that this shard
+    /// now leads, and unloads the coordinators of partitions that it no longer leads.
     pub(super) fn follow_roles<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -230,7 +231,8 @@ impl Groups {
         self.append_batch(cx, id, Purpose::Append(append));
     }
 
-    /// Appends the batch that is being built.
+    /// Finishes the record batch in `self.batch`, and appends it to partition `id` of the offsets
+    /// topic with `acks=all`.
     fn append_batch<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,

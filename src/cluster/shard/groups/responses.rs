@@ -30,8 +30,8 @@ use crate::kafka::protocol::metadata::ClusterMetadata;
 use crate::kafka::types::ErrorCode;
 use crate::kafka::wire::{self, Response};
 
-/// The first version of JoinGroup whose response has the protocol type. Each constant below
-/// likewise gives the first version of an API with the field that it names.
+/// The first version of JoinGroup whose response has the protocol type. Each `_FROM` constant that
+/// follows is the first version of the API in its name that has the field or error in its name.
 const JOIN_PROTOCOL_TYPE_FROM: i16 = 7;
 const JOIN_INSTANCE_FROM: i16 = 5;
 const SYNC_PROTOCOL_FROM: i16 = 5;

@@ -114,9 +114,9 @@ impl IsrWatch {
             })
         {
             events.extend(leading.change.take().map(Change::into_event));
-            // Blame the lagging member only for the wait in progress when the shrink is proposed.
-            // The change itself stays on record after the high watermark has moved on, and later
-            // waits have other causes.
+            // Attribute a stall of the high watermark to the lagging ISR member only if the stall
+            // is in progress when the shrink is proposed. `leading.change` outlives that stall, and
+            // later stalls have other causes.
             if !pending.is_expand && leading.hold.since.is_some() {
                 leading.hold.reason.get_or_insert(StallReason::LaggingMember);
             }
@@ -189,9 +189,10 @@ impl IsrWatch {
         self.emit_finished_change(sink);
     }
 
-    /// Emits the ISR change once three things have happened: it is settled, its AlterPartition
-    /// response has arrived (a metadata record may settle it earlier), and the high watermark has
-    /// advanced. `changed` emits it sooner if another change is proposed.
+    /// Emits the event for the last proposed ISR change once three things have happened: its
+    /// outcome is known (perhaps from a metadata record), its AlterPartition response has arrived,
+    /// and the high watermark has advanced. `changed` emits the event sooner if another change is
+    /// proposed.
     fn emit_finished_change(&mut self, sink: &mut impl IsrEvents) {
         let Some(leading) = &mut self.leading else { return };
         let is_finished = |change: &mut Change| {
@@ -241,7 +242,8 @@ impl Leading {
         }
     }
 
-    /// Updates both offsets. Returns how far the high watermark advanced, if it did.
+    /// Records the current log end offset and high watermark (`committed`). Returns the number of
+    /// records by which the high watermark advanced, if it did.
     #[inline]
     fn moved(&mut self, now: MonotonicTime, log_end: Offset, committed: Offset) -> Option<u64> {
         self.hold.advance(now, self.waiting_records());

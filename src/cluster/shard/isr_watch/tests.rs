@@ -207,7 +207,8 @@ fn falling_below_min_isr_and_recovering_records_every_timestamp() {
         since_ns: ns(210),
         until_ns: ns(340),
         records: 4,
-        // Three records have waited since the min-ISR gate closed, and a fourth since 310 ms.
+        // Three records have waited since the ISR fell below min ISR at 210 ms, and a fourth since
+        // 310 ms.
         held_record_ns: 3 * ns(130) + ns(30),
     };
     let expand = IsrEventKind::Change {
@@ -216,8 +217,8 @@ fn falling_below_min_isr_and_recovering_records_every_timestamp() {
         isr_before: 1,
         isr_after: 2,
         min_isr: 2,
-        // The follower qualifies on reaching the stalled high watermark, before it reaches the log
-        // end.
+        // The follower qualifies for the ISR when it reaches the stalled high watermark, before it
+        // reaches the log end.
         detected_ns: Some(ns(300)),
         submitted_ns: ns(300),
         sent_ns: Some(ns(301)),

@@ -115,8 +115,8 @@ impl Fetched {
         Fetched { answer, records, has_more: false, objects, steps, end: None, reservation }
     }
 
-    /// Charges the records to the response's budget. If a batch is larger than what was reserved and
-    /// no longer fits, discards them and returns `false`.
+    /// Resizes `reservation`, this read's share of the fetch response's size limit, to the size of
+    /// the records, and keeps it. If the records no longer fit, discards them and returns `false`.
     pub(in crate::cluster::shard) fn charge(&mut self, mut reservation: Reservation) -> bool {
         let fits = reservation.resize(self.record_bytes());
         match fits {

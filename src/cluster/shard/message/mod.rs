@@ -132,7 +132,8 @@ impl PartitionRequest {
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum PartitionResponse {
-    /// The base offset or an error, and the stage timestamps if requested.
+    /// The appended batch's base offset or an error, and, if the producer asked for them, the times
+    /// at which the batch passed each stage of replication.
     Produced(Result<Offset, ErrorCode>, Option<BrokerStamps>),
     /// The result of a fetch outside a session.
     Fetched(Fetched),
@@ -172,12 +173,13 @@ pub enum Message {
     Ask(Part, PartitionRequest),
     /// The response to a partition request.
     Answer(Part, PartitionResponse),
-    /// Completes a parked read without records: another partition has completed its fetch, or the
-    /// read is cancelled.
+    /// Tells a partition to answer a read that is waiting for records at once, without any. Sent
+    /// when the fetch request need not wait any longer, or the read is cancelled.
     Finish(Part),
     /// The result of a fetch session's read.
     Found(SessionRead, Fetched),
-    /// The high watermark or log start changed while a fetch session's read is parked.
+    /// A partition's new high watermark and log start offset, for a fetch session whose read of
+    /// that partition is still waiting for records.
     Moved(SessionRead, LogOffsets),
     /// The client of this JoinGroup has disconnected.
     Abandoned(Part),
@@ -201,11 +203,13 @@ pub enum Message {
     Store(object_storage::Answer),
     /// An event for the remote WAL, the component that replicates through an object store.
     Objects(StoreEvent),
-    /// Begins a controlled shutdown: to shard 0 on a signal, then from shard 0 to the others.
+    /// Begins a controlled shutdown. On SIGTERM or SIGINT this goes to shard 0, which later sends
+    /// it to the broker's other shards.
     Stop,
     /// Within shard 0: the shutdown goes ahead, because the controller allows it or the broker has
     /// given up waiting for the controller.
     Close,
-    /// To shard 0: a shard's logs are closed.
+    /// Tells shard 0 that another shard has closed these logs, which the clean shutdown marker will
+    /// list.
     Stopped(Vec<VouchedLog>),
 }

@@ -61,13 +61,16 @@ impl<L: Log> RemoteWal<L> {
         let start =
             replicas.find(copy.partition).map_or(reached, |replica| replica.log.log_start_offset());
         if reached < start {
-            // Retention has deleted the start of the range.
+            // Retention has deleted the first records of the range that was to be uploaded, so give
+            // up this attempt.
             return copies.ended(&copy, start);
         }
         self.read_copy(cx, replicas, Copying { copy, read, reached, from_disk: None });
     }
 
-    /// Looks for ranges to copy in all partitions that this shard leads.
+    /// Finds the offset ranges that must be copied from the log to the object store, in the
+    /// partitions that this shard leads. Does nothing unless objects are announced through a topic
+    /// and a search is due.
     fn find_copies<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, replicas: &Replicas<L>) {
         let (now, config) = (cx.io.now(), &cx.shard.config);
         let announces = config.replication == Replication::RemoteWalTopic;
@@ -112,7 +115,9 @@ impl<L: Log> RemoteWal<L> {
         self.probe_predecessors(cx);
     }
 
-    /// Reads until there is enough for an object, or a disk read has to be awaited.
+    /// Reads the range in `copying` from the leader's log until it has enough batches for one
+    /// object, and then uploads them. If a read goes to disk, returns early, and `read_done`
+    /// continues.
     fn read_copy<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -171,13 +176,18 @@ impl<L: Log> RemoteWal<L> {
             copying.reached = end.unwrap_or(before);
         }
         if copying.reached == before {
-            // The read failed, so the copy ends here.
+            // The disk read returned nothing, so upload only the batches that were read before it.
             copying.copy.offsets.end = before;
         }
         self.read_copy(cx, replicas, copying);
     }
 
-    /// Stores the batches read for a copy, unless leadership was lost meanwhile.
+    /// Uploads to the object store the batches in `read`, which were read from the leader's log for
+    /// the offset range in `copy`.
+    ///
+    /// Batches that are being republished join the normal upload queue, and those for long-term
+    /// storage go to the slow tier's bucket. Nothing is uploaded if `is_led` is false, which means
+    /// that this broker has lost the partition's leadership meanwhile.
     fn store_copy<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,

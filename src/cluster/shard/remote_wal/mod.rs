@@ -50,7 +50,8 @@ const RECOVER_SUCCESSES: u32 = 5;
 const DIRECT_AFTER_INTERVALS: u32 = 4;
 const DIRECT_AFTER_MIN: Duration = Duration::from_millis(100);
 
-/// An input of the remote WAL.
+/// An input of the remote WAL, the component that uploads a leader's appends to an object store for
+/// followers to read.
 #[derive(Debug)]
 pub enum StoreEvent {
     /// This broker has registered.
@@ -74,11 +75,12 @@ pub enum StoreEvent {
     Health(ShardId, Result<(), String>),
     /// A deadline may have passed.
     Tick,
-    /// The current batch of events has ended.
+    /// The event loop has handled all events of its current iteration.
     Idle,
 }
 
-/// The remote WAL of one shard.
+/// One shard's remote WAL: it uploads the batches that the shard's leaders append to an object
+/// store, and tells followers where to read them.
 pub(super) struct RemoteWal<L: Log> {
     uploads: Uploads<Bytes, Location>,
     /// The test reads in flight that check whether other zones' buckets are readable.
@@ -159,7 +161,8 @@ impl<L: Log> RemoteWal<L> {
             StoreEvent::Locate(id, request, answer) => {
                 return self.serve(cx, replicas, id, request, answer);
             }
-            // Shard 0 deletes the objects of earlier broker epochs for all shards.
+            // On behalf of all shards, shard 0 schedules the deletion of the objects that this
+            // broker uploaded under earlier broker epochs.
             StoreEvent::Registered if cx.shard.is_first() => {
                 self.uploads.catalogue.collector.discard(now, Waste::EarlierLives);
             }

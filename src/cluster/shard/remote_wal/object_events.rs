@@ -44,7 +44,8 @@ const PREFERRED: i8 = 0;
 /// An upper bound, in bytes, of what a record takes in a batch besides its value.
 const FRAMING_BYTES_MAX: usize = 32;
 
-/// One shard's writer of the announcement topic.
+/// One shard's writer of the announcement topic, the internal topic through which brokers tell each
+/// other which objects they have uploaded.
 #[derive(Default)]
 pub(super) struct ObjectEvents {
     /// The pending notices: everything to be announced other than newly uploaded objects, namely
@@ -125,7 +126,9 @@ impl ObjectEvents {
         if is_nothing { self.on_append(cx, true, uploads) } else { self.append(cx, uploads) }
     }
 
-    /// Appends the next batch of the announcement.
+    /// Appends the next batch of the announcement in progress to a partition of the announcement
+    /// topic that this broker leads. If it leads none, asks the controller for one and fails the
+    /// announcement.
     fn append<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -176,14 +179,15 @@ impl ObjectEvents {
     }
 }
 
-/// Encodes the event, splitting it until each record fits in a batch.
+/// Encodes `event` and pushes it to `records`. An event that is too large for a batch of
+/// `batch_bytes_max` bytes is halved repeatedly into several records.
 fn encode(event: &Event, batch_bytes_max: usize, records: &mut VecDeque<Bytes>) {
     let record = wire::encode_object_event(event);
     if record::HEADER_BYTES + record.len() + FRAMING_BYTES_MAX <= batch_bytes_max {
         return records.push_back(record);
     }
-    // An event that cannot be halved (one slice with too many leader epochs) is dropped. Followers
-    // then fetch those records from the leader.
+    // An event that is too large but cannot be halved (it describes one partition's range, with too
+    // many leader epochs) is dropped. Followers then fetch that range from the leader.
     let halves = event.halves().into_iter().flatten();
     halves.for_each(|half| encode(&half, batch_bytes_max, records));
 }
@@ -331,7 +335,8 @@ pub(in crate::cluster::shard) fn is_of_topic(shard: &Shard, id: TopicPartition) 
         && shard.metadata.topic_id(METADATA_TOPIC) == Some(id.topic)
 }
 
-/// Decodes replicated announcements and posts them to all shards.
+/// Decodes the announcements of uploaded objects in `batches`, which this broker has replicated
+/// from `partition` of the announcement topic, and sends them to all of its shards.
 pub(in crate::cluster::shard) fn hear<P: ShardEnv>(
     cx: &mut Context<'_, P>,
     partition: PartitionId,
@@ -387,7 +392,8 @@ mod tests {
         })
     }
 
-    /// The partitions announced in each batch.
+    /// Encodes `events` into batches of at most `batch_bytes_max` bytes, and returns the indexes of
+    /// the partitions that each batch announces.
     fn announced(events: &[Event], batch_bytes_max: usize) -> Vec<Vec<i32>> {
         let (mut left, mut batches) = (VecDeque::new(), Vec::new());
         events.iter().for_each(|event| encode(event, batch_bytes_max, &mut left));

@@ -29,13 +29,15 @@ pub enum Reply {
 }
 
 impl Reply {
-    /// Whether a fetch that waits for an object may be served now.
+    /// Returns whether this reply may unblock a follower's fetch that is waiting for its records to
+    /// be uploaded. Every reply but that to a deletion may.
     pub(super) fn concerns_fetches(&self) -> bool {
         !matches!(self, Reply::Deleted(..))
     }
 }
 
-/// A response of the store, classified by whether it is for the leader's or the follower's side.
+/// A response of the object store, classified by whether this broker made the request as a
+/// partition's leader or as a follower.
 pub(in crate::cluster::shard) enum Routed {
     Leader(Reply),
     Follower { number: u64, result: Result<Bytes, StoreError> },

@@ -30,9 +30,10 @@ pub(super) struct Probes {
 
 #[derive(Clone, Copy)]
 enum Probed {
-    /// An indexed object, which followers may be pointed to.
+    /// The test read is of a known object, to which followers may be sent for their records.
     Object,
-    /// The bucket of a previous leader.
+    /// The test read is of the bucket of a partition's previous leader, rather than of a particular
+    /// object.
     Bucket,
 }
 
@@ -132,8 +133,8 @@ impl<L: Log> RemoteWal<L> {
             log: replica.log.log_start_offset()..end,
             epochs: &contents.epochs,
             tier_end: Offset::ZERO,
-            // This follower already has everything below `from`. Other followers are handled when
-            // they fetch.
+            // The follower whose fetch caused this upload already has everything below `from`.
+            // Followers that are further behind are handled when they fetch.
             lowest_follower: from,
         };
         let republish = cx.shard.metadata.topic_config(&topic.name).republish.for_a_follower();
@@ -175,7 +176,8 @@ impl<L: Log> RemoteWal<L> {
     }
 }
 
-/// Splits log bytes into batches for upload by the leader of `publisher_epoch`.
+/// Splits `runs`, buffers of consecutive record batches read from a log, into single batches to
+/// upload. `publisher_epoch` is the leader epoch of the leader that uploads them.
 pub(super) fn batches(runs: &[Bytes], publisher_epoch: LeaderEpoch) -> Vec<Batch<Bytes>> {
     let batches = runs.iter().flat_map(|run| {
         record::batches(run).map_while(Result::ok).map(|(header, range)| Batch {

@@ -119,7 +119,9 @@ impl<L: Log> RemoteWal<L> {
     }
 }
 
-/// Applies another broker's announcement to the partitions for which `is_own` holds.
+/// Updates this shard's index of stored objects with `event`, in which another broker announces
+/// offset ranges that it has uploaded, voided or released. Only the partitions for which `is_own`
+/// holds are updated.
 pub(super) fn apply_announcement(
     uploads: &mut Uploads<Bytes, Location>,
     now: MonotonicTime,
@@ -156,7 +158,9 @@ pub(super) fn apply_announcement(
     }
 }
 
-/// Converts an announced slice in the bucket of `zone` to its index entry and location.
+/// Converts an announced slice (one partition's batches within the object `key`, in the bucket of
+/// `zone`) to an entry for the index of stored objects and the location from which followers read
+/// it.
 pub(super) fn index_entry(
     slice: &AddedSlice,
     zone: Option<String>,

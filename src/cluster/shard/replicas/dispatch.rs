@@ -149,9 +149,10 @@ impl<L: Log> Replicas<L> {
 
     /// Returns the `acks` that a produce waits for, and its deadline.
     ///
-    /// Normally these are the request's own. But another shard cannot see that this shard's disk is
-    /// behind, so in that case its `acks=0` batches stay in flight until they are durable. That
-    /// applies backpressure to their connection.
+    /// Normally these are the request's own. But while this shard has more than
+    /// `undurable_bytes_max` waiting for the disk, an `acks=0` batch from another shard's
+    /// connection is treated as `acks=1`. That shard cannot see this one's backlog, so keeping the
+    /// batch in flight is what applies backpressure to its connection.
     fn completion(
         &self,
         shard: &Shard,

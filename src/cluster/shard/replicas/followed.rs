@@ -10,7 +10,8 @@ pub(in crate::cluster::shard) struct Followed {
     by_leader: Vec<(BrokerId, Followers)>,
 }
 
-/// The followers of one leader. The lists may hold replicas that no longer have a request.
+/// This shard's replicas that follow one leader broker: their number, and lists of those with a
+/// request to send. A listed replica may no longer have that request.
 #[derive(Default)]
 pub(in crate::cluster::shard) struct Followers {
     count: usize,
@@ -23,7 +24,8 @@ pub(in crate::cluster::shard) struct Followers {
 }
 
 impl Followed {
-    /// The leader at `index`, among all that are or were followed.
+    /// Returns the broker at `index` in the list of all leaders that this shard's replicas follow
+    /// or have followed, sorted by id.
     pub(in crate::cluster::shard) fn leader(&self, index: usize) -> Option<BrokerId> {
         self.by_leader.get(index).map(|(leader, _)| *leader)
     }

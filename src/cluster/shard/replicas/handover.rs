@@ -28,8 +28,9 @@ impl<L: Log> Replica<L> {
              records below offset {end}",
             self.log.name()
         ));
-        // Complete the parked fetches. A session's read stays parked across requests, so this
-        // replica would otherwise not see the followers' next requests.
+        // Answer the fetches that are waiting for records. A fetch session's read otherwise keeps
+        // waiting across requests, and this leader would not see the followers' next fetches, which
+        // show that they are alive.
         for request in self.machine.waiting_fetches() {
             cx.shard.post(cx.shard.id, Message::Finish(request.into()));
         }

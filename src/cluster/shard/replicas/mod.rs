@@ -214,7 +214,8 @@ impl<L: Log> Replicas<L> {
         self.overview.tally(&mut self.slots)
     }
 
-    /// Notes that a replica may have changed.
+    /// Marks the replica in `slot` as changed, so that its timers and its share of the shard's
+    /// totals are recomputed.
     fn touch(&mut self, slot: Slot) {
         if let Some(replica) = self.slots.get_mut(slot) {
             self.overview.touch(slot, replica);

@@ -45,7 +45,8 @@ pub(super) struct Contribution {
 }
 
 impl Overview {
-    /// Notes that a replica may have changed.
+    /// Updates the total of bytes that are not yet durable, and marks the replica so that its
+    /// timers and its share of the other totals are recomputed later.
     pub(super) fn touch<L: Log>(&mut self, slot: Slot, replica: &mut Replica<L>) {
         let undurable_bytes = replica.log.undurable_bytes();
         let before = std::mem::replace(&mut replica.contribution.undurable_bytes, undurable_bytes);
@@ -101,8 +102,8 @@ impl Overview {
     pub(super) fn tally<L: Log>(&mut self, replicas: &mut Slots<Replica<L>>) -> Tally {
         self.refresh(replicas);
         for slot in self.untallied.drain(..) {
-            // A deleted replica keeps its last contribution until its writes have completed and it
-            // is removed.
+            // Skip deleted replicas. Their last values stay in the metric totals until their writes
+            // have completed and they are removed.
             let replica = replicas.get_mut(slot).filter(|replica| !replica.is_deleted);
             let Some(replica) = replica else { continue };
             let now = Tally::of(&replica.machine);

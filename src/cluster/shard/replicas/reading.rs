@@ -34,7 +34,9 @@ pub(super) struct DiskFetch<L: Log> {
 }
 
 impl<L: Log> Replicas<L> {
-    /// Serves a read with the range in `answer`.
+    /// Completes one partition's read for a fetch, covering the offsets that the state machine
+    /// chose in `answer`. Depending on `located`, responds with object store locations, reads the
+    /// records from the log, or leaves the read waiting for an upload.
     pub(in crate::cluster::shard) fn serve<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -135,8 +137,9 @@ impl<L: Log> Replicas<L> {
         None
     }
 
-    /// Adds the trace data to `fetched` and sends it to the shard that holds the request. `end` is
-    /// the offset after the last record in `fetched`.
+    /// Sends `fetched` to the shard that holds the fetch request. `end` is the offset after the
+    /// last record in `fetched`. For latency tracing, first notes when a follower was served, or
+    /// adds the times of high watermark advances for a consumer that asked for them.
     fn send_fetched<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,

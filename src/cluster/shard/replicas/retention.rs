@@ -160,8 +160,8 @@ impl<L: Log> Replicas<L> {
         let log = if topic.name == OFFSETS_TOPIC { config.offsets_log() } else { config.log };
         let mut policy = metadata.log_policy(&topic.name);
         if is_internal(&topic.name) {
-            // Brokers write to internal topics and size those batches by their own limit, so the
-            // topic's limit is ignored.
+            // Brokers write the batches of internal topics themselves, and size them by the
+            // broker's `message_bytes_max`, so the topic's own limit on the batch size is ignored.
             policy.message_bytes_max = None;
             policy.segment_bytes.get_or_insert(log.segment_bytes.min(INTERNAL_SEGMENT_BYTES_MAX));
         }

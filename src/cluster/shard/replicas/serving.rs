@@ -67,7 +67,8 @@ impl<L: Log> Serving<L> {
         OperationId(self.last_operation)
     }
 
-    /// Sends the high watermark and log start to the sessions of parked reads that lack them.
+    /// Sends the partition's high watermark and log start offset to each fetch session that has a
+    /// read waiting for records and does not know those values yet.
     pub(super) fn send_offsets(&mut self, shard: &mut Shard, machine: &Partition) {
         let offsets = log_offsets(machine);
         for request in machine.waiting_fetches() {
@@ -200,8 +201,9 @@ impl<L: Log> Replicas<L> {
         let is_follower = read.fetch.fetch.fetcher != Fetcher::Consumer;
         let overtakes_write = is_follower && writes_block(cx.shard);
         if overtakes_write && Part::from(request).origin != cx.shard.id {
-            // Serve at once. At the end of the batch, the requesting shard would be woken only
-            // after the blocking write.
+            // The follower's connection is on another shard, so serve it now. If the read were
+            // deferred to the end of this event loop iteration, that shard would be woken only
+            // after this shard's blocking disk write.
             return self.locate_and_serve(cx, slot, request, answer);
         }
         let is_awaited =
@@ -238,7 +240,8 @@ impl<L: Log> Replicas<L> {
         self.serving.deferred[priority as usize] = deferred;
     }
 
-    /// Serves a read from the log, unless the remote WAL may have objects for it.
+    /// Serves a read from the log. If the fetching follower accepts object store locations instead
+    /// of records, passes the read to the remote WAL, which decides which of the two it gets.
     fn locate_and_serve<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,

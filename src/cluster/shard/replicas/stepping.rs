@@ -37,7 +37,9 @@ pub(super) enum InputData<'a> {
 }
 
 impl<L: Log> Replicas<L> {
-    /// Steps a state machine with an input from off the request path, and carries out its outputs.
+    /// Passes `input` to the state machine of the replica in `slot`, and carries out the outputs.
+    /// Reads the clock first, and applies the topic's log settings if `input` brings metadata or
+    /// settings. The hot path of produces and fetches uses `step_with` instead.
     pub(in crate::cluster::shard) fn step<P: ShardEnv<Log = L>>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -121,7 +123,8 @@ impl<L: Log> Replicas<L> {
         outputs.clear();
         self.outputs = outputs;
         let now = cx.shard.now;
-        // An append changes nothing that retention acts on until it is durable.
+        // Skip retention after a produce, because appended records do not affect retention until
+        // they are durable.
         if !matches!(input_data, InputData::Produced { .. }) {
             self.retain(cx, slot, now);
         }
@@ -233,8 +236,9 @@ impl<L: Log> Replicas<L> {
 
     fn want_acknowledgement(&mut self, slot: Slot, fetch: FollowerFetch) {
         let Some(replica) = self.get_mut(slot) else { return };
-        // If a fetch is still unsent, it carries the acknowledgement. A fetch that is not pipelined
-        // acknowledges by its fetch offset, as in Kafka, and must not gain a durable offset.
+        // If the follower's next fetch has not been sent yet, it carries the acknowledgement. Only
+        // a pipelined fetch has a durable offset to update; any other acknowledges by its fetch
+        // offset, as in Kafka.
         match &mut replica.next_fetch {
             Some(unsent) => {
                 unsent.durable_offset = unsent.durable_offset.and(fetch.durable_offset);
@@ -258,7 +262,8 @@ impl<L: Log> Replicas<L> {
             self.slots.values_mut().for_each(|replica| replica.log.age_producers());
         }
         self.refresh_overview();
-        // The loop ends, because timers are set again only by the next refresh.
+        // This loop terminates, because a popped timer is set again only by the next
+        // `refresh_overview`.
         while let Some(slot) = self.overview.pop_due(now) {
             let Some(replica) = self.get_mut(slot) else { continue };
             let sends_offsets = replica.sends_offsets_at.take_if(|at| *at <= now).is_some();
@@ -290,9 +295,10 @@ impl<L: Log> Replicas<L> {
         self.step(cx, slot, input);
     }
 
-    /// Prepares a replica for the role in `metadata`: drops the traces of its earlier role and the
-    /// unsent requests of an earlier leader epoch. The requests are dropped here because the state
-    /// machine may wait for the disk before it replaces them.
+    /// Prepares a replica for the role (leader or follower) that `metadata` gives it. Drops its
+    /// latency timestamps if it gains or loses leadership, and its unsent requests if the leader
+    /// epoch rises. The requests are dropped here because the state machine may wait for the disk
+    /// before it replaces them.
     pub(in crate::cluster::shard) fn before_role(
         &mut self,
         slot: Slot,

@@ -69,8 +69,9 @@ impl<P: ShardEnv> Host<P> {
         }
     }
 
-    /// Returns whether a frame on `connection` should close it, which is so for clients and leaders
-    /// while the broker has halted for lack of metadata that it may act on.
+    /// Returns whether `connection` must be closed when a frame arrives on it. That is so for
+    /// connections from clients and to partition leaders while the broker has halted for lack of
+    /// metadata that it may act on.
     pub(in crate::cluster::shard) fn must_close(&self, connection: ConnectionId) -> bool {
         self.shard.is_halted
             && (self.clients.owns(connection) || self.following.leader_of(connection).is_some())

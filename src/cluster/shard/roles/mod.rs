@@ -40,8 +40,8 @@ pub(super) struct Roles {
     /// The broker epoch of this broker's last registration by an earlier process. Tracked only
     /// until `has_roles` is set.
     earlier_epoch: Option<BrokerEpoch>,
-    /// Whether this process's own registration has been applied. Only then does the shard host
-    /// replicas.
+    /// Whether this shard has applied the metadata record that registers the current broker
+    /// process. Only then does the shard host replicas.
     has_roles: bool,
     /// The client requests that arrived before this process's own registration had been applied
     /// (`has_roles`).
@@ -144,7 +144,9 @@ impl Roles {
     ) -> Result<(), HostError> {
         let mut snapshot = ClusterMetadata::default();
         records.iter().try_for_each(|(offset, record)| snapshot.apply(*offset, record))?;
-        // Logs of topics that the snapshot lacks get deleted, so it must come from the same history.
+        // The logs of topics that the snapshot lacks get deleted, so the snapshot must continue the
+        // metadata that this broker has acted on. The broker's own registration must therefore be
+        // the same in both.
         let own = shard.config.node_id;
         let registration = |metadata: &ClusterMetadata| {
             metadata
@@ -204,8 +206,9 @@ impl Roles {
         }
     }
 
-    /// Returns the slot of this shard's replica of `id`, opening the replica first if it is
-    /// assigned here and not open yet.
+    /// Returns the key in `replicas` of the replica of partition `id`, opening the replica first if
+    /// necessary. Returns `None` if the partition is not assigned to this broker and shard, the
+    /// broker has halted, or the log cannot be opened.
     fn open_if_hosted<P: ShardEnv>(
         &mut self,
         cx: &mut Context<'_, P>,
@@ -282,9 +285,9 @@ fn set_unknown_logs_aside<P: ShardEnv>(
     Ok(stored.into_iter().collect())
 }
 
-/// Returns the partition and its state if it belongs to this shard but is not assigned to this
-/// broker. As in Kafka, the caller then deletes its log, including one that was found at startup
-/// and not set aside.
+/// Returns the partition `id` and its state if it maps to this shard but is not assigned to this
+/// broker. As in Kafka, the caller then deletes the partition's log, even one that was found at
+/// startup, unless that was moved aside.
 fn unassigned(shard: &Shard, id: TopicPartition) -> Option<(TopicPartition, PartitionMetadata)> {
     let partition = shard.metadata.partition(id)?;
     let is_assigned = partition.replicas.contains(&shard.config.node_id);
@@ -358,7 +361,8 @@ fn drop_replica<P: ShardEnv>(
     mut last: PartitionMetadata,
 ) {
     let Some(slot) = replicas.slot(id) else { return };
-    // A final change to having no leader fails the requests that are still waiting.
+    // Before deleting the replica, tell its state machine that the partition has no leader, which
+    // fails the requests that are still waiting.
     last.leader = None;
     last.leader_epoch.0 += 1;
     last.partition_epoch.0 += 1;

@@ -22,8 +22,8 @@ use crate::runtime::engine::{ConnectionId, Io};
 pub(super) type HeldRequests = BTreeMap<ConnectionId, Vec<(Bytes, MonotonicTime)>>;
 
 impl<P: ShardEnv> Host<P> {
-    /// Takes roles without waiting for this broker's registration. This can lose data, and exists
-    /// only so that the simulator can show that.
+    /// Lets replicas become leaders and followers before this broker's registration has been
+    /// applied. This can lose data, and exists only so that the simulator can demonstrate the loss.
     pub(crate) fn take_roles_early(&mut self) {
         self.roles.has_roles = true;
     }

@@ -59,7 +59,8 @@ fn a_fetch_waits_for_min_bytes_over_all_partitions_or_for_its_timeout() {
         commit(leader, 0, 2);
         assert_eq!(batches(&leader.answers(CONSUMER)), [(0, 0), (0, 1), (1, 0)]);
 
-        // Partition 1 is read from the same offset again, which a session need not repeat.
+        // Partition 1 is fetched from offset 0 again. Within a fetch session, the request need not
+        // list it, because its offset is unchanged.
         let offsets = &[(0, 2), (1, 0)][..2 - usize::from(has_session)];
         assert!(leader.fetch(CONSUMER, &three_batches(2, offsets)).is_empty());
         leader.wait(WAIT);

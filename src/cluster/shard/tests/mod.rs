@@ -541,7 +541,8 @@ fn an_idle_partition_costs_nothing() {
     assert_eq!(looks(1_001), alone);
 }
 
-/// Partitions that were written to long ago are evicted too.
+/// The memory limit covers all of a shard's logs together, so batches are evicted even from a
+/// partition that is no longer written to.
 #[test]
 fn all_partitions_together_take_no_more_memory_than_they_may() {
     let mut leader = Leader::with("memory_bytes_max = \"4MiB\"\n", 3);
@@ -633,7 +634,8 @@ fn a_repeated_read_takes_back_no_acknowledgement() {
     assert_eq!(acknowledged(&leader), (Some(Offset::ZERO), Offset::ZERO));
     leader.fetch(REPLICA, &with_durable((0, -1), 1, 0));
     assert_eq!(acknowledged(&leader), (Some(Offset(1)), Offset(1)));
-    // Two minutes, six times the lag limit.
+    // Keep fetching for two minutes, six times as long as a follower may lag before it leaves the
+    // ISR.
     for epoch in 2..242 {
         leader.wait(WAIT);
         leader.fetch(REPLICA, &request(REPLICA, (session, epoch), &[]));
@@ -685,7 +687,8 @@ fn the_cpu_is_yielded_only_after_a_produce_response() {
     assert_eq!(leader.host.place().let_run, 1);
 }
 
-/// NOT_LEADER_OR_FOLLOWER would stall the new topic for `replica.fetch.backoff.ms`.
+/// A follower may fetch a new topic just before the leader learns of it. If the answer were
+/// NOT_LEADER_OR_FOLLOWER, the topic's replication would stall for `replica.fetch.backoff.ms`.
 #[test]
 fn a_fetch_just_ahead_of_its_topic_s_metadata_gets_unknown_topic_id() {
     let mut leader = Leader::of(1);

@@ -361,8 +361,9 @@ impl MetadataLog {
         Ok(torn_bytes)
     }
 
-    /// Removes segments that a crash left behind while a snapshot replaced them. If the log was
-    /// behind the snapshot, there is a gap between them and the next segment.
+    /// Deletes the segment files that the snapshot wholly covers, and removes them from `indexes`.
+    /// A crash can leave such files behind. They must not be loaded, because there is a gap after
+    /// them if the log was behind the snapshot.
     fn remove_covered(&self, indexes: &mut Vec<u64>) -> Result<(), MetadataLogError> {
         let next = self.next_index_after_snapshot();
         let covered = indexes.partition_point(|&first| first <= next).saturating_sub(1);

@@ -110,7 +110,9 @@ impl Caller {
         Ok(reply)
     }
 
-    /// Whether `request` adds only a new commit index to what the target has just accepted.
+    /// Returns whether `request` could tell the target voter nothing but a new commit index: it has
+    /// no entries, and continues an append that the voter accepted within
+    /// `commit_notice_delay_max`.
     fn adds_only_commit(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
         request.entries.is_empty()
             && self.accepted.as_ref().is_some_and(|accepted| {

@@ -361,7 +361,8 @@ impl Quorum {
         let now = clock::now();
         let heard = self.voter.heard.borrow();
         let lasts = |heard: &&LastAck| heard.term == term && now.since(heard.sent) < self.lease;
-        // Together with this voter, these form a majority.
+        // The lease holds if this voter and the followers that accepted an append within the lease
+        // time form a majority.
         heard.values().filter(lasts).count() >= self.addresses.len() / 2
     }
 }

@@ -71,7 +71,8 @@ fn read_batches<'a>(
     while !rest.is_empty() {
         let head_bytes = HEADER_BYTES.min(rest.len());
         file.read_exact(&mut rest[..head_bytes])?;
-        // Invalid data is passed on, and the decoder reports it.
+        // If the batch header is invalid, pass on the rest of the file as one piece, so that the
+        // decoder reports the error.
         let size = batch_bytes(&rest[..head_bytes]).unwrap_or(rest.len()).min(rest.len());
         let (batch, after) = rest.split_at_mut(size);
         file.read_exact(&mut batch[head_bytes..])?;

@@ -44,8 +44,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Stored<Vec<Entry>> {
         let log = self.0.log.borrow();
         if log.purged().is_some_and(|purged| start <= purged.index) {
-            // The entries were purged after the request, and later ones would leave a gap at the
-            // follower.
+            // The first requested entries have been purged since openraft chose the range. Return
+            // none, because the remaining ones would leave a gap in the follower's log.
             return Ok(Vec::new());
         }
         let entries = log.entries(start..end).map(decode_entry);

@@ -53,7 +53,8 @@ pub(in crate::cluster::node::controller) struct Voter {
     pub(super) state: RefCell<State>,
     /// The latest durable snapshot.
     pub(super) snapshot: RefCell<Option<Rc<Snapshot>>>,
-    /// The last index in the snapshot. Purges wait for it to advance.
+    /// The index of the last Raft entry that the latest durable snapshot covers. A purge of the log
+    /// waits until this reaches the entries to be purged.
     pub(super) snapshotted: watch::Sender<Option<u64>>,
     pub(in crate::cluster::node::controller) applied: watch::Sender<Applied>,
     /// Each follower's latest acknowledgement, on which the leader's lease is based.

@@ -294,8 +294,8 @@ impl Machine {
 
     fn committed(&mut self, applied: Applied) {
         if applied.epoch != self.epoch {
-            // These offsets may hold another leader's records, so they do not confirm this term's
-            // proposals.
+            // The last applied entry is from another term, so the applied offsets may hold another
+            // leader's records, and do not confirm this term's proposals.
             return;
         }
         let end = applied.end_offset;

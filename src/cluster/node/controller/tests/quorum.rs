@@ -63,7 +63,8 @@ fn a_killed_active_controller_is_replaced_and_no_change_is_lost_or_made_twice() 
         let found = partition_epoch(&mut client, topic);
         assert!((epoch..=epoch + 1).contains(&found), "{found} after {epoch} acknowledged ones");
         if found == epoch {
-            // The new leader must have exactly the old leader's log.
+            // The change in flight was lost, so the new leader's metadata must equal the old
+            // leader's from before that change.
             assert_eq!(client.metadata(), before);
         } else {
             let again = altered(client.ask(3, change(topic, epoch, &brokers)));

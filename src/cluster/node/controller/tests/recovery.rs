@@ -55,7 +55,8 @@ impl Broker {
         change(&mut self.log.lock().unwrap());
     }
 
-    /// Registers a new process. `previous_epoch` says whether its last shutdown was clean.
+    /// Registers this broker as a newly started process, and returns its broker epoch.
+    /// `previous_epoch` is the broker epoch of its last clean shutdown, or -1 if it had none.
     fn register(&self, client: &mut Client, incarnation: u8, previous_epoch: i64) -> i64 {
         let request = registration(self.id, incarnation)
             .with_listeners(listener(self.port))
@@ -94,8 +95,9 @@ fn serve(mut stream: TcpStream, log: &Mutex<Log>) -> std::io::Result<()> {
     }
 }
 
-/// Creates a topic on three brokers and restarts them all uncleanly. The ISR and ELR end up empty,
-/// and all three are fenced last known members.
+/// Creates a topic on three brokers and restarts them all uncleanly. The ISR and the ELR end up
+/// empty, and all three brokers are fenced and in the last known ELR. Returns the topic and the
+/// brokers' new epochs.
 fn lose_everybody(client: &mut Client, brokers: &[Broker], strategy: &str) -> (TopicId, Vec<i64>) {
     let mut epochs = Vec::new();
     for broker in brokers {

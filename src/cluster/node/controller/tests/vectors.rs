@@ -50,8 +50,9 @@ struct Cluster {
     start: PartitionRegistration,
 }
 
-/// Runs one vector and returns whether it held. Returns `None` if the scenario cannot be played by
-/// requests.
+/// Runs one conformance vector (an initial state, events and the expected outcome) against a real
+/// controller, and returns whether the outcome matched. Returns `None` if requests cannot produce
+/// that state or those events.
 fn scenario(vector: &Value, compat: Compat) -> Option<Result<(), String>> {
     let (given, event) = (&vector["given"], &vector["event"]);
     let steps = match event["type"].as_str() {
@@ -104,7 +105,8 @@ fn is_reachable(given: &Value) -> bool {
 
 fn is_playable(given: &Value, step: &Value) -> bool {
     match step["type"].as_str().unwrap() {
-        // A live broker's id cannot be taken by another process.
+        // A new registration can be tested only for a fenced broker, because the controller refuses
+        // another process with a live broker's id.
         "register" => {
             let fenced = ids(&given["fenced"]).contains(&number(&step["b"]));
             fenced && step["version"].is_null()

@@ -274,8 +274,8 @@ impl FetchSessions {
         if let Some(mut accumulator) = waiting.accumulator {
             accumulate(&mut accumulator, &mut session.partitions);
             for (id, fetched) in accumulator.into_fetched() {
-                // Cancel the read that continues after these records, because it is not at the
-                // offset that the client will ask for next.
+                // To reach `min_bytes`, a further read may have been started after these records.
+                // Cancel it, because the client's next request decides where reading continues.
                 cancel(cx.shard, id, session.partitions.cancel_read(id));
                 add(cx.shard, id, fetched);
             }
@@ -397,7 +397,8 @@ fn cancel(shard: &mut Shard, id: TopicPartition, read: Option<u64>) {
     }
 }
 
-/// Moves a session's results to the accumulator. Returns whether they complete the request.
+/// Moves the results of a session's completed reads to `accumulator`, which gathers records until
+/// the request's `min_bytes` is reached. Returns whether the request can now be answered.
 fn accumulate(
     accumulator: &mut Accumulator<TopicPartition>,
     partitions: &mut FetchSession<FetchPartition, Fetched>,

@@ -23,7 +23,8 @@ use crate::kafka::types::{MonotonicTime, TopicPartition};
 use crate::kafka::wire::{ELEMENTS_MAX, FetchParams, FetchPartition, FlatFetch};
 use crate::runtime::engine::{ConnectionId, Io};
 
-/// The state that a streaming session keeps instead of a waiting request.
+/// The state of a fetch stream: a follower's fetch session in which the leader pushes responses,
+/// instead of holding one waiting request.
 pub(super) struct Stream {
     session: Slot,
     connection: ConnectionId,
@@ -45,8 +46,8 @@ impl Stream {
         io.unsent_bytes(self.connection) > UNSENT_BYTES_MAX / 2
     }
 
-    /// Passes a read or an acknowledgement to its partition. Returns the number assigned to the
-    /// read.
+    /// Sends `due`, which reads records or only acknowledges them for the follower, to the
+    /// partition's replica. Returns the number that identifies this read, taken from `next_read`.
     fn submit<P: ShardEnv>(
         &self,
         cx: &mut Context<'_, P>,
@@ -131,7 +132,8 @@ impl FetchSessions {
                 } else if let Some(cached) = partitions.params_mut(id)
                     && cached.current_leader_epoch == asked.current_leader_epoch
                 {
-                    // Later reads repeat the acknowledgement.
+                    // Store the acknowledged offset in the session, so that the partition's later
+                    // reads carry it too.
                     cached.durable_offset = durable_offset;
                     cached.log_start_offset = asked.log_start_offset;
                     let due =
@@ -163,7 +165,8 @@ impl FetchSessions {
             }),
             ..Session::new(FetchSession::streaming())
         });
-        // A follower always gets a session, and evicts none.
+        // The result is ignored, because the cache always admits a follower's session and evicts no
+        // other session for it.
         self.cache.open(connection, true, received, slot, |_| 0);
         slot
     }
@@ -203,7 +206,8 @@ impl FetchSessions {
         }
     }
 
-    /// Marks the streams whose sockets have drained as changed.
+    /// Finds the fetch streams that were waiting for their sockets to drain and may now send again,
+    /// and queues them to be checked for a next response.
     pub(in crate::cluster::shard) fn unblock_streams(&mut self, io: &dyn Io) {
         self.blocked.retain(|&slot| {
             let Some(session) = self.sessions.get_mut(slot) else { return false };
