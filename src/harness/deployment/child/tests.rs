@@ -65,7 +65,11 @@ fn a_child_that_says_something_else_is_refused() {
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut child = script(folder.path(), "echo hello; sleep 60");
     let error = child.listening(TIMEOUT).expect_err("no address").to_string();
-    assert_eq!(error, "broker-1 announced `hello`: must be {\"listening\":\"ip:port\"}");
+    assert_eq!(
+        error,
+        "broker-1 announced `hello`: must be {\"listening\":\"ip:port\"} at its start, and \
+         afterwards the echo of a command"
+    );
 }
 
 #[test]
