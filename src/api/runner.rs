@@ -104,8 +104,9 @@ impl Runner {
         Ok(result)
     }
 
-    /// Checks that the executable is ackmark, and returns a warning for the result that names the
-    /// executable's version. The result's `tool` field describes only this library.
+    /// Checks that the executable is ackmark, and returns the text of a warning that names the
+    /// executable's version. The warning is for the result, whose `tool` field describes only this
+    /// library.
     pub(super) fn origin(&self) -> Result<String, Error> {
         let unusable = |problem: String| {
             Error::new(

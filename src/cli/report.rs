@@ -185,8 +185,9 @@ pub(super) fn deliver(file: &Path, page: &str) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-/// Exports one result into `folder` with `write`. Several results are refused, because the files
-/// are named by cell number and would overwrite each other.
+/// Exports one result into `folder` with `write`. Several results are refused, because each file is
+/// named by the index of its cell (combination of settings), so their files would overwrite each
+/// other.
 fn write_cells(
     flag: &str,
     what: &str,
@@ -216,8 +217,9 @@ fn bars_of(result: &RunResult) -> Vec<Bar> {
     bars.map(named).collect()
 }
 
-/// Returns the terminal report of `result`: its tables, the comparison of systems, and the bounds on
-/// the min-ISR gate's cost while every ISR is full.
+/// Returns the terminal report of `result`: its tables and, where they apply, the comparison of
+/// ackmark with Kafka and the bounds on the latency that the min-ISR gate adds while every ISR is
+/// full.
 pub fn on_terminal(result: &RunResult) -> String {
     let mut text = terminal::render(result);
     for part in [systems::text(result, SEED), within::text(result, SEED)] {

@@ -153,8 +153,9 @@ fn expected_duration<'a>(
     ExpectedDuration::of(workloads, !arguments.no_floors && arguments.hosts.is_none())
 }
 
-/// Measures each of `editions` and merges them into one result. The first is the current workload,
-/// and the others are the same workload at the rate that an earlier release shipped it with.
+/// Measures each of `editions` and merges them into one result. The first edition is the workload
+/// as it is now, and each further one is a copy with the rate that the workload had in an earlier
+/// release.
 fn measure_editions(
     arguments: &RunArguments,
     mut editions: Vec<Workload>,

@@ -211,8 +211,9 @@ impl Campaign {
             self.add(check);
             text.push_str(&format!("  promised: {}\n", check.promised.join(", ")));
             text.push_str(&format!("  {}\n", line(check)));
-            // If the round does not guarantee that acknowledged records survive, a loss is no
-            // violation and the round would pass unchecked.
+            // If a round's faults exceed what the durability guarantee covers, a lost record is no
+            // violation. Such a round is counted as unfinished, because it would otherwise pass
+            // without having been checked for loss.
             if !check.promised.iter().any(|promise| promise == "acknowledged") {
                 self.unfinished += 1;
                 text.push_str(&format!(

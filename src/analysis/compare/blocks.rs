@@ -7,8 +7,9 @@
 use crate::analysis::results::schema::{Cell, Latency, Repeat, Status};
 use crate::runtime::measure::histogram::{HistogramError, LatencyHistogram};
 
-/// Selects a distribution of a repeat: the event at which a record's latency ends, or the
-/// consumers' pauses in rebalances. A record's latency begins at its intended send time.
+/// One of the latency distributions that a repeat records. A record's latency runs from its
+/// intended send time to the point that the variant names. `Paused` instead holds the consumers'
+/// pauses in rebalances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Endpoint {
     /// The latency until the producer read the acknowledgement.
@@ -107,8 +108,9 @@ pub fn per_repeat(cell: &Cell, endpoint: Endpoint) -> Result<Vec<Block>, BlockEr
     complete_repeats(cell).map(block).collect()
 }
 
-/// Returns the acknowledgement latencies of a cell with one repeat as one block for each period.
-/// Returns `None` unless there are several periods and all have histograms.
+/// Splits the acknowledgement latencies of a cell with a single repeat into one block (unit of
+/// resampling) for each ten-second period. Returns `None` unless there are several periods and all
+/// have histograms.
 fn per_period(cell: &Cell) -> Option<Vec<Block>> {
     let [Repeat { status: Status::Complete, acknowledged, .. }] = &cell.repeats[..] else {
         return None;

@@ -193,8 +193,8 @@ fn directories(result: &RunResult) -> &[Value] {
     result.environment["data_directories"].as_array().map_or(&[], Vec::as_slice)
 }
 
-/// Counts the cells of `result` whose samples are batches while the matching cell of `other` has
-/// records as samples.
+/// Counts the cells (combinations of settings) that have one latency sample per batch in `result`,
+/// but one per record in `other`.
 fn by_batch(result: &RunResult, other: &RunResult) -> usize {
     let counts = |cell: &Cell, samples| cell.samples == samples;
     let differs = |cell: &&Cell| {
@@ -223,7 +223,8 @@ pub fn settings(result: &RunResult) -> BTreeMap<String, String> {
     });
     entries
         .filter(|(table, key, _)| *table != "load" || !IGNORED_LOAD_KEYS.contains(key))
-        // A key that is also a factor is a deprecated copy. Cells are matched by their factors.
+        // A `cluster` or `load` key that is also in the workload's `matrix` is a deprecated copy.
+        // It is skipped, because the matrix values are compared when the cells are matched.
         .filter(|(_, key, _)| !workload.matrix.contains_key(*key))
         .filter(|(_, key, _)| result.series_setting(key) != Some(&Value::Null))
         .map(|(table, key, value)| {

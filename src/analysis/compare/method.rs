@@ -61,8 +61,9 @@ fn batches_as_kafka(cell: &Cell) -> bool {
     cell.observation("linger_scope").is_some_and(|scope| scope.asked == "broker")
 }
 
-/// Returns whether a change of the survey's method explains a difference in `key`. Surveys now run
-/// each load without interruption, with other durations and sizes than earlier methods used.
+/// Returns whether `base` and `new` may differ in the setting `key` merely because a survey
+/// measured them by different methods. This applies to the durations and size limits that a survey
+/// chooses itself.
 pub(super) fn explains(key: &str, base: &RunResult, new: &RunResult) -> bool {
     const SIZES: [&str; 6] = [
         "load.duration",

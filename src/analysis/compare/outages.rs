@@ -15,8 +15,8 @@ const SEPARATOR: &str = " when ";
 
 type Cost = fn(&Outage) -> Option<u64>;
 
-/// The costs of an outage. Each has a name, the latency that it contributes to, and a function that
-/// returns it in nanoseconds. Histories store the names.
+/// The ways in which an outage's effect on clients is measured. Each has a name, the latency that
+/// it contributes to, and a function that returns it in nanoseconds. Histories store the names.
 const COSTS: [(&str, Endpoint, Cost); 4] = [
     ("writes held", Endpoint::Acknowledged, |outage| Some(outage.writes.as_ref()?.held_ns)),
     ("reads held", Endpoint::Consumed, |outage| Some(outage.reads.as_ref()?.held_ns)),
@@ -24,7 +24,8 @@ const COSTS: [(&str, Endpoint, Cost); 4] = [
     ("controller wait", Endpoint::Committed, |outage| Some(outage.causes?.controller_ns())),
 ];
 
-/// The samples of one cost of one kind of event, grouped into blocks.
+/// The samples of one outage metric, such as how long reads are held when one follower stops. They
+/// are grouped into blocks, which the bootstrap resamples as units.
 pub(crate) struct OutageFigure {
     /// The metric's name, such as `reads held when one follower stops`.
     pub(crate) name: String,
@@ -70,9 +71,9 @@ fn repeats(cell: &Cell) -> impl Iterator<Item = &Vec<Outage>> {
     cell.steady_state.iter().flat_map(|state| &state.windows).map(|window| &window.outages)
 }
 
-/// Returns a metric for each cost of each event that has at least `OUTAGES_MIN` samples. A cost
-/// whose median is zero is left out, since a ratio to zero is meaningless, and held writes count
-/// only with `acks=all`.
+/// Returns a metric for each combination of a measure in `COSTS` and a kind of outage that has at
+/// least `OUTAGES_MIN` samples. A metric whose median is zero is left out, since a ratio to zero is
+/// meaningless. Delays of writes count only with `acks=all`.
 fn figures(cell: &Cell, blocks: &[Vec<&Outage>]) -> Vec<OutageFigure> {
     let mut figures = Vec::new();
     for (event, _) in cell.outages() {

@@ -50,7 +50,8 @@ impl Change {
     }
 }
 
-/// Renders the first line. `baseline` names what the metrics were compared with.
+/// Renders the first line of the regression gate's output, with the overall decision and how many
+/// metrics passed or failed. `baseline` names what the metrics were compared with.
 pub(crate) fn headline<'a>(
     metrics: impl Iterator<Item = &'a Judged> + Clone,
     baseline: &str,

@@ -193,7 +193,8 @@ fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 9] {
             moves_batching: true,
         },
         Rule {
-            // A load that has just switched to independent producers is covered by the rule above.
+            // If the load has also just switched to independent producers, the rule for that switch
+            // applies instead of this one.
             applies: has_gained(CLIENT) && !has_gained(PRODUCERS),
             change: "the client's limits on requests",
             moves_rate: false,
@@ -217,8 +218,9 @@ fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 9] {
                 && !before.knows_linger_scope
                 && after.sent.partitions != Some(1),
             change: "a linger per broker",
-            // A load whose method has just gained one of these three phrases has a fixed rate,
-            // which the scope of the linger does not move.
+            // The scope of the linger can move the achieved rate, but not that of a load which has
+            // also just gained independent producers, a client library or its own linger, since
+            // such a load has a fixed rate.
             moves_rate: ![PRODUCERS, CLIENT, LINGER].into_iter().any(has_gained),
             moves_batching: true,
         },
@@ -249,8 +251,9 @@ fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 9] {
     ]
 }
 
-/// Returns the method that is recorded for a capacity search: `search`, followed by the part of
-/// `method` that names the client. Only that part is common to all loads of the search.
+/// Returns the text that a history records as the measurement method of a capacity search:
+/// `search`, followed by the end of `method`, from where it describes the producers' client library
+/// or application. Only that part is common to all loads that the search tries.
 pub(crate) fn client_mark(method: &str) -> Option<String> {
     Some(format!("search{}", &method[method.find(CLIENT).or(method.find(APPLICATION))?..]))
 }
@@ -266,8 +269,9 @@ pub(crate) fn reread_settings(result: &RunResult) -> Option<Vec<String>> {
         .then(|| of_file.chain(of_payload).map(|key| (*key).to_owned()).collect())
 }
 
-/// Returns whether only the later of two methods reads a framework's configuration file, such as
-/// Spring Boot's, by the rules of that framework.
+/// Takes the descriptions of how an earlier and a later run were measured. Returns whether only the
+/// later run read a framework's configuration file, such as Spring Boot's, by the rules of that
+/// framework.
 pub(crate) fn reads_application_anew([before, after]: [Option<String>; 2]) -> bool {
     let has_mark =
         |method: Option<String>| method.is_some_and(|method| method.contains(APPLICATION));
@@ -289,8 +293,9 @@ pub(crate) fn agree_beside(
             .all(|(key, value)| is_reread(key) || after.get(key).is_none_or(|other| other == value))
 }
 
-/// Returns the settings in which `base` may differ from `new` only because an earlier release
-/// derived them.
+/// Returns the names of the settings in which `base` and `new` may differ without any change by the
+/// user, because their releases of ackmark read the same producer configuration or payload file
+/// differently.
 pub(crate) fn excused_settings(base: &RunResult, new: &RunResult) -> Vec<String> {
     let methods = [base, new].map(|result| method::of(result.cells.first()?));
     let is_reread = reread_settings(base).is_none() || reads_application_anew(methods);
@@ -315,8 +320,9 @@ pub(crate) fn aligned(base: &RunResult, new: &RunResult) -> RunResult {
             }
         }
     }
-    // If the earlier release derived the same load from the file, the baseline gets the same method
-    // as `new`, so that the regression gate makes no allowance for a changed load.
+    // The newer release may read an application's configuration by new rules and still arrive at
+    // the same load. The baseline is then marked as read by those rules too, so that the regression
+    // gate makes no allowance for a changed load.
     let methods = [base, new].map(|result| method::of(result.cells.first()?));
     if reads_application_anew(methods) && aligned.workload.load == base.workload.load {
         aligned.mark_application_settings();

@@ -21,11 +21,11 @@ const BOUNDED: [&str; 2] = ["p50", "p99"];
 /// The ratio of one metric between a cell and the cell that it is compared with, its *twin*.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Bound {
-    /// The name of the cell that is compared with its twin.
+    /// The name of the cell (combination of settings) whose value is the ratio's numerator.
     pub cell: String,
     /// The metric's name, such as `ack p50`.
     pub figure: String,
-    /// The cell's value divided by its twin's.
+    /// The metric's value in `cell`, divided by its value in the cell that it is compared with.
     pub ratio: f64,
     /// The ratio's 95 % confidence interval.
     pub interval: (f64, f64),

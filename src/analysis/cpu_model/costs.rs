@@ -7,8 +7,8 @@ use super::observed::Observed;
 use super::terms::{TERMS, Term};
 use crate::analysis::statistics::t_95;
 
-/// The number of cells required beyond the number of fitted cost coefficients (prices). Without
-/// spare cells the fit is exact and its error unknown.
+/// The number of measured loads (cells) that a fit needs in addition to one for each cost
+/// coefficient. Without spare ones the fit is exact and its error unknown.
 const SPARE_CELLS: usize = 2;
 /// The relative tolerance within which terms that were collinear in the training cells must keep
 /// that relation in a new load. Beyond it, the prediction is refused.
@@ -20,7 +20,8 @@ const BISECTION_STEPS: usize = 60;
 /// Why there is no model, or no prediction.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum Refusal {
-    /// The cells do not separate per-request cost from idle cost.
+    /// The measured loads (cells) are too alike to separate the CPU cost per request from the idle
+    /// cost.
     #[error(
         "cannot separate per-request CPU cost from idle cost: vary matrix.rate \
          ({seen} cells were fitted)"
@@ -32,7 +33,7 @@ pub enum Refusal {
     /// No cell has a request latency.
     #[error("no cell has a p50 of latency.acknowledged_service; use acks 1 or all")]
     NoWay,
-    /// There are too few cells for the number of terms.
+    /// There are too few measured loads (cells) for the number of cost terms to fit.
     #[error("{seen} cells are too few for {prices} cost terms: at least {} are needed", prices + SPARE_CELLS)]
     TooFew {
         /// The number of training cells.
@@ -89,8 +90,8 @@ struct RequestOverlap {
 }
 
 impl RequestOverlap {
-    /// Takes the time in flight from the cell of `seen` with the lowest median service time,
-    /// because the others include more queueing.
+    /// Derives the overlap parameters from the measured loads in `seen`. A request's time in flight
+    /// is the lowest of their median service times, because the higher ones include more queueing.
     fn of(seen: &[Observed]) -> Option<RequestOverlap> {
         let seconds = seen.iter().filter_map(|cell| cell.way_s).min_by(f64::total_cmp)?;
         let first = seen.first()?;

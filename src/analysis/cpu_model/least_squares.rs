@@ -11,7 +11,8 @@ const UNEXPLAINED_FRACTION_MIN: f64 = 0.03;
 /// as singular.
 const PIVOT_MIN: f64 = 1e-9;
 
-/// The sums for the normal equations, over rows that are each divided by their total.
+/// The sums for the normal equations of a least-squares fit. Each row is first divided by its
+/// measured total, the value to be fitted, so that relative errors are minimised.
 #[derive(Clone, Debug)]
 pub struct Sums {
     /// The sums of products for each pair of columns.

@@ -66,7 +66,7 @@ impl Load {
     }
 }
 
-/// A workload key that corresponds to a field of a load.
+/// A workload key, such as `rate`, with the functions that access its field of a `Load`.
 pub struct Key {
     /// The key's name in a workload, without its table.
     pub name: &'static str,

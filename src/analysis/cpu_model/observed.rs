@@ -86,7 +86,7 @@ pub struct Searched {
     pub cpus: f64,
 }
 
-/// Cells that differ in their load only.
+/// The measurements (cells) that differ only in their load, to which one cost model is fitted.
 #[derive(Clone, Debug, Default)]
 pub struct Group {
     /// A label made of the factors that the cells share.
@@ -213,7 +213,8 @@ fn belong_together(first: &RunResult, other: &RunResult) -> Result<(), UnfitErro
     }
 }
 
-/// Returns `factors` with those of the load cleared, which identifies a cell's group.
+/// Returns `factors` with the values that describe the load, such as the rate, cleared.
+/// Measurements for which the result is equal share one cost model.
 fn without_load(factors: &Factors) -> Factors {
     Factors {
         rate_per_s: None,

@@ -1,4 +1,5 @@
-//! Validates the model by comparing its predictions with held-out cells.
+//! Validates the CPU cost model by comparing its predictions with measured loads (cells) that were
+//! held out of the fit.
 
 use crate::analysis::report::bars::Bar;
 use crate::analysis::report::targets::{Measured, TARGETS};
@@ -66,7 +67,8 @@ pub fn predictions(group: &Group, costs: &Costs) -> Vec<Prediction> {
     cells.chain(searched).collect()
 }
 
-/// Evaluates the accuracy target for each group of `result` that holds out enough cells.
+/// Judges the model's accuracy target for each group of cells in `result` that differ only in their
+/// load. A group is skipped if too few of its measurements were held out of the fit to test it.
 pub fn bars(result: &RunResult) -> Vec<Bar> {
     let of_group = |group: Group| {
         let predictions = predictions(&group, &Costs::of(&group.seen).ok()?);

@@ -16,9 +16,9 @@ pub(super) const WINDOW: usize = 30;
 /// extreme before. The value was tuned empirically: with fewer runs, the regression gate forgets
 /// that a metric has occasional spikes.
 const RANKED_RUNS: usize = 90;
-/// When a new run is ranked among earlier ones, an earlier run counts as equally extreme if it got
-/// this fraction of the way from the largest allowed regression to the new run's value. Spikes
-/// differ in height, so an exact tie is not required. The value was tuned empirically.
+/// Sets when an earlier run counts as being as extreme as a new run. On the scale from the largest
+/// allowed regression (0) to the new run's slowdown (1), the earlier run must reach this point.
+/// Spikes differ in height, so an exact tie is not required. The value was tuned empirically.
 const TIE_FRACTION: f64 = 0.4;
 /// The cap on a run's distance from the baseline, in standard deviations, so that a spike does not
 /// inflate the noise estimate. Normal noise exceeds it once in 16,000 runs. The cap is never below

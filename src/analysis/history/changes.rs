@@ -102,8 +102,9 @@ pub(crate) fn analyse(values: &[f64], same_within: f64) -> Analysis {
     let stretch = |segment: &Segment| {
         let runs = segment.runs.clone();
         let ends = (level(segment, runs.start as f64), level(segment, (runs.end - 1) as f64));
-        // A fitted line's total rise has three times the variance of its end point. A ramp that
-        // joins two constant segments needs no such test.
+        // A slope counts as a drift only if its total rise clearly exceeds the noise. The rise has
+        // three times the variance of the line's end point. A slope that continues the previous
+        // segment without a jump is exempt from this test.
         let error = (3.0 * fit.end_variance(segment)).sqrt();
         let is_clear = segment.is_joined || (ends.1 / ends.0).ln().abs() > DRIFT_DEVIATIONS * error;
         Stretch {

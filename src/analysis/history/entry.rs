@@ -48,7 +48,7 @@ pub struct Entry {
     pub cells: Vec<EntryCell>,
 }
 
-/// One cell of a run.
+/// The metrics of one cell (one combination of a workload's settings) in one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct EntryCell {
     /// The cell's name, which is unique within the workload.
@@ -197,7 +197,8 @@ fn settings(result: &RunResult, cell: &Cell) -> String {
     for (factor, value) in cell.other_settings() {
         settings.insert(format!("observed.{factor}"), value.to_owned());
     }
-    // Older entries, whose samples were batches, lack this key and so form a separate series.
+    // In older entries each latency sample was a batch, not a record. They lack this key, so their
+    // digest differs and they form a separate series.
     if cell.samples == Samples::Records {
         settings.insert("samples".to_owned(), "records".to_owned());
     }

@@ -25,8 +25,9 @@ fn is_setting(key: &str) -> bool {
         || SETTINGS.split(' ').any(|setting| setting == key)
 }
 
-/// Maps the digest of each machine in `runs` to the digest of the first machine with the same
-/// hardware and cluster. Machines between which the runs keep alternating are left out.
+/// Maps the digest of each machine in `runs` to the earliest digest with the same hardware and
+/// cluster, so that a changed setting does not start a new series. Digests between which the runs
+/// keep alternating are left out.
 pub(super) fn hosts<'a>(runs: &[&'a Run]) -> BTreeMap<&'a str, &'a str> {
     let mut hosts: Vec<&Run> = Vec::new();
     let mut host_of = BTreeMap::new();

@@ -16,7 +16,8 @@ use super::trend::{Drift, StepRange, Trend};
 /// blurred.
 const BLURRED_STEP_RUNS_MAX: usize = 2 * RUNS_MIN;
 
-/// The series of a history with their common axis, their titles and their events.
+/// A history's series (each is one metric's values over the runs), with their common time axis,
+/// their titles and the events that changed them.
 pub(super) struct Overview<'a> {
     pub(super) trends: &'a [Trend],
     pub(super) timeline: Timeline<'a>,
@@ -26,10 +27,10 @@ pub(super) struct Overview<'a> {
     pub(super) events: Vec<Event<'a>>,
 }
 
-/// A group of findings that may have a common cause.
+/// A group of changes, each found in one metric's series, that may have a common cause.
 pub(super) struct Event<'a> {
-    /// The findings, of which there is at least one. The first gives the event its kind and its
-    /// position.
+    /// The changes that make up the event, each in one series. There is at least one. The first
+    /// gives the event its kind (such as step or drift) and its position on the time axis.
     pub(super) findings: Vec<Finding<'a>>,
 }
 
@@ -98,7 +99,8 @@ impl<'a> Overview<'a> {
 }
 
 impl<'a> Event<'a> {
-    /// Yields the findings in which a metric moved.
+    /// Yields those of the event's changes in which a metric's value moved, each with its values
+    /// before and after.
     pub(super) fn movements(&self) -> impl Iterator<Item = (&Finding<'a>, Movement)> {
         self.findings.iter().filter_map(|finding| Some((finding, finding.movement()?)))
     }
@@ -107,9 +109,11 @@ impl<'a> Event<'a> {
         self.movements().any(|(_, movement)| movement.is_worse)
     }
 
-    /// Returns whether `stray` is this event's step, seen in a noisier metric of the same cell.
-    /// That is so if it is one run away and no other series has a step there (`is_alone`), or if
-    /// noise has blurred it into a short drift.
+    /// Returns whether `stray`, a change that was not grouped with this event, is really this
+    /// event's step as seen in a noisier metric of the same cell (combination of settings).
+    ///
+    /// That is so if `stray` is a step one run away that no other series shares (`is_alone`), or a
+    /// short drift across the event's step.
     fn explains(&self, stray: &Finding<'_>, is_alone: bool, titles: &[Title]) -> bool {
         let [first, _, ..] = &self.findings[..] else { return false };
         let (start, end) = (*stray.slots.start(), *stray.slots.end());
@@ -143,8 +147,9 @@ impl Finding<'_> {
         }
     }
 
-    /// Returns whether this finding can have the same cause as `other`, assuming that the cause
-    /// lies in the most likely slot of `other`.
+    /// Returns whether this change can have the same cause as the change `other`: both are of one
+    /// kind, and the range of runs in which this one may lie includes the most likely position of
+    /// `other` (for a drift, its middle).
     fn fits(&self, other: &Finding<'_>) -> bool {
         match (self.kind, other.kind) {
             (Kind::Step(..), Kind::Step(..)) | (Kind::Method(..), Kind::Method(..)) => {
@@ -171,10 +176,12 @@ impl Movement {
     }
 }
 
-/// Lists the changes of one series, whose points lie in `slots`.
+/// Lists the changes found in `trend`, the series with the index `series`. `slots` holds the
+/// position of each of its points on the time axis that all series share.
 fn findings<'a>(series: usize, trend: &'a Trend, slots: &[usize]) -> Vec<Finding<'a>> {
-    // A series may have no point at some positions (slots) of the shared time axis, and a change
-    // that its point `at` shows may lie at any of those just before it.
+    // Returns the earliest position on the shared time axis of a change that first shows at the
+    // point `at`. That is just after the series' previous point, since the series may have skipped
+    // the runs in between.
     let after_point_before = |at: usize| at.checked_sub(1).map_or(0, |before| slots[before] + 1);
     let finding = |first: usize, at: usize, last: usize, kind| {
         let (slot, last) = (*slots.get(at)?, *slots.get(last)?);
@@ -194,8 +201,9 @@ fn findings<'a>(series: usize, trend: &'a Trend, slots: &[usize]) -> Vec<Finding
     steps.chain(drifts).chain(environments).chain(methods).flatten().collect()
 }
 
-/// Removes the largest group of findings that fit one of them. Of equally large groups, it takes the
-/// one around the most precise finding.
+/// Removes from `ungrouped` the largest group of changes that can all have the same cause as one of
+/// them, and returns it as an event. Of equally large groups, it takes the one whose central change
+/// is narrowed down to the fewest runs.
 fn take_largest_event<'a>(ungrouped: &mut Vec<Finding<'a>>) -> Option<Event<'a>> {
     let centre = (0..ungrouped.len()).min_by_key(|&index| {
         let centre = &ungrouped[index];

@@ -163,8 +163,8 @@ impl<'a> MetricGate<'a> {
             || (may_test && carried + self.evidence_of(sample) > self.threshold())
     }
 
-    /// Returns whether `sample` is slower than the limit and the noise seen so far explain, however
-    /// short the history is.
+    /// Returns whether `sample` is worse than the baseline by more than the limit, and by more than
+    /// the noise seen so far explains. The special rules for a short history are not applied.
     pub(super) fn exceeds_noise(&self, sample: &Sample<'_>) -> bool {
         self.side(sample) == Side::Slow && self.evidence_of(sample) > self.threshold()
     }
@@ -251,7 +251,8 @@ impl<'a> MetricGate<'a> {
         }
     }
 
-    /// Returns the trailing pending runs that are all on `side`.
+    /// Returns the latest consecutive runs that are not yet in the baseline and all lie on `side`
+    /// of it (faster, level or slower).
     fn streak(&self, side: Side) -> &[Recorded<'a>] {
         self.pending.rsplit(|run| self.side(&run.sample) != side).next().unwrap_or_default()
     }
@@ -287,8 +288,9 @@ impl<'a> MetricGate<'a> {
         let fast = self.streak(Side::Fast);
         let gains = fast.iter().map(|run| self.evidence_of(&run.sample) - CUSUM_ALLOWANCE);
         let evidence: f64 = gains.map(|gain| gain.min(self.threshold())).sum();
-        // Without this rule, noisy first runs would keep every better run out of the baseline, and
-        // the gate would stay insensitive.
+        // Enough consecutive fast runs replace the baseline even without statistical evidence.
+        // Otherwise noisy first runs would keep every better run out of the baseline, and the
+        // regression gate would stay insensitive.
         let outnumbering = (self.baseline.runs.len() + 1).clamp(OUTNUMBERING_MIN, LASTING_RUNS);
         fast.len() >= outnumbering || evidence > IMPROVEMENT_EVIDENCE * self.threshold()
     }
@@ -306,8 +308,8 @@ impl<'a> MetricGate<'a> {
             return;
         }
         let mut runs = std::mem::take(&mut self.pending);
-        // A streak with this many failures was a regression, so its slow runs must not enter the
-        // noise estimate.
+        // If `LASTING_RUNS` or more of the pending runs failed, they were a real regression, so the
+        // slow ones must not enter the noise estimate.
         let failures = runs.iter().filter(|run| run.has_failed).count();
         if self.is_established() && failures >= LASTING_RUNS {
             runs.retain(|run| self.side(&run.sample) != Side::Slow);

@@ -1,4 +1,5 @@
-//! Explains why a run shares no cell with the history of its workload.
+//! Explains why none of a run's cells (combinations of settings) matches a cell in the history of
+//! its workload, which leaves nothing to compare the run with.
 
 use super::entry::EntryCell;
 use super::names::without_rate;

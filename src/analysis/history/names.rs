@@ -1,5 +1,6 @@
-//! Keeps a cell's series together when its name gains or loses the rate. A name has the rate only
-//! while the workload has several, but the digest of its settings always covers it.
+//! Keeps the history of a cell (combination of settings) in one series when its name gains or loses
+//! the rate. A name includes the rate only while the workload has several rates, whereas the digest
+//! of the cell's settings always covers it.
 
 use std::collections::BTreeMap;
 

@@ -37,9 +37,9 @@ const STAY_FACTOR: f64 = 10.0;
 /// The maximum number of runs on each side that a *stay* (consecutive runs in one mode of a bimodal
 /// series) is compared with.
 const NEIGHBOURS_MAX: usize = 12;
-/// A *stay* (consecutive runs in one mode of a bimodal series) counts as a real step if it is long
-/// enough and its median is more than this many standard errors away from where the rarer mode
-/// should lie.
+/// In a series that switches between two modes, consecutive runs in the rarer mode count as a real
+/// step if there are enough of them and, after the gap between the modes is taken off, their median
+/// still differs from the neighbouring runs by more than this many standard errors.
 const MISS_DEVIATIONS: f64 = 3.0;
 
 /// Returns the noise's standard deviation at each run. `logs` must have at least two values.
@@ -149,7 +149,9 @@ fn gap_between_modes(logs: &[f64]) -> Option<(f64, f64)> {
     let first_guess = *distances.iter().rev().nth(SWITCHES_MIN - 1)?;
     let gap = (0..3).fold(first_guess, |gap, _| median(split(gap).1));
     let (small, large) = split(gap);
-    // In a noisy period of a quiet series, the differences beside the large ones are not small.
+    // The noise within a mode is also estimated from the differences right beside the large ones.
+    // If those are not small, the large ones come from a noisy period and not from switches between
+    // modes.
     let mixed = in_order.windows(2).filter(|pair| (pair[0] < gap / 2.0) != (pair[1] < gap / 2.0));
     let beside: Vec<_> = mixed.map(|pair| pair[0].min(pair[1])).collect();
     let within = deviation(small).max(deviation(&beside)).max(NOISE_MIN);

@@ -39,7 +39,8 @@ pub(crate) struct Run {
     /// The CPU steal in percent during each of the entry's cells, in their order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) steal_percents: Vec<Option<f64>>,
-    /// The load that was sent to each of the entry's cells, in their order.
+    /// The load generator's threads, linger and partitions in each of the entry's cells
+    /// (combinations of settings), in their order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) sent_loads: Vec<SentLoad>,
     /// The settings that an earlier release may have derived differently; see
@@ -154,8 +155,9 @@ impl Run {
     ) -> Option<Excuse> {
         let is_reread = before.settings != cell.settings && self.continues(earlier);
         let mut loads = [earlier.load(before), self.load(cell)];
-        // A history line that does not record the sent load comes from a release that compared only
-        // the cells' `method` texts, so the same is done here.
+        // A run that did not record its threads, linger and partitions comes from a release that
+        // detected a changed load from the `method` descriptions alone. Those values are cleared
+        // for both runs, so that the decision is made the same way here.
         if !self.records_sent_load() {
             loads = loads.map(|load| Load { sent: SentLoad::default(), ..load });
         }

@@ -187,7 +187,8 @@ impl Fit {
     }
 }
 
-/// Returns the median jump between constant segments, scaled to the noise of the quietest runs.
+/// Returns the median jump between constant segments. Each jump is scaled down by how much noisier
+/// its runs are than the series' quietest runs.
 fn median_jump(segments: &[Segment]) -> f64 {
     let jump = |pair: &[Segment]| {
         let weight =
@@ -384,7 +385,8 @@ fn residual_noise(logs: &[f64], weights: &[f64], segments: &[Segment]) -> Vec<Pe
         .collect();
     let period = |runs: &[(f64, f64)]| {
         let count = runs.len() as f64;
-        // An offset of the whole period is a misfit, and no sign of correlation.
+        // The mean residual is removed first: if all runs of the period lie to one side of the fit,
+        // the fit is off, which is no sign of autocorrelation.
         let offset = runs.iter().map(|(_, residual)| residual).sum::<f64>() / count;
         let centred: Vec<_> = runs.iter().map(|(_, residual)| residual - offset).collect();
         let squares: f64 = centred.iter().map(|residual| residual * residual).sum();

@@ -1,5 +1,5 @@
-//! Splits a history into series. A series holds one metric of one cell on one machine, run after
-//! run.
+//! Splits a history into series. A series holds one metric of one cell (combination of a workload's
+//! settings) on one machine, run after run.
 
 use serde::Serialize;
 
@@ -57,7 +57,8 @@ pub struct Series {
     pub machine: String,
     /// The machine's display name.
     pub machine_name: String,
-    /// The cell's name.
+    /// The name of the cell (combination of a workload's settings) in which the metric was
+    /// measured.
     pub cell: String,
     /// The digest of the cell's settings, which distinguishes cells of the same name.
     pub settings: String,

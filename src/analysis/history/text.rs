@@ -16,8 +16,9 @@ use super::trend::{StepRange, Trend};
 const COMMIT_WIDTH: usize = 12;
 /// The minimum number of hex digits of a full commit id, which is the length of a SHA-1 hash.
 const COMMIT_ID_DIGITS: usize = 40;
-/// The numbers of metrics and of cells that an event's line names before it counts the rest. A
-/// single remaining one is named too. The event's details list all of them.
+/// The maximum numbers of metrics and of cells (combinations of settings) that the one-line
+/// description of a change names. Further ones are only counted, unless there is just one more. The
+/// lines of detail list all of them.
 const METRICS_NAMED_MAX: usize = 6;
 const CELLS_NAMED_MAX: usize = 3;
 
@@ -160,7 +161,8 @@ fn in_order_of_series<'a>(event: &'a Event<'a>) -> Vec<(&'a Finding<'a>, Movemen
     movements
 }
 
-/// Describes when a step or a drift happened, judged by its own series alone.
+/// Describes when the step or drift `finding` happened according to its own metric's values,
+/// ignoring the other metrics that changed with it.
 fn position(overview: &Overview<'_>, finding: &Finding<'_>) -> Option<String> {
     match finding.kind {
         Kind::Step(step, range) => {

@@ -6,8 +6,9 @@ use crate::kafka::types::cold::ColdSort;
 use super::series::Point;
 use super::trend::Trend;
 
-/// The runs of a history in order. Each run has a *slot* of its own, except that consecutive runs
-/// of one commit share a slot if they have no series in common, as the jobs of a matrix do.
+/// The time axis of a history: its runs in order. Each run has a position (*slot*) of its own,
+/// except that consecutive runs of one commit share a slot if they have no series in common, as the
+/// jobs of a CI matrix do.
 pub(super) struct Timeline<'a> {
     /// The first point of each slot (position on the time axis).
     pub(super) slots: Vec<&'a Point>,

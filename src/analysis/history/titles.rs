@@ -12,8 +12,9 @@ use super::trend::Trend;
 pub(super) const MODES: [&str; 6] =
     ["page-cache", "fsync", "direct-dsync", "direct-fsync", "direct", "page-cache-flush"];
 
-/// The maximum number of settings that are named in a title when only one of two series has them. A
-/// larger number is assumed to have been added by a release, not by the user.
+/// When two series would get the same title, the settings that only one of them has are added to
+/// it, up to this many. More such settings are assumed to have been added by a release, not by the
+/// user.
 const ONE_SIDED_KEYS_MAX: usize = 3;
 
 /// The name of a series, without its metric.
@@ -94,7 +95,8 @@ fn are_namesakes(one: &Trend, other: &Trend) -> bool {
     one.machine == other.machine && one.cell == other.cell && one.settings != other.settings
 }
 
-/// Returns the time at which the cell of `trend` first ran with its settings.
+/// Returns the start time of the first run of the cell (combination of a workload's settings) that
+/// `trend` belongs to.
 fn first_start<'a>(trend: &Trend, trends: &'a [Trend]) -> &'a str {
     let own = &trend.series;
     let of_cell = trends.iter().map(|other| &other.series).filter(|other| {
@@ -148,14 +150,16 @@ fn named_settings(trend: &Trend, keys: &BTreeMap<&str, bool>) -> Vec<String> {
     keys.iter().filter_map(name).collect()
 }
 
-/// Returns the value of a setting, unless the name of the series' cell gives it already.
+/// Returns the value of the setting `key` for the title of `trend`, or `None` if the series lacks
+/// it or its cell's name, with which the title begins, already shows it.
 fn value<'a>(trend: &'a Trend, key: &str) -> Option<&'a str> {
     let (cell, value) = (&trend.series.cell, trend.settings.get(key)?);
     let factor = key.strip_prefix("matrix.");
     match factor.unwrap_or(key) {
         "acks" | "durability" => None,
         "rate_per_s" | "rate_percent" if without_rate(cell) != cell => None,
-        // A matrix stores a list of values, and a factor with several is part of each cell's name.
+        // A `matrix.` setting is stored as a list. Only a list of one value is shown, because a
+        // setting with several values is already part of each cell's name.
         _ if factor.is_some() => Some(value.trim_matches(['[', ']', '"']))
             .filter(|only| !only.is_empty() && !only.contains(',')),
         _ => Some(value),

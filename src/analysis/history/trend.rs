@@ -1,4 +1,5 @@
-//! A series with everything that was found in it: steps, drifts and changes of environment.
+//! One metric's values over a history's runs (a series), with the changes found in them: sudden
+//! steps, gradual drifts and changes of environment.
 
 use std::collections::BTreeMap;
 
@@ -117,7 +118,8 @@ impl Trend {
             && self.environment_changes.iter().all(|change| change.step.is_none())
     }
 
-    /// Finds the steps and drifts, separately in each stretch between changes of method.
+    /// Finds the series' steps and drifts. Runs that were measured by different methods (such as
+    /// another log layout) are searched separately.
     fn analyse(&mut self, same_within: f64) {
         let values: Vec<_> = self.series.points.iter().map(|point| point.value).collect();
         let methods = self.series.method_changes.iter().map(|change| change.at);

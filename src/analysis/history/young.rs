@@ -17,8 +17,8 @@ use super::changes::RUNS_MIN;
 /// The slowdown factor that the regression gate is designed to catch in nine of ten cases while the
 /// history is too short to show the metric's noise.
 const GROSS_FACTOR: f64 = 3.0;
-/// The standard normal distribution's 90 % quantile, which gives that detection rate of nine in
-/// ten.
+/// The standard normal distribution's 90 % quantile, with which a slowdown by `GROSS_FACTOR` is
+/// detected in nine of ten cases.
 const POWER_QUANTILE: f64 = 1.28;
 /// The prior for the standard deviation between runs, and its weight in degrees of freedom. Both
 /// were tuned empirically. The weight is small, so that the second run already outweighs the prior.
@@ -28,8 +28,9 @@ const PRIOR_FREEDOM: f64 = 0.3;
 /// even in a short history. The value was tuned: a lower threshold fails over 3 % of the unchanged
 /// runs, and a higher one passes over 10 % of the tripled ones.
 const FACTOR_MIN: f64 = 1.9;
-/// The cap on the slowdown factor that is derived from `GROSS_FACTOR`, which a very steady metric
-/// would otherwise raise to nearly 3. The value was tuned so that few spikes are higher.
+/// The upper limit of the failure threshold that is derived from `GROSS_FACTOR` for a short
+/// history, as a multiple of the baseline. Without it, a very steady metric would have a threshold
+/// of nearly 3. The value was tuned so that few noise spikes exceed it.
 const FACTOR_MAX: f64 = 2.6;
 /// A gross slowdown, which fails even in a short history, must exceed this many within-run standard
 /// errors. The value was tuned empirically.
@@ -42,9 +43,9 @@ const TAIL_ERRORS_MIN: f64 = 2.78;
 /// slowest earlier run that counts as noise (see `slowest_ordinary_cost`). The value was tuned
 /// empirically.
 const SLOWEST_FACTOR_MIN: f64 = 1.2;
-/// After [`FIRST_RUNS`] runs, the factor by which a run must exceed the slowest earlier run that
-/// counts as noise, to fail without the t-test, grows from 1 and doubles every [`DOUBLING_RUNS`]
-/// runs. The t-test thus takes over gradually.
+/// To fail without the t-test, a run must exceed the slowest earlier run that counts as noise by
+/// some factor. That factor is 1 up to [`FIRST_RUNS`] runs and then doubles every [`DOUBLING_RUNS`]
+/// runs, so that the t-test takes over gradually. `SLOWEST_FACTOR_MIN` is its lower limit.
 const FIRST_RUNS: usize = 5;
 const DOUBLING_RUNS: f64 = 10.0;
 /// A short history counts as quiet enough for the t-test if the range of its values, as logarithms,
@@ -73,8 +74,8 @@ pub(super) fn gross_cost<'a>(
     let variance = known.variance_with_prior(PRIOR_NOISE, PRIOR_FREEDOM);
     let variance = variance.max(known.typical_error().powi(2));
     let error = known.standard_error(variance, &Sample { error: None, ..*sample });
-    // One stray outage inflates the error of its run, but hardly moves the run's median. Only an error
-    // that this run shares with the earlier ones therefore counts.
+    // One unusually long outage inflates its run's standard error, but hardly moves the run's
+    // median. So the smaller of this run's error and the earlier runs' typical error is used.
     let shared_error = known.typical_error().min(sample.error.unwrap_or(0.0));
     let excess = (GROSS_FACTOR.ln() - POWER_QUANTILE * error)
         .min(FACTOR_MAX.ln())
@@ -86,9 +87,12 @@ pub(super) fn gross_cost<'a>(
         .max(slowest_ordinary_cost(&known, rules) + margin.max(SLOWEST_FACTOR_MIN.ln()))
 }
 
-/// Returns whether the t-test may fail a run. The `pending` runs count towards the history's length, so
-/// a slowdown that lasts is tested sooner than a single spike. They must agree with each other too, or
-/// a first run that was fast by chance would pass for a quiet history.
+/// Returns whether the history is long enough, or steady enough, for the t-test to fail a run.
+///
+/// The `pending` runs (recent runs that are not yet in the baseline) count towards the history's
+/// length, so a slowdown that lasts is tested sooner than a single spike. In a short history they
+/// must also agree with each other, or a first run that was fast by chance would pass for a steady
+/// history.
 pub(super) fn knows_enough(
     baseline: &Baseline<'_>,
     pending: &[Recorded<'_>],

@@ -7,7 +7,8 @@ use crate::analysis::results::schema::Cell;
 /// A target and its outcome.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Bar {
-    /// The name of the cell, and of the event if the target concerns one.
+    /// What the target was judged on: the name of the cell (combination of settings) and, if the
+    /// target concerns an event such as a fault, of that event.
     pub of: String,
     /// A description of the target, including its limit.
     pub expected: String,

@@ -55,7 +55,8 @@ pub const MEASURES: [Measure; 4] = [
     Measure { heading: ["memory", "per broker"], of: |_, cell| memory_bytes(cell) },
 ];
 
-/// Cells that differ in only one scaled quantity.
+/// The growth of the metrics over cells (combinations of settings) that differ in only one scaled
+/// quantity, such as the number of partitions.
 pub struct Growth<'a> {
     /// The name of the scaled quantity.
     pub over: &'static str,

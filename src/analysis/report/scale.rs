@@ -1,5 +1,6 @@
-//! Checks the targets of the scale experiment: a cell with many or idle partitions against the
-//! matching cell with fewer, and the restart and election times of a broker with many partitions.
+//! Checks the targets of the scale experiment. Each cell (combination of settings) with many or
+//! idle partitions is compared with the matching cell that has fewer. A broker with many partitions
+//! also has targets for its restart and election times.
 
 use serde_json::Value;
 

@@ -28,7 +28,8 @@ pub(crate) fn events(results: &[RunResult]) -> String {
     document::text(&[section, Block::Warnings(doubts)], WIDTH + 10)
 }
 
-/// Returns the report of the `results` of the set `name`: their conclusion, and then their [`events`].
+/// Returns the terminal report of the set of workloads called `name`: the conclusion from its
+/// `results`, and then their table of outages ([`events`]).
 pub(crate) fn of_set(name: &str, results: &[RunResult]) -> String {
     titled_conclusion(name, conclusion::of_set(results)) + &events(results)
 }

@@ -1,5 +1,6 @@
-//! The names of the observations that record producer behaviour in which releases differ, so that
-//! comparisons can recognise a change of method.
+//! The names under which a result records producer behaviour that differs between releases of
+//! ackmark. Comparisons use these entries (observations) to recognise that the measurement method
+//! changed.
 
 use super::observed::Observation;
 use super::schema::RunResult;

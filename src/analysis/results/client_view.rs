@@ -124,8 +124,8 @@ impl Cell {
         self.steady_state.as_ref()?.windows.first()?.client_view.as_ref()
     }
 
-    /// Returns the number of acknowledged records in the first repeat's `counts` that this run's
-    /// own consumers had to read.
+    /// Returns how many of the acknowledged records in `counts` this run's own consumers had to
+    /// read, which excludes those left to other readers. `counts` must be the first repeat's.
     pub(crate) fn awaited_records(&self, counts: &Counts) -> u64 {
         let for_others = self.client_view().and_then(|view| view.records_for_other_readers);
         counts.acknowledged_records.saturating_sub(for_others.unwrap_or(0))

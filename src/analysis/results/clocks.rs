@@ -26,8 +26,8 @@ pub struct Link {
     pub uncertainty_ns: u64,
 }
 
-/// Returns the links to the brokers whose clock is not `own`, from the clock readings `before` and
-/// `after` a repeat.
+/// Returns the round-trip time and the clock uncertainty from this host to each broker whose clock
+/// is not `own`. They come from readings of the brokers' clocks `before` and `after` a repeat.
 pub fn links(
     before: &[(BrokerId, Sighting)],
     after: &[(BrokerId, Sighting)],

@@ -50,8 +50,9 @@ enum Fault {
     LeftIsr {
         second: u64,
     },
-    /// The leaders that depend on the broker were slow. `late` is the fraction of late records
-    /// under those leaders, and `others_late` that under the others.
+    /// The leaders that depend on the blamed broker (it is that leader, or a follower that the
+    /// leader waits for) were slow. `late` is the fraction of those leaders' records that were
+    /// late, and `others_late` is that fraction for all other leaders.
     Slow {
         role: Role,
         late: f64,
@@ -201,8 +202,9 @@ fn slow(view: &ClientView) -> Option<Culprit> {
     rivals.all(|(other, _)| GAP * other <= *contrast).then(|| best.clone())
 }
 
-/// Tests whether exactly the leaders that depend on `suspect` in `role` had many more late records
-/// than the others. If so, returns the factor between the two groups, and the finding.
+/// Tests whether exactly the leaders that depend on the broker `suspect` in `role` had many more
+/// late records than the other leaders. If so, returns the factor by which their fraction of late
+/// records was higher, and a `Culprit` that blames `suspect`.
 fn fit(view: &ClientView, suspect: i32, role: Role) -> Option<(f64, Culprit)> {
     let seen = |id: i32| view.brokers.iter().find(|broker| broker.broker == id);
     let depends = |leader: &LeaderRecords| {
@@ -247,8 +249,9 @@ mod tests {
     use super::*;
     use crate::analysis::results::client_view::BrokerEvent;
 
-    /// Builds a view of brokers in a ring. Each leads records of which its entry in `late_percent`
-    /// is late, and waits for the next `followers` brokers.
+    /// Builds a client's view of brokers in a ring. Each broker leads 100 records, of which its
+    /// entry in `late_percent` says how many were late, and is followed by the next `followers`
+    /// brokers.
     fn ring(late_percent: &[u64], followers: i32) -> ClientView {
         let mut view = ClientView { late_limit_ms: 100.0, ..ClientView::default() };
         for (broker, &late_records) in (1..).zip(late_percent) {

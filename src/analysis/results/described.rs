@@ -1,4 +1,5 @@
-//! Converts a workload, and each cell's factors and name, to their form in a result.
+//! Converts a workload, and the name and factors (varied settings) of each cell of its matrix, to
+//! the form in which a result stores them.
 
 use std::collections::BTreeMap;
 
@@ -57,9 +58,9 @@ pub fn workload(workload: &Workload) -> schema::Workload {
     described
 }
 
-/// Replaces the defaults in `described` with the values that the presets gave the cells. If the
-/// cells differ in a key of `[cluster]`, the default stays, and each cell's `preset` observation
-/// records its own value.
+/// Replaces the defaults in `described` with the values that the workload's presets (named bundles
+/// of settings) set. If the presets give a `[cluster]` key different values, the default stays, and
+/// the `preset` observation of each cell of the matrix records that cell's value.
 fn add_presets(workload: &Workload, described: &mut schema::Workload) {
     let (cluster, presets) = (&workload.cluster, workload.cluster.presets());
     described.cluster.remove(PRESET);
@@ -95,7 +96,8 @@ fn fault(fault: &Fault) -> Value {
     })
 }
 
-/// Describes the consumer group's settings, without the keys that the matrix records.
+/// Converts the consumer group's settings to their form in a result, leaving out the keys that are
+/// stored under the workload's `matrix`.
 fn described_group(experiment: &GroupExperiment) -> Described {
     let mut described = experiment.group.described();
     described.retain(|key, _| !Varied::KEYS.contains(&key.as_str()));
@@ -113,7 +115,8 @@ fn group_event(event: &GroupEvent) -> Value {
     })
 }
 
-/// Describes the cluster's settings, without the keys that the matrix records.
+/// Converts the cluster's settings to their form in a result, leaving out the keys that are stored
+/// under the workload's `matrix`.
 fn described_cluster(cluster: &Cluster) -> Described {
     let mut described = cluster.described();
     described.extend(cluster.later_settings().described());
@@ -128,7 +131,8 @@ fn described_cluster(cluster: &Cluster) -> Described {
     described
 }
 
-/// Describes the load's settings, without the keys that the matrix records.
+/// Converts the load's settings to their form in a result, leaving out the keys that are stored
+/// under the workload's `matrix`.
 fn described_load(load: &Load) -> Described {
     let mut described = load.described();
     described.retain(|key, _| !Matrix::KEYS.contains(&key.as_str()));

@@ -53,7 +53,9 @@ impl RunResult {
 }
 
 impl Cell {
-    /// Yields the keys and values of `[load]` that this cell ran with instead of its workload's.
+    /// Yields the `[load]` keys and values in which this cell (combination of settings) differs
+    /// from the result's workload, because it ran with an earlier release's definition of that
+    /// workload.
     pub(crate) fn own_load(&self) -> impl Iterator<Item = (String, String)> {
         let own = self.observed.iter().filter(|seen| seen.factor.starts_with("load."));
         own.map(|seen| (seen.factor.clone(), seen.asked.clone()))

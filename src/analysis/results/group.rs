@@ -18,7 +18,8 @@ use super::schema::{self, GroupCell, GroupRepeat};
 
 /// The time that one value of [`schema::PartitionTimeline::delay_us`] covers, in nanoseconds.
 pub const DELAY_STEP_NS: u64 = 250_000_000;
-/// The event name of reference periods, in which nothing happened.
+/// The name that is recorded in place of an event's name for reference periods, in which nothing
+/// disturbed the consumer group.
 pub const QUIET: &str = "quiet";
 
 /// The observations of a group in one repeat.
@@ -219,8 +220,8 @@ fn floor(
     let nanos = |duration: std::time::Duration| u64::try_from(duration.as_nanos()).unwrap_or(0);
     let parts = [
         ("drain", nanos(group.drain.of(1)), 1),
-        // The commit time counts twice, because the group's own append goes to the same topic with
-        // the same acks.
+        // The offset commit's latency counts twice. The second stands in for the append of the
+        // group's new state, which goes to the same topic with the same acks.
         ("offset_commit", commit, 2),
         ("followup_poll", nanos(poll), 1),
         // The three round trips are the join, the sync and the first fetch. The other parts include

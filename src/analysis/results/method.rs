@@ -26,15 +26,15 @@ pub(crate) const UNBROKEN_RUN: &str = "full-size unbroken run";
 /// The name of the method of release 5c88aec4: one uninterrupted run, with segments shrunk until
 /// every log rolled.
 pub(crate) const SHRUNKEN_RUN: &str = "unbroken run";
-/// An [`UNBROKEN_RUN`] whose logs take more than a third of the free space. Release e33e8d28
-/// limited a verdict to that third.
+/// The name of the method that is an [`UNBROKEN_RUN`] whose logs take more than a third of the free
+/// disk space. Release e33e8d28 limited the logs of a `--need` test to that third.
 const WIDENED_RUN: &str = "unbroken run with larger logs";
-/// An [`UNBROKEN_RUN`] that uses a cluster's higher defaults for replication, which release
-/// e33e8d28 ignored.
+/// The name of the method that is an [`UNBROKEN_RUN`] whose replication settings are an existing
+/// cluster's own, higher defaults. Release e33e8d28 ignored those defaults.
 const REPLICATED_RUN: &str = "unbroken run with the cluster's default replication";
 
-/// The key in `environment` for the setting values by which a result is matched with others, where
-/// these differ from the values that it ran with.
+/// The key in a result's `environment` that holds substitute values for settings. Comparisons and
+/// histories match the result with others by these values, instead of by those that it ran with.
 const SERIES_SETTINGS: &str = "series_settings";
 /// The key in `environment` that is true if a configuration file described the producers.
 const PRODUCER_FILE: &str = "has_producer_file";
@@ -46,9 +46,10 @@ pub(crate) const PAYLOAD_DIGEST: &str = "payload_digest";
 /// The keys of `[cluster]` whose values a survey adapts to the free disk space.
 const LOG_SIZES: [&str; 3] = ["segment_bytes", "retention_bytes", "message_bytes_max"];
 
-/// The keys that a verdict takes from an existing cluster's defaults.
+/// The workload keys that a `--need` test of an existing cluster takes from that cluster's
+/// defaults.
 const REPLICATION: [&str; 3] = ["brokers", "replication_factor", "min_isr"];
-/// The keys whose values a verdict adapts to the cap on the bytes that it may write.
+/// The workload keys that a `--need` test adapts to its cap on the bytes that it may write.
 const LENGTHS: [&str; 3] = ["duration", "warmup", "retention_bytes"];
 
 impl RunResult {
@@ -60,8 +61,9 @@ impl RunResult {
         }
     }
 
-    /// Keeps a verdict on an existing cluster in the history series of `usual`, the workload with
-    /// ackmark's usual replication. A difference in replication is recorded as a change of method.
+    /// Keeps this result, of a `--need` test on an existing cluster, in the history series of
+    /// `usual`, the workload with ackmark's usual replication. A difference in replication is
+    /// recorded as a change of method.
     pub(crate) fn continue_cluster_series_of(&mut self, usual: &Workload) {
         self.match_by(usual, &LENGTHS);
         if self.match_by(usual, &REPLICATION) {
@@ -69,8 +71,9 @@ impl RunResult {
         }
     }
 
-    /// Keeps a result whose `linger` the survey chose in the history series of `short`, the
-    /// workload with the linger of a large machine. A difference is recorded as a change of method.
+    /// Keeps this result, whose `linger` the survey adapted to the number of CPUs, in the history
+    /// series of `short`, the same workload with the linger that a large machine gets. If the two
+    /// lingers differ, that is recorded as a change of method.
     pub(crate) fn continue_linger_series_of(&mut self, short: &Workload, linger: Duration) {
         if !self.match_by(short, &["linger"]) {
             return;

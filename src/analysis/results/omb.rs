@@ -94,8 +94,8 @@ fn rates(all: &mut Map<String, Value>, cell: &Cell) {
     }
     add("publishErrorRate", |period| period.failed_records);
     if cell.readers.as_ref().is_some_and(|readers| !readers.drains.is_empty()) {
-        // This leaves out the first subscription, which stays caught up only to measure end-to-end
-        // latency.
+        // While consumers drain a backlog, the consume rate leaves out the records of the first
+        // subscription, which stays caught up only to measure end-to-end latency.
         add("consumeRate", |period| period.consumed_records.saturating_sub(period.consumed.count));
     } else {
         add("consumeRate", |period| period.consumed_records);

@@ -1,8 +1,8 @@
-//! Records the thread count, linger and partitions that a run really used, which show whether a
-//! change of method changed the load.
+//! Records the thread count, linger and partitions that a run really used. They show whether a
+//! change in how ackmark measures also changed the load.
 //!
-//! Results are matched by other values for the threads and the linger (see `method`), so that a
-//! series continues when ackmark's choice of them changes.
+//! They are kept apart because results are matched by substitute values for the threads and the
+//! linger (see `method`), so that a history series continues when ackmark's choice of them changes.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! The stalls of a cell: periods in which records were acknowledged much later than usual.
+//! Periods in which records were acknowledged much later than usual (stalls), and their causes.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -89,7 +89,7 @@ pub(crate) struct PauseCost {
 pub(crate) struct Shares(pub(crate) Vec<(Cause, f64)>);
 
 impl Shares {
-    /// Returns the fractions by cause of the records in all stalls of `cells`.
+    /// Returns, for each cause, its fraction of all the records that stalls delayed in `cells`.
     pub(crate) fn of(cells: &[&Cell]) -> Shares {
         let groups = cells.iter().flat_map(|cell| cell.windows()).flat_map(late_groups);
         Shares::new(groups.map(|(cause, records, _)| (cause, records as f64)).collect(), 1.0)
@@ -149,7 +149,8 @@ impl Stall {
     }
 
     /// Returns whether `outage` covers at least half of the stall's longest wait. `outage` is in
-    /// nanoseconds since the measured period began, and `load_ns` is that interval's length.
+    /// nanoseconds since the measured period began, and `load_ns` is the length of the measured
+    /// period.
     fn is_explained_by(&self, outage: &Range<u64>, load_ns: u64) -> bool {
         let from_ns = self.at_us * 1_000;
         let until_ns = outage.end.min(from_ns + self.duration_ns);
@@ -206,7 +207,8 @@ fn outages(measured: &Measured, acks: Acks) -> Vec<(Range<u64>, Cause, Option<i3
         }
         _ => None,
     });
-    // A record may wait through several stalls in a row.
+    // High watermark stalls are candidates too, because a record may wait through several of them
+    // in a row.
     let spans = spans.chain(around::stalls(&measured.isr_events));
     let changes = spans.filter(|_| acks == Acks::All).filter_map(|(since_ns, until_ns)| {
         let zero_ns = measured.measured_from_ns?;

@@ -122,7 +122,8 @@ impl SteadyState {
         }
     }
 
-    /// Merges this repeat's state (steady or burst) into `verdict`, the state of its whole cell.
+    /// Merges whether this repeat measured a steady state or only a burst into `verdict`, which
+    /// accumulates that over all repeats of a cell (combination of settings).
     pub(crate) fn add_to(self, verdict: &mut Option<SteadyState>) {
         let Some(all) = verdict else {
             *verdict = Some(self);
@@ -135,8 +136,8 @@ impl SteadyState {
         }
     }
 
-    /// Describes in one line whether the cell was steady or a burst, and which thresholds it had
-    /// passed.
+    /// Describes in one line whether a steady state or only a burst was measured, and which
+    /// thresholds, such as the start of write-back or of retention, were crossed.
     pub(crate) fn summary(&self) -> String {
         let detail = match self.reasons.is_empty() {
             true => {

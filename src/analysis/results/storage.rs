@@ -78,8 +78,9 @@ impl Storage {
         self.counts.get(counter.name()).copied()
     }
 
-    /// Returns the value for `write_path`, derived from the counts. `has_allocated` says whether
-    /// any allocating write happened after the warm-up.
+    /// Returns the observed `write_path`: `overwrite` if log writes reused disk blocks,
+    /// `allocating` if they needed new ones, `mixed` if both happened, and `None` if neither did.
+    /// `has_allocated` says whether any write allocated after the warm-up.
     pub(crate) fn observed_write_path(&self, has_allocated: bool) -> Option<String> {
         let path = match (self.count(Counter::Overwrites)? > 0, has_allocated) {
             (true, false) => "overwrite",
@@ -132,7 +133,8 @@ impl Storage {
         if let Some(device) = all.device_bytes {
             let bytes = WRITTEN.iter().filter_map(|counter| all.count(*counter));
             all.other_bytes = Some(bytes.fold(device, u64::saturating_sub));
-            // The payload counter is not used, because with a journal the segments are written
+            // The replicated bytes are estimated from the size of the sent records. The brokers'
+            // counter of payload bytes would lag, because with a journal the segments are written
             // later.
             let record_bytes = sent.sent_batch_bytes as f64 / sent.sent_records.max(1) as f64;
             all.device_bytes_per_replicated_byte = ratio(device, records as f64 * record_bytes);

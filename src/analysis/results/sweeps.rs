@@ -74,8 +74,9 @@ pub fn mode(cell: &Planned) -> Planned {
     Planned { index: 0, pacing: Pacing::Max, ..*cell }
 }
 
-/// Groups a result's `cells` into sweeps. `saturation` returns the saturation search of a mode, if
-/// it had one.
+/// Groups a result's `cells` into sweeps, whose cells differ only in their rate. Given the settings
+/// that a sweep's cells share, `saturation` returns their search for the highest sustained rate, if
+/// there was one.
 pub fn sweeps(
     workload: &Workload,
     planned: &[Planned],

@@ -1,5 +1,6 @@
-//! Stores the severities of a run's warnings. The released list `warnings` holds only their texts, so
-//! the whole values are kept in the result's `environment`.
+//! Stores the severities of a run's warnings. A result's `warnings` list is part of the released
+//! format and holds only texts, so each warning is stored again, with its severity, in the result's
+//! `environment`.
 
 use serde::Deserialize;
 use serde_json::json;

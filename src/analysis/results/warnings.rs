@@ -1,4 +1,5 @@
-//! The warnings that a cell's own counts give rise to.
+//! Derives warnings, such as of overload, from the record counts of one cell (combination of
+//! settings).
 
 use super::measured::RECONCILIATION_TOLERANCE;
 use super::schema;

@@ -49,7 +49,8 @@ pub(crate) fn biweight(values: &[f64]) -> Option<(f64, Option<(f64, f64)>)> {
     }
     let squares: f64 = pulls(middle).map(|pull| pull * pull).sum();
     let neighbours: f64 = pulls(middle).zip(pulls(middle).skip(1)).map(|(a, b)| a * b).sum();
-    // Subtracts the correlation that independent rounds show by chance.
+    // The lag-one autocorrelation of the rounds, less an allowance for what independent rounds show
+    // by chance.
     let correlation = (neighbours / squares - 0.5 / n.sqrt()).max(0.0);
     let correlated = ((1.0 + correlation) / (1.0 - correlation)).min(CORRELATED_MAX);
     let slope = around(middle).map(|(_, root)| root * (5.0 * root - 4.0)).sum::<f64>() / n;

@@ -98,8 +98,8 @@ pub(crate) fn prediction_interval(blocks: usize, figure: &dyn Fn(&[u64]) -> f64)
     const DRAWS: usize = 400;
     let mut random = ChaCha8Rng::seed_from_u64(blocks as u64);
     let draw = |_| {
-        // Drawing only half the blocks doubles the variance, which accounts for both this run and
-        // the other.
+        // Drawing only half the blocks doubles the variance, which accounts for the noise of both
+        // this run and the run that is predicted.
         let mut counts = vec![0; blocks];
         (0..blocks.div_ceil(2)).for_each(|_| counts[random.random_range(0..blocks)] += 1);
         figure(&counts)

@@ -26,7 +26,8 @@ fn squares(weights: &[f64]) -> f64 {
 }
 
 fn gamma_quantile(mean: f64, variance: f64, probability: f64) -> f64 {
-    // A shape below one would stand for less than one event.
+    // The gamma distribution's shape is the effective number of events, so it is kept at one or
+    // more.
     let shape = (mean * mean / variance).clamp(1.0, 100.0);
     Gamma::new(shape, 1.0).map_or(0.0, |gamma| gamma.inverse_cdf(probability) * mean / shape)
 }

@@ -42,9 +42,9 @@ use super::survey::producers::Inherited;
 use super::workloads::Overrides;
 use super::{signals, survey};
 
-/// The longest that a `--share` process waits for its slot in the shares' common timetable without
-/// first checking its flags against the cluster. Before a longer wait it checks them, so that
-/// mistakes are reported at once.
+/// The longest that a `--share` process waits for its agreed start time without first checking its
+/// flags against the cluster. Before a longer wait it checks them, so that mistakes are reported at
+/// once.
 const WAIT_WITHOUT_CHECK_MAX: Duration = Duration::from_secs(5);
 
 /// Test whether a running Kafka cluster sustains a load (--need), or run a workload against it

@@ -186,8 +186,9 @@ fn compare_stored(
     Ok(Report { allowed, ..done(report::compare(base, new, &options(arguments)))? })
 }
 
-/// Compares two surveys, pairing their results by workload name. The cells of a baseline result are
-/// reported as missing if no new result shares a cell with it.
+/// Compares two surveys, pairing their results by workload name. If no new result has a cell
+/// (combination of settings) in common with a baseline result, that result's cells are reported as
+/// missing.
 fn compare_surveys(
     arguments: &GateArguments,
     base: &Input,

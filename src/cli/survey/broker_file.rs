@@ -1,5 +1,5 @@
-//! Applies a deployment's `server.properties` to a verdict on Apache Kafka, and to the control,
-//! which is the same load on ackmark's brokers.
+//! Applies a deployment's `server.properties` to the Apache Kafka brokers that a `--need` test
+//! starts, and to its control, which runs the same load on ackmark's brokers.
 
 use std::collections::BTreeMap;
 
@@ -150,7 +150,8 @@ impl BrokerFile {
         has_modes: bool,
     ) -> Vec<String> {
         for pair in settings.remove(PROPERTIES_KEY).unwrap_or_default().split_terminator(',') {
-            // The workload's parser reports a name without a value.
+            // A property without a value is passed on with an empty one, which the workload's
+            // parser reports as an error.
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             self.tuning.insert(name.trim().to_owned(), value.trim().to_owned());
         }

@@ -135,8 +135,8 @@ pub(super) fn conclude(
         _ if is_interrupted => Ok(Exit::Interrupted),
         Some(error) => Err(Failure::failed(&error)),
         None if !is_saved => Ok(Exit::Invalid),
-        // With `--need`, failed records do not make the run invalid, because the verdict accounts
-        // for them.
+        // With `--need`, the verdict on the needed load decides the exit status. Failed records
+        // then do not make the run invalid, because the verdict accounts for them.
         None if verdict == Some(need::Outcome::Fails) => Ok(Exit::Short),
         None if verdict == Some(need::Outcome::Inconclusive) => Ok(Exit::Inconclusive),
         None if verdict.is_some() || survey.results.iter().all(RunResult::is_valid) => {

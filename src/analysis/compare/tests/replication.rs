@@ -146,7 +146,8 @@ fn followers_that_read_objects_keep_up_with_a_good_part_of_the_load() {
     let mut result = twins("all", 1.0);
     // The same percentage of a different saturation rate is a different rate.
     result.cells[1].factors.rate_per_s = Some(700);
-    // 620 is above 0.6 x 1,000, but direct fetch may sustain up to 1,100.
+    // The target is 0.6 of direct fetch's saturation rate. 620 records/s exceeds 0.6 x 1,000 but
+    // still misses it, because the search only shows that this rate is below 1,100.
     for (rate_per_s, expected) in [(700, true), (620, false), (500, false)] {
         result.sweeps = vec![sweep(0, 1_000), sweep(1, rate_per_s)];
         assert_eq!(is_met(&result, "the remote WAL sustains"), Some(expected));

@@ -23,7 +23,9 @@ fn load(method: &str, threads: u64, linger_ms: u64) -> Load<'_> {
     Load { method, sent, knows_linger_scope: false }
 }
 
-/// The baseline has one thread, a linger of 5 ms and a latency of 10 ms.
+/// In each case the baseline has one load generator thread, a linger of 5 ms and a latency of 10
+/// ms. The last column is the highest latency that the regression gate tolerates for the change of
+/// load, or `None` if it makes no allowance.
 #[test]
 fn each_rule_excuses_a_latency_up_to_its_bound_and_only_if_the_load_differs() {
     let producers = ", independent producers: 6";

@@ -109,13 +109,14 @@ struct GatedMetric {
     limit: f64,
     assumed_noise: f64,
     is_tail: bool,
-    /// Whether this is a consumer latency of a cell that also has acknowledgement latencies. The
-    /// two mostly vary together, so this metric adds few false alarms and is not counted when
-    /// [`SIGNIFICANCE`] is divided.
+    /// Whether this is a consumer latency that was measured together with acknowledgement
+    /// latencies. Both kinds mostly vary together, so this metric adds few false alarms and is not
+    /// counted when [`SIGNIFICANCE`] is divided among the metrics.
     shares_noise: bool,
 }
 
-/// One cell's earlier runs, oldest first.
+/// The earlier runs of one cell (combination of a workload's settings), oldest first, each with
+/// that cell's metrics.
 type Earlier<'a> = [(&'a Run, &'a EntryCell)];
 
 /// Judges `run` against `history`, which must be sorted by time and must not contain `run`.
@@ -182,8 +183,8 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         let missing = latest.entry.cells.iter().filter(|cell| !is_measured(latest, cell));
         let judged = missing.map(|cell| Judged::missing(&cell.name, &options.limits));
         figures.extend(judged.map(|judged| Row { judged, change: None }));
-        // A failure may stem from an earlier change of environment, so more runs are searched for
-        // one.
+        // Normally only a change of environment since the previous run is noted. A regression may
+        // stem from an older change, so then the last `WINDOW` runs are searched.
         let has_failed = figures.iter().any(|row| row.judged.decision == Decision::Regression);
         let from = comparable.len().saturating_sub(if has_failed { WINDOW } else { 1 });
         let recent: Vec<_> = comparable[from..].iter().copied().chain([run]).collect();
@@ -313,13 +314,14 @@ fn row(
     }
 }
 
-/// Adds the `earlier` runs of the metric `name` to the regression gate `level`. Returns the latest
-/// run that sent the same load as the baseline, unless that run failed: a later change of the load
-/// must not hide a regression that preceded it.
+/// Feeds the `earlier` runs of the metric `name` into its regression gate `level`. Returns the
+/// latest run that sent the same load as the baseline. Returns `None` if that run failed, because a
+/// later change of the load must not hide a regression that preceded it.
 ///
-/// If an upgrade of ackmark changed the load and a run is slower than that change can explain, the
-/// baseline stays as it is, so the next run gets the same allowance. A baseline that an earlier
-/// release started always stays, since later runs relied on it.
+/// If an upgrade of ackmark changed the load, the first run with the new load normally starts a new
+/// baseline. If that run is slower than the change can explain, the old baseline stays, and the
+/// next run is judged against it with the same allowance. A run from a release that did not record
+/// its sent load starts a new baseline however slow it is, since later runs relied on that.
 fn replay<'a>(
     level: &mut MetricGate<'a>,
     name: &str,

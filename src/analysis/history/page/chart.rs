@@ -46,7 +46,7 @@ struct Chart<'a> {
     is_dense: bool,
 }
 
-/// One series in a chart.
+/// The drawing of one series (a metric's values over the runs) in a chart.
 struct Curve<'a> {
     name: &'a str,
     /// The CSS class that gives the curve its colour.
@@ -71,8 +71,9 @@ enum Scale {
     Logarithmic(LogScale),
 }
 
-/// Draws the series whose indexes are in `metric` over the timeline slots in `axis`. None of the
-/// series may be empty.
+/// Draws the chart of one metric. `metric` holds the indexes of its series in `overview`, none of
+/// which may be empty. `axis` holds the positions (slots) of the history's shared time axis that
+/// the chart shows.
 pub(super) fn render(overview: &Overview<'_>, metric: &[usize], axis: &[usize]) -> String {
     let first = &overview.trends[metric[0]].series;
     let points = metric.iter().flat_map(|&series| &overview.trends[series].series.points);
@@ -109,7 +110,8 @@ pub(super) fn render(overview: &Overview<'_>, metric: &[usize], axis: &[usize]) 
     chart.to_string()
 }
 
-/// Returns the name of a series within its chart: its durability mode, or else its cell.
+/// Returns the name of a series within its chart: its durability mode or, if it has none, the name
+/// of its cell (combination of settings).
 pub(super) fn name<'a>(overview: &Overview<'a>, series: usize) -> &'a str {
     let cell = overview.trends[series].series.cell.as_str();
     overview.titles[series].mode.map_or(cell, |mode| MODES[mode])
@@ -178,15 +180,19 @@ fn abbreviated(commit: &str) -> String {
     }
 }
 
-/// Returns one marker for each event that affects a series of `metric`, at the position of the
-/// event's most precise finding in those series.
+/// Returns a chart's numbered markers: one for each event (a group of changes with a common cause)
+/// that changed one of the series whose indexes are in `metric`.
+///
+/// If the event changed several of those series, the marker is placed by the change that is
+/// narrowed down to the fewest runs.
 fn marks(overview: &Overview<'_>, metric: &[usize], axis: &[usize]) -> Vec<Mark> {
     let marks = overview.newest_first().filter_map(|(number, event)| {
         let finding = event.findings.iter().find(|finding| metric.contains(&finding.series))?;
         let (first, last) = match finding.kind {
             Kind::Step(..) => (*finding.slots.start(), *finding.slots.end()),
-            // This drift is a step blurred by noise, so its position is taken from the event's
-            // other series.
+            // This series shows a gradual drift where another series shows a sudden step for the
+            // same event. The drift is taken to be that step blurred by noise, so the marker goes
+            // at the step.
             Kind::Drift(_) if matches!(event.findings[0].kind, Kind::Step(..)) => {
                 (event.findings[0].slot, event.findings[0].slot)
             }

@@ -56,8 +56,9 @@ fn legend() -> Block {
     ))
 }
 
-/// Returns an event's line, which unfolds to list the series that moved. The style sheet colours
-/// the line if its details are warnings.
+/// Returns the one-line description of `event` (a change, with all the metrics that it moved),
+/// which unfolds to list those metrics. If any got worse, the list is made of warnings, for which
+/// the style sheet colours the line.
 fn line(overview: &Overview<'_>, number: usize, event: &Event<'_>) -> Block {
     let mut details = text::detail_lines(overview, event);
     if details.is_empty() {

@@ -165,7 +165,8 @@ fn a_creep_fails_until_it_is_fixed_or_accepted() {
 fn a_familiar_slow_mode_fails_only_if_it_lasts() {
     let mut history = steady(10);
     let early = jobs(&mut history, &[140.0, 100.0, 101.0].repeat(2));
-    // Once it is over, the second spike counts as noise, which a few more runs outweigh.
+    // After the second spike has passed, it counts as noise. That makes even a normal run
+    // inconclusive, until a few more runs have lowered the noise estimate.
     assert_eq!(early, [Regression, Pass, Pass, Inconclusive, Pass, Inconclusive]);
     assert_eq!(jobs(&mut history.clone(), &[100.0; 10])[5..], [Pass; 5]);
     assert_eq!(jobs(&mut history.clone(), &[300.0]), [Regression]);

@@ -93,7 +93,8 @@ fn a_single_step_one_run_off_joins_the_step_of_its_cell_and_keeps_its_own_range(
     assert!(line.starts_with("between c11 and c12"), "{line}");
     let text = text::render_trends("nightly", &trend::of(&runs, 0.03));
     assert_eq!(text.matches("between c10 and c11").count(), 1, "{text}");
-    // A step that is further away or in the other direction is a change of its own.
+    // A step in the p99 is listed as a separate event if it is two runs away from the step in the
+    // other metrics, or goes in the opposite direction.
     assert_eq!([lines(&stepping(10, 2.0)).len(), lines(&stepping(11, 0.5)).len()], [2, 2]);
 }
 

@@ -14,8 +14,9 @@ fn sample(cost: f64, random: &mut ChaCha8Rng) -> Sample<'static> {
     Sample { cost, error, steal_percent: None, commit: "" }
 }
 
-/// Replays periods that differ in their mean, drift, noise and second mode, with a few accepted
-/// runs. Returns the regression gate, its accepted baseline and its limit.
+/// Feeds a regression gate a random history, whose periods differ in their mean, drift, noise and
+/// bimodality, and in which a few runs are accepted as intended changes. Returns the gate, its
+/// baseline's level and its allowed regression, the last two as logarithms.
 fn after_any_history(random: &mut ChaCha8Rng) -> (MetricGate<'static>, f64, f64) {
     let allowed = random.random_range(0.03..0.3);
     let significance = 0.01 / random.random_range(1.0..40.0);

@@ -25,7 +25,8 @@ fn sized(index: usize, threads: u64, p50_us: f64) -> Run {
     run
 }
 
-/// Judges and records runs whose threads are sized to the load.
+/// Judges and records one run for each of `p50s_us`, and returns the decisions. Each run is marked
+/// as having derived its number of load generator threads, `threads`, from its load.
 fn sized_jobs(history: &mut Vec<Run>, threads: u64, p50s_us: &[f64]) -> Vec<Decision> {
     let judge = |p50_us: &f64| {
         let run = sized(history.len(), threads, *p50_us);

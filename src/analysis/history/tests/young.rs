@@ -47,7 +47,8 @@ fn outages_with_strays(random: &mut ChaCha8Rng) -> Sample<'static> {
     sample(costs[1] + normal(0.08, random), Some((1.5 * variance).sqrt()))
 }
 
-/// Returns the regression gate of a median after runs with these values.
+/// Returns the regression gate of a median metric whose history consists of one run for each of
+/// `values`.
 fn after(values: &[f64]) -> MetricGate<'static> {
     let mut level = MetricGate::new(Rules {
         is_tail: false,

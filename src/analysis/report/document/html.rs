@@ -109,7 +109,8 @@ fn key(class: &str) -> String {
 }
 
 fn table(table: &Table) -> String {
-    // Rows that share the first row's pointer inherit it, which keeps large pages small.
+    // The first row's JSON pointer (its location in `result.json`) is not repeated on the rows that
+    // share it, which keeps large pages small.
     let shared = table.rows.first().map_or("", |row| row.at.as_str());
     let mut rows = String::new();
     for (index, row) in table.rows.iter().enumerate() {

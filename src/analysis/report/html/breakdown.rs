@@ -63,8 +63,8 @@ fn legend(kind: Kind) -> &'static str {
     }
 }
 
-/// Returns the stacked bars of the cells of `slice`, which share one offered load, or `None` if no
-/// cell has stage timings.
+/// Returns stacked bars of the latency stages for the cells (combinations of settings) in `slice`,
+/// which share one offered load. Returns `None` if no cell has stage timings.
 pub fn stacks(slice: &Slice<'_>) -> Option<Block> {
     let mut blocks: Vec<_> = BREAKDOWN_PERCENTILES
         .into_iter()

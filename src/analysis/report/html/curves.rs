@@ -93,6 +93,6 @@ fn percentile_ticks(deepest: f64) -> Vec<Tick> {
         at: decades(quantile) / deepest,
         label: label.to_owned(),
     };
-    // The first label would touch p50's on a long axis.
+    // The tick labelled `0` is skipped, because on a long axis it would touch the label of p50.
     ticks.map(tick).filter(|tick| tick.at <= 1.0 + 1e-9).skip(1).collect()
 }

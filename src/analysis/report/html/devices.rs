@@ -20,8 +20,9 @@ const CHARTS: [(&str, &str, &str, f64); 4] = [
     (UTILISATION, "Device utilisation", "% of the time busy", 100.0),
     (TEMPERATURE, "Drive temperature", "°C", 1.0),
 ];
-/// The maximum number of points in one line, and in the same line summed over all cells. Both limit
-/// the size of the report.
+/// The maximum number of points in one line of a chart. `POINTS_OF_ALL_MAX` is the budget that is
+/// divided among all cells (combinations of settings) for each such line. Both limit the size of
+/// the report.
 const POINTS_MAX: usize = 120;
 const POINTS_OF_ALL_MAX: usize = 2_000;
 

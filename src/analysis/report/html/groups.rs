@@ -1,7 +1,8 @@
-//! Groups cells into charts.
+//! Decides which cells (combinations of a workload's settings) share a chart.
 //!
-//! Durability distinguishes a chart's lines if it varies, and otherwise all the factors that vary
-//! do. The offered rate forms the load curve, and the remaining factors form the groups.
+//! If the durability mode varies, a chart has one line for each mode. Otherwise it has one line for
+//! each combination of the settings that vary. The offered rate is the axis of the load curve.
+//! Cells that differ in any remaining setting go into separate groups of charts.
 
 use crate::analysis::results::schema::Cell;
 use crate::config::keys::factors;
@@ -48,12 +49,12 @@ pub struct Slice<'a> {
     pub entries: Vec<Entry<'a>>,
 }
 
-/// The offered load that the cells of a slice have in common. The variants are in the order in
-/// which slices are shown.
+/// The offered load that the cells (combinations of settings) in one `Slice` have in common. The
+/// variants are in the order in which the report shows the loads.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Offered {
     Unpaced,
-    /// A percentage of each series' own saturation rate.
+    /// A percentage of the saturation rate, which was found separately for each line of the chart.
     Share(u32),
     /// Records per second.
     Rate(u64),

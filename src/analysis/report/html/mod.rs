@@ -108,8 +108,8 @@ fn sections(run: &str, result: &RunResult) -> Vec<Section> {
         let text = summary::sentences(group, &load::knees(group, &result.sweeps)).join(" ");
         Block::section(&group.label, vec![Block::Paragraph(text)])
     });
-    // The summaries of the groups of cells describe a steady load, so a run with faults also gets
-    // the conclusion of the terminal report.
+    // The HTML report's own summary sentences assume a steady load, so for a run with faults they
+    // are preceded by the terminal report's conclusion.
     let mut summary = conclusion::of(result);
     summary.retain(|_| !result.workload.fault.is_empty());
     summary.extend(summaries.chain([cells::eventful(run, result)]));

@@ -1,4 +1,5 @@
-//! Summarises a group of cells in a few sentences for the top of the HTML report.
+//! Summarises, in a few sentences for the top of the HTML report, a group of cells (combinations of
+//! settings) that share their charts.
 
 use crate::analysis::results::schema::Status;
 
@@ -14,8 +15,9 @@ const STAGES_NAMED: usize = 2;
 /// The smallest fraction of the median latency at which a stage is mentioned.
 const STAGE_FRACTION_MIN: f64 = 0.1;
 
-/// Returns up to four passages about `group`: its latency, the stages that dominate it, the knees
-/// of its lines, and any incomplete cells or failed records.
+/// Returns up to four passages about `group`: its latency, the stages that dominate that latency,
+/// the rates beyond which latency grows faster than throughput (`knees`), and any incomplete
+/// measurements or failed records.
 pub fn sentences(group: &Group<'_>, knees: &[(&str, u64)]) -> Vec<String> {
     let slices = group.slices();
     let measured = slices
@@ -79,8 +81,8 @@ fn price(synced: &Entry<'_>, cached: &Entry<'_>) -> String {
     })
 }
 
-/// Describes the latency of the fastest and the slowest line of `slice`, or of its only line.
-/// `lead` begins the sentence.
+/// Describes the latency of the fastest and the slowest of the configurations that `slice` measured
+/// at one offered rate, or of its only one. `lead` begins the sentence.
 fn extremes(slice: &Slice<'_>, lead: &str) -> String {
     let with_median = slice.entries.iter().filter(|entry| p(entry.cell, "p50").is_some());
     let fastest = with_median.clone().min_by_key(|entry| p(entry.cell, "p50"));

@@ -29,7 +29,8 @@ const CAUSES: [&str; 6] = [
     "controller\ncommit",
     "retry,\nbacklog",
 ];
-/// The factors that columns, row labels or [`conditions`] always show.
+/// The factors (settings that a workload can vary) that the outage tables always show, in a column,
+/// a row label or the [`conditions`]. Any other factor is named only if it varies.
 const SHOWN: [&str; 8] = [
     "acks",
     "system",
@@ -158,7 +159,8 @@ fn conditions(result: &RunResult, cell: &Cell) -> Vec<String> {
 }
 
 impl Group<'_> {
-    /// Yields the outages of each of the group's cells.
+    /// Yields one list of outages for each measured combination of replication rules and `acks` in
+    /// this group.
     fn cells(&self) -> impl Iterator<Item = &[&Outage]> {
         let sides = self.rows.iter().flat_map(|row| [&row.acks_1[..], &row.acks_all[..]]);
         sides.filter(|outages| !outages.is_empty())
@@ -229,8 +231,9 @@ fn are_all_paused(outages: &[&Outage]) -> bool {
     !outages.is_empty() && outages.iter().all(|outage| outage.machine_paused)
 }
 
-/// Returns the table entries for the columns of [`CLIENTS`]. They are marked as lower bounds (`>=`)
-/// unless most outages had ended.
+/// Returns the table entries for the columns of [`CLIENTS`]: how long writes and reads were
+/// delayed, and the worst wait. They are marked as lower bounds (`>=`) unless the cluster recovered
+/// from most of the `outages`.
 fn clients(outages: &[&Outage]) -> [Entry; 3] {
     let held = |side: Side| time(outages, &|outage| Some(side.of(outage)?.held_ns));
     let entries = [

@@ -46,8 +46,9 @@ pub(super) fn of(group: &Group<'_>) -> Block {
     Block::section(group.heading(), vec![Block::Gallery(pictures)])
 }
 
-/// Returns the median outage, whose value the table shows. Results of earlier releases may lack its
-/// timeline, and then the nearest outage that has one is returned.
+/// Returns the outage to draw: the one with the median delay for `side` (writes or reads), which is
+/// the value that the table shows. Results of earlier releases may lack its timeline, and then the
+/// outage with the closest delay that has one is returned.
 fn shown<'a>(outages: &[&'a Outage], side: Side) -> Option<&'a Outage> {
     let median_ns = side.of(side.median(outages)?)?.held_ns;
     let distances = unpaused(outages).into_iter().filter_map(|outage| {

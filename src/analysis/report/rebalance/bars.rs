@@ -52,9 +52,10 @@ fn p99(waits_us: &[u64]) -> Option<f64> {
     quantile(waits_us, 0.99).map(|wait_us| wait_us as f64)
 }
 
-/// Judges the waits of partitions that a cooperative rebalance did not revoke, against the waits
-/// without an event and under `eager`. Waits are taken per quarter of a second, because an event's
-/// longest pause grows with the event's duration.
+/// Judges how long records waited for their consumer on the partitions that a cooperative rebalance
+/// did not revoke. The waits are compared with those outside any rebalance, and with those under
+/// the `eager` policy. The longest wait of each quarter of a second is used, because the longest of
+/// a whole rebalance grows with its duration.
 fn untouched(row: &EventRow<'_>, rows: &[EventRow<'_>]) -> Vec<Bar> {
     if !is_cooperative(row.cell) || !waits::is_of_members(row.kind) {
         return Vec::new();

@@ -113,8 +113,9 @@ impl EventRow<'_> {
             / self.costs.len().max(1) as f64
     }
 
-    /// Returns the time `of` for each partition of class `class` in each event, sorted, in
-    /// microseconds. If `class` is `None`, all partitions are included.
+    /// Returns the time that `of` selects, in microseconds and sorted, for each partition in each
+    /// of the row's events. If `class` is given, such as `untouched` or `transferred`, only the
+    /// partitions that the event affected in that way are included.
     pub fn felt_us(&self, class: Option<&str>, of: fn(&FeltPause) -> u64) -> Vec<u64> {
         let felt = self.costs.iter().flat_map(|(_, cost)| &cost.felt);
         let wanted = felt.filter(|felt| class.is_none_or(|class| felt.class == class));

@@ -7,8 +7,9 @@
 use crate::analysis::results::group::DELAY_STEP_NS;
 use crate::analysis::results::schema::{EventCost, PartitionTimeline};
 
-/// Returns the longest wait in each quarter of a second of `event`, in microseconds, for the
-/// partitions whose class is in `classes`.
+/// Returns the longest wait of a record for its consumer in each quarter of a second of `event`, in
+/// microseconds. Only partitions that the event affected in one of the ways in `classes`, such as
+/// `untouched`, are included.
 pub(super) fn in_event(
     partitions: &[PartitionTimeline],
     event: &EventCost,

@@ -16,7 +16,8 @@ const CHANGES: [&str; 6] = [
     "stall behind a\nfollower p50",
     "stall under\nmin ISR p50",
 ];
-/// The names of the intervals whose medians fill the last four columns.
+/// The names of the timed phases of an ISR change whose medians fill the last four columns of the
+/// table of ISR changes.
 const INTERVALS: [&str; 4] = ["alter_commit", "expand_wait", "lagging_member_stall", "gate_stall"];
 
 /// Returns the table of ISR changes for the cells that the table of outages does not cover.

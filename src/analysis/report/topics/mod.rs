@@ -54,8 +54,8 @@ pub(super) fn details(result: &RunResult) -> Vec<Block> {
     ]
 }
 
-/// Returns those of the [`details`] that hold the main findings of a run with faults or a consumer
-/// group.
+/// Returns the report sections that hold the main findings of a run with faults or a consumer
+/// group: rebalances, failovers and the audit of the records. They are a subset of [`details`].
 pub(super) fn of_events(result: &RunResult) -> Vec<Block> {
     let mut topics = vec![rebalance::section(result)];
     if !result.workload.fault.is_empty() {
@@ -107,7 +107,8 @@ fn by_cell(result: &RunResult, columns: &[&str], rows: Vec<(&Cell, Vec<Entry>)>)
     table
 }
 
-/// The factors that differ between cells and have a column of their own.
+/// The factors (settings that a workload can vary) whose values differ within a run, and which
+/// therefore get a column of their own in its tables.
 struct Varying(Vec<&'static Factor<Factors>>);
 
 impl Varying {
@@ -120,7 +121,8 @@ impl Varying {
         Varying(factor::columns(keys::factors()).into_iter().filter(varies).collect())
     }
 
-    /// Starts a table whose labels are `leading` and these factors.
+    /// Starts a table whose rows are labelled by the columns `leading`, followed by a column for
+    /// each setting that varies in the run.
     fn table(&self, leading: &[&str]) -> Table {
         let mut labels = leading.to_vec();
         labels.extend(self.0.iter().filter_map(|factor| factor.heading));

@@ -35,8 +35,8 @@ pub(super) fn preset(result: &RunResult) -> Block {
     listing("preset", merged(result, &line), "")
 }
 
-/// Lists the observed connections, CPU pinning, object store use and round-trip times of the cells
-/// that ask for other than the default.
+/// Lists what was observed of the connections, CPU pinning, object store use and round-trip times,
+/// for each cell (combination of settings) that requested a non-default value for one of them.
 pub(super) fn observed(result: &RunResult) -> Block {
     let line = |cell: &Cell| {
         let details: Vec<&str> = [

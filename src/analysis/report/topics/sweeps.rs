@@ -1,5 +1,6 @@
-//! Reports load sweeps in a table: each mode's highest sustained rate, and its latency at the
-//! lowest rate and at the knee, beyond which latency grows faster than throughput.
+//! Reports load sweeps in a table. For each combination of settings that was measured at several
+//! rates, it gives the highest sustained rate, and the latency at the lowest rate and at the knee,
+//! beyond which latency grows faster than throughput.
 
 use super::overview::rate;
 use crate::analysis::report::document::{Block, Entry, Table};

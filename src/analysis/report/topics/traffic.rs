@@ -65,8 +65,8 @@ pub(super) fn store(result: &RunResult) -> Block {
     listing("requests to the object store, warm-up included, without failed PUTs", lines, "")
 }
 
-/// Formats the count and the bytes of the PUTs, the GETs and, if there were any, the damaged
-/// slices.
+/// Formats the number and the bytes of the object store's PUTs, its GETs and, if there were any,
+/// the parts of objects (slices) that were found damaged.
 fn asked(counted: [(u64, u64); 3]) -> String {
     let kinds = ["PUTs", "GETs", "damaged slices"];
     let said = kinds.into_iter().zip(counted).enumerate().filter_map(|(index, (kind, counted))| {

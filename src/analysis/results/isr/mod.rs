@@ -1,4 +1,5 @@
-//! Summarises the ISR changes and high watermark stalls that a cell's brokers reported.
+//! Summarises the ISR changes and high watermark stalls that the brokers reported during a cell
+//! (one combination of a workload's settings).
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -190,8 +191,9 @@ const DISCONNECTING_FAULTS: [&str; 9] = [
     "cut-heartbeats",
 ];
 
-/// Returns, for each fall below min ISR that fencing caused, the nanoseconds since the latest
-/// active fault began. A fall counts as caused by fencing if the leader did not propose it.
+/// Returns, for each time that a partition fell below min ISR because the controller fenced a
+/// broker, the nanoseconds since the latest active disconnecting fault began. Fencing is assumed
+/// whenever the leader did not propose the shrink itself.
 fn fenced(measured_from_ns: u64, faults: &[schema::Event], told: &[IsrEvent]) -> Vec<u64> {
     let instant = |at_us: u64| measured_from_ns + 1_000 * at_us;
     let lasts_at = |event: &&schema::Event, at_ns: u64| {

@@ -1,4 +1,5 @@
-//! Tests the time from a fault until a leader learns of the fencing.
+//! Tests the measurement of the time from a fault until a partition's leader learns that the
+//! controller has fenced a broker.
 
 use crate::runtime::measure::isr::IsrOutcome;
 

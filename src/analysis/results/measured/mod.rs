@@ -1,4 +1,5 @@
-//! Builds a [`schema::Cell`] from the histograms that were recorded during the cell's repeats.
+//! Builds a [`schema::Cell`], the result for one combination of a workload's settings, from the
+//! histograms that were recorded during its repeats.
 //!
 //! Histograms are merged, and percentiles are never averaged (spec/measurement.md M18). A value
 //! that the samples cannot support is left out, and the reason is stored (M15, M20).
@@ -173,7 +174,8 @@ pub fn cell(
     cell
 }
 
-/// Sets each cell's ratio of its acknowledgement p50 to that of the matching `page-cache` cell.
+/// Stores in each cell (combination of settings) its median acknowledgement latency divided by that
+/// of the matching cell with the durability mode `page-cache`.
 pub fn compare_to_page_cache(cells: &mut [schema::Cell]) {
     let p50 = |cell: &schema::Cell| cell.latency.acknowledged.percentiles_ns.get("p50").copied();
     let twin = |factors: &schema::Factors| schema::Factors {

@@ -3,8 +3,9 @@
 
 use crate::analysis::results::schema;
 
-/// Replaces the guarantee of each cell that syncs but is in doubt, either for its own reason or for
-/// the reason `run` that applies to the whole run. Returns a warning if there is such a cell.
+/// Replaces the `guarantee` text of each cell (combination of settings) whose durability mode
+/// syncs, if its syncs may not survive power loss. The reason is the cell's own `power_loss_doubt`,
+/// or else `run`, which applies to the whole run. Returns a warning if any text was replaced.
 pub fn power_loss_doubts(cells: &mut [schema::Cell], run: Option<&str>) -> Option<String> {
     let mut withdrawn = Vec::new();
     for cell in cells.iter_mut().filter(|cell| is_synced(&cell.factors.durability)) {

@@ -1,5 +1,5 @@
-//! The rules that observe the cluster: which system it is, how it is configured, and how records
-//! were replicated.
+//! Checks that the cluster ran as requested: which system it is, how it is configured, and how
+//! records were replicated.
 
 use std::collections::BTreeSet;
 
@@ -20,8 +20,8 @@ const NOT_OURS: &str = "does not apply: the brokers are not ackmark's";
 
 pub(super) fn system(context: &Context<'_>) -> Observation {
     let system = context.evidence.system;
-    // A workload that names no system has the default, ackmark. That is no request about an
-    // external cluster, so Kafka is always accepted.
+    // A workload that names no system defaults to ackmark, even when it is sent to an external
+    // cluster. Finding Kafka therefore never counts as a deviation from the workload.
     let holds = system == SystemKind::Kafka || context.workload.matrix.systems.contains(&system);
     let asked = if holds { system } else { SystemKind::Kafka }.name();
     let detail = match system {

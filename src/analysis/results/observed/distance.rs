@@ -1,5 +1,5 @@
-//! The rule that observes emulated round-trip times, from how long the processes really delayed
-//! their frames.
+//! Checks that an emulated network round trip took as long as the workload asked, from how long the
+//! processes really delayed their frames.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! The raw facts about one repeat, from which the observations are derived.
+//! The raw facts about one repeat, from which ackmark checks that it ran with the requested
+//! settings.
 
 use std::collections::BTreeMap;
 
@@ -53,7 +54,8 @@ pub(crate) struct TopicEvidence {
     pub(crate) replicas: usize,
     /// The smallest ISR size of any partition.
     pub(crate) in_sync: usize,
-    /// The zone crossings of the median partition, after the load.
+    /// The median over the partitions of how many round trips between zones an acknowledgement
+    /// waits for, taken after the load.
     pub(crate) crossings: Crossings,
 }
 

@@ -1,4 +1,4 @@
-//! The rules that observe the load: what was sent, what arrived, and what limited the rate.
+//! Checks that the load ran as requested: what was sent, what arrived, and what limited the rate.
 
 use super::{Context, Observation, Verdict};
 use crate::analysis::results::warnings::ACHIEVED_FRACTION_MIN;

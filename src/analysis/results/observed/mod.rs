@@ -29,10 +29,12 @@ use crate::kafka::types::cold::ColdSort;
 
 pub(crate) const NOTHING_DELIVERED: &str = "invalid: no record was delivered";
 
-/// The factors that a brief stall can disturb in a short repeat, each with the fraction of the
-/// repeats that must differ from the request before reports mark the cell as not run as labelled.
-/// This applies only to workloads of many short repeats. Up to half of the repeats miss their rate
-/// by chance, whereas under overload nearly all do.
+/// The settings whose check a brief stall can upset in a short repeat. Each has the fraction of the
+/// repeats that must miss the requested value before reports flag the measurement as not run as
+/// labelled.
+///
+/// This applies only to workloads of many short repeats. Up to half of those repeats miss their
+/// rate by chance, whereas under overload nearly all do.
 const TRANSIENT: [(&str, f64); 5] =
     [("rate", 0.75), ("zone_rtt", 0.5), ("followers", 0.75), ("mode", 0.3), ("driver", 0.3)];
 const SLICE_MAX: Duration = Duration::from_secs(1);
@@ -221,8 +223,8 @@ pub(crate) fn apply(
     evidence: &[Evidence],
 ) {
     if let Some(first) = evidence.first() {
-        // The observed system replaces the planned one, because histories and comparisons match a
-        // cell by its factors.
+        // The system that really ran (ackmark or Kafka) replaces the planned one in `factors`,
+        // because histories and comparisons match results by those values.
         first.system.name().clone_into(&mut cell.factors.system);
     }
     cell.observed = observations(workload, cell, repeats, evidence);

@@ -1,4 +1,5 @@
-//! The table of rules, which says for every factor how it is observed or why it is not.
+//! The table that says, for each factor (a setting that a workload can vary), how ackmark verifies
+//! that the requested value was in effect, or why it cannot.
 
 use super::{Context, Observation, Verdict, cluster, distance, load};
 use crate::analysis::results::client_marks::{RECORD_WINDOW, REUSED_BODIES};
@@ -10,7 +11,8 @@ use crate::config::workload::{Client, Codec, LaterLoad, LingerScope, PRESET, Pre
 
 #[derive(Clone, Copy)]
 pub(super) enum Source {
-    /// Every broker reports the value it runs with.
+    /// The factor's actual value is taken from the brokers, each of which reports the value that it
+    /// runs with.
     Brokers,
     /// The cluster reports this setting of the cell's topic.
     Topic(&'static str),
@@ -22,7 +24,8 @@ pub(super) enum Source {
     Preset,
 }
 
-/// What must happen in a cell for a factor to have any effect.
+/// What must happen during a measurement for a factor (a setting that a workload can vary) to have
+/// any effect.
 #[derive(Clone, Copy)]
 pub(super) enum Needs {
     Nothing,
@@ -69,7 +72,8 @@ pub(super) const RULES: &[Rule] = &[
         Source::Reason("checked before the load, which starts only once they were all created"),
         Needs::Nothing,
     ),
-    // The min-ISR gate needs no ISR change: varying it with a full ISR tests that it costs nothing.
+    // `hwm_gate` counts as exercised even without an ISR change, because varying it with a full ISR
+    // tests that the min-ISR gate costs nothing.
     Rule("hwm_gate", Source::Topic("ackmark.hwm.gate"), Needs::Nothing),
     Rule("isr_wait", Source::Topic("ackmark.isr.wait"), Needs::IsrChange),
     Rule("isr_expand", Source::Topic("ackmark.isr.expand"), Needs::IsrChange),
@@ -175,8 +179,9 @@ fn fetch_depth(workload: &Workload, factors: &Factors) -> Option<usize> {
     (streams && depth > 1).then_some(depth)
 }
 
-/// Returns the workload's `linger_scope` if it affects the cell's requests. It does if batches
-/// linger, or if a request can reach the limit of either scope, which is 32 batches or 1 MiB.
+/// Returns the workload's `linger_scope` (whether batches linger per broker or per partition) if it
+/// affects the requests that are sent with `factors`. It does if batches linger, or if a request
+/// can reach 32 batches or 1 MiB, the limits of the two scopes.
 fn linger_scope(workload: &Workload, factors: &Factors) -> Option<&'static str> {
     let (load, partitions) = (&workload.load, factors.partitions as usize);
     let lingers = factors.load_mode == "open" && !load.linger.is_zero();

@@ -25,8 +25,9 @@ impl Proposal {
         Some(Proposal {
             is_shrink: change == IsrChange::Shrink,
             submitted_ns,
-            // The send time is unknown if a metadata update settled the proposal and the next
-            // proposal came before its response.
+            // An ISR change's send time is unknown if a metadata update confirmed the change and
+            // the leader proposed the next one before the AlterPartition response arrived. The time
+            // of the proposal is used then.
             sent_ns: sent_ns.unwrap_or(submitted_ns),
             settled_ns: settled_ns.unwrap_or(u64::MAX),
         })
@@ -70,7 +71,8 @@ pub(super) fn of(
         passed_ns
     };
     causes.detection_ns = until(detected_ns.min(return_ns));
-    // If only an expansion ended the stall, a shrink that was committed meanwhile cost nothing.
+    // If the stall lasted until the ISR was expanded, all the time until the broker's return counts
+    // as its absence. A shrink that was committed meanwhile delayed nobody.
     if proposals.iter().any(|proposal| !proposal.is_shrink) {
         causes.away_ns = until(return_ns);
     }

@@ -15,7 +15,8 @@ pub(super) struct Injected {
     pub(super) next_ns: Option<u64>,
 }
 
-/// Groups overlapping faults. Omits groups that lasted until `length_ns` or have no [`name`].
+/// Groups the overlapping faults in `events` into outages. Omits a group that had not ended by
+/// `length_ns`, the end of the measured period, or for which [`name`] has no name.
 pub(super) fn injected(planned: &[Fault], events: &[Event], length_ns: u64) -> Vec<Injected> {
     let faults = events.iter().filter_map(|event| {
         let until_ns = event.until_us.map_or(u64::MAX, |us| 1_000 * us);

@@ -206,8 +206,8 @@ impl Side {
         }
     }
 
-    /// Returns the outage, among the [`unpaused`] ones, that delayed this side for the median time.
-    /// Of two middle outages, the shorter is returned.
+    /// Returns the outage that delayed this side (writes or reads) for the median time, among the
+    /// [`unpaused`] ones. Of two middle outages, the shorter is returned.
     pub(crate) fn median<'a>(self, outages: &[&'a Outage]) -> Option<&'a Outage> {
         let mut sorted = unpaused(outages);
         sorted.retain(|outage| self.of(outage).is_some());

@@ -82,9 +82,9 @@ impl Repeat<'_> {
             &self.events[..self.events.partition_point(|event| event.began_ns() < limit_ns)];
         let events: Vec<_> =
             begun.iter().filter(|event| event.ended_ns() >= from_ns).copied().collect();
-        // The outage ends with the last ISR event. Including the time until the next fault would
-        // add unrelated stalls, the more the longer that time is. Events that end after the next
-        // fault began are ignored, because that fault's stall may begin just before it.
+        // The outage ends with its faults or its last ISR event, whichever is later. Extending it
+        // to the next fault would take in unrelated stalls. ISR events that end after the next
+        // fault began are ignored, because they may belong to that fault's stall.
         let ends = events.iter().map(|event| event.ended_ns()).filter(|end_ns| *end_ns < limit_ns);
         let span = from_ns..ends.fold(over_ns, u64::max);
         let clients = [self.writes.as_ref(), self.reads.as_ref()];

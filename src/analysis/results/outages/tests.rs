@@ -67,8 +67,9 @@ impl Scene {
         repeat::outages(&workload.faults, acks, &measured, &evidence, &window.long_pauses)
     }
 
-    /// Returns the first outage's times for detection, absence, catch-up, queue, commit and
-    /// backlog, in ms.
+    /// Returns how many ms of the first outage are attributed to each cause: detection, the
+    /// broker's absence, its catch-up, the queue for the controller, the controller's commit, and
+    /// the backlog.
     fn causes(&self, acks: Acks) -> [u64; 6] {
         self.outages(acks)[0].causes.unwrap().parts_ns().map(|ns| ns / MS)
     }

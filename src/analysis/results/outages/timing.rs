@@ -91,8 +91,9 @@ impl Timing {
             IsrEventKind::UnderMinIsr { since_ns, until_ns } if since_ns >= zero_ns => until_ns,
             _ => None,
         });
-        // Without the min-ISR gate, the rejected writes are delayed in a separate period, which may
-        // not be the longest.
+        // Without the min-ISR gate, `acks=all` writes that were rejected below min ISR are late in
+        // a period of their own, which need not be the longest. So the clients resume at the end of
+        // the period in which min ISR was restored, if there is one.
         let refused_until_ns = restored_ns.filter(|_| acks == Acks::All);
         let [writes_resumed_ns, reads_resumed_ns] = [0, 1].map(|side| {
             let after_refusals =

@@ -39,11 +39,11 @@ impl Waits {
             period.is_some_and(|period| period.start <= wait.start)
         };
         let calm_ns = decile(arrived.iter().filter(is_calm).map(length).collect(), 9);
-        // The usual latency is at least the p10 of all waits, because records may take longer than
-        // a fault-free (`calm`) period lasts.
+        // Records may take longer than a fault-free (`calm`) period lasts, and then no wait lies
+        // within one. The usual latency is therefore never taken to be below the p10 of all waits.
         let usual_ns = calm_ns.max(decile(arrived.iter().map(length).collect(), 1))?;
-        // The threshold is capped, so that an overloaded cluster shows as never recovering and not
-        // as unaffected by its faults.
+        // The latency above which a record counts as late is capped by the fault's duration, so
+        // that an overloaded cluster shows as never recovering and not as unaffected by its faults.
         let threshold_ns = LATE_NS + (2 * usual_ns).min(fault_ns / 2);
         let mut all = arrived;
         all.extend_from_slice(given_up);
@@ -81,8 +81,8 @@ impl Waits {
         self.all.get(self.all.partition_point(|wait| wait.start < at_ns)).map(length)
     }
 
-    /// Summarises the delay during `outage`, whose first fault ended at `return_ns`. Nothing after
-    /// `limit_ns` counts as held.
+    /// Summarises how long these clients were delayed by `outage`, whose first fault ended at
+    /// `return_ns`. The period of delay is cut off at `limit_ns`.
     pub(super) fn hold_up(&self, outage: &Range<u64>, return_ns: u64, limit_ns: u64) -> HoldUp {
         let held = self.held(outage, limit_ns).unwrap_or(0..0);
         let waits = self.during(outage.start..outage.end.max(held.end));

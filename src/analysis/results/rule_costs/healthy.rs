@@ -18,7 +18,9 @@ pub(crate) fn is_paused(cell: &Cell, repeat: &Repeat) -> bool {
     windows.any(|window| window.repeat == repeat.repeat && window.longest_pause_ns.is_some())
 }
 
-/// Returns the client's latencies in each repeat that is usable in both `cells`.
+/// Returns the latencies of `client` in pairs, one from each of the two `cells` (with and without a
+/// replication rule). There is a pair for each repeat that completed in both without a pause of the
+/// machine.
 fn pairs(client: Client, cells: [&Cell; 2]) -> Vec<[&Latency; 2]> {
     let pair = |first: &Repeat| {
         let [with, without] = cells.map(|cell| {
@@ -34,7 +36,9 @@ fn pairs(client: Client, cells: [&Cell; 2]) -> Vec<[&Latency; 2]> {
     cells[0].repeats.iter().filter_map(pair).collect()
 }
 
-/// Returns the median difference of the p50 between the `cells` with and without a rule.
+/// Returns what a replication rule (the min-ISR gate or the wait for the controller) adds to the
+/// p50 of `client`: the median difference between paired repeats. `cells` are the measurements with
+/// and without the rule.
 pub(crate) fn added_to_p50(client: Client, cells: [&Cell; 2]) -> Added {
     let difference_ms = |[with, without]: [&Latency; 2]| {
         let p50_ms = |latency: &Latency| Some(*latency.percentiles_ns.get("p50")? as f64 / 1e6);
@@ -46,8 +50,9 @@ pub(crate) fn added_to_p50(client: Client, cells: [&Cell; 2]) -> Added {
     Added::new(Statistic::P50, middle, median_interval(&differences), differences.len())
 }
 
-/// Returns the difference of the p99 between the `cells` with and without a rule, over all repeats
-/// that are usable in both, or `None` if they have too few samples for it.
+/// Returns what a replication rule (the min-ISR gate or the wait for the controller) adds to the
+/// p99 of `client`, or `None` if there are too few samples. `cells` are the measurements with and
+/// without the rule, and the repeats that are usable in both are pooled.
 pub(crate) fn added_to_p99(client: Client, cells: [&Cell; 2]) -> Option<Added> {
     let (pairs, p99) = (pairs(client, cells), Percentile::named("p99")?);
     let [with, without] = [0, 1].map(|side| {

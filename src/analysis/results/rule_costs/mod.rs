@@ -40,7 +40,8 @@ impl Rule {
         }
     }
 
-    /// Returns the variant that lacks this rule alone.
+    /// Returns the cluster configuration in which only this replication rule is switched off, which
+    /// is the control for measuring the rule's cost.
     pub(crate) fn control(self) -> Variant {
         match self {
             Rule::Gate => Variant::NoGate,
@@ -123,7 +124,8 @@ impl Client {
         }
     }
 
-    /// Returns the first of `cells` that measured this client under `variant`.
+    /// Returns the first of `cells` that ran with this client's `acks` and with the combination of
+    /// replication rules `variant`.
     pub(crate) fn cell(self, cells: &[Cell], variant: Variant) -> Option<&Cell> {
         cells.iter().find(|cell| {
             cell.factors.acks == self.acks() && Variant::of(&cell.factors) == Some(variant)
@@ -144,8 +146,9 @@ pub(crate) enum Statistic {
 }
 
 impl Statistic {
-    /// Returns the difference in ms that must be exceeded for a finding of a cost. Most true
-    /// differences are zero, so chance alone makes some small ones significant.
+    /// Returns the added latency in ms that must be exceeded before a replication rule is reported
+    /// to have a cost. Most true differences are zero, so chance alone makes some small ones
+    /// significant.
     pub(crate) fn cost_min_ms(self) -> f64 {
         match self {
             Statistic::P50 | Statistic::P99 => 0.05,

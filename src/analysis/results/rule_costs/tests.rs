@@ -1,4 +1,5 @@
-//! Tests the rules' costs on simulated outages and slices whose true costs are known. Times are in
+//! Tests the estimates of the latency that the min-ISR gate and the wait for the controller add, on
+//! simulated outages and short fault-free repeats (slices) whose true costs are known. Times are in
 //! ms.
 
 use rand::{RngExt, SeedableRng};

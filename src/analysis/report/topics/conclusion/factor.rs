@@ -1,4 +1,5 @@
-//! Finds a factor that tells a run's cells apart.
+//! Finds a factor (a setting that the workload varies) that has a different value in each of a
+//! run's cells (combinations of settings), so that the conclusion can compare them by it.
 
 use std::collections::BTreeSet;
 
@@ -38,10 +39,11 @@ pub(super) fn comparisons(cells: &[Cell]) -> Vec<Comparison<'_>> {
     acks.into_iter().map(comparison).collect::<Option<_>>().unwrap_or_default()
 }
 
-/// Labels `cells` by the first factor that tells all of them apart.
+/// Labels `cells` by the first factor (varied setting) that has a different value in each of them,
+/// or else by their rate.
 ///
-/// Other factors may follow from that one: a system has its engine, and a preset sets several keys.
-/// The preset therefore comes first, and the system precedes the engine among the factors.
+/// One factor may determine others: a system has its engine, and a preset sets several keys. The
+/// preset is therefore tried first, and the system before the engine.
 fn sides<'a>(cells: &[&'a Cell]) -> Option<Vec<Side<'a>>> {
     let labelled = |label: &dyn Fn(&Factors) -> Option<String>| {
         let side = |&cell: &&'a Cell| Some(Side { label: label(&cell.factors)?, cell });

@@ -19,7 +19,8 @@ pub(super) struct Metric {
     /// The subject of the metric's sentence.
     pub(super) subject: String,
     pub(super) show: fn(f64) -> String,
-    /// Returns a cell's value without the machine's pauses, if they have distorted it.
+    /// Returns what this metric would have been in a cell without the pauses of the whole machine,
+    /// or `None` if no such pauses distorted it.
     pub(super) unpaused: fn(&Cell) -> Option<f64>,
     read: Box<Reader>,
 }
@@ -56,8 +57,9 @@ pub(super) fn of(result: &RunResult) -> Vec<Metric> {
     metrics
 }
 
-/// Returns how many metrics the conclusion of `result` states in each of its `comparisons`. Without
-/// faults, two sentences in all leave room for the main table on a terminal of 24 lines.
+/// Returns how many metrics the conclusion of `result` states for each group of cells that it
+/// compares. `comparisons` is the number of such groups. A run without faults gets few, to leave
+/// room for the main table on a terminal of 24 lines.
 pub(super) fn count_shown(result: &RunResult, comparisons: usize) -> usize {
     match (result.workload.fault.is_empty(), comparisons) {
         (true, 0 | 1) => 2,
@@ -153,7 +155,8 @@ fn consumer_throughput(result: &RunResult) -> Option<Metric> {
     }))
 }
 
-/// Returns all periods of `repeats` except the last of each.
+/// Returns the ten-second periods into which `repeats` are divided, except the last period of each
+/// repeat.
 fn early_periods<'a>(cell: &'a Cell, repeats: &[Repeat]) -> Vec<&'a Period> {
     let mut periods = Vec::new();
     for repeat in repeats {

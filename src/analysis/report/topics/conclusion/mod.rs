@@ -1,9 +1,10 @@
 //! The conclusion with which a run's report begins.
 //!
-//! If one `factor` tells all cells apart, or all cells with the same `acks`, the conclusion
-//! compares that factor's values, and `metrics` chooses what is compared. If some cells switch off
-//! the min-ISR gate or the wait for the controller, the conclusion first says what that rule adds
-//! to an outage. With neither, it gives the range over all cells.
+//! If one `factor` (a setting that the workload varies) tells all cells (combinations of settings)
+//! apart, or all cells with the same `acks`, the conclusion compares that factor's values, and
+//! `metrics` chooses what is compared. If some cells switch off the min-ISR gate or the wait for
+//! the controller, the conclusion first says what that rule adds to an outage. If neither applies,
+//! it gives the range over all cells.
 
 mod factor;
 mod metrics;
@@ -96,8 +97,9 @@ fn sentences(
     metrics.iter().filter_map(sentence).take(count).collect::<Vec<_>>().join(" ")
 }
 
-/// States `metric` for the cell of each of `sides`, with its ratio to the first where that ratio is
-/// fair. Returns `None` if no cell has a value.
+/// Words the value of `metric` for each of `sides` (one value of the varied setting, with its
+/// measurements), adding its ratio to the first side's value where `has_fair_ratio` allows. Returns
+/// `None` if no side has a value.
 fn compared(metric: &Metric, sides: &[Side<'_>]) -> Option<String> {
     let mut values: Vec<(f64, &Side<'_>)> =
         sides.iter().filter_map(|side| Some((metric.of_cell(side.cell)?, side))).collect();
@@ -125,9 +127,10 @@ fn compared(metric: &Metric, sides: &[Side<'_>]) -> Option<String> {
     })
 }
 
-/// Returns whether both cells ran on the same system, and pauses of the whole machine did not
-/// distort `metric`. Two systems have a table of their own, which gives a ratio only after further
-/// checks, such as Kafka's warm-up.
+/// Returns whether the ratio of `metric` between the two `cells` may be stated: they ran on the
+/// same system (ackmark or Kafka), and pauses of the whole machine distorted neither. Different
+/// systems are compared in a separate table, which gives a ratio only after further checks, such as
+/// of Kafka's warm-up.
 fn has_fair_ratio(metric: &Metric, cells: [&Cell; 2]) -> bool {
     let is_sound = |cell: &Cell| (metric.unpaused)(cell).is_none();
     cells[0].factors.system == cells[1].factors.system && cells.into_iter().all(is_sound)
