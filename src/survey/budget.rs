@@ -61,11 +61,12 @@ mod time_share {
     pub(super) const PRESET: f64 = 0.065;
     pub(super) const OTHER_MODES: f64 = 0.07;
     pub(super) const STEADY: f64 = 0.28;
-    /// When the steady-state step also runs, the fractions of the other steps are multiplied by
-    /// this factor to make room for it.
+    /// If the survey includes the steady-state run, the time fractions of its other long continuous
+    /// runs are multiplied by this factor to make room.
     pub(super) const BESIDE_STEADY: f64 = 0.7;
-    /// The fractions for a step that is the survey's only one. The remainder is for the disk probes
-    /// and for deleting data.
+    /// The fraction of the time budget for the steady-state run, or for the runs at maximum
+    /// throughput, if the survey measures nothing else. The remainder is for the disk probes and
+    /// for deleting data.
     pub(super) const STEADY_ALONE: f64 = 0.95;
     pub(super) const THROUGHPUT_ALONE: f64 = 0.75;
 }
@@ -197,10 +198,10 @@ impl Budget {
         }
     }
 
-    /// Gives the steady-state step the bytes that the write cap allows beyond `default_bytes`,
-    /// until it writes enough to overflow disk caches of `cache_bytes`.
+    /// Lets the steady-state run write more if the user raised the write cap above `default_bytes`.
+    /// The run gets as much of the excess as it needs to overflow disk caches of `cache_bytes`.
     ///
-    /// Does nothing if the step is too short to write that much at `bytes_per_s`.
+    /// Does nothing if the run is too short to write that much at `bytes_per_s`.
     pub(super) fn favour_steady_state(
         &mut self,
         default_bytes: f64,

@@ -288,8 +288,8 @@ fn rates(surveys: [&Survey; 2], part: Part) -> Option<([Option<u64>; 2], bool)> 
     Some(([base.0, new.0], base.1 == new.1 && has_same_linger))
 }
 
-/// Returns whether only one of the surveys took the values of `column` from short repeats (slices),
-/// and the other from long continuous runs.
+/// Returns whether one survey took the values of `column` from short repeats (slices), and the
+/// other from long continuous runs.
 fn has_other_method([base, new]: [&Survey; 2], column: Column) -> bool {
     let is_unbroken = matches!(
         column.basis,
@@ -353,8 +353,8 @@ impl Pair {
             true => has_other_method.then_some("other method"),
             false => Some(UNEQUAL_LOADS),
         };
-        // With unequal rates, a side counts as slower only if it had the lower rate, since its load
-        // cannot explain that.
+        // If the two surveys ran at different rates, one counts as slower only if it also had the
+        // lower rate. A heavier load could explain the difference by itself.
         let is_slower = change.map(|ratio| (ratio > 1.0) != (metric == Metric::Throughput)).filter(
             |is_slower| {
                 is_alike

@@ -138,7 +138,8 @@ impl Drive {
             && (has_more_bytes || self.is_capped_by_requests(f64::INFINITY))
     }
 
-    /// Adds a probe, given the speed of each replica.
+    /// Records the result of one disk probe, in which each replica wrote at the bytes per second in
+    /// `speeds`. The slowest replica gives the probe's speed.
     pub(super) fn add_probe(&mut self, written_bytes: f64, speeds: &[f64]) {
         let bytes_per_s = speeds.iter().copied().fold(f64::INFINITY, f64::min);
         self.probes.push(Sample { written_bytes, bytes_per_s });

@@ -21,13 +21,13 @@ const COVERED_MINUTES: f64 = 3.0;
 /// The budget, in minutes, beyond which the results stop growing, because the short repeats
 /// (slices) then get longer instead of more numerous.
 const GROWING_MINUTES_MAX: f64 = 20.0;
-/// The memory of a controller, or of one broker shard without its pool of recent batches. The value
-/// is fitted.
+/// The memory of a controller, or of one shard (a broker's event-loop thread) without its pool of
+/// recent batches. The value is fitted.
 const EVENT_LOOP_BYTES: u64 = 12 * MIB;
 /// The memory of each log, which always keeps one chunk of its most recent data.
 const LOG_BYTES: u64 = 64 << 10;
-/// The smallest memory pool for recent batches that a shard gets. This size holds one whole fetch
-/// for each of the shard's three logs.
+/// The smallest memory pool for recent batches that a shard (a broker's event-loop thread) gets.
+/// This size holds one whole fetch for each of the shard's three logs.
 const POOL_BYTES_MIN: u64 = 4 * MIB;
 /// The most memory for recent batches that a broker touches as it starts, over all its shards.
 const BROKER_POOLS_BYTES_MAX: u64 = 2048 * MIB;

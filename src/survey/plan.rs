@@ -12,19 +12,21 @@ pub(super) const REPLICAS: u32 = 3;
 /// The rate of heavy load as a multiple of half load, which is half the slowest durability mode's
 /// maximum throughput. Heavy load is thus three quarters of that throughput.
 const HEAVY_OVER_HALF: f64 = 1.5;
-/// The shortest cell, in seconds. However little disk space there is, a cell needs time to warm up.
-/// The value is a convention.
+/// The lower bound, in seconds, on a plan's `cell_ms`: the measured time of one short repeat of the
+/// workload with many partitions. The bound applies however little disk space there is. The value
+/// is a convention.
 const CELL_S_MIN: f64 = 0.3;
 /// The record size, in bytes, to which the rates in a plan refer.
 pub(super) const RECORD_BYTES: f64 = 1024.0;
 /// A disk counts as slow below this many bytes per second per replica, and then gets smaller
 /// in-flight windows and longer timeouts. Fitted on throttled disks.
 const SLOW_DISK_BYTES_PER_S: f64 = 25e6;
-/// Roughly the most bytes per second that one shard can copy into the page cache. Fitted on two
-/// virtual CPUs.
+/// Roughly the most bytes per second of appends that one shard (a broker's event-loop thread) can
+/// write to the page cache. Fitted on two virtual CPUs.
 const SHARD_BYTES_PER_S: f64 = 1e9;
-/// The free disk space, in bytes, that each shard needs. With this much, its logs still get
-/// segments of 4 MiB in a run at maximum throughput.
+/// The free disk space, in bytes, that a plan needs for each shard (event-loop thread) that it
+/// gives a broker. With this much, the logs still get segments of 4 MiB in a run at maximum
+/// throughput.
 const SHARD_FREE_BYTES: u64 = 1_500_000_000;
 /// A `page-cache` run is offered at most this multiple of the disk's speed, because the write-back
 /// after the run cannot be interrupted. The value is a convention.
@@ -46,11 +48,11 @@ const LIGHT_PER_S: u32 = 2_000;
 /// A record that three replicas sync can cost 0.7 ms of CPU time, so at a higher rate requests
 /// would queue for a CPU. Fitted on two virtual CPUs.
 const LIGHT_PER_CPU_S: f64 = 500.0;
-/// The number of CPUs from which loads above light load use a linger of [`LINGER`]. With fewer
-/// CPUs, the linger is proportionally longer.
+/// The number of CPUs from which the loads heavier than light load use a linger of [`LINGER`]. With
+/// fewer CPUs, the linger is proportionally longer.
 ///
-/// A shard's three partitions then get half as many batches as [`LIGHT_PER_CPU_S`] allows, which
-/// leaves CPU time for copying their bytes.
+/// The three partitions of a shard (a broker's event-loop thread) then get half as many batches as
+/// [`LIGHT_PER_CPU_S`] allows, which leaves CPU time for copying their bytes.
 const SHORT_LINGER_CPUS: f64 = REPLICAS as f64 / LINGER.as_secs_f64() / (LIGHT_PER_CPU_S / 2.0);
 /// The longest linger that a plan chooses, which is twice the default of Kafka's producer.
 const LINGER_MAX: Duration = Duration::from_millis(10);
@@ -145,8 +147,8 @@ fn default_segment_mib() -> u16 {
 }
 
 impl Host {
-    /// Returns the bytes per second that a broker with `shards` shards can copy into the page cache
-    /// on this host.
+    /// Returns the bytes per second that a broker with `shards` event-loop threads can write to the
+    /// page cache on this host.
     fn absorbed(&self, shards: u8) -> f64 {
         SHARD_BYTES_PER_S * f64::from(shards).min(self.cpus / 6.0)
     }
@@ -162,8 +164,8 @@ impl Host {
         two_digits(if usual <= self.syncs_per_s { usual } else { usual / halvings.exp2() })
     }
 
-    /// Returns the linger above light load. The linger depends only on the CPUs, so that two disks
-    /// in one machine get the same batches.
+    /// Returns the producers' linger at loads heavier than light load. The linger depends only on
+    /// the CPUs, so that two disks in one machine get the same batches.
     fn linger(&self) -> Duration {
         (LINGER * (SHORT_LINGER_CPUS / self.cpus.max(1.0)).ceil() as u32).clamp(LINGER, LINGER_MAX)
     }
@@ -226,9 +228,11 @@ impl Plan {
         Plan { linger_us: linger.as_micros().try_into().unwrap_or(u32::MAX), ..self }
     }
 
-    /// Adopts the loads of an `earlier` survey. `speedup` is this disk's speed divided by that of
-    /// the earlier one. The runs at maximum throughput keep their own sizes unless the disks are
-    /// alike.
+    /// Returns the plan of an `earlier` survey, so that both surveys run the same loads, but with
+    /// this plan's segment size.
+    ///
+    /// `speedup` is this disk's speed divided by that of the earlier one. Unless the disks are
+    /// alike, `slow_disk` and the rate offered in `page-cache` mode stay this plan's too.
     pub(super) fn with_loads_of(self, earlier: Plan, speedup: Option<f64>) -> Plan {
         let Plan { slow_disk, segment_mib, page_cache_per_s, .. } = self;
         match speedup.is_some_and(|factor| factor.max(1.0 / factor) <= SIMILAR_SPEED) {
@@ -243,8 +247,8 @@ impl Plan {
         self.half_per_s.get_or_insert(two_digits(slowest_bytes_per_s / RECORD_BYTES / 2.0));
     }
 
-    /// Returns the number of partitions, which is chosen so that every shard of every broker leads
-    /// one.
+    /// Returns the number of partitions, which is chosen so that every shard (event-loop thread) of
+    /// every broker leads one.
     pub(super) fn partitions(&self) -> u32 {
         REPLICAS * u32::from(self.shards)
     }

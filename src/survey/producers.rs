@@ -61,8 +61,9 @@ pub(super) fn size_threads(record: &mut Record, need: &Need, cpus: f64) -> Work 
     work
 }
 
-/// Records in `result` that [`size_threads`] chose its threads, and keeps it in the history series
-/// of `by_cores` threads. `by_cores` is the number that follows from the machine's cores alone.
+/// Records in `result` that [`size_threads`] chose the load generator's threads from the load. A
+/// history of results still files it under `by_cores` threads, the number that follows from the
+/// machine's cores alone.
 ///
 /// Every such result is marked as a change of method, because its consumers may have moved to other
 /// threads. If the mark depended on the round-trip time, the regression gate would take a slower
@@ -113,8 +114,8 @@ pub(super) fn count(record: &Record, need: &Need) -> Option<u32> {
     Some(unnamed.min(QUEUES_MAX / record.partitions().max(1)))
 }
 
-/// Marks `result` with how its producers were configured. The number of producers starts a new
-/// history series only if `--producers` set it.
+/// Marks `result` with how its producers were configured. In a history of results, a different
+/// number of producers starts a new series only if `--producers` set it.
 pub(super) fn continue_series(record: &Record, result: &mut RunResult) {
     if record.need.as_ref().is_some_and(|need| need.setup.producers.has_file) {
         result.mark_producer_file();

@@ -77,8 +77,8 @@ impl Rolls {
             let begun = &marks[..marks.partition_point(|mark| mark.second <= interval.second)];
             begun.last().is_some_and(|mark| (interval.second as f64) < mark.second as f64 + lasts_s)
         };
-        // If no log rolled, the final write-back flushed less than a roll would have, so a roll
-        // takes at least as long.
+        // If no log rolled, the write-back at the end of the run flushed less than a segment roll
+        // would have. A roll therefore takes at least as long as that write-back.
         let is_cached = cell.factors.durability == DurabilityMode::PageCache.name();
         let flushed_s =
             if is_cached && marks.is_empty() { record.write_back_of(result) } else { None };

@@ -189,7 +189,7 @@ impl Step {
             Step::Distance => (6.0, 0),
             Step::Isr => (8.0, 1),
             Step::IsrControls => (3.0, 0),
-            // The other steps run once, outside the rounds.
+            // The steps in `Step::FIRST` and `Step::LAST` run once, outside the rounds.
             _ => (0.0, 0),
         }
     }

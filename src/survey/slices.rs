@@ -82,8 +82,8 @@ pub(super) struct Slice {
 }
 
 impl Slice {
-    /// Returns one slice for each repeat of a fixed-rate cell, with `None` for a repeat that did
-    /// not complete.
+    /// Returns one slice (short repeat) for each repeat of the fixed-rate measurement `cell`, with
+    /// `None` for a repeat that did not complete.
     pub(super) fn all(cell: Option<&Cell>) -> Vec<Option<Slice>> {
         let Some(cell) = cell else { return Vec::new() };
         let slice = |repeat: &Repeat| {
@@ -143,8 +143,8 @@ pub(super) fn disturbance(contamination: &Value, is_max_throughput: bool) -> f64
     causes.map(|cause| cause.level(contamination)).fold(0.0, f64::max)
 }
 
-/// Returns, for each slice of a cell, whether it counts. The undisturbed slices count or, if those
-/// are too few, the least disturbed ones.
+/// Returns, for each short repeat (slice) of one measurement, whether it counts. The undisturbed
+/// slices count or, if those are too few, the least disturbed ones.
 pub(super) fn kept<'a>(all: impl Iterator<Item = &'a Value>, is_max_throughput: bool) -> Vec<bool> {
     let levels: Vec<_> = all.map(|seen| disturbance(seen, is_max_throughput)).collect();
     let mut sorted = levels.clone();

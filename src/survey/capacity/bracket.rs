@@ -16,8 +16,8 @@ pub(in crate::survey) struct Bracket<'a> {
     /// The heaviest load that held in a full-length run, without relying on a cloud volume's burst
     /// credit.
     pub(in crate::survey) held: Option<&'a Trial>,
-    /// The heaviest load below `upper` that passed, even if only in a short run that cannot give
-    /// the outcome HOLDS.
+    /// The heaviest load that passed and is lighter than `upper`, the search's upper bound. A short
+    /// run counts here, although it cannot give the outcome HOLDS.
     pub(in crate::survey) lower: Option<&'a Trial>,
     /// The lightest load above `held` that did not pass.
     pub(in crate::survey) upper: Option<&'a Trial>,
@@ -59,8 +59,8 @@ impl<'a> Bracket<'a> {
         let whole =
             passed.iter().copied().filter(|trial| trial.is_whole && is_below(trial, failed));
         let held = whole.max_by(by_rate);
-        // If a full-length run held at a higher load than an inconclusive short run, then
-        // inconclusive short runs are no evidence on this system.
+        // If a short run was inconclusive at a lighter load than one that held in a full-length
+        // run, inconclusive short runs mean nothing on this system. Ignore them all.
         let is_doubt = |trial: &Trial| {
             !trial.is_whole && trial.outcome != Outcome::Fails && !trial.is_driver_bound
         };

@@ -23,8 +23,9 @@ const NARROWED_FACTOR: f64 = 1.1;
 const WHOLE_RUN_STEP_FACTOR: f64 = 1.25;
 /// The least factor between two loads that are worth running separately.
 const DISTINCT_LOAD_FACTOR: f64 = 1.03;
-/// A load that is meant to settle the search is aimed at this fraction of the `SETTLED` bound, so
-/// that rounding cannot push it beyond.
+/// A search is settled once its failing load is within the factor `SETTLED` of its holding load. A
+/// load that is meant to achieve that aims at this fraction of `SETTLED`, so that rounding cannot
+/// push it too far.
 const WITHIN_ROUNDING: f64 = 0.98;
 /// The factor by which the load is lowered while no trial has passed.
 const DESCENT: f64 = 4.0;
@@ -130,8 +131,8 @@ impl Search<'_> {
         self.whole_run(trials, need, left)
     }
 
-    /// Plans to repeat `attempt`, provided that enough is `left` for the repeat to reach the same
-    /// outcome as the `first` run.
+    /// Plans a second run of `attempt`, shortened to the time and bytes that are `left`. Fails if
+    /// that is too short to confirm the outcome of the `first` run.
     pub(super) fn repeat(
         &self,
         attempt: Attempt,
@@ -167,8 +168,9 @@ impl Search<'_> {
         self.fitted(Attempt { need, run_s, is_whole: true }, least_s, left)
     }
 
-    /// Returns the load that bisects the wider of the two gaps on either side of the inconclusive
-    /// loads. Returns `None` if the bounds are close enough.
+    /// Returns the next load between the one that held and the one that failed, or `None` if those
+    /// are close enough. If loads between them were inconclusive, the wider of the gaps below and
+    /// above those loads is bisected.
     fn between(&self, trials: &[Trial], bracket: &Bracket<'_>) -> Option<Need> {
         let held = rate(bracket.held)?;
         let failed = rate(bracket.failed).filter(|failed| *failed > NARROWED_FACTOR * held)?;

@@ -73,10 +73,11 @@ struct Tried {
     /// The run of each trial.
     runs: Vec<SurveyRun>,
     stops: Vec<Stop>,
-    /// The last run, if it does not count because it measured nothing or was the first to be
-    /// stopped at its load.
+    /// The last run, if it does not count as a trial: either it measured nothing, or a safety check
+    /// stopped it and its load gets a second try.
     set_aside: Option<(Option<Trial>, SurveyRun)>,
-    /// A run that failed or stalled, and that counts only if the repeat of its attempt does so too.
+    /// A run that failed or stalled, and that counts only if a second run of the same load confirms
+    /// it.
     suspect: Option<(Attempt, Trial, SurveyRun)>,
     events: Vec<Trial>,
     /// The lightest load that was stopped twice to protect other clients.
@@ -236,8 +237,9 @@ impl Series<'_> {
         let next = match &tried.suspect {
             Some((attempt, first, _)) => {
                 search.repeat(attempt.clone(), first, left).map_err(|end| {
-                    // No budget is left for the repeat. If the search had already found its bounds
-                    // and was only narrowing them, report that instead.
+                    // No budget is left to repeat the failed run. If the search had already found
+                    // its bounds and was only narrowing them, report it as finished and not as out
+                    // of budget.
                     let settled = search.next(&tried.trials, Cost::default()).err();
                     settled
                         .filter(|end| matches!(end, End::Settled | End::Undecided))

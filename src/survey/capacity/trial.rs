@@ -66,7 +66,7 @@ pub(in crate::survey) struct Trial {
 }
 
 impl Trial {
-    /// Names the limit, if one was identified. See [`Explanation::named_limit`].
+    /// Names the bottleneck, if one was identified. See [`Explanation::named_limit`].
     pub(in crate::survey) fn named_limit(&self) -> Option<String> {
         self.explanation.as_ref()?.named_limit()
     }

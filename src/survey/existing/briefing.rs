@@ -268,7 +268,8 @@ pub(super) fn clients(need: &Need, verdict: &PlannedVerdict, cluster: &Cluster) 
     lines
 }
 
-/// Returns notes on the ways in which a verdict's topic differs from the usual one.
+/// Returns notes for the user on a verdict's new topic: that the cluster hides its defaults, places
+/// the replicas itself, or will not let the topic be deleted.
 pub(super) fn topic_notes(
     found: &Inspection,
     workload: &Workload,

@@ -59,12 +59,13 @@ impl fmt::Display for ConnectionLimit {
 }
 
 impl ConnectionLimit {
-    /// Returns the part of the connection limit that each of `shares` load generators (`--share`)
-    /// has, which run on different machines.
+    /// Returns the connections to a broker that one load generator may use, if `shares` of them
+    /// (`--share`) run on different machines.
     pub(super) fn part_for(self, shares: u32, defaults: &Defaults) -> ConnectionLimit {
         let answered = match self.is_per_address {
-            // The count hit the per-address limit first, so it says nothing about the broker's
-            // overall limit, which the load generators must divide.
+            // The test connections hit the limit per client address, which each machine has to
+            // itself. Only the broker's overall limit, if it is known, must be divided among the
+            // load generators.
             true => self.answered.min(defaults.connections_max.unwrap_or(u32::MAX) / shares),
             false => self.answered / shares,
         };

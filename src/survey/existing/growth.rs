@@ -32,8 +32,8 @@ struct Leader {
 }
 
 impl GrowthWatch {
-    /// Starts the thread that reads the end offsets. `start` is the share's `--start-at` on this
-    /// machine's monotonic clock.
+    /// Starts the thread that reads the end offsets. `start` is `--start-at` on this machine's
+    /// monotonic clock.
     pub(super) fn start(
         access: &Access,
         brokers: &[LiveBroker],

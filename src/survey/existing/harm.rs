@@ -229,7 +229,8 @@ impl Harm {
     /// kept growing. `seconds` is how far the high watermarks of `broker` are behind its
     /// acknowledgements.
     pub(crate) fn on_lag(&mut self, now_s: f64, broker: i32, seconds: f64) -> Option<Sign> {
-        // A paused follower also holds back the high watermarks, but `SILENCE_S` covers that case.
+        // A paused follower also holds back the high watermarks. Ignore the lag while a broker is
+        // unresponsive, since the load is stopped anyway if that lasts for `SILENCE_S`.
         let is_one_paused = self.brokers.values().any(|state| state.is_unanswered);
         let lags = &mut self.brokers.entry(broker).or_default().lags;
         if seconds < BACKLOG_S || is_one_paused {

@@ -18,7 +18,8 @@ fn unreachable(brokers: &[i32]) -> Obstacle {
     (Outcome::Inconclusive, reason, advice)
 }
 
-/// Returns an INCONCLUSIVE verdict, without a run, if the start time of `share` has already passed.
+/// Returns an INCONCLUSIVE verdict, without a run, if this process of a shared load (`--share`) has
+/// already missed its `--start-at`.
 pub(super) fn of_start(share: Share) -> Option<Obstacle> {
     share.time_left().is_none().then(|| not_ready(share))
 }

@@ -22,8 +22,8 @@ const REPORTED_INTERVAL_MIN: Duration = Duration::from_secs(10);
 /// to it.
 const TIMEOUT_MIN: Duration = Duration::from_secs(5);
 
-/// The topics that get no load, with their initial ISR sizes. Those sizes are the baseline for all
-/// loads of a search.
+/// The cluster's topics that get no load from ackmark, with their initial ISR sizes. Those sizes
+/// are the baseline for all loads of a capacity search.
 pub(super) struct OtherTopics {
     own_prefix: String,
     given: Option<String>,

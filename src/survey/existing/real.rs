@@ -54,7 +54,8 @@ pub(crate) struct Conduct<'a> {
     /// Whether the cluster may have other clients, so that a verdict's load must stop at any sign
     /// of harm to them.
     pub(crate) is_in_use: bool,
-    /// The start times, if this load is one share of a larger one.
+    /// When this process plans, connects and starts, if it runs one part of a shared load
+    /// (`--share`).
     pub(crate) timetable: Option<Timetable>,
     pub(crate) stop: Arc<AtomicBool>,
     pub(crate) say: &'a dyn Fn(&str),
@@ -171,8 +172,9 @@ impl<'a> RealCluster<'a> {
         // same time.
         load.seed_offset = load.seed_offset.wrapping_add(times.share.index.into());
         load.key_seed = plan.given.is_some().then_some(times.share.start_at_ms);
-        // A process that gave up under a backlog would ease the load for the other processes of a
-        // shared load, so it gives up only to protect other clients.
+        // If one process of a shared load (`--share`) gave up under a backlog, the cluster would
+        // have less to do for the remaining ones. So a process gives up only on a cluster that may
+        // have other clients to protect.
         load.outlasts_backlog = !self.conduct.is_in_use;
     }
 

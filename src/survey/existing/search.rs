@@ -27,8 +27,8 @@ const STOP_POLL: Duration = Duration::from_millis(50);
 pub(crate) struct ClusterSearch<'a> {
     target: &'a Target<'a>,
     question: &'a Question<'a>,
-    /// The plan for a load of one second on the same topic, from which the bytes of other loads are
-    /// estimated.
+    /// The plan for a one-second load on the kind of topic that the search uses. The bytes that
+    /// each real load writes are estimated from it.
     sample: &'a PlannedVerdict,
     goal: Goal,
     given: Option<TopicFacts>,

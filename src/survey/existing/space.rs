@@ -22,7 +22,7 @@ const KAFKA_DELETE_DELAY_MS: u64 = 60_000;
 /// part in this number. The value is a convention.
 const READING_PARTS: u64 = 200;
 
-/// The load on one topic. The bytes are counted once, before replication.
+/// The load on one topic. Its bytes are those of one replica of each partition.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TopicLoad {
     pub(super) partitions: u32,
@@ -134,8 +134,8 @@ impl Volume {
 
 type Directory<'a> = (&'a LiveBroker, &'a [LogDir; 2]);
 
-/// Distributes `replicas` copies of `copy_bytes` over the volumes that the brokers report, and
-/// returns those that get any.
+/// Plans the space that `replicas` replicas of a topic take on each volume that the brokers report,
+/// and returns the volumes that get any. `copy_bytes` is the topic's size before replication.
 pub(super) fn plan(
     brokers: &[LiveBroker],
     replicas: usize,
@@ -151,7 +151,8 @@ pub(super) fn plan(
             }
         }
     }
-    // Computes the fraction of one copy that a broker stores in the directories `own`.
+    // Returns the fraction of the topic's unreplicated size that a broker stores in its log
+    // directories `own`.
     let share = |own: &[Directory<'_>]| {
         let broker = own[0].0;
         match placement {
@@ -260,7 +261,8 @@ mod tests {
         }
     }
 
-    /// Returns the megabytes that are planned on each volume if one copy takes 100 MB.
+    /// Returns the megabytes that are planned on each volume for a topic of 100 MB before
+    /// replication.
     fn planned(brokers: &[LiveBroker], replicas: usize, placement: Placement<'_>) -> Vec<f64> {
         plan(brokers, replicas, 100e6, placement)
             .iter()

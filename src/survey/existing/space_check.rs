@@ -31,8 +31,8 @@ struct Allowances {
     limit: Arc<WriteLimit>,
     /// The number of load generator processes (`--share`) among which each allowance is divided.
     shares: u64,
-    /// Each volume, with the total of sent bytes at which it could be down to its reserved free
-    /// space.
+    /// Each volume, with a limit on the total bytes that the producers send. At that total, the
+    /// volume may have only its reserved free space left.
     volumes: Mutex<Vec<(Volume, u64)>>,
 }
 

@@ -91,7 +91,8 @@ pub(crate) struct Plan {
     /// The lines that tell the user how long the run takes, what it writes and which clients it
     /// uses.
     pub(crate) announcement: Vec<String>,
-    /// The lines that tell the user how the topic differs from the usual one.
+    /// The lines that tell the user what to know about the topic before the load, for example that
+    /// it cannot be deleted afterwards.
     pub(crate) topic_notes: Vec<String>,
 }
 
@@ -142,8 +143,8 @@ impl<'a> Target<'a> {
         }
     }
 
-    /// Restricts this target to one `share` of the load. A `Question` still describes the whole
-    /// load.
+    /// Makes this target plan only one process's `share` of the load (`--share`). A `Question`
+    /// still describes the whole load.
     pub(crate) fn for_share(mut self, share: Option<Share>) -> Target<'a> {
         self.cluster.share = share;
         self.cluster.shares_all_partitions = share.is_some() && self.choice.given().is_some();
@@ -411,7 +412,10 @@ impl<'a> Target<'a> {
     }
 
     /// Plans the verdict with as many clients as the brokers accept, and records their numbers in
-    /// `cluster`. In a history, the verdict continues the series of a verdict on `usual`.
+    /// `cluster`.
+    ///
+    /// `usual` describes the cluster without the replication that its defaults imposed. A history
+    /// of results files the verdict as if it had run on `usual`.
     fn choose_clients(
         &self,
         question: &Question<'_>,
@@ -616,7 +620,7 @@ impl<'a> Target<'a> {
     }
 }
 
-/// Returns the topic settings that the first cell of `workload` requires.
+/// Returns the topic settings for the first combination of values in the matrix of `workload`.
 fn own_settings(workload: &Workload) -> Vec<(String, String)> {
     workload.cells().first().map(|first| cell::topic_configs(workload, first)).unwrap_or_default()
 }

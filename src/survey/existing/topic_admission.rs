@@ -146,9 +146,9 @@ fn room_bytes(topic: &TopicFacts, limit: u64) -> impl Iterator<Item = f64> {
 /// Returns the bytes that each of `shares` load generators may add to each partition of `topic`, or
 /// `None` if no `retention.bytes` is known.
 ///
-/// If the log sizes are not visible, the `earlier` value is reused, since it has counted the
-/// earlier loads exactly. A new estimate would count each of their records as a batch of the
-/// maximum size.
+/// If the log sizes are not visible, the allowance of the previous load (`earlier`) is reused,
+/// since it has counted the bytes sent so far exactly. A new estimate would count each record
+/// already sent as a batch of the maximum size.
 pub(super) fn room(
     topic: &TopicFacts,
     shares: u32,

@@ -27,8 +27,8 @@ pub(in crate::survey) const INTERVAL: Duration = Duration::from_millis(500);
 /// The longest delay that a healthy broker adds to a new connection. Kafka delays one by up to a
 /// second to enforce `max.connection.creation.rate`.
 const ACCEPT_DELAY_MAX: Duration = Duration::from_millis(1_050);
-/// The polling intervals of a load during which a leader that has acknowledged nothing has its
-/// advertised address checked.
+/// The polls of a load, counted from its start, at which the watcher checks the advertised address
+/// of any leader that has acknowledged nothing yet.
 const TRACED_INTERVALS: Range<u32> = 3..20;
 /// The number of checks in which a broker must not know the topic before its address counts as
 /// wrong. A broker may learn of a new topic late.

@@ -12,18 +12,18 @@ use crate::analysis::statistics::median::median;
 use crate::survey::stored::Survey;
 use crate::survey::workloads::Part;
 
-/// The number of consecutive periods into which a cell's slices (short repeats) are divided to
-/// measure the drift of the host's speed.
+/// The number of consecutive periods into which the short repeats (slices) of one measurement are
+/// divided, to measure the drift of the host's speed.
 const PERIODS: usize = 5;
 /// The fewest slices (short repeats) per period. With fewer, the periods' medians differ mostly by
 /// noise and not by drift.
 const SLICES_PER_PERIOD_MIN: usize = 3;
 
-/// Returns the half-width that drift adds to a range: two standard deviations, on the scale of
-/// natural logarithms.
+/// Returns the half-width that drift adds to an uncertainty range: two standard deviations, on the
+/// scale of natural logarithms.
 ///
-/// The spread is taken from the cell at the lower quartile, because cells with a larger spread
-/// contain more of their own noise.
+/// Each combination of load, durability mode and `acks` gives its own standard deviation. The lower
+/// quartile of those is used, because the larger ones contain more noise of their own.
 pub(in crate::survey) fn of(survey: &Survey) -> f64 {
     let cells = [Part::Light, Part::Half].into_iter().flat_map(|part| survey.cells(part));
     let mut spreads: Vec<_> = cells.filter_map(spread).collect();

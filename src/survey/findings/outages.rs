@@ -66,7 +66,8 @@ pub(in crate::survey) struct Rejoin {
     pub(in crate::survey) visible: Option<Figure>,
     pub(in crate::survey) accepted: Option<Figure>,
     pub(in crate::survey) commit: Option<Figure>,
-    /// The controller's commit as a percentage of `visible`.
+    /// The time that the controller took to commit the ISR expansion, as a percentage of the time
+    /// until the records became visible to consumers.
     pub(in crate::survey) commit_percent: Option<Figure>,
 }
 
@@ -205,7 +206,8 @@ impl Expansion {
     }
 }
 
-/// Returns the cell in which both followers were paused.
+/// Returns the measurements of the workload that pauses both followers, for one combination of
+/// durability mode, replication rules (`variant`) and `acks`.
 fn both_stop_cell(
     survey: &Survey,
     mode: DurabilityMode,
@@ -219,7 +221,8 @@ fn both_stop_cell(
         .find_map(|part| find(survey, part, matches))
 }
 
-/// Returns what `rule` adds for `client` when both followers stop, in the page cache.
+/// Returns the delay that `rule` (the min-ISR gate or the wait for the controller) adds for
+/// `client` when both followers are paused, in `page-cache` mode.
 fn added(survey: &Survey, rule: Rule, client: Client) -> Added {
     let acks = if client.acks() == "all" { Acks::All } else { Acks::Leader };
     let [with, without] = [Variant::Kip966, rule.control()].map(|variant| {

@@ -17,7 +17,8 @@ use crate::survey::stored::Survey;
 use crate::survey::tail::records_by_second;
 use crate::survey::workloads::Part;
 
-/// The most parts into which a throughput's runs are divided to estimate its range.
+/// The most time segments into which the runs at maximum throughput are divided. The spread between
+/// the segments gives the throughput's uncertainty range.
 const PARTS_MAX: usize = 10;
 
 /// One durability mode at maximum throughput.
@@ -31,8 +32,8 @@ pub(in crate::survey) struct Peak {
     pub(in crate::survey) intake_megabytes_per_s: Option<Figure>,
     pub(in crate::survey) percent_of_disk: Option<Figure>,
     pub(in crate::survey) rounds: Vec<(Round, Decision)>,
-    /// The mean length of a run in seconds. The next two fields are the mean bytes that its
-    /// replicas wrote and its mean number of rolls per log.
+    /// The mean length of a run, in seconds. `written_bytes` is the mean bytes that a run's
+    /// replicas wrote, and `rolls` the mean number of segment rolls per log.
     pub(in crate::survey) run_s: f64,
     pub(in crate::survey) written_bytes: f64,
     pub(in crate::survey) rolls: f64,
@@ -99,8 +100,8 @@ impl Peak {
         })
     }
 
-    /// Returns the label of each limit with the number of rounds that hit it, most frequent first.
-    /// On a tie, the disk comes first.
+    /// Returns the label of each bottleneck with the number of rounds at maximum throughput that
+    /// hit it, most frequent first. On a tie, the disk comes first.
     pub(in crate::survey) fn tally(&self) -> Vec<(&'static str, usize)> {
         let labels = || self.rounds.iter().map(|(_, decision)| decision.label);
         let mut counts: Vec<_> = labels()
@@ -113,7 +114,7 @@ impl Peak {
         counts
     }
 
-    /// Returns the last of the rounds that hit the most frequent limit.
+    /// Returns the last round at maximum throughput that hit the most frequent bottleneck.
     pub(in crate::survey) fn typical(&self) -> Option<&(Round, Decision)> {
         let (label, _) = *self.tally().first()?;
         self.rounds.iter().rfind(|(_, decision)| decision.label == label)

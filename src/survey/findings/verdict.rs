@@ -189,7 +189,7 @@ impl Verdict {
 }
 
 impl ModeVerdict {
-    /// Names the limit, if one was identified. See [`Explanation::named_limit`].
+    /// Names the bottleneck, if one was identified. See [`Explanation::named_limit`].
     pub(in crate::survey) fn named_limit(&self) -> Option<String> {
         self.explanation.as_ref()?.named_limit()
     }
@@ -255,7 +255,7 @@ pub(in crate::survey) fn of(survey: &Survey, findings: &Findings, need: &Need) -
     Verdict { need: need.clone(), outcome, modes, control, fast }
 }
 
-/// Judges a survey that is one load of a search.
+/// Returns the verdict on a survey that ran just one of the loads that a capacity search tries.
 pub(in crate::survey) fn of_step(survey: &Survey) -> ModeVerdict {
     let Some(cell) = survey.cells(Part::Need).first() else { return ModeVerdict::default() };
     judged(survey, &cell.factors.durability, run(survey, Part::Need, cell), Trials::default())
@@ -268,7 +268,8 @@ pub(in crate::survey) fn trials(record: &Record, need: &Need, mode: &ModeVerdict
     Trial::of(need, mode, false, 0.0).into_iter().chain(steps.cloned()).collect()
 }
 
-/// Returns the cell of `mode` at the needed load.
+/// Returns the measurements of the durability `mode` at the required load (`--need`), and the
+/// workload that they belong to.
 fn cell<'a>(survey: &'a Survey, mode: &str) -> Option<(Part, &'a Cell)> {
     let of = |part| Some((part, find(survey, part, |factors| factors.durability == mode)?));
     of(Part::Need).or_else(|| of(Part::OtherModes))
@@ -295,7 +296,8 @@ pub(in crate::survey) fn p50_by_rate(survey: &Survey, mode: &str) -> Vec<(f64, F
     by_rate.iter().filter_map(|(rate, slices)| Some((*rate as f64, p50_of(slices)?))).collect()
 }
 
-/// Judges one run. `trials` has the outcomes of the runs that tested its advice.
+/// Returns the verdict on the `run` of one durability mode. `trials` has the outcomes of any later
+/// runs that tested the advice after a failure: the preset `fast`, and a lighter load.
 fn judged(survey: &Survey, durability: &str, run: Option<Run<'_>>, trials: Trials) -> ModeVerdict {
     let record = &survey.record;
     let Finding { outcome, reason, advice } =

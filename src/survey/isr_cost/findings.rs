@@ -34,7 +34,8 @@ impl<'a> ModeResults<'a> {
         ModeResults { plan, mode, healthy, outages }
     }
 
-    /// Returns the usable outages that produced `situation` in the cell of `client` and `variant`.
+    /// Returns the usable outages that produced `situation`, from the runs of `client` under the
+    /// replication rules of `variant`.
     pub(super) fn events(
         &self,
         situation: Situation,

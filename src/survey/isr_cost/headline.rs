@@ -6,8 +6,8 @@ use super::stored::{Cost, Record};
 use crate::analysis::report::rule_costs::milliseconds;
 use crate::analysis::results::rule_costs::{Client, EVENTS_MIN, Finding, Rule, Statistic};
 
-/// A rule's added latencies that are within this factor of its largest are stated together in the
-/// headline, as one range.
+/// The headline states a rule's largest added latency together with those that are within this
+/// factor of it, as one range.
 const ALIKE_FACTOR: f64 = 3.0;
 
 pub(super) fn of(record: &Record) -> String {
@@ -30,8 +30,8 @@ pub(super) fn of(record: &Record) -> String {
     sentences.into_iter().flatten().collect::<Vec<_>>().join(" ")
 }
 
-/// Returns `Cost` if any of `costs` is a cost, `None` if all are found to be zero, and otherwise
-/// `Undecided`.
+/// Combines the findings of `costs`: `Finding::Cost` if any showed added latency, otherwise
+/// `Finding::Undecided` if any was undecided, and otherwise `Finding::None`.
 fn overall(costs: &[&Cost]) -> Finding {
     let findings: Vec<Finding> = costs.iter().map(|cost| cost.added.finding).collect();
     let gravest =

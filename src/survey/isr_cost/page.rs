@@ -79,8 +79,8 @@ fn picture(answer: &IsrCost) -> Option<Block> {
         });
         outages
     };
-    // Each variant had its own outages. Choose those whose ISR shrank at about the same time, so
-    // that they can be drawn as one.
+    // The runs with and without each replication rule had separate outages. Choose outages whose
+    // ISR shrank at about the same time, so that they can be drawn as one.
     let mut candidates = drawable(Client::Acks1Reads, Variant::NoGate);
     candidates.cold_sort_by_key(|outage| shrink(outage).map(|shrink| shrink.committed_ns));
     let typical = shrink(candidates.get(candidates.len() / 2)?)?;

@@ -24,8 +24,8 @@ const KAFKA_CONTROLLER: [(&str, &str); 2] = [(VOTERS_KEY, "3"), (LINGER_KEY, "25
 /// The load in records per second. At this rate no request waits for a CPU, even with two CPUs and
 /// fsync.
 const RATE_PER_S: i64 = 500;
-/// The number of follower pauses in one run of a cell. More would interleave the cells with and
-/// without each rule less finely.
+/// The number of follower pauses in one run of one combination of settings. With more, the runs
+/// with and without each replication rule would alternate less often.
 const PAUSES_PER_RUN: u32 = 4;
 /// The recovery time between two pauses, not counting the controller's commits. This covers two of
 /// the producer's retry backoffs, and some records at normal latency.
@@ -217,7 +217,8 @@ impl Plan {
         }
     }
 
-    /// Returns the situations with paused followers that are possible, and how many each pauses.
+    /// Returns the kinds of outage (one follower out, or below min ISR) that this cluster can
+    /// produce, each with the number of followers to pause.
     pub(in crate::survey) fn outages(&self) -> Vec<(Situation, u32)> {
         let possible = |situation| Some((situation, self.paused_followers(situation).ok()?));
         Situation::OUTAGES.into_iter().filter_map(possible).collect()
@@ -231,7 +232,8 @@ impl Plan {
         reasons
     }
 
-    /// Returns the number of outages per situation in one repeat of a cell.
+    /// Returns how many outages of each kind (one follower out, or below min ISR) one run of the
+    /// outage workload contains.
     pub(in crate::survey) fn events_per_repeat(&self) -> usize {
         PAUSES_PER_RUN as usize / self.outages().len().max(1)
     }

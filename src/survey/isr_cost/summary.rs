@@ -78,7 +78,8 @@ pub(crate) fn with_every_value(record: &Record) -> String {
     format!("{}\n{}", render(record), document::text(&[table], document::WIDTH))
 }
 
-/// Returns the labels that tell the row of `cost` from the others.
+/// Returns the three labels of the table row for `cost`: its durability mode, its situation and its
+/// client.
 pub(super) fn row_labels(cost: &Cost) -> [String; 3] {
     let statistic = match cost.statistic {
         Statistic::P50 => ", p50",
@@ -172,8 +173,9 @@ fn table(record: &Record, cut: Cut) -> Table {
     table
 }
 
-/// Returns the largest of the `values` that were found to be real costs or, if none was, the one
-/// whose interval reaches furthest from zero, preferring undecided ones.
+/// Picks the added latency to show for a group of `values`: the largest that the measurements
+/// confirmed. If none was confirmed, picks the one whose confidence interval reaches furthest from
+/// zero, preferring undecided ones.
 fn gravest<'a>(values: impl Iterator<Item = &'a Cost>) -> Option<&'a Cost> {
     let rank = |cost: &Cost| match (cost.added.finding, cost.added.interval_ms()) {
         (Finding::Cost, _) => (2, cost.added.added_ms.unwrap_or(0.0)),

@@ -71,7 +71,9 @@ impl Account {
         } else if self.unanswered_records > 0 {
             (Remainder::Unanswered, true)
         } else if self.unsent_records > 0 {
-            // No request was waiting, so the producers lacked either a leader or a connection.
+            // Records were never sent although no request was awaiting a response. The producers
+            // thus lacked either a leader, which is the cluster's fault, or a connection, which may
+            // be ackmark's.
             let lacked_leader = run.cell.client_view().is_some_and(|view| {
                 !view.leader_changes.is_empty()
                     || culprit(view).is_some_and(|broker| broker.was_absent())

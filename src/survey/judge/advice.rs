@@ -26,7 +26,7 @@ const LONGER: [f64; 7] = [1.5, 2.0, 3.0, 5.0, 10.0, 20.0, 40.0];
 
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::survey) enum Change {
-    /// A change that is described in words.
+    /// A remedy that has no variant of its own, as the text that the user sees.
     Remedy(String),
     Fast,
     /// A lower `--need`, in bytes per second.
@@ -47,7 +47,7 @@ pub(in crate::survey) enum Effect {
     Enough,
     /// A run with the change had this outcome and length in seconds.
     Tried(Outcome, f64),
-    /// This fraction of the records would still exceed the latency limit.
+    /// Even with the change, this fraction of the records would still exceed the latency limit.
     Leaves(f64),
     /// Even without the machine's pauses, the p99 would be this many milliseconds.
     LeavesP99(f64),
@@ -222,7 +222,8 @@ fn without(evidence: &Evidence, stalls: Cause) -> Effect {
             Effect::LeavesP99(ms)
         }
         _ if left > LATE_FRACTION_MAX => Effect::Leaves(left),
-        // Only these causes can be removed completely. The remedy for any other merely reduces it.
+        // Only a stopped broker, a frozen file system or a paused machine can be cured completely.
+        // The remedy for any other cause merely reduces the stalls.
         _ if is_removable && MARGIN * left <= LATE_FRACTION_MAX => Effect::Enough,
         _ => Effect::Untested,
     }

@@ -63,7 +63,8 @@ pub(in crate::survey) struct Evidence {
     pub(super) quota: QuotaKind,
     pub(in crate::survey) flaw: Option<Flaw>,
     pub(in crate::survey) account: Account,
-    /// The undelivered records in `account`, rated like a backlog: level, unclear or grown.
+    /// Whether records went undelivered, rated as a backlog is: `Queue::Level` if none did,
+    /// `Queue::Grew` if the system under test is at fault, and `Queue::Unclear` if ackmark may be.
     pub(in crate::survey) balance: Queue,
     pub(in crate::survey) standstill: Option<Standstill>,
     /// The longest time, in seconds, for which a disk wrote nothing during the write-back after the
@@ -111,7 +112,8 @@ pub(in crate::survey) struct Evidence {
     pub(in crate::survey) pauses: Option<PauseCost>,
     /// The wait in which the records near the p99 spent the most time.
     pub(in crate::survey) wait: Option<Wait>,
-    /// What the client observed of other brokers than ackmark's. Empty for ackmark's own brokers.
+    /// What the client observed of the brokers of Kafka or of a running cluster. Empty for
+    /// ackmark's own brokers.
     pub(in crate::survey) view: ClientView,
     pub(super) outside: Outside,
     /// The mean time, in milliseconds, from sending a request to its response.
@@ -491,8 +493,9 @@ fn delivered_bytes_per_s(run: Run<'_>) -> f64 {
     if run.producers().has_grown() && !last.is_empty() && !last.contains(&0.0) {
         per_s = last.iter().sum::<f64>() / last.len() as f64;
     }
-    // Use the period before the last, because the last also counts the reads after the load had
-    // ended. A period without reads was spent on the warm-up's records.
+    // If the consumers fell behind, their rate caps the result. Take it from the second-to-last
+    // period of ten seconds, because the last also counts reads after the load had ended. Ignore a
+    // period without reads, which was spent on the warm-up's records.
     if let (true, [.., period, _] | [period]) = (run.consumers().has_grown(), &run.cell.periods[..])
         && period.consumed.count > 0
     {

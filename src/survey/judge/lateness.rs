@@ -29,8 +29,9 @@ pub(in crate::survey) struct Lateness {
 pub(in crate::survey) enum ReadWait {
     HighWatermark,
     Fetches,
-    /// The high watermark or the consumers' fetches; it is unknown which. Brokers other than
-    /// ackmark's do not report when their high watermark moves.
+    /// The records waited either for the high watermark or for the consumers' fetches. Brokers
+    /// other than ackmark's do not report when their high watermark moves, so the two cannot be
+    /// told apart.
     Either,
 }
 
@@ -51,9 +52,9 @@ impl Lateness {
         }
     }
 
-    /// Returns the late records under the limit on acknowledgements or that on end-to-end latency,
-    /// whichever is further from being met. `tail` has the acknowledgement latencies, whose limit
-    /// is chosen if both are missed.
+    /// Returns the late records under one of the two p99 limits, on acknowledgements or on
+    /// end-to-end latency: whichever is further from being met, or the acknowledgement limit if
+    /// both are missed. `tail` has the acknowledgement latencies.
     pub(super) fn worst(
         need: &Need,
         cell: &Cell,

@@ -33,7 +33,8 @@ pub(in crate::survey) struct Round {
     /// that did its I/O.
     pub(in crate::survey) machine_cpus: Option<f64>,
     pub(in crate::survey) cycle: FetchCycle,
-    /// The duration of an idle sync. This field and `round_trip_ms` are as in [`Evidence`].
+    /// The milliseconds that one sync takes on the idle disk. `round_trip_ms` is the longest round
+    /// trip between the nodes, as in [`Evidence`].
     pub(in crate::survey) sync_ms: f64,
     pub(in crate::survey) round_trip_ms: f64,
     /// The acknowledged throughput as a fraction of what the disk writes without brokers.
@@ -98,8 +99,9 @@ impl Round {
         // Disk I/O costs CPU time too, so on starved CPUs the probes measure the CPUs' limit and
         // not the disk's.
         let is_starved = is_broker_busy || is_driver_busy || usage.busy_alone() >= Some(SATURATED);
-        // The load generator's threads perform the write-back, and a lack of CPU time can cause the
-        // producers' backlog. Neither is the disk's fault.
+        // Do not blame the disk for a slow write-back if CPU time was short. The load generator's
+        // threads perform the write-back, and busy CPUs can cause the backlog that drains during
+        // it.
         let has_disk = !record.drive.is_memory;
         let could_write_back = has_disk && !is_driver_busy && !is_throttled;
         let excused = if is_starved { self.draining } else { 0.0 };

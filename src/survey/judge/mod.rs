@@ -43,12 +43,17 @@ pub(super) const BACKLOG_S_MIN: f64 = 0.5;
 /// If the device wrote less than this fraction of the appended bytes, retention is assumed to have
 /// deleted records before they reached the disk. The value is a convention.
 pub(super) const ON_DISK_FRACTION_MIN: f64 = 0.9;
-/// The safety factor in advice on a latency, because queues grow long before a throughput limit is
-/// reached. The value is a convention.
+/// The safety factor in advice on meeting a latency limit, because queues grow long before a
+/// throughput limit is reached. The value is a convention.
 pub(super) const MARGIN: f64 = 2.0;
 /// If a run exceeded a configured limit by this factor, that limit is not in effect. The value is a
 /// convention, and leaves room for the bursts that a limit allows.
 pub(super) const FAR_BEYOND: f64 = 2.0;
-/// A load within this fraction of its disk's sustained speed is too close to judge. The value is
-/// half of the 10 % beyond which a verdict must be right.
+/// The tolerance for overload, as a fraction of the load. The value is half of the 10 % beyond
+/// which a verdict must be right.
+///
+/// In `page-cache` mode, a load is too close to judge if the disk's speed in the final write-back
+/// is within this fraction of what the load needs. After a long write-back, the narrower
+/// `LONG_TOLERANCE` applies instead. In every mode, the producers' backlog counts as still growing
+/// only if it rises each second by more than this many seconds of load.
 const DRIVE_TOLERANCE: f64 = 0.05;

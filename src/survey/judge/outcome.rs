@@ -52,8 +52,8 @@ pub(super) fn of(evidence: &Evidence) -> (Outcome, Reason) {
     );
     let account = &evidence.account;
     let explains_backlog = is_undelivered && account.refused_records >= account.unanswered_records;
-    // Among checks with the same outcome, the last is reported, because it is the cause of the
-    // earlier ones.
+    // Among checks with the same outcome, the last in this list is reported. The list goes from
+    // symptoms to causes: a backlog at the producers, for example, explains late records.
     let checks = [
         evidence.lateness.as_ref().map(|lateness| of_lateness(evidence, lateness)),
         flaw,

@@ -39,7 +39,8 @@ pub(in crate::survey) enum Queue {
     Grew(Lag),
 }
 
-/// The observation which showed that a queue may have grown.
+/// The observation that makes one of a run's backlogs (at the producers, followers, disk or
+/// consumers) look as if it grew.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(in crate::survey) enum Lag {
     /// Only this fraction of the load was acknowledged.
@@ -67,7 +68,8 @@ pub(in crate::survey) enum Lag {
     Remainder(Remainder),
 }
 
-/// The kind of undelivered records that keeps a load from holding.
+/// The way in which some records of a run were not delivered or not stored, which keeps the load
+/// from getting the outcome HOLDS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::survey) enum Remainder {
     WriteError,
@@ -172,8 +174,9 @@ impl Run<'_> {
         rolls_may_stall && has_drained && drive_has_room
     }
 
-    /// Rates the followers' backlog. The producers' latency does not show it under `acks=1`, nor
-    /// under `acks=all` once the leader has dropped the followers from the ISR.
+    /// Returns whether the followers' backlog grew. The producers' latency does not show that
+    /// backlog under `acks=1`, nor under `acks=all` once the leader has dropped the followers from
+    /// the ISR.
     pub(super) fn followers(&self) -> Queue {
         let cell = self.cell;
         let mut partitions = cell.isr.iter().flat_map(|isr| &isr.partitions);
@@ -261,8 +264,9 @@ impl Run<'_> {
             .min_by(|a, b| a.sustained.per_replica().total_cmp(&b.sustained.per_replica()))
     }
 
-    /// Rates the disk's backlog. That needs its own check only in `page-cache` mode, since
-    /// otherwise it shows at the producers or the followers.
+    /// Returns whether the data waiting for the disk grew, or may have grown. Only `page-cache`
+    /// mode can build up such a backlog unnoticed; in a synced mode it shows at the producers or
+    /// the followers.
     pub(super) fn drive(&self) -> Queue {
         if !self.need.system.profile().shows_machine {
             return Queue::Unseen;

@@ -130,8 +130,9 @@ impl Shortfall<'_> {
         }
     }
 
-    /// Returns the cause from `stalls`, but only if it shows where the brokers waited. If most
-    /// records exceeded the limit, the system is slow and does not merely pause.
+    /// Returns the cause of the stalls that explain the failure, but only if that cause shows where
+    /// the brokers waited. The disk is usually not such a cause if most records were late, because
+    /// the system is then slow and does not merely pause.
     pub(super) fn pause(&self) -> Option<Cause> {
         let seen = self.seen;
         let is_usual = seen

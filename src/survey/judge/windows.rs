@@ -56,8 +56,8 @@ impl FewProducers {
         }
         let count = setting("producers")?;
         let rate = need.records_per_s() as f64;
-        // With this many producers, each would have a response before its next record, if the
-        // brokers kept their speed.
+        // With `ample` producers, each would have a response before its next record is due, if the
+        // brokers always responded at their fastest.
         let ample = rate * fastest_ms / 1e3;
         if count >= ample {
             return None;

@@ -40,7 +40,8 @@ impl WriteBack {
         let bounded =
             |device| Some(WriteBack::counted(cell, device)?.bounded(cell, device, needed));
         let Some(logs) = cell.write_back().filter(|logs| !logs.drives.is_empty()) else {
-            // Earlier releases stored only the counters.
+            // Earlier releases stored only the disks' write counters, and no readings of the logs'
+            // dirty bytes.
             let is_whole = !cell.devices.is_empty() && counted().count() == cell.devices.len();
             return is_whole.then(|| counted().filter_map(bounded).collect());
         };
@@ -127,11 +128,12 @@ impl WriteBack {
         })
     }
 
-    /// Bounds the logs' part of the disk's counted rate, given that the disk wrote more than the
-    /// load.
+    /// Estimates how much of the disk's counted write rate belongs to the load's logs, when the
+    /// disk wrote more than the load did.
     ///
-    /// The excess is either another writer, whose bytes grow with time, or a second copy, whose
-    /// bytes grow with the load. A second copy leaves the logs less, and gives the lower bound.
+    /// The excess comes either from another writer, whose bytes grow with time, or from the file
+    /// system writing the data twice, whose bytes grow with the load. The second explanation leaves
+    /// the logs less, and gives the lower bound.
     fn bounded(mut self, cell: &Cell, device: &DeviceUse, needed: f64) -> WriteBack {
         let Sustained { bytes_per_s, copies, .. } = self.sustained;
         let own = copies * needed * load_s(cell);

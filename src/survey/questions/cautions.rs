@@ -23,7 +23,9 @@ const PROVOKED_ERRORS: [&str; 3] = ["NOT_ENOUGH_REPLICAS", "NOT_LEADER", "DISCON
 /// summary mentions it. A single disturbed long run is mentioned too. The value is a convention.
 const DISTURBED_FRACTION_NOTED: f64 = 0.1;
 
-/// Returns the cells that the summary is based on.
+/// Returns the measurements that the summary describes, one for each cell (a combination of a
+/// workload's matrix values). With `--need` these are the runs that decide the verdict, and
+/// otherwise all runs.
 pub(in crate::survey) fn summarised_cells(survey: &Survey) -> Vec<&Cell> {
     match survey.record.need {
         Some(_) => survey.cells(Part::Need).iter().collect(),
@@ -31,7 +33,8 @@ pub(in crate::survey) fn summarised_cells(survey: &Survey) -> Vec<&Cell> {
     }
 }
 
-/// Returns whether the summary is about a mode that syncs, if only periodically.
+/// Returns whether the summary covers a durability mode that syncs to disk, or flush settings that
+/// sync periodically.
 pub(in crate::survey) fn has_synced_mode(survey: &Survey) -> bool {
     let is_synced =
         |cell: &&Cell| mode_named(&cell.factors.durability).is_some_and(|mode| mode.is_synced());
@@ -50,8 +53,8 @@ pub(in crate::survey) fn of_modes(survey: &Survey) -> Vec<Warning> {
     warnings
 }
 
-/// Returns the warnings for the summary other than those of `of_modes`, the most important first.
-/// These may change the user's decision, and no other line of the summary shows them.
+/// Returns the warnings that the summary shows because they may change the user's decision, the
+/// most important first. Warnings that a durability mode broke its promise are left to `of_modes`.
 pub(in crate::survey) fn decisive(survey: &Survey) -> Vec<String> {
     let is_plain = survey.record.need.is_none();
     let warnings = raised(survey);
@@ -73,7 +76,7 @@ pub(in crate::survey) fn decisive(survey: &Survey) -> Vec<String> {
     cautions
 }
 
-/// Says in few words what disturbed the `cells`.
+/// Says in a few words what on the host disturbed the measurements in `cells`.
 fn disturbed<'a>(survey: &Survey, cells: impl Iterator<Item = &'a Cell> + Clone) -> Vec<String> {
     let mut cautions = Vec::new();
     let cells = || cells.clone();
@@ -141,8 +144,8 @@ fn raised(survey: &Survey) -> Vec<Warning> {
     warnings
 }
 
-/// Returns whether a cell's `warning` counts errors that the survey's own faults are meant to
-/// cause.
+/// Returns whether `warning` is about errors that the faults injected during the measurement `cell`
+/// are meant to cause.
 fn is_provoked(cell: &Cell, warning: &str) -> bool {
     !cell.is_steady() && PROVOKED_ERRORS.iter().any(|error| warning.contains(error))
 }
@@ -267,8 +270,8 @@ fn culprit(cause: &Cause, slices: &[&Value]) -> String {
     culprit.map(|(name, _)| format!(" (mostly `{name}`)")).unwrap_or_default()
 }
 
-/// Lists the cells' warnings with the cells that have them. Warnings that differ only in their
-/// numbers are listed once.
+/// Lists the warnings of the individual cells (combinations of a workload's matrix values), each
+/// with the cells that raised it. Warnings that differ only in their numbers are listed once.
 fn of_cells(survey: &Survey) -> Vec<String> {
     let mut kinds: BTreeMap<String, (&str, BTreeMap<&str, Vec<String>>)> = BTreeMap::new();
     for result in &survey.results {

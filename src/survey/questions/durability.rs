@@ -11,7 +11,7 @@ use crate::survey::stored::Survey;
 use crate::survey::summary::{Column, Entry, Metric, Row, Section, Table};
 use crate::survey::workloads::{MODES, Part};
 
-/// The modes that are compared with the page cache.
+/// The durability modes whose latency is compared with that of `page-cache` mode.
 pub(super) const SYNCED_MODES: [DurabilityMode; 2] = [Fsync, DirectDsync];
 const BY_ACKS: [(&str, Load, Acks); 4] = [
     ("light, acks=1", Load::Light, Acks::Leader),

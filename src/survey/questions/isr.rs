@@ -56,8 +56,8 @@ pub(in crate::survey) fn min_isr_lines(outages: &Outages, outage: Outage) -> Opt
         let cost = amount.map(|amount| format!("; the {} added {amount}", rule.label()));
         format!("{} waited {} ms{}.\n", client.label(), total.in_words(), cost.unwrap_or_default())
     };
-    // The results of earlier releases lack the timestamps for this difference, so use the
-    // controller's commit time instead.
+    // The results of earlier releases lack the timestamps to compute what the wait for the
+    // controller adds, so use the controller's commit time instead.
     let wait = match held.controller.filter(|_| outages.controller_wait.added_ms.is_none()) {
         Some(commit) => Added::new(Statistic::Held, Some(commit.value()), None, 0),
         None => outages.controller_wait,

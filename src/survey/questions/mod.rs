@@ -147,7 +147,7 @@ pub(super) fn labelled_runs(survey: &Survey) -> Vec<(String, &Cell)> {
     runs.collect()
 }
 
-/// Formats the target rate of the cells of `part` in MB/s.
+/// Formats the rate that the workload `part` was asked to send, in MB/s.
 pub(super) fn rate_text(survey: &Survey, part: Part) -> String {
     let rate = survey.cells(part).first().and_then(|cell| cell.rate.asked_per_s);
     rate.map_or("not run".to_owned(), |rate| {

@@ -66,8 +66,9 @@ impl Explanation {
     }
 }
 
-/// Describes what was observed, regardless of whose fault it is. Some results are spelt out more
-/// fully here than in a mode's `reason`.
+/// Describes what the run showed, such as `only 88 % of the load was acknowledged`, without saying
+/// whose fault that is. The wording is sometimes fuller than the `reason` of a durability mode's
+/// verdict.
 fn result(evidence: &Evidence, decision: &Decision) -> String {
     let late = late(evidence);
     match &decision.reason {

@@ -22,7 +22,8 @@ pub(in crate::survey) fn name(record: &Record) -> String {
     }
 }
 
-/// Names the run of `mode` in `part`.
+/// Returns the label of one run in the reports, from its workload `part` and its durability `mode`,
+/// such as `Kafka` or `fsync under fast`.
 pub(in crate::survey) fn label(record: &Record, part: Part, mode: &str) -> String {
     let whose = match (record.system(), part) {
         (System::Ackmark, Part::Fast) => return format!("{} under fast", mode_label(mode)),

@@ -166,8 +166,8 @@ fn intake(record: &Record, peak: &Peak) -> Option<String> {
     })
 }
 
-/// Formats the two most frequent limits, as in `disk in 4 of 6 rounds (drive bandwidth), broker CPU
-/// in 2`. The name in brackets is that of the limit which the summary describes.
+/// Formats the two most frequent bottlenecks, as in `disk in 4 of 6 rounds (drive bandwidth),
+/// broker CPU in 2`. The brackets hold the exact name of the bottleneck that the summary describes.
 fn limits(peak: &Peak) -> Entry {
     let mut clauses: Vec<String> =
         peak.tally().iter().take(2).map(|(limit, count)| format!("{limit} in {count}")).collect();

@@ -24,7 +24,8 @@ const QUIET_TIMES_PER_COOL_DOWN: f64 = 1.5;
 const BUDGET_FRACTION: f64 = 0.03;
 
 impl Steps<'_> {
-    /// Returns the seconds that the rounds must leave for the cool-downs of `step`.
+    /// Returns the seconds of the budget that are set aside for the cool-downs before the long
+    /// continuous runs of `step`.
     pub(super) fn reserved_cool_down_s(&self, step: Step) -> f64 {
         let (runs, _) = self.planner.size(step);
         let quiet_s = self.machine.quiet_time().as_secs_f64();

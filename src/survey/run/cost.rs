@@ -12,8 +12,9 @@ use crate::survey::footprint::{Footprint, batch_bytes};
 use crate::survey::plan::REPLICAS;
 use crate::survey::schedule::Cost;
 
-/// The seconds that each cell needs to create its topic, drain it and collect its results, and the
-/// seconds to start a cluster. Both are fitted on a virtual disk.
+/// The seconds that each cell (one combination of a workload's matrix values) needs to create its
+/// topic, drain it and collect its results, and the seconds to start a cluster. Both are fitted on
+/// a virtual disk.
 const CELL_OVERHEAD_S: f64 = 0.1;
 const CLUSTER_OVERHEAD_S: f64 = 0.15;
 
@@ -21,8 +22,8 @@ pub(super) fn load_s(workload: &Workload) -> f64 {
     (workload.load.warmup + workload.load.duration).as_secs_f64()
 }
 
-/// Estimates the cost of one cell's load. `peak_bytes_per_s` is the maximum throughput, which caps
-/// the estimate.
+/// Estimates the time and the bytes of the load of `cell`, one combination of the workload's matrix
+/// values. `peak_bytes_per_s` is the maximum throughput, which caps the estimate.
 pub(super) fn of_cell(workload: &Workload, cell: &Cell, peak_bytes_per_s: f64) -> Cost {
     let footprint = Footprint::of(workload, cell);
     let at_peak = footprint.bytes(peak_bytes_per_s, 0.0);

@@ -47,11 +47,14 @@ pub(crate) struct PlannedVerdict {
     record: Record,
     text: String,
     workload: Workload,
-    /// The workload whose history series this verdict continues, if that is not its own.
+    /// The workload under which this verdict is filed in a history of results: the same load with
+    /// one producer and without the cluster's default replication. If `None`, the verdict is filed
+    /// under `workload`.
     usual: Option<Workload>,
     overload: Option<Overload>,
-    /// The number of threads that a survey of this machine would have, which identifies the history
-    /// series. `None` if the user chose the threads.
+    /// The number of load generator threads that this machine's cores alone would give. A history
+    /// of results files the verdict under that number, whatever the load needed. `None` if the user
+    /// chose the threads.
     threads_by_cores: Option<u8>,
     has_one_thread: bool,
     /// The bytes per second that the load stores, counting one replica of each partition.
@@ -59,8 +62,8 @@ pub(crate) struct PlannedVerdict {
 }
 
 impl PlannedVerdict {
-    /// Plans the verdict. If `cluster` has a share set, only that share's part of the `whole` load
-    /// is planned.
+    /// Plans the verdict. If this is one of several processes (`--share`), only its part of the
+    /// `whole` load is planned.
     pub(crate) fn new(
         mut cluster: Cluster,
         whole: &Need,
@@ -100,7 +103,7 @@ impl PlannedVerdict {
         let has_one_thread = work.is_some_and(Work::leaves_time_to_consume)
             && need.linger() >= ONE_THREAD_LINGER_MIN;
         let copy_bytes_per_s = stored_bytes_per_s(need, &record);
-        // Size the run from the whole load, so that every share gets the same length and all
+        // Size the run from the whole load, so that all processes (`--share`) run equally long and
         // together keep to the write cap.
         let whole_bytes_per_s = share.map_or(copy_bytes_per_s, |share| {
             f64::from(share.count) * stored_bytes_per_s(&share.heaviest_part_of(whole), &record)
@@ -136,8 +139,8 @@ impl PlannedVerdict {
         })
     }
 
-    /// Keeps this verdict in the history series of `usual`, from which it differs only in settings
-    /// that the user did not choose.
+    /// Files this verdict, in a history of results, under the workload of `usual`. The two differ
+    /// only in settings that the user did not choose, which must not start a new series.
     pub(crate) fn continue_series_of(&mut self, usual: PlannedVerdict) {
         self.usual = Some(usual.workload);
     }

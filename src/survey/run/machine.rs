@@ -50,14 +50,15 @@ pub(in crate::survey) trait Machine {
     /// Runs `load` on the disks without brokers. If `is_pinned`, the writer runs on the kind of
     /// core that pinned brokers get.
     fn write_bare(&self, load: &BareLoad, is_pinned: bool) -> Result<Slice>;
-    /// Empties `folders`, as well as the probes' and the hosts' folders, and waits until the file
-    /// systems have finished.
+    /// Empties `folders`, the disk probes' folders and those on remote hosts, and waits until the
+    /// file systems have finished deleting.
     fn delete(&self, folders: Vec<PathBuf>) -> Result<()>;
 
     /// Cools down for at most `allowed`, until the data that the survey deleted no longer disturbs
     /// the disks.
     fn cool_down(&self, _allowed: Duration, _stop: &AtomicBool) {}
-    /// Returns the minimum length of such a cool-down.
+    /// Returns the time for which the disks must be free of stalls before a cool-down ends, which
+    /// is thus its minimum length.
     fn quiet_time(&self) -> Duration {
         Duration::ZERO
     }

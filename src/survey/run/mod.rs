@@ -351,8 +351,8 @@ impl Runner<'_> {
         }
         for &step in &all {
             match self.steps.planner.check(step) {
-                // A verdict does not depend on the steps in the rounds, so drop one that cannot run
-                // instead of failing.
+                // A verdict does not depend on the steps that are repeated in rounds. If one of
+                // those cannot run, leave it out instead of failing the survey.
                 Err(error) if options.need.is_some() && !singles.contains(&step) => {
                     self.steps.planner.record.note(Warning::new(
                         Severity::Omission,
@@ -391,7 +391,8 @@ impl Runner<'_> {
         schedule
     }
 
-    /// Schedules the rounds within the time and bytes that the steps which run once leave over.
+    /// Schedules the rounds of repeated steps, within the time and bytes that remain beside the
+    /// steps that run only once (`Step::FIRST` and `Step::LAST`).
     fn schedule(&self) -> Schedule {
         let planner = &self.steps.planner;
         let mut steps = self.request.steps.clone();

@@ -73,7 +73,8 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Plans a verdict on `need` alone, on the same machine.
+    /// Returns a planner, on the same machine, for one verdict on `need` that runs for `run_s`
+    /// seconds. A capacity search uses one for each load.
     pub(super) fn for_one_run(&self, probes: &Probes<'a>, need: &Need, run_s: f64) -> Planner<'a> {
         let record = Record {
             need: Some(need.clone()),
@@ -125,7 +126,7 @@ impl<'a> Planner<'a> {
         Ok(Rc::clone(self.parsed.borrow_mut().entry(text).or_insert(Rc::new(workload))))
     }
 
-    /// Returns the parts of `step` that have a mode to measure.
+    /// Returns the workloads of `step` that have at least one durability mode to measure.
     pub(super) fn parts(&self, step: Step, site: &Site) -> Vec<Part> {
         let has_mode = |part: &Part| !part.modes(self.record.need.as_ref(), &site.modes).is_empty();
         let is_wanted = |part: &Part| self.step_s.is_none() || *part != Part::Control;
@@ -137,7 +138,8 @@ impl<'a> Planner<'a> {
         self.parts(step, site).into_iter().filter_map(valid).collect()
     }
 
-    /// Returns the number of cells in `step`, and the mean bytes per second that one cell writes.
+    /// Returns the number of runs in one repeat of `step` (one for each combination in its
+    /// workloads' matrices), and the mean bytes per second that a run writes.
     pub(super) fn size(&self, step: Step) -> (usize, f64) {
         let mut cells = 0;
         let mut bytes_per_s = 0.0;
@@ -267,8 +269,8 @@ impl<'a> Planner<'a> {
     }
 }
 
-/// Returns the cells of `workload` that are compared with the same writes without brokers: one for
-/// each durability mode, and only at light and half load.
+/// Returns the combinations of the matrix of `workload` that are compared with the same writes
+/// without brokers: one for each durability mode, and only at light and half load.
 pub(super) fn bare_cells(part: Part, workload: &Workload) -> Vec<Cell> {
     let mut cells = workload.cells();
     cells.retain(|cell| matches!(part, Part::Light | Part::Half) && cell.acks == Acks::All);

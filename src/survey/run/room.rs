@@ -118,11 +118,11 @@ impl Planner<'_> {
         check_space(needed.unwrap_or(FIXED_BYTES), self.site.free_bytes)
     }
 
-    /// Gives the runs of a verdict as much space as they need to keep the user's segment size, if
-    /// it is available.
+    /// Gives the runs of a verdict as much disk space as they need to keep the user's segment size,
+    /// if it is available.
     ///
-    /// Other runs keep to a third of the space, because they may start on a half-full volume. A
-    /// verdict's runs come first, so they can use more.
+    /// A survey's other runs keep to a third of the free space, because they may start on a
+    /// half-full volume. A verdict's runs come first, so they can use more.
     pub(super) fn widen_for_verdict(&mut self) {
         let free_bytes = self.site.free_bytes;
         for sized_for in [u64::MAX, free_bytes.saturating_mul(2), free_bytes] {
@@ -211,15 +211,16 @@ fn segment_of_each_log(workload: &Workload) -> u64 {
     workload.cells().iter().map(logs).sum::<u64>() * workload.cluster.segment_bytes
 }
 
-/// Returns the most bytes that one repeat has on the disks. The logs of all its cells stay until
-/// the last has run.
+/// Returns the most bytes that one repeat of `workload` has on the disks. The logs of every
+/// combination in its matrix stay until the last has run.
 fn peak_bytes(part: Part, workload: &Workload) -> u64 {
     let cluster = &workload.cluster;
     let cells = workload.cells();
     let factor = if part.method(0.0).keeps_clusters { SLICE_FACTOR } else { 1.0 };
     let of_cell = |(index, cell): (usize, &Cell)| {
         let planned = factor * part.slices() as f64 * workload.planned_cell_bytes(cell) as f64;
-        // Only the cell that is running has overdue segments.
+        // Only the logs that are being written have segments overdue for deletion, so count those
+        // for just one combination of the matrix.
         let segments = SPARE_SEGMENTS + if index == 0 { OVERDUE_SEGMENTS } else { 0 };
         // Retention does not bound Kafka's logs, because Kafka deletes on a timer and does not slow
         // down for a full disk.

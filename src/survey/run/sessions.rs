@@ -1,4 +1,5 @@
-//! Holds the sessions that a survey has opened, one per workload, and what they have measured.
+//! Holds the workloads that a survey has started, and what they have measured. Each has a
+//! *session*, which runs it one repeat at a time.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -22,7 +23,8 @@ use crate::survey::workloads::{Part, Site};
 #[derive(Default)]
 pub(super) struct Sessions {
     pub(super) open: BTreeMap<Part, Open>,
-    /// The sessions of a search's earlier loads, whose files have not been deleted.
+    /// The workload runs (sessions) of a capacity search's earlier loads, which are kept until
+    /// their files are deleted.
     pub(super) retired: Vec<Box<dyn Repeats>>,
     /// The session that keeps Kafka running between the loads of a capacity search.
     pub(super) warm: Option<Box<dyn Repeats>>,
@@ -116,8 +118,8 @@ fn written_back_per_s(
     }
 }
 
-/// Returns the bytes that the runs of `repeat` had written when one of them slowed down, if one
-/// did.
+/// Returns the bytes that the runs of `repeat` had written in total when the throughput of one run
+/// dropped for a lasting time, if it did.
 pub(super) fn slowed_after_bytes(open: &Open, repeat: usize) -> Option<f64> {
     let runs =
         open.session.cells().into_iter().filter_map(|(cell, done)| Some((cell, done.get(repeat)?)));

@@ -13,8 +13,8 @@ use crate::survey::plan::{Host, Plan, Sizes};
 use crate::survey::settings;
 use crate::survey::workloads::BLOCK_BYTES;
 
-/// Probes agree if they are within this factor of the fastest. The disk is probed until most probes
-/// agree. Fitted on a virtual disk.
+/// Disk probes agree if their speeds are within this factor of the fastest. The disk is probed
+/// until most probes agree. Fitted on a virtual disk.
 pub(super) const PROBE_AGREEMENT_FACTOR: f64 = 2.0;
 /// The most probes at the start of a survey. A required load is declared too high for the disk only
 /// after this many.
@@ -58,8 +58,8 @@ pub(super) fn probe(
         let before = probes.machine.written_bytes();
         drive.add_probe(probed_bytes, &probes.unsynced(false)?);
         let stored = probes.machine.written_bytes().zip(before).map(|(now, then)| now - then);
-        // Metadata and other writers only add to the count, so take the smallest whole multiple
-        // over all probes.
+        // Estimate how many times the file system writes each byte. Metadata and other writers only
+        // add to the disk's counters, so keep the smallest whole multiple that any probe shows.
         let copies = stored.map(|bytes| {
             (bytes / (probes.written_bytes - probed_bytes) + COPIES_TOLERANCE).floor().max(1.0)
         });
@@ -117,8 +117,9 @@ pub(super) fn cache_bytes(options: &Options, drive: &Drive) -> f64 {
     set.unwrap_or(Load::device_cache_bytes().default).min(capacity / 3) as f64
 }
 
-/// Returns the amount of the resource `of` that a single machine would need in order to give every
-/// broker as much as the worst-off broker has.
+/// Returns how much of a resource, such as CPUs or memory, one machine that ran all brokers would
+/// need in order to give each as much as the worst-off broker has now. `of` reads that resource
+/// from a host.
 fn pooled(replicas: &[&HostFacts], of: fn(&HostFacts) -> f64) -> f64 {
     let pooled = |host: &&HostFacts| {
         let sharing = replicas.iter().filter(|other| other.kernel == host.kernel).count();

@@ -1,4 +1,5 @@
-//! Measures one repeat of a step, and keeps what was measured.
+//! Runs one repeat of a survey's step (a group of workloads that are measured back to back), and
+//! keeps what was measured.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -39,8 +40,8 @@ const PROBE_PAUSE: Duration = Duration::from_millis(500);
 /// The smallest CPU quota, in CPUs, at which the disk is probed again. A probe needs a tenth of a
 /// CPU for each GB/s, so with less it may measure the quota.
 const PROBE_CPU_FRACTION_MIN: f64 = 0.25;
-/// The fraction of the write cap that Kafka's warm-up may write. This is half of what the runs of a
-/// verdict leave.
+/// The fraction of the write cap (`--max-write`) that Kafka's warm-up may write. The runs of a
+/// verdict may use 80 % of the cap, and this is half of the remainder.
 const WARM_UP_BYTES_FRACTION: f64 = 0.1;
 
 pub(super) struct Steps<'a> {
@@ -50,12 +51,14 @@ pub(super) struct Steps<'a> {
     probes: Probes<'a>,
     /// The modes that have failed at the needed load.
     failed: Vec<String>,
-    /// The bytes that were written outside the open sessions, such as by the search and by the
-    /// writes without brokers.
+    /// The bytes that were written other than by the workloads that are open, such as by a capacity
+    /// search and by the writes without brokers.
     pub(super) other_bytes: f64,
-    /// The bytes that the survey had written before these steps, if they are one load of a search.
+    /// If this runner measures one load of a capacity search, the bytes that the survey had written
+    /// before that load.
     earlier_bytes: f64,
-    /// The bytes that the disks' counters show beyond the estimate.
+    /// The bytes by which the disks' counters exceed the survey's own estimate of what it has
+    /// written.
     surplus_bytes: f64,
     deleted_at: Duration,
     deletion_share: f64,
@@ -77,7 +80,8 @@ impl<'a> Steps<'a> {
         }
     }
 
-    /// Creates the steps for a verdict on `need` alone, on the same machine.
+    /// Creates a separate runner, on the same machine, for one verdict on `need` that runs for
+    /// `run_s` seconds. A capacity search uses one for each load.
     pub(super) fn for_one_run(&self, need: &Need, run_s: f64) -> Steps<'a> {
         let mut probes = self.probes;
         probes.written_bytes = 0.0;
@@ -284,8 +288,8 @@ impl<'a> Steps<'a> {
         Ok(())
     }
 
-    /// Returns the session of `part`, opening it if necessary. Returns `None` if the part has no
-    /// mode to measure.
+    /// Returns the running instance (session) of the workload `part`, starting it if necessary.
+    /// Returns `None` if the workload has no durability mode to measure.
     fn open(&mut self, step: Step, part: Part) -> Result<Option<&mut Open>, SurveyError> {
         if !self.sessions.open.contains_key(&part) {
             let mut site = self.planner.site_of(step);

@@ -1,7 +1,7 @@
-//! Checks the records that all shares wrote to a partition against those that the one share which
-//! reads it received.
+//! Checks that no record was lost when several processes (`--share`) load one topic. All of them
+//! write to each partition, and the one that reads it must have received all their records.
 //!
-//! A share times only its own records, but counts those of all shares. Records are compared by
+//! A process times only its own records, but counts those of all processes. Records are compared by
 //! offset, so no clock is needed. These rules do no I/O.
 
 use std::collections::BTreeMap;

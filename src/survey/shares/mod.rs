@@ -130,8 +130,8 @@ impl Share {
         part
     }
 
-    /// Returns a part of `whole` that writes at least as much as any share's part, however many
-    /// producers that share's machine chooses.
+    /// Returns a part of the `whole` load that writes at least as much as that of any one process
+    /// (`--share`), however many producers that process chooses.
     pub(super) fn heaviest_part_of(self, whole: &Need) -> Need {
         let mut part = Share { index: 0, ..self }.part_of(whole);
         if whole.setup.producers.named_count().is_none() {

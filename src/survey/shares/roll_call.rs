@@ -1,5 +1,5 @@
-//! Checks that the stored shares are exactly those of one load, and that they ran at the same time.
-//! These rules do no I/O.
+//! Checks that the stored results of several processes (`--share`) are exactly the parts of one
+//! load, and that they ran at the same time. These rules do no I/O.
 
 use serde_json::{Value, json};
 
@@ -61,7 +61,8 @@ fn asked(stored: &StoredShare) -> Value {
     })
 }
 
-/// Returns the settings that are known only once a share has run.
+/// Returns the facts on which all processes of a shared load must agree, but which are known only
+/// after a run: the cluster's id, the run's length, and the topic's replication and settings.
 fn measured(stored: &StoredShare) -> Value {
     let result = stored.survey.results.first();
     json!({
@@ -164,8 +165,8 @@ fn skew_in_topic(shares: &[StoredShare]) -> Option<Finding> {
     (ms > SKEW_MS_MAX).then(|| Finding::inconclusive(reason).advising(FOR_CLOCKS))
 }
 
-/// Returns whether the growth of their topic proves that all shares began within the shortest
-/// warm-up of each other.
+/// Returns whether the readings of their topic's end offsets prove that all processes of a shared
+/// load began within a second (the shortest warm-up) of each other.
 pub(super) fn began_together(shares: &[StoredShare]) -> bool {
     topic_clock::skew_ms_max(&end_readings(shares)).is_some_and(|ms| ms <= 2 * SKEW_MS_MAX)
 }

@@ -22,12 +22,13 @@ const CONNECTING_MIN: Duration = Duration::from_secs(10);
 /// The fraction of the preparation time, after subtracting `CONNECTING_MIN`, over which the
 /// processes of a shared load take their turns to plan.
 const PLANNING_TIME_FRACTION: f64 = 0.75;
-/// The planning slots are spread over at least the preparation time divided by this number. If all
-/// shares counted connections at once, their test connections would add up.
+/// The processes of a shared load (`--share`) take turns to plan, over at least the preparation
+/// time divided by this number. If all counted the brokers' free connections at once, their test
+/// connections would add up.
 const PLANNING_TIME_DIVISOR: u32 = 8;
-/// A process of a shared load delays connecting, so that it polls the brokers at its own offset
-/// within the polling interval, only if at least this many intervals remain. The value is a
-/// convention.
+/// Each process of a shared load (`--share`) delays connecting a little, so that the processes poll
+/// the brokers at different moments. It does so only if at least this many polling intervals remain
+/// before the start. The value is a convention.
 const PHASED_INTERVALS_MIN: u128 = 6;
 const POLL: Duration = Duration::from_millis(50);
 /// The number of times that the controller's clock is read. The reading with the shortest round

@@ -47,8 +47,9 @@ pub(super) fn least_skew(shares: &[(u32, &[EndReading])]) -> Option<Skew> {
         all.extend(readings.iter().map(|reading| (*share, *reading)));
     }
     all.cold_sort_by_key(|(_, reading)| reading.records);
-    // `latest` is the reading, among those with fewer records, that was sent the longest after its
-    // share's start.
+    // The readings are visited in order of their record counts. Among those with a smaller count
+    // than the current one, `latest` is the one that was sent the longest after its own process
+    // started.
     let mut latest: Option<(i64, u32)> = None;
     let mut largest = None;
     for equal in all.chunk_by(|(_, one), (_, other)| one.records == other.records) {

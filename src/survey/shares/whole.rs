@@ -21,7 +21,8 @@ use crate::survey::slices::disturbance;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::workloads::Part;
 
-/// What one share stored, and the verdict on its own part.
+/// The stored survey of one process of a shared load (`--share`), with the verdict on that
+/// process's part alone.
 pub(crate) struct StoredShare {
     pub(crate) survey: Survey,
     pub(super) share: Share,
@@ -44,7 +45,8 @@ pub(crate) struct ShareFigures {
 }
 
 impl StoredShare {
-    /// Reads `survey` as one share. The error says why it is not one.
+    /// Reads `survey` as the result of one process of a shared load (`--share`). The error says why
+    /// it is not such a result.
     pub(crate) fn new(survey: Survey) -> Result<StoredShare, String> {
         let cluster = survey.record.cluster.clone().unwrap_or_default();
         let Some((share, whole_need)) = cluster.share.zip(cluster.whole_need.clone()) else {

@@ -129,8 +129,8 @@ pub(super) fn tested(survey: &Survey, need: &Need, durability: &str) -> String {
 
 /// Returns the lines on what is wrong with the cluster, its disks or the settings.
 ///
-/// `failing` is the client's view of a heavier load than `run`, if one failed. Whatever `limit`
-/// already names is not repeated.
+/// `failing` is what the client observed at a heavier load than that of `run`, if such a load
+/// failed. A problem that `limit` already names as the bottleneck is not repeated.
 pub(super) fn problems(
     survey: &Survey,
     need: &Need,

@@ -95,7 +95,8 @@ fn of_verdict(survey: &Survey, verdict: &Verdict) -> Vec<Block> {
     blocks
 }
 
-/// Returns the broker that stood out, and the changes of leaders and ISRs.
+/// Returns two lines of the report: the broker that the client found at fault, and the leader
+/// changes and ISR shrinks that it saw.
 fn seen_by_client(record: &Record, run: &UnbrokenRun) -> [Line; 2] {
     let view = run.client_view.as_ref();
     // For a running cluster, the summary already names the broker.
@@ -105,7 +106,8 @@ fn seen_by_client(record: &Record, run: &UnbrokenRun) -> [Line; 2] {
 
 fn of_run(record: &Record, need: &Need, mode: &ModeVerdict, run: &UnbrokenRun) -> Vec<Line> {
     let view = run.client_view.as_ref();
-    // The summary leaves these counts out if it names the quota as the limit.
+    // The summary omits the counts of throttled responses if it names the fetch quota as the
+    // bottleneck, so show them here.
     let limit = mode.explanation.as_ref().and_then(|explanation| explanation.limit.as_deref());
     let quota = view.filter(|_| limit == Some(FETCH_QUOTA.name)).and_then(cluster::quota);
     let is_behind = matches!(run.decision.reason, Reason::Lag(_));
@@ -145,7 +147,8 @@ fn of_run(record: &Record, need: &Need, mode: &ModeVerdict, run: &UnbrokenRun) -
     ]
 }
 
-/// Tabulates the length and the tail of each run, including those of a control.
+/// Tabulates the length and the tail latency of each run, including the comparison runs on
+/// ackmark's brokers in a verdict on Kafka.
 fn runs(record: &Record, verdict: &Verdict) -> Table {
     let late = match (verdict.need.p99_ms, verdict.need.end_to_end_p99_ms) {
         (_, Some(_)) => "% over limit\n(range)".to_owned(),

@@ -37,7 +37,8 @@ pub(super) fn line(record: &Record) -> Line {
     ("Share", words)
 }
 
-/// Returns the items that shares on one topic add to the line *Untested*.
+/// Returns what the summary's line *Untested* adds when several processes (`--share`) load one
+/// topic: an end-to-end limit with too few timed reads, or records that no process read.
 pub(super) fn untested(record: &Record, run: &UnbrokenRun) -> String {
     let unread = record.cluster.as_ref().filter(|cluster| !cluster.lacks_read);
     match unread.map_or(0, |cluster| cluster.balance.unchecked_records) {

@@ -146,7 +146,8 @@ fn next_steps(survey: &Survey, need: &Need, mode: &ModeVerdict) -> Vec<String> {
         return vec![shares::next_step(share)];
     }
     let search = |factor: f64| match survey.record.cluster {
-        // `--need max` runs on one machine only, so shares must repeat the verdict at another rate.
+        // `--need max` runs on one machine only. A load that was split over several processes
+        // (`--share`) must instead be repeated by hand at another rate.
         Some(_) if !survey.record.shares().is_empty() => {
             let direction = if mode.outcome == Outcome::Holds { "higher" } else { "lower" };
             format!("to find the highest load, repeat all shares with a {direction} --need")

@@ -596,7 +596,8 @@ fn two_surveys_are_compared_figure_by_figure() {
     }
 }
 
-/// Makes `cell` one round with two outages, in each of which the watermark stalls for `stall_ms`.
+/// Changes the measurement `cell` into one round with two outages, in each of which the high
+/// watermark stalls for `stall_ms`.
 fn with_outages(mut cell: Cell, gate: &str, stall_ms: u64) -> Cell {
     cell.factors.hwm_gate = gate.to_owned();
     cell.factors.durability = cell.factors.durability.replace("direct-dsync", "fsync");

@@ -78,7 +78,8 @@ pub(super) struct File<'a> {
     fixed: BTreeMap<&'a str, String>,
     matrix: Table,
     modes: Vec<DurabilityMode>,
-    /// The flush settings, if the page cache is to be flushed as Kafka's properties ask.
+    /// The flush settings that imitate Kafka's flush properties in `page-cache` mode, if the user
+    /// set any.
     flush: Option<Flush>,
     faults: Vec<Fault>,
     partitions: Vec<u32>,
@@ -239,8 +240,8 @@ impl<'a> File<'a> {
         self.matrix.insert(key.to_owned(), values.into_iter().collect::<Vec<_>>().into());
     }
 
-    /// Sets the `wanted` segment size and retention, or smaller ones that keep the logs of one cell
-    /// within `room_bytes`. Each log receives `written_bytes`.
+    /// Sets the `wanted` segment size and retention, or smaller ones so that all logs of one run
+    /// together stay within `room_bytes`. Each log receives `written_bytes`.
     fn retains(&mut self, wanted: LogSizes, room_bytes: u64, written_bytes: f64) {
         let sizes =
             wanted.within(room_bytes / u64::from(REPLICAS * self.partitions[0]), written_bytes);
@@ -279,8 +280,9 @@ impl<'a> File<'a> {
         self.duration = format!("{}s", site.run_s);
     }
 
-    /// Makes a fixed-rate load one long continuous run with retention. The logs of all `cells`
-    /// cells stay on the disk until the last has run.
+    /// Makes a fixed-rate load one long continuous run with retention. `cells` is the number of
+    /// combinations in the workload's matrix, whose logs all stay on the disk until the last has
+    /// run.
     fn sustained(&mut self, record: &Record, site: &Site, cells: usize) {
         self.keys.remove("memory_bytes_max");
         self.unbroken(site);
@@ -350,8 +352,8 @@ impl<'a> File<'a> {
         self.log_rates = (records_per_s, records_per_s.min(1.0 / linger.as_secs_f64()));
     }
 
-    /// Sets up light load. It runs on one shard, because with many shards each request would have
-    /// to wake its shard up.
+    /// Sets up light load. Each broker gets one shard (event-loop thread), because with many shards
+    /// each request would have to wake its shard up.
     fn light(&mut self, plan: &Plan, modes: &[DurabilityMode], acks: &[&str]) {
         self.partitions = vec![REPLICAS];
         self.threads = 1;

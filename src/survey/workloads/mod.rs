@@ -14,9 +14,9 @@ use crate::kafka::types::DurabilityMode::{
     self, Direct, DirectDsync, DirectFsync, Fsync, PageCache,
 };
 
-/// The modes that every survey compares.
+/// The durability modes that a survey compares by default, if the disks support them.
 pub(super) const MODES: [DurabilityMode; 3] = [PageCache, Fsync, DirectDsync];
-/// The modes in which both followers are paused.
+/// The durability modes of the outage workloads, which pause both followers of a partition.
 pub(super) const OUTAGE_MODES: [DurabilityMode; 2] = [PageCache, Fsync];
 /// The modes that `--durability` may name.
 pub(crate) const ALL_MODES: [DurabilityMode; 5] =
@@ -27,13 +27,13 @@ pub(super) const BLOCK_BYTES: f64 = 4096.0;
 pub(super) const MANY_PARTITIONS: u32 = 300;
 /// The round-trip time between zones, in milliseconds, in the workloads that emulate distance.
 pub(super) const ZONE_RTT_MS: u8 = 1;
-/// The shortest linger above light load. Without a linger, single-record requests would use up the
-/// CPUs.
+/// The producers' shortest linger at loads heavier than the survey's light load. Without a linger,
+/// single-record requests would use up the CPUs.
 pub(super) const LINGER: Duration = Duration::from_millis(1);
 /// The batch size, in bytes, of a fixed-rate load on ackmark's brokers.
 pub(super) const BATCH_BYTES: u64 = 512 << 10;
-/// The number of short repeats (slices) for each preset. The first half of them only fills the
-/// logs.
+/// The number of short repeats (slices) that each preset gets when `default` is compared with
+/// `fast`. The first half of these repeats only fills the logs.
 pub(super) const PRESET_SLICES: usize = 20;
 
 /// Returns the mode that results call `name`, if a survey can measure it.
@@ -48,20 +48,21 @@ pub(super) enum Part {
     PeakCached,
     Light,
     Half,
-    /// The load of `Light` in one long continuous run per cell, for tail latency. `HalfTails` does
-    /// the same for `Half`.
+    /// Light load in one long continuous run for each durability mode and `acks` setting, to
+    /// measure tail latency. `HalfTails` makes such runs at half the maximum throughput.
     LightTails,
     HalfTails,
-    /// As `Half` under fsync, with retention, for each preset.
+    /// Half the maximum throughput in `fsync` mode with retention, once for each of the presets
+    /// `default` and `fast`.
     Preset,
     Heavy,
     Gate,
     NoGate,
     NoWait,
-    /// As `Gate`, with one follower paused instead of both.
+    /// Light load in `page-cache` mode, during which one of the two followers is paused.
     OneFollower,
-    /// The load of `Light` with an emulated distance between zones. `DistantGate` does the same for
-    /// `Gate`.
+    /// Light load with an emulated distance between zones. `DistantGate` adds that distance to the
+    /// workload that pauses both followers.
     Distant,
     DistantGate,
     Partitions,
@@ -69,10 +70,10 @@ pub(super) enum Part {
     /// One long continuous run of the required load in each durability mode that decides the
     /// verdict.
     Need,
-    /// The runs of `Need` on ackmark's brokers, if `Need` runs on Kafka.
+    /// The required load on ackmark's own brokers, for comparison with a verdict on Kafka.
     Control,
-    /// After a failure, the runs of `Need` on ackmark's brokers under the preset `fast`. `Lowered`
-    /// repeats them at a lighter load.
+    /// After a failed verdict, the required load on ackmark's brokers under the preset `fast`.
+    /// `Lowered` tries a lighter load than the required one.
     Fast,
     Lowered,
     /// A brief run of the required load in each mode that does not decide the verdict.
@@ -84,7 +85,7 @@ pub(super) enum Part {
 /// them is taken from an earlier survey.
 #[derive(Clone, Debug)]
 pub(super) struct Site {
-    /// The modes that the disks support.
+    /// The durability modes that the disks support.
     pub(super) modes: Vec<DurabilityMode>,
     pub(super) free_bytes: u64,
     pub(super) memory_bytes: u64,
@@ -137,12 +138,14 @@ impl Part {
         matches!(self, Part::Need | Part::Control | Part::Fast | Part::Lowered | Part::OtherModes)
     }
 
-    /// Returns whether this part runs above light load, and thus with the plan's linger.
+    /// Returns whether this workload runs at half or three quarters of the maximum throughput, and
+    /// so uses the plan's linger.
     pub(super) fn is_loaded(self) -> bool {
         matches!(self, Part::Half | Part::HalfTails | Part::Heavy | Part::Preset)
     }
 
-    /// Returns the number of times that one repeat of this part's step measures each cell.
+    /// Returns how many short repeats (slices) of each cell of this workload's matrix are measured
+    /// each time its step runs.
     pub(super) fn slices(self) -> usize {
         if self == Part::Preset { PRESET_SLICES } else { 1 }
     }
@@ -166,7 +169,7 @@ impl Part {
         }
     }
 
-    /// Returns those of the `available` modes that this part measures.
+    /// Returns those of the `available` durability modes that this workload measures.
     pub(super) fn modes(
         self,
         need: Option<&Need>,

@@ -382,7 +382,8 @@ fn is_end_to_end(run: &Shortfall<'_>) -> bool {
     run.seen.lateness.as_ref().is_some_and(|lateness| lateness.is_end_to_end)
 }
 
-/// Returns the connection limit, if it reduced the kind of client that then fell behind.
+/// Returns the brokers' connection limit, if it forced ackmark to use fewer producers and those
+/// then fell behind, or fewer consumers and those then fell behind.
 fn connection_limit(run: &Shortfall<'_>) -> Option<ConnectionLimit> {
     match run.seen.outside.few_consumers {
         Some(FewConsumers::Limit(limit)) if run.is_of_reads() => Some(limit),

@@ -213,8 +213,8 @@ fn sharers(run: &Shortfall<'_>) -> &'static str {
     }
 }
 
-/// Names the CPUs as the limit, with the evidence. `remark` qualifies the waits for unsaturated
-/// CPUs.
+/// Formats the sentence that names the CPUs as the bottleneck, with the evidence. If the CPUs were
+/// not saturated, `remark` is appended to the words "Threads queued for them".
 fn cpus(run: &Shortfall<'_>, remark: &str) -> String {
     let usage = &run.seen.usage;
     let evidence = match usage.busy {

@@ -377,8 +377,8 @@ fn have_writes_queued(run: &Shortfall<'_>) -> bool {
 fn has_writer(run: &Shortfall<'_>) -> bool {
     let written = run.seen.usage.other_write_bytes_per_s;
     let speed = run.record.lasting_disk_speed().unwrap_or(0.0);
-    // A writer below this fraction of the disk's speed cannot move a p99 or, if every record was
-    // late, explain that.
+    // Ignore another process that writes too little to be the cause. Moving a p99 takes 1 % of the
+    // disk's speed, and making every record late takes all of it.
     let share = if run.seen.outside.is_always_late { 1.0 } else { LATE_FRACTION_MAX };
     written > OTHER_WRITES.limit.max(share * speed)
 }
@@ -396,7 +396,8 @@ fn has_reader(run: &Shortfall<'_>) -> bool {
     read > READ_FRACTION * left || (takes_requests && is_always_queued)
 }
 
-/// Returns the advice for more bandwidth from the probes alone, for a load that was not run.
+/// Returns the advice for a load that was not run because the disk probes showed too little
+/// bandwidth: to raise the control group's limit if there is one, or else to use a faster disk.
 pub(in crate::survey) fn more_bandwidth(record: &Record) -> &'static str {
     if record.drive.is_throttled() { Cause::DiskLimit.advice() } else { faster_drive(record) }
 }

@@ -59,7 +59,8 @@ enum Grade {
     Measured,
     /// The wait would be too long even on an idle machine.
     Inherent,
-    /// The records spent their time there, although nothing was saturated.
+    /// The records spent their time waiting for this resource, although it was not measured as
+    /// saturated.
     Likely,
 }
 
@@ -85,8 +86,9 @@ pub(in crate::survey) struct Limit {
     place: Place,
     shown_by: Fact,
     ruled_out_by: &'static [Fact],
-    /// For a bottleneck that is the underlying cause of another, the test of whether it explains
-    /// that other row of the table. Such a row is named only in place of the other.
+    /// If this bottleneck can be the underlying cause of another, the test of whether it explains a
+    /// given other row of the table. This row is then named in place of that row, and never by
+    /// itself.
     explains: Option<fn(&Shortfall<'_>, &Limit) -> bool>,
     /// Formats the summary's *Limit* line: the name from `in_words`, a full stop, and the evidence.
     pub(super) sentence: Words,

@@ -20,8 +20,9 @@ const DOMINANT_FRACTION: f64 = 0.6;
 /// The sync and the round trip are each named as a limit if they make up at least this fraction of
 /// their sum.
 const NAMED_FRACTION: f64 = 1.0 - DOMINANT_FRACTION;
-/// A failure is taken to recur if the consumers' lag grew in a run that was otherwise as requested,
-/// because such growth normally takes a rise over several periods of ten seconds.
+/// The rule that a failure would recur if the consumers' lag grew in a run that went as requested.
+/// Lag normally counts as growing only after it rose over several periods of ten seconds, so a
+/// single stall is an unlikely cause.
 pub(super) const IF_LAG_ROSE: Recurs =
     Recurs::If(|run| run.seen.consumers.has_grown() && run.seen.flaw.is_none());
 
@@ -160,8 +161,8 @@ const FOLLOWERS_OR_CONSUMERS: Limit = Limit {
 const FOR_FETCHERS: &str =
     "check the network between the brokers, or use more --partitions and replica fetchers";
 
-/// Returns whether an idle sync and a round trip together explain the failure, and `part_ms` is a
-/// large part of their sum.
+/// Returns whether one sync on the idle disk plus one round trip take long enough to explain the
+/// failure, and `part_ms` (one of those two times) is a large part of their sum.
 pub(super) fn is_idle_wait_too_long(run: &Shortfall<'_>, part_ms: f64) -> bool {
     let seen = run.seen;
     let sum_ms = seen.sync_ms + seen.round_trip_ms;
@@ -170,8 +171,8 @@ pub(super) fn is_idle_wait_too_long(run: &Shortfall<'_>, part_ms: f64) -> bool {
     run.shows_machine() && is_too_long && part_ms >= NAMED_FRACTION * sum_ms
 }
 
-/// Returns whether a round trip and a sync under load explain a backlog, and `part_ms` is a large
-/// part of their sum.
+/// Returns whether one round trip plus a follower's sync under load take long enough to explain a
+/// backlog, and `part_ms` (one of those two times) is a large part of their sum.
 fn fills_loaded_cycle(run: &Shortfall<'_>, part_ms: f64) -> bool {
     let Some(sync_ms) = run.seen.cycle.sync_ms else { return false };
     let sum_ms = sync_ms + run.seen.round_trip_ms;

@@ -1,4 +1,5 @@
-//! Builds the rows' examples, checks that each selects its row, and writes the manual's list.
+//! Builds an example run for each row of the table of bottlenecks, checks that each example selects
+//! its row, and writes the manual's list of bottlenecks.
 
 use super::{Limit, UNKNOWN, in_words, rows};
 use crate::analysis::results::client_view::{BrokerEvent, Refusal};

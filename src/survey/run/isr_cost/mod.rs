@@ -141,7 +141,8 @@ fn probe(request: &Request, choices: &Choices, probes: &mut Probes<'_>) -> Resul
     let hosts = request.options.hosts.as_ref().map(|file| &file.hosts[..]);
     let slots = layout::slots(&cluster, hosts.map_or(1, <[_]>::len));
     let directory = slots.iter().find(|slot| !slot.is_broker).and_then(|slot| match hosts {
-        // On other hosts, only the brokers' directories can be probed.
+        // With `--hosts`, only the brokers' directories can be probed, so the controller's disk is
+        // probed only if it uses the first of them.
         Some(hosts) => {
             Some(slot.directory(hosts[0].directories().len())).filter(|index| *index == 0)
         }

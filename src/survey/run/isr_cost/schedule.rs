@@ -36,9 +36,10 @@ pub(super) struct Work {
     pub(super) kind: Kind,
     mode: DurabilityMode,
     pub(super) workload: Workload,
-    /// The cells that are measured.
+    /// The combinations of the workload's matrix values that are measured.
     cells: Vec<Cell>,
-    /// The estimated cost of one round, in which every cell runs once.
+    /// The estimated time and bytes of one round, which runs every combination of the workload's
+    /// matrix once.
     pub(super) round: Cost,
     pub(super) rounds_min: usize,
 }

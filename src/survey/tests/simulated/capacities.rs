@@ -45,8 +45,8 @@ enum Count {
     RefusedForRoom,
 }
 
-/// Runs the search on the machine drawn from `seed`, and returns the counters that its result
-/// increments.
+/// Runs a capacity search on the machine drawn from `seed`, and classifies its answer against the
+/// true capacity, as a list of `Count` values.
 fn score(seed: u64, budget: &str) -> Vec<Count> {
     let (case, factor) = draw(seed);
     let world = &case.world;
@@ -110,8 +110,9 @@ fn score(seed: u64, budget: &str) -> Vec<Count> {
     counts
 }
 
-/// Checks the searches for `seeds`. Returns the fraction of the exact answers whose two bounds are
-/// within 10 %.
+/// Checks the capacity searches on the machines drawn from `seeds`. Among the searches that counted
+/// as `Count::Exact`, returns the fraction whose holding and failing loads are within 10 % of each
+/// other.
 fn check(seeds: Range<u64>, budget: &str) -> f64 {
     let worlds = (seeds.end - seeds.start) as f64;
     let counts = tally(seeds, &|seed| score(seed, budget));

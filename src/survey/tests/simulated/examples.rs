@@ -270,7 +270,8 @@ fn probes_that_a_cpu_quota_would_slow_are_left_out() {
     assert!(starved.len() < free.len(), "{starved:?} {free:?}");
 }
 
-/// One of the real verdicts that the calibration's part `margins` stored.
+/// A verdict from a real run, as `scripts/calibrate/margins.py` stored it, with the model of the
+/// machine that it ran on.
 #[derive(serde::Deserialize)]
 struct RealVerdict {
     world: World,

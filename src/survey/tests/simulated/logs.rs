@@ -1,4 +1,5 @@
-//! The logs of an existing topic on a simulated cluster, which outlast a run and which shares have in common.
+//! The logs of an existing topic on a simulated cluster. They outlast a run, and all processes of a
+//! shared load (`--share`) write to them.
 
 use std::collections::VecDeque;
 
@@ -14,7 +15,8 @@ const RECORD_BYTES: u64 = 1_000;
 /// A protection that the simulated load generator lacks, to show that the tests would notice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Omission {
-    /// The load generator relies on the estimate before the load.
+    /// The load generator does not count the bytes that it sends to each partition, and relies only
+    /// on the estimate made before the load.
     Counting,
     Marks,
 }

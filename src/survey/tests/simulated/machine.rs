@@ -53,7 +53,8 @@ pub(super) struct State {
     pub(super) runs: Vec<Met>,
 }
 
-/// What a judged run and its write-back encountered in the model.
+/// The rate of one judged run, and whether the run or its write-back met a pause of the modelled
+/// disk or used up its burst credit.
 #[derive(Clone, Copy)]
 pub(super) struct Met {
     pub(super) bytes_per_s: f64,
@@ -389,7 +390,8 @@ impl Session {
         let retained = load.partitions * (retention + 2.0 * load.segment_bytes);
         self.machine.occupy(world.copies * retained.min(cluster.load_s * load.bytes_per_s));
         if self.method.stays_warm {
-            // Kafka deletes the topic.
+            // A Kafka cluster that stays up between loads deletes each load's topic, which frees
+            // its space.
             self.machine.state.borrow_mut().occupied_bytes = 0.0;
         }
         let is_timed = self.method.cutoff.is_some() && !load.is_synced;

@@ -1,5 +1,6 @@
-//! Several commands in a row, some of them as shares, on a topic that an application uses. None may make
-//! `retention.bytes` evict the application's records, however unevenly sticky producers spread the load.
+//! Tests several commands in a row, some split over several processes (`--share`), on a topic that
+//! an application uses. None may make `retention.bytes` evict the application's records, however
+//! unevenly sticky producers spread the load.
 
 use std::cell::RefCell;
 use std::ops::Range;

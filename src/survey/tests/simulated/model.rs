@@ -53,8 +53,9 @@ pub(super) struct World {
     pub(super) follower_bytes_per_s: f64,
     pub(super) consumer_bytes_per_s: f64,
     pub(super) dirty_expiry_s: f64,
-    /// The number of times that the disk writes each byte of a file. `other_bytes_per_s` is another
-    /// process's writes. The speeds above are what remains for the survey's files.
+    /// The number of times that the disk writes each byte of a file. `other_bytes_per_s` is what
+    /// another process writes. The model's disk speeds already exclude both, and are what remains
+    /// for the survey's files.
     pub(super) amplification: f64,
     pub(super) other_bytes_per_s: f64,
     /// With one disk per broker, the factor by which the first two disks are faster than the third.
@@ -70,11 +71,12 @@ pub(super) struct World {
     /// lose after acknowledging.
     pub(super) refused_share: f64,
     pub(super) lost_share: f64,
-    /// The control group's CPU quota in CPUs. The next field is its write limit on each disk.
+    /// The control group's CPU quota, in CPUs. `write_limit_bytes_per_s` is the group's write limit
+    /// on each disk.
     pub(super) cpu_quota: f64,
     pub(super) write_limit_bytes_per_s: f64,
-    /// The bytes per second that another process reads from each disk. The speeds above are what it
-    /// leaves.
+    /// The bytes per second that another process reads from each disk. The model's disk speeds are
+    /// what remains after those reads.
     pub(super) read_bytes_per_s: f64,
     /// The fraction of the CPUs that other processes take. `background_share` is the fraction of
     /// the idle time that a low-priority job takes.
@@ -160,7 +162,7 @@ pub(super) struct Positions {
     pub(super) consumed: f64,
 }
 
-/// What happened between two events.
+/// An interval of the simulation in which all rates are constant, and what happened in it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Piece {
     pub(super) from: Positions,
@@ -168,7 +170,8 @@ pub(super) struct Piece {
     /// The latency of a record that meets no backlog, and the part of it that is the drive's.
     pub(super) usual_s: f64,
     pub(super) commit_s: f64,
-    /// This field and the next three are the counters of one disk.
+    /// The bytes that one disk wrote in this interval. `writes`, `busy_s` and `queued_s` are that
+    /// disk's other counters.
     pub(super) bytes: f64,
     pub(super) writes: f64,
     pub(super) busy_s: f64,
@@ -374,7 +377,8 @@ impl<'a> Cluster<'a> {
             serve(self.flushed_at + world.dirty_expiry_s - from.time, 0.0, 1.0);
         }
 
-        // Commit groups grow until their padding and their requests fit the drive.
+        // The batches that are synced together grow in number until the disk can keep up with their
+        // padding and their requests.
         let requests = if load.is_fast { 1.0 } else { 2.0 };
         let spare = 1.0 - (demand / speed).min(0.98);
         let group_s = ((world.sync_s + logs * BLOCK_BYTES / speed) / spare)
@@ -429,7 +433,8 @@ impl<'a> Cluster<'a> {
         let is_behind = from.time.min(self.load_s) - from.replicated > EPSILON;
         let store_s = if is_behind && load.is_synced { full_store_s } else { commit_s };
         let transfer_s = if is_behind { full_cycle_s - store_s } else { cpu_s };
-        // Behind a backlog each log has a whole group in the drive, whose requests wait together.
+        // Under a backlog, each log has a full group of batches in flight to the disk, and all of
+        // those requests queue together.
         let is_full = is_behind && written >= by_drive && speed >= allowed;
         let in_flight = match load.is_synced {
             true if is_full => logs * GROUP_BYTES / REQUEST_BYTES_MAX,

@@ -108,7 +108,8 @@ pub(super) struct Running {
     pub(super) admin_requests: Cell<u32>,
     /// When each write or load began and ended, with its bytes.
     pub(super) writes: RefCell<Vec<(Range<f64>, f64)>>,
-    /// The records that marked the topic as shared after a load. They are not among the writes.
+    /// The number of marker records written after a load to show that an application uses the
+    /// topic. `writes` does not include them.
     pub(super) late_marks: Cell<usize>,
     pub(super) logs: Rc<RefCell<Logs>>,
     has_foreign_record: Cell<bool>,
@@ -192,7 +193,8 @@ impl Running {
         self.conditions.outage_s.contains(&self.now_s.get())
     }
 
-    /// Lets the application write its record once that is due, and then returns the partition.
+    /// Appends the application's one record to the topic once its time has come, and returns the
+    /// partition. Returns `None` on every other call.
     fn write_foreign_record(&self) -> Option<usize> {
         let given = self.conditions.given.filter(|given| given.foreign_at_s <= self.now_s.get())?;
         let partition = (given.partitions as usize).checked_sub(1)?;
@@ -220,7 +222,8 @@ impl Running {
             traffic.sent_s = end_s;
         }
         if let Some(partition) = self.write_foreign_record() {
-            // A batch that was already on its way lands behind the record.
+            // One of the load's batches was already on its way, and is appended after the
+            // application's record.
             self.logs.borrow_mut().send(gauges, partition, author, SMALL_BATCH_BYTES);
             if !self.found.permissions.lacks(Operation::Read)
                 && gauges.read_partitions.contains(partition)

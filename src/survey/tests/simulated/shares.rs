@@ -1,4 +1,5 @@
-//! Shares of one load on simulated running clusters, and the verdict on all of them.
+//! Tests loads that are split over several processes (`--share`) on simulated running clusters, and
+//! the verdict on their merged results.
 
 use std::rc::Rc;
 use std::time::Duration;

@@ -192,8 +192,9 @@ fn draw_with(seed: u64, change: &mut dyn FnMut(&mut World, &mut Need)) -> (Case,
     }
 }
 
-/// Returns whether the model's trouble would begin only after the run, and the summary lists that
-/// kind of trouble as untested.
+/// Returns whether the load is unsustainable only because of something that the run never met
+/// (spent burst credit, or a rare pause of the disk), and the `printed` summary lists that as
+/// untested.
 pub(super) fn is_beyond_the_run(world: &World, need: &Need, met: Met, printed: &str) -> bool {
     let says = |words| unwrapped(printed).contains(words);
     let mut as_met = *world;
@@ -287,8 +288,9 @@ fn eased(mut world: World, limit: &str) -> World {
     world
 }
 
-/// Judges the limit that a verdict `named`. It is right if removing it raises the `capacity` by a
-/// tenth or to the required load, or if that load would fail with this limit alone.
+/// Rates the bottleneck that a verdict `named`. The name is right if removing that bottleneck
+/// raises the `capacity` by a tenth or to the required load, or if that bottleneck alone would make
+/// the load fail.
 fn of_limit(world: &World, need: &Need, capacity: f64, named: &str) -> Named {
     let helps = carries(&eased(*world, named), need, need.bytes_per_s.min(1.1 * capacity));
     let alone = LIMITS.into_iter().filter(|other| *other != named).fold(*world, eased);
@@ -301,8 +303,8 @@ fn of_limit(world: &World, need: &Need, capacity: f64, named: &str) -> Named {
     }
 }
 
-/// Runs the verdict on the world drawn from `seed`, and returns the counters that its result
-/// increments.
+/// Runs a verdict on the machine drawn from `seed`, and classifies the result against the model's
+/// true limits, as a list of `Count` values.
 fn score(seed: u64, is_whole: bool) -> Vec<Count> {
     let has_condition = seed % 2 == 1;
     let (case, factor) = if has_condition { draw_with_second_condition(seed) } else { draw(seed) };
@@ -428,11 +430,11 @@ pub(super) fn tally<C: Debug + Ord + Send>(
     counts
 }
 
-/// Checks the verdicts for `seeds`. The steps after the verdict run in one world of every
-/// `whole_every`.
+/// Checks the verdicts on the machines drawn from `seeds`. On one machine in every `whole_every`,
+/// the survey also runs the steps that follow the verdict.
 ///
-/// Returns the fraction of the unsustainable loads that held, including those whose trouble was
-/// listed as untested.
+/// Returns the fraction of the unsustainable loads that got the outcome HOLDS, including those
+/// whose summary listed the cause as untested.
 fn check(seeds: Range<u64>, whole_every: u64) -> f64 {
     let counts = tally(seeds, &|seed| score(seed, seed.is_multiple_of(whole_every)));
     let count = |name| counts.get(&name).copied().unwrap_or(0.0);
@@ -474,8 +476,8 @@ fn the_padding_of_many_partitions_stays_within_the_cap_on_writes() {
 #[test]
 #[ignore = "takes minutes: make sim-verdicts"]
 fn many_worlds() {
-    // This fraction mostly counts worlds whose burst credit outlasts a survey, so it is checked
-    // only on a large sample.
+    // The unsustainable loads that wrongly hold are mostly on disks whose burst credit outlasts a
+    // survey, so their fraction is checked only on a large sample.
     assert!(check(asked_seeds(), 1) <= 0.03);
 }
 
