@@ -414,8 +414,8 @@ impl<'a> Target<'a> {
     /// Plans the verdict with as many clients as the brokers accept, and records their numbers in
     /// `cluster`.
     ///
-    /// `usual` describes the cluster without the replication that its defaults imposed. A history
-    /// of results files the verdict as if it had run on `usual`.
+    /// A history of results files the verdict as if it had run on `usual`. For a new topic, that is
+    /// `cluster` with a replication chosen without the cluster's defaults.
     fn choose_clients(
         &self,
         question: &Question<'_>,

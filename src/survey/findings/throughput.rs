@@ -17,8 +17,8 @@ use crate::survey::stored::Survey;
 use crate::survey::tail::records_by_second;
 use crate::survey::workloads::Part;
 
-/// The most time segments into which the runs at maximum throughput are divided. The spread between
-/// the segments gives the throughput's uncertainty range.
+/// The most time intervals into which the runs at maximum throughput are divided. The spread
+/// between the intervals gives the throughput's uncertainty range.
 const PARTS_MAX: usize = 10;
 
 /// One durability mode at maximum throughput.

@@ -47,9 +47,9 @@ pub(crate) struct PlannedVerdict {
     record: Record,
     text: String,
     workload: Workload,
-    /// The workload under which this verdict is filed in a history of results: the same load with
-    /// one producer and without the cluster's default replication. If `None`, the verdict is filed
-    /// under `workload`.
+    /// The workload under which a history of results files this verdict: the verdict's load with
+    /// one producer and, on a new topic, a replication chosen without the cluster's defaults. If
+    /// `None`, the verdict is filed under `workload`.
     usual: Option<Workload>,
     overload: Option<Overload>,
     /// The number of load generator threads that this machine's cores alone would give. A history

@@ -14,7 +14,7 @@ use crate::kafka::types::DurabilityMode::{
     self, Direct, DirectDsync, DirectFsync, Fsync, PageCache,
 };
 
-/// The durability modes that a survey compares by default, if the disks support them.
+/// The durability modes that a survey of ackmark's own brokers compares, if the disks support them.
 pub(super) const MODES: [DurabilityMode; 3] = [PageCache, Fsync, DirectDsync];
 /// The durability modes of the outage workloads, which pause both followers of a partition.
 pub(super) const OUTAGE_MODES: [DurabilityMode; 2] = [PageCache, Fsync];
