@@ -6,8 +6,8 @@ pub(crate) fn interleaved(round: usize, sides: usize) -> impl Iterator<Item = us
     (0..sides).map(move |side| if round % 2 == 1 { sides - 1 - side } else { side })
 }
 
-/// The ratio of our measurement to the reference in each round. The list is empty if only the
-/// median ratio is known.
+/// The ratio of ackmark's measurement to that of its reference, such as fio, in each round of a
+/// benchmark. The list is empty if only the median ratio is known.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ratios(pub(crate) Vec<f64>);
 

@@ -74,7 +74,8 @@ pub(crate) struct ExternalLoad {
     pub(crate) seed_offset: u64,
     /// Whether no consumer runs, because the principal may not read the topic.
     pub(crate) skips_reads: bool,
-    /// Whether the batches carry a mark saying that the topic also has other producers' records.
+    /// Whether the load generator marks its batches to tell its consumers that the topic also holds
+    /// other producers' records.
     pub(crate) is_among_others: bool,
     /// The partitions of an existing topic that the consumers read.
     pub(crate) read_partitions: Stripe,
@@ -348,9 +349,9 @@ fn is_kafka_setting((key, _): &Setting) -> bool {
     kafka::TOPIC_KEYS.iter().chain(&more).any(|known| known == key)
 }
 
-/// Returns the smallest set of Kafka's settings that must be removed from `wanted` for `validate`
-/// to accept it. The set is empty if removing settings does not help, and creating the topic then
-/// reports the cluster's own message.
+/// Returns the smallest set of Kafka's topic settings that must be removed from `wanted` for
+/// `validate` to accept the remaining ones. The set is empty if removing settings does not help,
+/// and creating the topic then reports the cluster's own message.
 fn rejected(
     wanted: &[Setting],
     validate: impl Fn(&[Setting]) -> Result<ErrorCode, ClientError>,

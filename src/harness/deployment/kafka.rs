@@ -149,8 +149,8 @@ impl Nodes<'_> {
         let mut own = vec![
             ("process.roles", "controller".to_owned()),
             ("listeners", format!("CONTROLLER://{listen}")),
-            // With eligible leader replicas (ELR) enabled, the controller's value becomes the
-            // cluster-wide default.
+            // With eligible leader replicas (ELR) enabled, the controller's `min.insync.replicas`
+            // becomes the cluster-wide default.
             ("min.insync.replicas", self.settings.min_isr.to_string()),
         ];
         own.extend(
@@ -178,8 +178,9 @@ impl Nodes<'_> {
                 ("listeners", clients),
                 ("inter.broker.listener.name", "PLAINTEXT".to_owned()),
             ]),
-            // The relay forwards to `listen`, so followers share the clients' network threads with
-            // or without the relay.
+            // The `RELAYED` listener only serves to advertise the relay's address to other brokers.
+            // The relay forwards to the clients' listener at `listen`, so followers and clients
+            // share network threads, as they do without the relay.
             Some(door) => own.extend([
                 ("listeners", format!("{clients},RELAYED://{}:0", listen.ip())),
                 ("advertised.listeners", format!("{clients},RELAYED://{door}")),
@@ -218,8 +219,9 @@ impl Nodes<'_> {
         let data_dir = self.data_dir(name);
         let node = [("node.id", id.to_string()), ("log.dirs", data_dir.display().to_string())];
         let mut shared = self.shared();
-        // Let `cluster.kafka_properties` override the properties in `SHARED`, since Kafka accepts
-        // values for them that the workload's own keys do not.
+        // Drop a property of `SHARED` if the node's own properties, which include
+        // `cluster.kafka_properties`, set it too. That lets a user give it a value that Kafka
+        // accepts but the corresponding workload key does not.
         shared.retain(|(key, _)| {
             !(SHARED.iter().any(|shared| shared.0 == *key)
                 && own.iter().any(|property| property.0 == *key))

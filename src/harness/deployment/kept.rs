@@ -95,8 +95,8 @@ pub enum LocalClusterError {
 #[derive(Debug)]
 pub struct Node {
     child: Child,
-    /// The offset in the node's log file, in bytes, at which the lines begin that this process of
-    /// the node wrote and that have not been read yet.
+    /// The byte offset in the node's log file from which the next warnings are read. The lines
+    /// before it were already read, or were written before this start of the node.
     log_position: u64,
     /// The address on which the node listens.
     pub address: SocketAddr,

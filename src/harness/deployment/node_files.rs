@@ -48,8 +48,8 @@ pub(super) fn controller_config(plan: &Plan<'_>) -> ControllerConfig {
     }
 }
 
-/// The addresses in one broker's configuration. Those of the controllers and the advertised one may
-/// belong to the relay.
+/// The addresses in one broker's configuration. The controllers' addresses and the broker's
+/// advertised address may be ports of the harness's TCP relay.
 pub(super) struct BrokerAddresses {
     pub(super) listen: SocketAddr,
     pub(super) controllers: Vec<SocketAddr>,

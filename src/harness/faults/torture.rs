@@ -94,8 +94,9 @@ impl Round {
         random.set_stream(self.number);
         let (cycle, index) = (self.number / MODES.len() as u64, self.number % MODES.len() as u64);
         let mode = MODES[index as usize];
-        // Each durability mode meets every storage layout within 30 rounds, and every combination
-        // of `controllers`, `fetch_pipeline` and `serve_followers` within 48 rounds.
+        // Choose the settings so that each durability mode is combined with every storage layout
+        // within 30 rounds, and with every combination of `controllers`, `fetch_pipeline` and
+        // `serve_followers` within 48 rounds.
         let turn = cycle + index;
         let controllers = [1, 3][(turn % 2) as usize];
         let fetch_pipeline = ["classic", "pipelined"][(turn / 2 % 2) as usize];
@@ -126,8 +127,8 @@ impl Round {
             let ms = interval.as_millis();
             let _ = write!(text, "\n[flush]\nmessages = {messages}\ninterval = \"{ms}ms\"\n");
         }
-        // A synced mode survives the loss of any number of page caches. The other modes survive min
-        // ISR - 1 = 1 loss, so they get at most one.
+        // A durability mode that syncs survives the loss of any number of page caches. A mode that
+        // does not sync survives only min ISR - 1 = 1 such loss, so its round gets at most one.
         let mut kinds = [&NODE_FAULTS[..], &LINK_FAULTS[..]].concat();
         let mut owes_loss = self.can_lose_page_cache && !mode.is_synced() && random.random();
         if owes_loss {

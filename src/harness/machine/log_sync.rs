@@ -24,8 +24,8 @@ const PIECES: u64 = 32;
 const PIECES_AHEAD: u64 = 2;
 const PIECE_BYTES_MIN: u64 = 2 << 20;
 
-/// A running sync of the brokers' logs. Dropping it abandons the pieces that have not been
-/// submitted yet.
+/// A running sync of the brokers' logs. Dropping it abandons the file ranges whose write-back has
+/// not been started yet.
 pub(crate) struct LogSync {
     began: Instant,
     drives: Vec<DriveSync>,

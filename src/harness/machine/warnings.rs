@@ -117,15 +117,15 @@ impl Warning {
                 with(Severity::SlowCpus).with_brief(format!("CPU frequency governor `{governor}`"))
             }
             Warning::DebugBuild => with(Severity::SlowCpus).with_brief("debug build"),
-            // These five get only the severity `Caveat`, because the summary already shows a
-            // `power_loss_doubt` for each of them in every cell that syncs.
+            // The five storage warnings that follow get only the severity `Caveat`, because the
+            // summary already shows a `power_loss_doubt` for each of them in every cell that syncs.
             Warning::NoBarrier { .. }
             | Warning::Memory { .. }
             | Warning::Overlay
             | Warning::Remote { .. }
             | Warning::DeviceUnknown { .. }
-            // These two get only the severity `Caveat`, because the summary covers them in its
-            // lines "CPUs" and "Untested".
+            // `Oversubscribed` and `VirtualMachine` get only the severity `Caveat`, because the
+            // summary covers them in its lines "CPUs" and "Untested".
             | Warning::Oversubscribed { .. }
             | Warning::VirtualMachine => with(Severity::Caveat),
             Warning::VolatileWriteCache { .. }

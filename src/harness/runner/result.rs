@@ -50,14 +50,16 @@ pub(crate) struct Measurements {
     pub(crate) repeats: Vec<Vec<Measured>>,
     /// Each cell's storage counters, for the repeats in which brokers reported them.
     pub(crate) storage: Vec<Vec<Storage>>,
-    /// The observations made during each repeat, indexed like `repeats`.
+    /// The facts about how each repeat really ran, such as its topic's settings and the CPU
+    /// placement, indexed like `repeats`.
     pub(crate) evidence: Vec<Vec<Evidence>>,
-    /// Each cell's use of the machine.
+    /// Each cell's device usage, stalls and steady-state verdicts.
     pub(crate) machine: Vec<MachineUse>,
     pub(crate) devices: Devices,
     /// The measurements of the consumers in each repeat, indexed like `repeats`.
     pub(crate) readers: Vec<Vec<ReadersMeasured>>,
-    /// The result of each saturation search, keyed by the cell's factors other than its rate.
+    /// The result of each search for the highest sustained rate. Cells that differ only in their
+    /// rate share one entry.
     saturations: Vec<(Cell, Saturation)>,
     /// For each cell, the reason why a repeat is missing, if one is.
     pub(crate) failures: Vec<Option<String>>,
@@ -212,13 +214,14 @@ impl Measurements {
         let facts = environment.warnings(origin.processes);
         let of_host = facts.iter().filter(|fact| !fact.is_raised_per_directory());
         warnings.extend(of_host.map(crate::harness::machine::Warning::typed));
-        // Warn about local storage only if nodes run here. With remote hosts or an external
-        // cluster, only the load generator does.
+        // Warn about this machine's storage only if nodes run on it. With remote hosts or an
+        // external cluster, only the load generator runs here.
         if origin.processes > 1 {
             warnings.extend(storage_facts::warnings(&environment.to_json()));
         }
         warnings.extend(Topology::capture().warnings(workload.cluster.pin));
-        // Mention pinning only if there are known to be enough cores, since it hurts with too few.
+        // Warn that threads are not pinned only if there are known to be enough cores for pinning,
+        // which does harm with too few.
         let mut placements =
             self.evidence.iter().flatten().filter_map(|evidence| evidence.placement.as_ref());
         if !workload.cluster.pin

@@ -112,8 +112,8 @@ impl RunError {
     }
 }
 
-/// Runs one block of cells through every step, from deploying its cluster to recording the results.
-/// `index` is the block's position in round `repeat`.
+/// Runs one block (the cells that share a cluster), from deploying its cluster to recording the
+/// results. `index` is the block's position in round `repeat`.
 pub(super) fn run_block(
     run: &mut Run<'_>,
     block: &Block,
@@ -157,8 +157,8 @@ enum Target<'a> {
 }
 
 /// Runs the workload like [`run`]. `probed` is the external cluster, if the caller has already
-/// probed it. On an external cluster, `unbroken` selects the method of a verdict, which measures
-/// each cell in one uninterrupted run.
+/// probed it. The `verdict` command sets `unbroken` to measure each cell on an external cluster in
+/// one uninterrupted run.
 pub(crate) fn run_on(
     settings: &Settings,
     probed: Option<&External>,
@@ -208,8 +208,9 @@ pub(crate) fn run_on(
         Target::External(external) => {
             subject::check_factors(workload, external)?;
             cluster = Some(identity::of(external.bootstrap(), external.access())?);
-            // In a verdict (`unbroken`), report the topic settings that the cluster rejected only
-            // if some are Kafka's, because a verdict needs none of ackmark's own.
+            // Report the topic settings that the cluster rejected. The `verdict` command, which
+            // sets `unbroken`, needs no ackmark-specific setting, so it reports them only if a
+            // standard Kafka setting is among them.
             if unbroken.is_none() || external.has_topic_policy() {
                 subject::left_out(external).iter().for_each(|words| progress.note(words));
             }
@@ -285,7 +286,8 @@ fn run_in_folder(
     }
     aftermath::note(deleted_bytes);
     if outcome.is_ok() && hosts.is_none() {
-        // Cool down before returning, because the next command may measure this disk immediately.
+        // Wait for the disk stalls that the deletion causes to end, because the next command may
+        // measure this disk immediately.
         aftermath::cool_down_after_deletion(
             &launch.data_dirs(workload),
             cool_down_max(workload),

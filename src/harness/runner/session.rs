@@ -51,8 +51,8 @@ pub(crate) trait Repeats {
     /// wait.
     fn repeat(&mut self, stop: &AtomicBool, say: &dyn Fn(&str)) -> Result<(), RunError>;
 
-    /// Allows an average cool-down of `_time` before each cell of the next repeat. The time is used
-    /// only if the disk is still stalling.
+    /// Allows the next repeat to wait for disk stalls to end (a cool-down) before each cell, for
+    /// `_time` on average. The time is used only if the disk is still stalling.
     fn allow_cool_down(&mut self, _time: Duration) {}
 
     /// Discards the measurements and switches to `workload` and `method`, while keeping the running
@@ -68,8 +68,8 @@ pub(crate) trait Repeats {
     /// Returns each cell with its repeats so far.
     fn cells(&self) -> Vec<(Cell, &[Measured])>;
 
-    /// Returns, for each long page-cache run, the time from the end of its load until its data was
-    /// on disk.
+    /// Returns the time from the end of the load until its data was on disk, for each page-cache
+    /// cell that was measured in one long run.
     fn write_backs(&self) -> &[Duration];
 
     /// Returns the bytes that all replicas together wrote during Kafka's warm-up.
@@ -285,8 +285,8 @@ impl Repeats for Session {
     fn renew(&mut self, mut workload: Workload, method: Method) {
         engines::resolve(&mut workload, self.hosts.as_ref(), None);
         let earlier = std::mem::replace(&mut self.measurements, Measurements::new(&workload));
-        // Keep the earlier warnings, because a warm-up that ended too early also affects every
-        // later load on the same clusters.
+        // Keep the previous workload's warnings, because one that says Kafka's warm-up ended too
+        // early also applies to every later load on the same clusters.
         (self.measurements.method, self.measurements.warnings) = (earlier.method, earlier.warnings);
         let standing = std::mem::take(&mut self.slices.standing);
         self.slices = Slices { method, standing, ..Slices::default() };

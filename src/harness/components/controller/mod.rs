@@ -248,7 +248,8 @@ fn latencies(nodes: &Nodes<'_>, rounds: usize, ranges: &mut Ranges) -> Result<Be
     })
 }
 
-/// Waits for the voters' election, and prepares the active controller.
+/// Waits until one of `voters` is the active controller, and returns a `Workbench` that is ready to
+/// send it the benchmark's requests.
 fn prepare_any(voters: &mut [Child], addresses: &[SocketAddr]) -> Result<Workbench> {
     let deadline = Instant::now() + TIMEOUT;
     while Instant::now() < deadline {

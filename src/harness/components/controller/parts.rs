@@ -1,5 +1,5 @@
-//! Times each part of the controller path alone: an append with its sync, a loopback round trip,
-//! and a read of a file that is not in the page cache.
+//! Times the basic operations that the controller is compared with: an append with its sync, a
+//! loopback round trip, and a read of a file that is not in the page cache.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Write};

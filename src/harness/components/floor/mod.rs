@@ -50,8 +50,8 @@ const GLOMMIO_ROUNDS: usize = if cfg!(feature = "glommio") { 2 } else { 0 };
 /// The fewest writes for which a round reports a p99, so that ten samples lie above the percentile.
 const P99_COUNT_MIN: u64 = 1_000;
 
-/// The size to which a file grows in one pass, in bytes. It is large enough for a pass to be
-/// measurable, and small enough for the pass to end before the kernel begins write-back.
+/// The bytes that are appended to a file before the benchmark starts again with an empty one. This
+/// is enough to time, and little enough to be written before the kernel begins write-back.
 const GROWN_BYTES: u64 = 256 << 20;
 
 /// The throughput and latency of one writer (the log writer or fio) in one cell, as medians over
@@ -77,10 +77,10 @@ pub struct BenchCell {
     pub mode: DurabilityMode,
     /// The size of one write, in bytes.
     pub write_bytes: usize,
-    /// How the log writer issues its writes and syncs, such as on the shard's own thread or on a
-    /// helper thread. Among a mode's cells, the default route comes first.
+    /// How the log writer issues its writes and syncs, such as on the event loop's own thread or on
+    /// a helper thread. Among the results for one mode, the default route comes first.
     pub route: CommitRoute,
-    /// The log writer under `uring`.
+    /// The log writer's measurements on the `uring` engine.
     pub uring: Side,
     /// The measurements of fio.
     pub fio: Side,
@@ -103,7 +103,8 @@ pub(crate) struct Ranges {
 /// The results of the comparison with fio.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BenchFloor {
-    /// The cells, ordered by write size, mode and route.
+    /// The results for each combination of write size, durability mode and commit route, sorted in
+    /// that order.
     pub cells: Vec<BenchCell>,
     /// The number of rounds in each cell. A round measures the log writer and fio once each.
     pub pairs: usize,
@@ -116,7 +117,7 @@ pub struct BenchFloor {
 /// An error that ended the comparison with fio.
 #[derive(Debug, thiserror::Error)]
 pub enum BenchFloorError {
-    /// Zero pairs were requested.
+    /// Zero rounds (pairs of one log writer run and one fio run) were requested.
     #[error("pairs = 0: must be at least 1, and at least 5 for the target to apply")]
     NoPairs,
     /// The directory does not support direct I/O, which the direct modes need.
@@ -136,7 +137,7 @@ pub enum BenchFloorError {
     Writer(#[from] WriterError),
 }
 
-/// Compares the log writer with fio in every durability mode and at both write sizes. Each of the
+/// Compares the log writer with fio in every durability mode and at two write sizes. Each of the
 /// `pairs` rounds takes about twenty seconds in total.
 ///
 /// All files are in one folder below `directory`, which is removed afterwards, even after an error.
@@ -271,8 +272,8 @@ impl Cell<'_> {
     }
 }
 
-/// Returns the commit routes to measure: the mode's default, and the inline route (blocking calls
-/// on the shard's own thread) if that is not the default.
+/// Returns the commit routes (ways of issuing writes and syncs) to measure: the default of `mode`,
+/// and blocking calls on the event loop's own thread (`Inline`) if that is not the default.
 fn routes(mode: DurabilityMode) -> Vec<CommitRoute> {
     match default_route(mode) {
         CommitRoute::Inline => vec![CommitRoute::Inline],

@@ -29,7 +29,8 @@ pub(super) struct Job<'a> {
     pub route: CommitRoute,
     /// The size of one batch, in bytes.
     pub write_bytes: usize,
-    /// After this many bytes the log is emptied and a new pass begins, outside the measured time.
+    /// The bytes after which the log is emptied and filled again. Emptying it does not count as
+    /// measured time.
     pub pass_bytes: u64,
     /// The length of the measurement.
     pub duration: Duration,
@@ -53,10 +54,10 @@ pub enum WriterError {
         #[source]
         source: io::Error,
     },
-    /// The shard's thread could not be spawned.
+    /// The thread for the log writer's event loop could not be spawned.
     #[error(transparent)]
     Thread(io::Error),
-    /// The shard's thread ended without a result.
+    /// The thread of the log writer's event loop ended without a result.
     #[error("the shard's thread panicked")]
     Panicked,
     /// No write completed in the allotted time.
@@ -132,8 +133,9 @@ impl Writer {
                 durability: job.mode,
                 commit_route: job.route,
                 commit_pipeline_depth: 1,
-                // The log prepares its next segment once this one is half full. A pass stays below
-                // that, so that no preparation runs during the writes, as with fio.
+                // The log prepares its next segment once the current one is half full. Make
+                // segments more than twice the bytes written before the log is emptied, so that no
+                // preparation runs during the writes, as with fio.
                 segment_bytes: 2 * job.pass_bytes + (1 << 20),
                 memory_bytes: match job.mode {
                     DurabilityMode::PageCache => MEMORY_BYTES_BUFFERED,

@@ -30,7 +30,8 @@ fn translated(mut table: Table, public: SocketAddr) -> Table {
         }
     }
     if let Some(controllers) = table.get("controllers").and_then(Value::as_str) {
-        // Not every NAT lets a host reach itself at its public address.
+        // Reach a controller on this same host through loopback, because not every NAT lets a host
+        // reach itself at its public address.
         let local = |text: &str| match text.trim().parse::<SocketAddr>() {
             Ok(controller) if controller.ip() == public.ip() => loopback(controller).to_string(),
             _ => text.to_owned(),

@@ -57,7 +57,8 @@ impl Stdout {
         loop {
             let response = self.usage.recv_timeout(timeout).ok()?;
             let (request, usage) = response.split_once(' ')?;
-            // Other responses belong to requests that timed out.
+            // Skip a response with another request number, which belongs to an earlier request that
+            // timed out.
             if request.parse() == Ok(number) {
                 return serde_json::from_str(usage).ok();
             }

@@ -25,8 +25,9 @@ impl Cluster {
         Ok(())
     }
 
-    /// Reserves and returns the brokers' listen addresses if links are delayed, because the
-    /// controllers then need those addresses at startup. Returns `None` otherwise.
+    /// Reserves and returns the brokers' listen addresses if a network delay is emulated, because
+    /// the controllers must then be told at startup which addresses to delay. Returns `None`
+    /// otherwise.
     pub(super) fn place_distant_brokers(
         &mut self,
         plan: &Plan<'_>,

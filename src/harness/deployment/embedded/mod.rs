@@ -228,8 +228,9 @@ impl Cluster {
         self.system
     }
 
-    /// Returns the topic setting that Kafka needs for this `durability`, if any. ackmark's brokers
-    /// need none, since they are started with their mode.
+    /// Returns the topic setting `flush.messages=1` if the nodes are Kafka's and `durability`
+    /// syncs. ackmark's brokers need no topic setting, since they get their durability mode at
+    /// startup.
     pub fn durability_settings(&self, durability: DurabilityMode) -> Option<(String, String)> {
         let is_told = self.system == SystemKind::Kafka && durability.is_synced();
         is_told.then(|| (kafka::FLUSH_KEY.to_owned(), "1".to_owned()))

@@ -24,23 +24,25 @@ pub struct Plan<'a> {
     pub folder: PathBuf,
     /// The workload's cluster settings.
     pub settings: &'a Settings,
-    /// The brokers' event loop. `Uring` stands for `epoll` if `epoll` is the first engine in
-    /// `settings`.
+    /// The brokers' I/O engine. `EngineKind` has no variant for epoll, so `Uring` selects epoll if
+    /// that is the first engine that the workload names.
     pub engine: EngineKind,
     /// Durability mode of the brokers.
     pub durability: DurabilityMode,
-    /// The cell's values of the other cluster settings that the workload's matrix varies.
+    /// The cluster settings that the workload's matrix can vary besides the system, the engine and
+    /// the durability mode, such as the number of shards and the log layout.
     pub variant: ClusterVariant,
     /// Whether connections run through the harness's relay, so that links can be cut.
     pub relayed: bool,
     /// Whether brokers accept commands that make their disks fail.
     pub fault_control: bool,
-    /// Whether brokers serve KIP-848 groups.
+    /// Whether brokers serve consumer groups that use the KIP-848 rebalance protocol.
     pub reconciles: bool,
     /// The size of each broker's loop disk, in bytes, or `None` for no loop disks. A loop disk
     /// allows the loss of the page cache to be simulated.
     pub loop_disk_bytes: Option<u64>,
-    /// If set, the nodes serve metrics on the ports after this one.
+    /// The run's own metrics address, if any. The nodes then serve their metrics on the ports that
+    /// follow its port.
     pub metrics: Option<SocketAddr>,
     /// If set, Kafka's nodes are started from these jars instead of ackmark's. They use the plan's
     /// folder and settings.
@@ -77,7 +79,8 @@ impl<'a> Plan<'a> {
         layout::data_dir(self.settings, &self.folder, name)
     }
 
-    /// Makes the cluster's folder in every data directory. Returns the brokers' data directories.
+    /// Creates the cluster's folder, and a corresponding folder in each additional data directory.
+    /// Returns the brokers' data directories.
     pub(super) fn create_folders(&self) -> Result<Box<[PathBuf]>, ClusterError> {
         log_dirs::create_outside(&self.folder)
             .map_err(|source| ClusterError::Files { path: self.folder.clone(), source })?;

@@ -35,8 +35,8 @@ impl Hosts {
             self.each::<()>(&HostRequest::CloseListeners);
             checked
         };
-        // An agent's listeners close if its ssh connection is lost. A failure then says nothing
-        // about the network, so the check is repeated once.
+        // The listeners on a remote host close if the ssh connection to it is lost. A failed
+        // reachability check then says nothing about the network, so it is repeated once.
         let losses =
             || self.machines().iter().map(|machine| machine.remote.losses()).sum::<usize>();
         let before = losses();

@@ -145,7 +145,8 @@ impl Agent {
         }
     }
 
-    /// Stops everything except the device monitor, which it returns.
+    /// Stops the agent's listeners and background work, and returns its disk monitor, which stays
+    /// alive.
     pub(super) fn into_devices(self) -> Monitor {
         self.devices
     }

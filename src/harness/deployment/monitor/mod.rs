@@ -56,8 +56,8 @@ pub(crate) fn serve(folders: &[PathBuf]) -> io::Result<()> {
     // Announce the exit, because the connection may still be open and the harness may be waiting
     // for a response.
     let _ = writeln!(io::stdout(), "{LOST}");
-    // Keep the device monitor alive, so that its ballast files (which fill the disk) stay while the
-    // run continues over a new connection.
+    // Keep the disk monitor alive, so that the filler files that precondition the disks stay while
+    // the run continues over a new connection.
     let _devices = agent.into_devices();
     thread::sleep(RECONNECT_GRACE);
     drop(leases);

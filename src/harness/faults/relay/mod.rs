@@ -27,8 +27,8 @@ use crate::kafka::types::{BrokerId, MonotonicTime};
 use crate::runtime::measure::delay::{Hold, Link, Timer};
 use crate::runtime::measure::{clock, threads};
 
-/// The relay's ports (doors) have their own loopback address, so that no outgoing connection takes
-/// one.
+/// The loopback address on which the relay listens. No outgoing connection uses it as its source
+/// address, so none can take one of the relay's ports.
 const DOORS_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 200);
 /// The most bytes that are read from a socket in one call.
 const CHUNK_BYTES: usize = 64 << 10;

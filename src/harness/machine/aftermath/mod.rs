@@ -69,7 +69,8 @@ pub(crate) fn file_bytes(folder: &Path) -> u64 {
 /// Drops the logs below `folders` from the page cache.
 ///
 /// Large logs stay cached if the hypervisor reclaims free pages and memory is ample. Dropping them
-/// would then stall the disk, and would give the next load faster memory than this one had.
+/// would then stall the disk, and the next load would reuse their pages, which are faster to fill
+/// than the fresh pages that the previous load got.
 pub(crate) fn release_cache(folders: &[impl AsRef<Path>]) {
     let bytes: u64 = folders.iter().map(|folder| file_bytes(folder.as_ref())).sum();
     let is_ample = || unlimited_free_bytes() >= Some(SPARE_MEMORY_FACTOR * bytes);
@@ -109,8 +110,8 @@ pub(crate) fn rest(directories: &[&Path], allowed: Duration, stop: &AtomicBool) 
     let Some(freed) = *freed_at() else { return Duration::ZERO };
     let quiet = quiet_time(directories.is_empty());
     let allowed = allowed.min(COOL_DOWN_MAX.saturating_sub(freed.elapsed()));
-    // Skip the cool-down if less time is allowed than the stall-free period that it must observe
-    // (`quiet`). It would end just as the stalls begin.
+    // Skip the cool-down if `allowed` is shorter than the stall-free period that it must observe
+    // (`quiet`). So short a wait would end just as the stalls begin.
     if allowed < quiet {
         return Duration::ZERO;
     }

@@ -116,7 +116,8 @@ impl BareLoad {
     }
 
     fn write(&self, mut file: PatternFile, start: MonotonicTime) -> io::Result<Vec<Commit>> {
-        // Ignore a failure, which would leave the load generator's timers equally imprecise.
+        // Ignore a failure to get precise timers. The load generator's would then be equally
+        // imprecise, so the comparison stays fair.
         let _ = clock::use_finest_timers();
         let all = self.due_within(self.warmup + self.duration);
         let block_bytes = if self.mode.is_direct() { BLOCK_BYTES } else { 1 };

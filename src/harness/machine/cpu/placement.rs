@@ -21,8 +21,8 @@ pub(crate) struct Placement {
 }
 
 impl Placement {
-    /// Returns the number of cores needed for exclusive placement: one for each shard, one for the
-    /// controllers and one for the load generator.
+    /// Returns the number of cores with which no two processes share one: a core for each shard
+    /// (event-loop thread) of each broker, one for the controllers and one for the load generator.
     pub(crate) fn cores_needed(brokers: usize, shards: usize) -> usize {
         brokers * shards + 2
     }

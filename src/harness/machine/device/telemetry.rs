@@ -101,9 +101,12 @@ impl Sensors {
         names
     }
 
-    /// Returns the lowest devices in the stack whose counters include no RAID copies of this file
-    /// system's writes, each with the redundancy that the file system itself adds, as btrfs does.
-    /// These devices also count the writes of other volumes on them.
+    /// Returns the lowest devices in the stack that count each written byte only once: the disks,
+    /// or a layer above them that multiplies writes, such as a RAID mirror. These devices also
+    /// count the writes of other volumes on them.
+    ///
+    /// Each device is paired with the redundancy (mirror copies or parity) that the file system
+    /// itself adds, as btrfs does.
     pub(in crate::harness::machine) fn lowest_volumes(&self) -> Vec<(PathBuf, Redundancy)> {
         let volumes =
             self.pool.devices.iter().flat_map(|whole| Sysfs::mounted().lowest_volumes(whole));

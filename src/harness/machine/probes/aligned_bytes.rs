@@ -46,7 +46,7 @@ impl AlignedBytes {
     }
 
     /// Returns a buffer filled with a xorshift sequence from `seed`, which a device cannot compress
-    /// (M35).
+    /// (spec/measurement.md M35).
     pub(crate) fn random(length: usize, seed: u64) -> AlignedBytes {
         let mut bytes = AlignedBytes::zeroed(length);
         let mut state = seed | 1;

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use crate::harness::machine::limits::cgroup_directories;
 use crate::harness::machine::text;
 
-/// The percentage of CPU time stolen by the hypervisor above which a run is graded `noted`. The
-/// next two constants are the thresholds for `doubtful` and `bad`.
+/// The percentage of CPU time stolen by the hypervisor above which a run is graded `noted`.
+/// `STEAL_PERCENT_DOUBTFUL` and `STEAL_PERCENT_BAD` are the thresholds of the two worse grades.
 const STEAL_PERCENT_NOTED: f64 = 1.0;
 const STEAL_PERCENT_DOUBTFUL: f64 = 5.0;
 const STEAL_PERCENT_BAD: f64 = 15.0;
@@ -98,7 +98,8 @@ impl HostSample {
 }
 
 impl Contamination {
-    /// Grades the steal time (M40). Returns `None` if the host does not report it.
+    /// Grades the steal time (spec/measurement.md M40). Returns `None` if the host does not report
+    /// it.
     pub fn steal_level(&self) -> Option<StealLevel> {
         let percent = self.steal_percent?;
         Some(if percent <= STEAL_PERCENT_NOTED {

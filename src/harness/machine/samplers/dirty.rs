@@ -12,8 +12,8 @@ use super::files::value;
 use crate::harness::machine::filesystem::for_each_file;
 use crate::harness::machine::{system_calls, text};
 
-/// The dirty total of a container or machine stands in for the logs' own only if the bytes still
-/// dirty after their sync are below this fraction of those that it cleared. It matches the 10 %
+/// The dirty bytes of the whole container or machine are attributed to the logs only if syncing the
+/// logs leaves less than this fraction of the bytes that it cleared. The value matches the 10 %
 /// margin beyond which a verdict must be right.
 const FOREIGN_FRACTION_MAX: f64 = 0.1;
 

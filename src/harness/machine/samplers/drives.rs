@@ -59,7 +59,8 @@ impl DriveSet {
         self.drives.iter().map(writes).sum()
     }
 
-    /// Returns the volumes' summed counters, which exclude a RAID's mirror and parity writes.
+    /// Returns the summed I/O counters of the devices in `volumes`, which count each written byte
+    /// once and so exclude a RAID's mirror and parity writes.
     pub(super) fn read_volumes(&self, files: &mut Files) -> Option<Drives> {
         total(self.volumes.iter().map(|(volume, redundancy)| (volume, *redundancy)), files)
     }

@@ -23,8 +23,9 @@ use crate::runtime::measure::threads;
 /// The period of the timer whose lateness reveals pauses of the host. It is long enough to let a
 /// CPU enter its idle states.
 const TIMER_PERIOD: Duration = Duration::from_millis(10);
-/// The period of the timer that reveals pauses of the host, during a load at maximum throughput.
-/// `TIMER_PERIOD` was measured to cost 0.5 % of the work of two virtual CPUs.
+/// The period of the timer whose lateness reveals pauses of the host, during a load at maximum
+/// throughput. It is longer than `TIMER_PERIOD`, whose wake-ups were measured to cost 0.5 % of the
+/// work of two virtual CPUs.
 const MAX_THROUGHPUT_TIMER_PERIOD: Duration = Duration::from_millis(200);
 const PF_KTHREAD: u64 = 0x0020_0000;
 
@@ -65,8 +66,8 @@ struct Snapshot {
     ticks: CpuTicks,
     volumes: Drives,
     drives: Option<Drives>,
-    /// The bytes that the machine's other disks have written. `dirty_bytes` counts those that no
-    /// disk has written yet.
+    /// The bytes written by the disks that hold none of the run's directories. The next field,
+    /// `dirty_bytes`, counts the page-cache bytes that no disk has written yet.
     elsewhere_bytes: u64,
     dirty_bytes: u64,
 }
@@ -77,16 +78,16 @@ struct Process {
     /// Whether the process belongs to the run, by being this process, a child of it, or one of the
     /// [`RunProcesses`].
     is_own: bool,
-    /// The process's CPU time in clock ticks. Like the byte counts below, it includes the children
-    /// that the process has reaped.
+    /// The process's CPU time in clock ticks. Like `written_bytes` and `read_bytes`, it includes
+    /// the children that the process has reaped.
     ticks: u64,
     written_bytes: u64,
     read_bytes: u64,
 }
 
 impl RunProcesses {
-    /// Whether the process `pid` with this `name` belongs to the run. Every ssh process does,
-    /// because sshd inherits the totals of the nodes that exit.
+    /// Whether the process `pid` with this `name` belongs to the run. Every ssh process counts as
+    /// the run's, because sshd inherits the CPU and I/O counters of the nodes that it reaps.
     fn include(&self, pid: u32, name: &str) -> bool {
         // A zombie has no executable link, and is assumed to be one of the run's nodes.
         let is_copy = || {
@@ -155,8 +156,8 @@ impl WriteMeter {
     /// counters.
     pub(crate) fn bytes(&self) -> Option<f64> {
         let now = Snapshot::take(&self.drives, None);
-        // Assume that all writes of other visible processes went to these disks, since any of them
-        // may have.
+        // Subtract all writes of other visible processes from these disks' total, since any of
+        // those writes may have gone to these disks.
         let visible = now.increase(&self.before, false, |process| process.written_bytes);
         let earlier = self.before.dirty_bytes;
         let others = now.other_bytes(&self.before).max(visible + earlier);

@@ -90,7 +90,8 @@ mod tests {
         for (file, rule, own_exists, expected) in [
             ("io.max", "7:1 wbps=900", true, Some(900.0)),
             ("blkio.throttle.write_bps_device", "7:1 900", true, None),
-            // In a container, the process's own cgroup is mounted where the parent would be.
+            // In this case the process's cgroup directory does not exist, as in a container, where
+            // that cgroup is mounted at its parent's path. The limit found there therefore applies.
             ("blkio.throttle.write_bps_device", "7:1 900", false, Some(900.0)),
         ] {
             let parent = tempfile::tempdir().unwrap();

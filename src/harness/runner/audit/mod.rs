@@ -99,8 +99,8 @@ pub(crate) fn beyond_guarantee(workload: &Workload, cell: &Cell) -> Option<Strin
 
 /// The number of planned unclean shutdowns that lose data.
 fn lossy_crashes(workload: &Workload) -> usize {
-    // Disk replacements count only together with page-cache loss. A disk is replaced only while all
-    // replicas are in sync, which by itself loses nothing.
+    // Count disk replacements as lossy crashes only if the workload also loses a page cache. A disk
+    // is replaced only while all replicas are in sync, which by itself loses no record.
     if !workload.faults.iter().any(Fault::is_page_cache_loss) {
         return 0;
     }
@@ -112,9 +112,10 @@ fn lossy_crashes(workload: &Workload) -> usize {
     steps.iter().filter(|step| step.act == Act::Inject).count()
 }
 
-/// Returns how many crashes that lose unsynced data the cell tolerates. With the ELR and the rule
-/// that the high watermark stops below min ISR, KIP-966 tolerates min ISR - 1, and otherwise none.
-/// The run's lowest min ISR and ELR level apply (spec/kip966.md 5.1).
+/// Returns how many crashes that lose unsynced data the cell tolerates. That is min ISR - 1 if the
+/// cell has both eligible leader replicas (ELR) and KIP-966's rule that the high watermark stops
+/// below min ISR, and otherwise none. If faults change min ISR or the ELR feature level, their
+/// lowest values apply (spec/kip966.md 5.1).
 fn tolerated_lossy_crashes(workload: &Workload, cell: &Cell) -> usize {
     let has_elr = lowest_elr_level(workload) > 0 && cell.hwm_gate == HwmGate::Kip966;
     if has_elr { lowest_min_isr(workload) - 1 } else { 0 }

@@ -1,4 +1,4 @@
-//! Starts, reuses and stops the cluster of a block.
+//! Starts, reuses and stops the cluster of a block (the cells of a workload that share a cluster).
 
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
@@ -108,8 +108,8 @@ impl<'a> Run<'a> {
         if outcome.is_ok() && is_kept {
             let folders = on_each_device(&plan, &folder);
             if self.slices.as_ref().is_some_and(|slices| slices.method.keeps_clusters) {
-                // Evict the logs without a cool-down. One short repeat frees little memory, and the
-                // next repeat reuses it at once.
+                // Drop the logs from the page cache without waiting for disk stalls afterwards. One
+                // short repeat frees little memory, and the next repeat reuses that memory at once.
                 folders.iter().for_each(|folder| _ = evict(folder));
             } else if !block.durability.is_direct() {
                 aftermath::release_cache(&folders);
@@ -244,8 +244,8 @@ impl<'a> Run<'a> {
             return Ok(());
         };
         let workload = &self.settings.workload;
-        // `bytes` is only a guess for a load at maximum throughput, so also require as much space
-        // as Kafka's earlier loads used.
+        // For a load at maximum throughput `bytes` is only a guess, so delete old files unless the
+        // free space also covers the size of Kafka's deleted logs, which earlier loads wrote.
         let deleted_bytes = self.deleted_logs.bytes();
         if (deleted_bytes > 0 || !self.stopped_folders.is_empty())
             && space::require((launch, hosts), workload, bytes.max(deleted_bytes)).is_err()
@@ -263,8 +263,8 @@ impl<'a> Run<'a> {
         Ok(space::require((launch, hosts), workload, bytes)?)
     }
 
-    /// Returns whether the next round reuses this cluster. Only Kafka's is reused, and only if the
-    /// workload has no faults and does not vary `zone_rtt`.
+    /// Returns whether the next repeat reuses the cluster of `block`. Only a Kafka cluster is
+    /// reused, and only if the workload has no faults and does not vary `zone_rtt`.
     fn is_reused(&self, block: &Block, repeat: usize) -> bool {
         let workload = &self.settings.workload;
         let is_last = repeat + 1 == workload.load.repeats || self.is_stopped();

@@ -17,8 +17,8 @@ pub(crate) enum Deployment<'a> {
 }
 
 impl<'a> Deployment<'a> {
-    /// Returns the blocks in which a round's cells are run. On an external cluster each cell is its
-    /// own block, so that one failed cell does not fail the others.
+    /// Returns the blocks (groups of cells that share a cluster) to run. On an external cluster,
+    /// `blocks` are split into one for each cell, so that one failed cell does not fail the others.
     pub(crate) fn blocks(&self, blocks: Vec<Block>) -> Vec<Block> {
         match self {
             Deployment::Managed { .. } => blocks,

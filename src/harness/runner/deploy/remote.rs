@@ -25,8 +25,8 @@ use crate::runtime::measure::{storage_facts, warning};
 const DISK_FACTS: [&str; 5] = ["filesystem", "device", "pool_members", "direct_io", "fingerprint"];
 const LOAD_GENERATOR_MACHINE: &str = "the load generator's machine";
 
-/// Remote hosts that several sessions share. `replicas` is the number of brokers, each of which has
-/// one data directory on one host.
+/// Remote hosts that several sessions (runs that advance one repeat at a time) share. `replicas` is
+/// the number of brokers, each of which has one data directory on one host.
 #[derive(Debug)]
 pub(crate) struct SharedHosts {
     pub(crate) file: HostFile,

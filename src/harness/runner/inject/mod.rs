@@ -110,7 +110,8 @@ pub(crate) fn drive(
         cluster.controllers().iter().filter_map(Member::address).collect();
     let is_over = AtomicBool::new(false);
     let ((outcome, load), watched) = thread::scope(|scope| {
-        // With a consumer group, watch the coordinator's failover instead of the topic's.
+        // With a consumer group, watch the leader of the offsets topic, which is the group's
+        // coordinator, instead of the leader of the topic under load.
         let topic = if group_run.is_some() { OFFSETS_TOPIC } else { &spec.topic };
         let watch = || leader_watch::watch(&controllers, topic, &is_over);
         let watch = threads::start_in(scope, "leader watch", watch).map_err(RunError::Thread)?;
@@ -126,8 +127,8 @@ pub(crate) fn drive(
     })?;
     watched.notes.into_iter().for_each(|words| injector.note("metadata-log", words));
     let decisions = &watched.decisions;
-    // The load generator's observations of leader changes concern the loaded topic, so they do not
-    // apply when the offsets topic is watched.
+    // The load generator observes only leader changes of the topic under load. Ignore them with a
+    // consumer group, where the offsets topic is watched instead.
     let marks = if group_run.is_some() { &Marks::default() } else { &outcome.leaders };
     let failovers = leader_watch::failovers(injector.losses(), decisions, marks);
     let group = match group_run {

@@ -12,8 +12,8 @@ use crate::kafka::types::BrokerId;
 ///
 /// With `are_apart`, the brokers have a network delay between them, and the first list's leader is
 /// outside the first controller's zone, as most leaders in a real cluster are. Otherwise broker 1
-/// is that leader. The controller would choose the same for its first topic, so results stay
-/// comparable with those of releases that left the choice to the controller.
+/// leads the first list. A controller also lets broker 1 lead its first topic, so results stay
+/// comparable with those of releases that left the assignment to the controller.
 pub(super) fn assignment(cluster: &Cluster, are_apart: bool) -> Vec<Vec<BrokerId>> {
     let zone = |id: &BrokerId| cluster.zones.name(Site::Broker(*id));
     let in_zone_of = |id: &BrokerId, others: &[BrokerId]| {

@@ -44,9 +44,10 @@ impl BlockRun<'_, '_> {
         let workload = &self.run.settings.workload;
         let is_local = self.system.seen().is_some() && self.run.deployment.hosts().is_none();
         let pin = is_local && workload.cluster.pin;
-        // Count the CPUs that local nodes take from the load generator. With pinning they take
-        // none, since this thread is already confined to its own CPUs. Use the highest shard count
-        // of any cell, so that the load generator has the same number of threads in all cells.
+        // Count the CPUs that local nodes leave unavailable to the load generator. With pinning
+        // that is none, since this thread is already confined to its own CPUs. Use the highest
+        // number of shards (event loops for each broker) of any cell, so that the load generator
+        // has equally many threads in all cells.
         let shards = workload.matrix.shards.iter().copied().max().unwrap_or(1);
         let taken = if is_local && !pin { workload.cluster.brokers * shards + 1 } else { 0 };
         let cpus = allowed_cpus().map_or(1, |cpus| cpus.len());
@@ -231,8 +232,8 @@ impl BlockRun<'_, '_> {
                     cpu.restart();
                 }
                 progress.cell_goes_on(now);
-                // If a node exits during setup, the topic never becomes ready, so stop. Under load,
-                // continue and measure the effect.
+                // Stop the load if a node exits during setup, because the topic would never become
+                // ready. If a node exits under load, continue and measure the effect.
                 let setting_up = matches!(now.phase, Phase::Describing | Phase::Connecting);
                 let running = system.check_running();
                 if let (Err(error), false) = (&running, is_reported) {
@@ -265,8 +266,8 @@ impl BlockRun<'_, '_> {
     }
 }
 
-/// Publishes the load's topic and backlog in `gauges` for the safety checks, and returns whether
-/// those checks have asked for the load to stop.
+/// Publishes the load's topic and backlog in `gauges`, for the safety checks that protect an
+/// existing cluster. Returns whether those checks have asked for the load to stop.
 fn report_to(gauges: &LoadGauges, spec: &CellSpec, now: &driver::Progress) -> bool {
     gauges.topic.get_or_init(|| spec.topic.clone());
     if let (LoadMode::OpenLoop { rate, .. }, Phase::Measuring) = (spec.load, now.phase) {

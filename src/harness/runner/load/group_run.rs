@@ -42,8 +42,8 @@ pub(crate) struct GroupRun<'a> {
     paused: Vec<u32>,
     next_snapshot_at: Instant,
     steps: VecDeque<Step>,
-    /// The number of the member that each step affected, keyed by the event's index and the step's
-    /// index within that event.
+    /// The number of the group member that each step of a membership event affected, keyed by the
+    /// event's index and the step's index within that event.
     hit: BTreeMap<(usize, usize), u32>,
     happenings: BTreeMap<usize, Happening>,
 }
@@ -113,7 +113,8 @@ impl<'a> GroupRun<'a> {
         self.steps.front().map(|step| step.at)
     }
 
-    /// Takes the next step. Returns the kind and description of the event, if there was one.
+    /// Performs the next planned change of the group's membership. Returns the kind and the
+    /// description of the change, if there was one.
     ///
     /// # Errors
     /// [`MemberHostError`] if a member cannot be started.

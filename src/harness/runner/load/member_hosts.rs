@@ -218,7 +218,8 @@ impl Processes {
         self.order(Order::Finish, Offers::Policy)?;
         let deadline = Instant::now() + LEAVE_TIMEOUT;
         for child in std::mem::take(&mut self.leaving) {
-            // A member that misses the deadline is killed; its record then has no end time.
+            // A group member that has not exited by the deadline is killed, so its observations do
+            // not show when it left.
             let _ = child.stopped(deadline);
         }
         let mut observed = std::mem::take(&mut self.gone);

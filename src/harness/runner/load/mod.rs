@@ -1,4 +1,5 @@
-//! Runs the cells of a block, one after another, on a running cluster.
+//! Runs a block (the cells of a workload that share a cluster) on its running cluster, one cell
+//! after another.
 
 mod assignment;
 mod driving;
@@ -123,7 +124,7 @@ pub(crate) struct BlockRun<'a, 'b> {
     pub(crate) run: &'a mut Run<'b>,
     pub(crate) system: System,
     pub(crate) repeat: usize,
-    /// Whether the cluster was already under load in an earlier round.
+    /// Whether the cluster has already been under load, because it was kept from an earlier repeat.
     pub(crate) is_warm: bool,
     /// The CPU samples of the current cell.
     pub(crate) cpu: CpuUse,
@@ -133,7 +134,8 @@ pub(crate) struct BlockRun<'a, 'b> {
     pub(crate) clock_history: ClockHistory,
     /// The topic that is kept across repeats, if the current cell reuses one.
     pub(crate) topic: Option<Arc<StandingTopic>>,
-    /// The rule that ends the current cell's load early, once a cell has begun.
+    /// The limits on backlog and records at which the current cell's load is ended early, if it has
+    /// any.
     pub(crate) cutoff: Option<slices::Cutoff>,
 }
 
@@ -166,8 +168,8 @@ impl<'a, 'b> BlockRun<'a, 'b> {
     }
 
     /// Resolves the cell's rate and builds its specification for the load generator. Returns `None`
-    /// if the run was stopped, or if the cell's rate is a percentage of saturation and no rate was
-    /// sustained or the disk lacks room for it.
+    /// if the run was stopped. For a rate that is a percentage of the saturation rate, also returns
+    /// `None` if the search found no sustained rate, or if the disk lacks room for the load.
     pub(crate) fn plan(&mut self, cell: &Cell) -> Result<Option<(Cell, CellSpec)>, RunError> {
         if self.run.is_stopped() || !self.find_saturation(cell)? {
             return Ok(None);
@@ -190,8 +192,8 @@ impl<'a, 'b> BlockRun<'a, 'b> {
                 self.run.progress.note(&saturation::describe(&name, pacing));
                 let spec = cell::probe_spec(workload, planned, pacing, number)?;
                 let spec = self.fit(spec, planned.durability);
-                // The probe's throughput is unknown, so reserve space for a load at maximum
-                // throughput.
+                // The throughput of the saturation search's trial load is unknown, so reserve space
+                // for a load at maximum throughput.
                 let most = workload.planned_cell_bytes(&Cell { pacing: Pacing::Max, ..*planned });
                 self.run.make_room(most)?;
                 self.run.settle();
@@ -244,8 +246,8 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         let settings = &self.run.settings.workload.cluster;
         let is_set = settings.kafka_properties.iter().any(|(name, _)| name == SEGMENT_PROPERTY);
         if self.method().stays_warm && !is_set {
-            // Set the segment size on the topic, because the reused brokers were started with that
-            // of an earlier workload.
+            // Set the segment size on the topic, because the reused brokers were started with an
+            // earlier workload's segment size.
             spec.topic_configs.push(("segment.bytes".into(), settings.segment_bytes.to_string()));
         }
         spec

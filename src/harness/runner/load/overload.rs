@@ -17,7 +17,7 @@ use crate::load::driver::{Phase, Progress};
 /// and so is not enough.
 const SECONDS_IN_A_ROW: u32 = 5;
 /// The backlog, in seconds of load, above which a load that keeps falling behind is ended. It is
-/// twice the backlog that a verdict attributes to a temporary stall.
+/// twice the backlog that the `verdict` command still treats as a temporary stall.
 const BACKLOG_S_MIN: f64 = 1.0;
 /// The fraction of a second's records that must exceed the latency limit for that second to count
 /// as late. The value is a convention.
@@ -65,8 +65,8 @@ impl Overload {
         self.late_seconds = if is_late { self.late_seconds + 1 } else { 0 };
         let is_behind =
             now.due_s - now.acknowledged_s > BACKLOG_S_MIN.max(self.stall_max.as_secs_f64());
-        // The run cannot pass any more once its late records are twice the fraction that is allowed
-        // for the whole run.
+        // Treat the run as failed once the records above the latency limit are twice as many as
+        // `LATE_FRACTION_MAX` allows for its whole planned duration.
         let is_lost = now.late_s > 2.0 * LATE_FRACTION_MAX * planned_s;
         self.is_clear |= (is_behind && self.short_seconds >= SECONDS_IN_A_ROW)
             || (is_lost && self.late_seconds >= SECONDS_IN_A_ROW);

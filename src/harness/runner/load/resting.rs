@@ -76,9 +76,9 @@ impl Run<'_> {
 }
 
 impl BlockRun<'_, '_> {
-    /// Records the load's bytes as freed, so that a cool-down follows, if retention may have
-    /// deleted segments. On remote hosts they always count, because those hosts drop the logs from
-    /// their page caches.
+    /// Counts the bytes that the load wrote as freed if retention may have deleted segments, so
+    /// that the harness waits for the resulting disk stalls to end. On remote hosts the bytes
+    /// always count as freed, because those hosts drop the logs from their page caches.
     pub(super) fn note_freed(&self, cell: &Cell, measured: &Measured) {
         let cluster = &self.run.settings.workload.cluster;
         let of_each_log = measured.counts.sent_batch_bytes / u64::from(cell.partitions.max(1));

@@ -29,10 +29,11 @@ const PROBES_MAX: usize = 9;
 const FINAL_RATIO: f64 = 1.05;
 /// The factor for the first step down from an overloaded rate. Later steps are larger.
 const STEP_DOWN: f64 = 0.88;
-/// The most that a probe may lag behind its schedule and still count as sustained. This must exceed
-/// the duration of a sync.
+/// The most that a trial load may lag behind its schedule if its rate is to count as sustained.
+/// This must exceed the duration of a sync.
 const LAG_MAX: Duration = Duration::from_millis(50);
-/// The most that a probe may lag behind its schedule, as a fraction of the probe's duration.
+/// The most that a trial load may lag behind its schedule if its rate is to count as sustained, as
+/// a fraction of the load's duration.
 const LAG_FRACTION_MAX: f64 = 0.05;
 
 #[derive(Debug, Default)]
@@ -131,8 +132,8 @@ pub(crate) fn search<E>(
     Ok(Some(search.found()))
 }
 
-/// Returns the rate, in records per second, at which `LAG_FRACTION_MAX` of a probe of `duration`
-/// amounts to one record.
+/// Returns the lowest rate that the search tries, in records per second. At this rate, the fraction
+/// `LAG_FRACTION_MAX` of a trial load of `duration` is exactly one record.
 fn least_per_s(duration: Duration) -> u64 {
     let records = 1.0 / LAG_FRACTION_MAX;
     (records / duration.as_secs_f64().max(f64::MIN_POSITIVE)).ceil() as u64

@@ -41,7 +41,8 @@ const WARM_UP_MAX: Duration = Duration::from_secs(2);
 /// The minimum number of warm-up records per partition. The first one creates the logs.
 const WARM_UP_RECORDS: f64 = 2.0;
 /// The backlog, in time behind the schedule, at which a fixed-rate load with a `Cutoff` is
-/// abandoned. The limit is 5 % of the load's duration, or `Cutoff::stall_max`, if either is more.
+/// abandoned. If 5 % of the load's duration or `Cutoff::stall_max` is longer, the longest of the
+/// three applies.
 const BACKLOG_MAX: Duration = Duration::from_secs(8);
 /// How long the backlog may drain after a run with continuous write-back. This is short because
 /// such a run is deliberately overloaded, and only its throughput matters.
@@ -75,8 +76,9 @@ pub(crate) struct Method {
     /// Whether the brokers' files are written back continuously, as the kernel would do under a
     /// sustained load.
     pub(crate) writes_back: bool,
-    /// The latency above which a record is counted as late for its partition's leader. If this is
-    /// set, the cluster is also watched from the client's side.
+    /// The latency above which a record counts as late, and is attributed to its partition's
+    /// leader. If this is set, the harness also polls the cluster's leaders, ISRs and
+    /// responsiveness as a client.
     pub(crate) late_limit: Option<Duration>,
     /// The user's p99 latency limit, from which the threshold for detecting stalls is derived.
     pub(crate) p99_limit: Option<Duration>,
@@ -122,8 +124,8 @@ pub(crate) struct Cutoff {
 }
 
 impl Cutoff {
-    /// Returns the limits for a cell in `mode`. Only the page-cache mode keeps the allowance for
-    /// stalls.
+    /// Returns the limits for a cell in `mode`: unchanged for the page-cache mode, and with
+    /// `stall_max` set to zero for every other mode.
     pub(crate) fn under(self, mode: DurabilityMode) -> Cutoff {
         match mode {
             DurabilityMode::PageCache => self,
@@ -146,7 +148,8 @@ impl Cutoff {
             }
             LoadMode::ClosedLoop { .. } | LoadMode::MaxThroughput => false,
         };
-        // The warm-up's records are not counted, so estimate them by assuming the same rate.
+        // `records_sent` excludes the warm-up, so extrapolate it to the whole elapsed time at the
+        // measured period's rate.
         let sent =
             now.records_sent as f64 * now.elapsed.div_duration_f64(measured.max(spec.warmup));
         now.phase == Phase::Measuring && (is_behind || sent > self.records_max)
@@ -176,7 +179,8 @@ pub(crate) struct Slices {
     pub(crate) rests: CoolDownBudget,
     /// Each cell's topic, by cell index.
     pub(crate) topics: BTreeMap<usize, Arc<StandingTopic>>,
-    /// For each long page-cache run, the time from the end of its load until its data was on disk.
+    /// The time from the end of the load until its data was on disk, for each page-cache cell that
+    /// was measured in one long run.
     pub(crate) write_backs: Vec<Duration>,
     /// The round trips between hosts, which a session measures once.
     pub(crate) between: Option<Vec<Link>>,
@@ -271,15 +275,17 @@ impl BlockRun<'_, '_> {
                 let topic = existing.unwrap_or_else(|| StandingTopic::new(cell.partitions));
                 slices.topics.insert(cell.index, Arc::new(topic));
             }
-            // Skip the warm-up of a load with an agreed start time. That load creates its topic
-            // itself, and the replicas discover the topic while it waits to start.
+            // Skip the topic's warm-up if the load must begin at a fixed time (`start_at`). Such a
+            // load creates its topic itself, and the replicas discover the topic while the load
+            // waits to begin.
             if external.is_some_and(|load| load.start_at.is_some()) {
                 continue;
             }
             let least = WARM_UP_RECORDS * f64::from(cell.partitions) / WARM_UP.as_secs_f64();
             let (rate_per_s, duration) = match (self.system.audited(), cell.pacing.rate_per_s()) {
-                // Kafka or an external cluster may be in use, or far too slow for the cell. Send
-                // only enough records to create the logs, and never exceed the cell's rate.
+                // Kafka or an external cluster may be far too slow for the cell's rate, and an
+                // external one may have other users. Send only enough records to create the logs,
+                // and never exceed the cell's rate.
                 (None, Some(rate)) => (
                     rate.min(least as u64),
                     WARM_UP.mul_f64(least / rate as f64).clamp(WARM_UP, WARM_UP_MAX),

@@ -71,8 +71,8 @@ impl<'a> Subscribers<'a> {
     }
 
     /// Runs the additional consumers while `drive` runs the cell's load, and adds their
-    /// measurements to its outcome. The load generator must publish its progress to the same `Tap`
-    /// that these consumers read.
+    /// measurements to the load's outcome. The load generator must publish its progress to
+    /// `shared.tap`, from which these consumers read it.
     pub(crate) fn beside(
         &self,
         drive: impl FnOnce() -> Result<LoadOutcome, RunError>,

@@ -25,8 +25,8 @@ const WINDOWS: usize = 3;
 /// Latency counts as stable if the highest median of the last `WINDOWS` warm-up loads is at most
 /// this multiple of the lowest.
 const MEDIAN_RATIO_MAX: f64 = 1.1;
-/// The most warm-up windows. If Kafka is not warm by then, the run continues with a warning, and
-/// reports show no ratios to Kafka.
+/// The most short loads (windows) that are run to warm up Kafka. If Kafka is not warm by then, the
+/// run continues with a warning, and reports show no ratios to Kafka.
 const WINDOWS_MAX: usize = 40;
 /// The most warm-up windows if each is shorter than [`WINDOW_SHORT`], as under `--quick`.
 const SHORT_WINDOWS_MAX: usize = 16;
@@ -34,11 +34,12 @@ const WINDOW_SHORT: Duration = Duration::from_secs(5);
 /// The common part of the names of HotSpot's compiler threads, `C1 CompilerThread0` and `C2
 /// CompilerThread0`, after the kernel has truncated them to 15 bytes.
 const COMPILER_THREADS: &str = " CompilerThre";
-/// The largest fraction of a window for which a compiler thread may be runnable in a warm JVM. Each
-/// new topic causes some compilation, whereas a thread with a backlog is runnable all the time.
+/// The largest fraction of a warm-up load's duration for which a JIT compiler thread may be
+/// runnable if the JVM is to count as warm. Each new topic causes some compilation, whereas a
+/// thread with a backlog is runnable all the time.
 const COMPILING_FRACTION_MAX: f64 = 0.5;
-/// The unmeasured time at the start of each window, which covers the delay until a new topic's
-/// followers begin to fetch.
+/// The unmeasured time at the start of each warm-up load, which covers the delay until a new
+/// topic's followers begin to fetch.
 const WINDOW_WARMUP: Duration = Duration::from_secs(1);
 
 /// The measurements of one warm-up window.
@@ -194,7 +195,8 @@ fn why_cold(medians_ns: &[Option<u64>], compiling: f64) -> Option<String> {
     })
 }
 
-/// Whether the medians of the last windows agree. A window without responses never agrees.
+/// Whether the last `WINDOWS` median latencies of the warm-up loads are within a factor of
+/// `MEDIAN_RATIO_MAX`. Returns false if there are fewer, or if one of those loads got no responses.
 fn is_level(medians_ns: &[Option<u64>]) -> bool {
     let Some(first) = medians_ns.len().checked_sub(WINDOWS) else { return false };
     let last: Option<Vec<u64>> = medians_ns[first..].iter().copied().collect();

@@ -26,8 +26,9 @@ const INTERVAL: Duration = Duration::from_millis(50);
 /// so that the total probe rate does not grow.
 const BROKERS_AT_FULL_RATE: usize = 10;
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// The period of a local thread's tick counter. A broker's unresponsive time is limited to the
-/// ticks that passed, so that a pause of this machine is not blamed on a broker.
+/// The interval at which a local thread increments a tick counter. A broker counts as unresponsive
+/// for at most the ticks that were counted meanwhile, so that a pause of this machine is not blamed
+/// on the broker.
 const TICK: Duration = Duration::from_millis(10);
 /// The number of consecutive refused or closed connections after which a broker counts as down.
 const REFUSALS_MAX: u32 = 3;
@@ -135,8 +136,8 @@ fn reply_of(error: &ClientError) -> Option<Reply> {
 
 impl BrokerProbes {
     /// Starts one probe thread for each of `brokers`. `late_limit` is the latency above which a
-    /// record is late. Periods without a response are ignored up to half of that, or up to `TICK`
-    /// if that is longer.
+    /// record is late. A period without a response is recorded only if it is longer than both half
+    /// of `late_limit` and `TICK`.
     pub(super) fn start(
         access: &Access,
         brokers: &[Endpoint],

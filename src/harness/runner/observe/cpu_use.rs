@@ -22,7 +22,8 @@ pub(crate) struct CpuUse {
     first: Option<Sample>,
     last: Option<Sample>,
     samples_threads: bool,
-    /// The remote hosts, if threads are sampled.
+    /// The remote hosts from which CPU samples are requested. It is `None` for a local run, and
+    /// unless `samples_threads` is set.
     hosts: Option<Hosts>,
     /// The first and the latest sample request to each host.
     requests: Vec<Vec<Pending>>,
@@ -74,8 +75,9 @@ impl AroundLoad {
 }
 
 impl CpuUse {
-    /// Creates an empty sampler. `samples_threads` is optional because sampling reads a file for
-    /// each thread, which would affect tail latencies.
+    /// Creates a sampler without samples. With `samples_threads`, it also reads each thread's
+    /// scheduler times. That is optional because reading a file for each thread affects tail
+    /// latencies.
     pub(crate) fn new(samples_threads: bool, hosts: Option<&Hosts>) -> CpuUse {
         let hosts = hosts.filter(|_| samples_threads).cloned();
         CpuUse { samples_threads, hosts, ..CpuUse::default() }
@@ -143,8 +145,8 @@ impl CpuUse {
             *shares.entry(*kernel).or_default() +=
                 names.filter_map(|(name, _)| host.cpus(name)).sum::<f64>() / cpus;
         }
-        // Store the host's CPU utilisation only if there are several machines. With one, it can be
-        // derived from the environment.
+        // Store the host's CPU utilisation only if the run has several machines. With one machine,
+        // a reader can derive it from the processes' CPU use and the result's CPU count.
         if shares.len() > 1 {
             process["host_cpu_share"] = shares[*kernel].into();
         }

@@ -51,8 +51,9 @@ impl Baseline {
         Baseline { system: kind, shards, statuses, holds }
     }
 
-    /// Collects the evidence of the repeat that loaded `topic`. Call it on the load generator's
-    /// thread, whose CPU affinity it records.
+    /// Collects the facts about how the repeat that wrote to `topic` really ran, such as the
+    /// topic's replicas and settings. Call it on the load generator's thread, whose CPU affinity it
+    /// records.
     pub(crate) fn evidence(
         &self,
         system: &System,
@@ -95,7 +96,8 @@ fn broker_statuses(system: &System, kind: SystemKind) -> Statuses {
     }
 }
 
-/// The emulated delays that each process has applied since it started; `None` on a real network.
+/// Returns statistics of the emulated network delays that each process has applied since it
+/// started, or `None` on a real network.
 fn holds(system: &System, statuses: &Statuses) -> Option<Vec<(String, Holds)>> {
     let of_brokers = statuses.iter().filter_map(|(id, status)| {
         Some((format!("broker {id}"), Holds::parse(status.get(delay::STATUS_KEY)?)?))
@@ -113,9 +115,9 @@ fn store_since(before: &Statuses, after: &Statuses) -> StoreEvidence {
         };
         store.failures += increase(FAILURES);
         store.fallback_bytes += increase(FALLBACK_BYTES);
-        // Also keep the last error if the broker only fell back to replicating without the object
-        // store. A broker that gave up on the store in an earlier cell may not have tried it in
-        // this one.
+        // Record the broker's last object store error if a request to the store failed in this
+        // repeat, or if the broker replicated without the store. A broker that gave up on the store
+        // in an earlier cell may have sent it no request in this one.
         if increase(FAILURES) > 0 || (store.last_error.is_none() && increase(FALLBACK_BYTES) > 0) {
             store.last_error = status.get(LAST_ERROR).filter(|error| !error.is_empty()).cloned();
         }
@@ -211,8 +213,8 @@ pub(crate) fn remote_placement(
     let of_host = |(_, host): &(&str, Affinities)| {
         let needs = |name: &String| if name == "controller" { 1 } else { shards };
         let needed: usize = host.cpus.keys().map(needs).sum();
-        // Check for unpinned nodes separately, because a node that is alone on its host shares no
-        // core whether it is pinned or not.
+        // Count an unpinned node as sharing cores explicitly, because `shares_cores` is false for a
+        // node that is alone on its host, whether it is pinned or not.
         (host.cores < needed, host.shares_cores || (!pin && host.is_unconfined), host.cores, needed)
     };
     let (is_short, shares_cores, cores, cores_needed) = hosts.iter().map(of_host).max()?;

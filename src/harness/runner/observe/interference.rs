@@ -12,8 +12,8 @@ use crate::harness::machine::samplers::interference::{Observation, RunProcesses}
 
 const DRIVER: &str = "driver";
 const IO_PRESSURE: &str = "io_pressure_us";
-/// The JSON key of each interference metric, with the key of a detail that is copied from the same
-/// host, if it has one.
+/// The JSON key of each interference metric, whose highest value over all hosts is reported. The
+/// optional second key names a related value that is taken from the host with that highest value.
 const METRICS: [(&str, Option<&str>); 10] = [
     ("steal_percent", Some("steal_level")),
     ("cpu_pressure_us", None),
@@ -70,7 +70,8 @@ impl<'a> Interference<'a> {
         Ok(Interference { here, hosts })
     }
 
-    /// Returns the `contamination` field of the repeat.
+    /// Ends the observation, and returns the JSON object that a result stores as the repeat's
+    /// `contamination`.
     pub(crate) fn finish(self) -> Value {
         let Some(hosts) = self.hosts else { return self.here.finish() };
         let pending = hosts.send(&HostRequest::Observed);

@@ -27,8 +27,8 @@ pub(crate) struct Watched {
 /// Follows the metadata log until `stop` is set, and returns the controller's decisions that
 /// concern the first partition of `topic`.
 pub(crate) fn watch(controllers: &[SocketAddr], topic: &str, stop: &AtomicBool) -> Watched {
-    // Poll a new leader only for elections after this time, since earlier ones are already
-    // complete.
+    // Note when the watch began. A newly elected leader is polled until it knows of its election,
+    // but only for elections after this time, since earlier ones are already complete.
     let begun = clock::now();
     let mut watched = Watched::default();
     let ended = leadership::watch(controllers, topic, stop, &mut |heard| match heard {
@@ -72,7 +72,8 @@ pub(crate) fn failovers(
 ) -> Vec<Failover> {
     let leader_at = |at: MonotonicTime| {
         if decisions.is_empty() {
-            // Without the metadata log, use the leader that the producer knew.
+            // If no decisions were read from the metadata log, take the leader that the producer
+            // had last learned of by the time `at`.
             let before = marks.learned.iter().take_while(|mark| mark.at <= at);
             return before.last().map(|mark| mark.leader);
         }

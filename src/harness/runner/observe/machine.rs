@@ -32,8 +32,8 @@ pub(crate) struct MachineUse {
 }
 
 impl Watch<'_> {
-    /// Passes a progress update to the steady-state test. If that discards the window, returns the
-    /// new length of the warm-up and a note for the user.
+    /// Passes a progress update to the steady-state test. If the test rejects the current measured
+    /// period and adds it to the warm-up, returns the warm-up's new length and a note for the user.
     pub(crate) fn observe(&mut self, now: &Progress<'_>) -> Option<(Duration, String)> {
         let reasons = self.judge.observe(now, |ago| {
             let then = clock::now().0.saturating_sub(ago.as_nanos() as u64);
@@ -60,8 +60,9 @@ impl Watch<'_> {
 }
 
 impl MachineUse {
-    /// Adds the time series from which a verdict estimates what the disks can sustain: their writes
-    /// per second during the `load`, and their bytes and writes during the final `write_back`.
+    /// Adds the time series from which the `verdict` command estimates what the disks can sustain:
+    /// their writes per second during the `load`, and their bytes and writes during the final
+    /// `write_back`.
     pub(crate) fn add_limits(
         &mut self,
         recording: &Recording,

@@ -58,11 +58,12 @@ impl BlockRun<'_, '_> {
         StorageSample { reports, device_bytes, device_flushes }
     }
 
-    /// Records the storage activity since `before`, and returns the brokers' count of overwrites if
-    /// that is known. Does nothing if the brokers report no storage counters.
+    /// Records the storage activity since `before`, and returns the brokers' count of writes over
+    /// existing blocks if that is known. Does nothing if the brokers report no storage counters.
     ///
-    /// Also moves the time of the brokers' event loop stalls into a separate latency stage of
-    /// `outcome`, and gives `watch` the periods in which their logs waited.
+    /// Also moves the time that requests lost to stalls of a broker's event loop into a separate
+    /// latency stage of `outcome`, and gives `watch` the periods in which the brokers' logs held
+    /// writes back.
     pub(crate) fn record_storage(
         &mut self,
         cell: &Cell,

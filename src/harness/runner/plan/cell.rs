@@ -1,5 +1,5 @@
-//! Converts a planned cell to a specification for the load generator, and the load generator's
-//! outcome to a result.
+//! Converts a cell (one combination of the workload's matrix values) to a specification for the
+//! load generator, and the load generator's outcome to a result.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -53,8 +53,9 @@ pub fn spec(workload: &Workload, cell: &Cell, repeat: usize) -> Result<CellSpec,
         warmup: load.warmup,
         duration: load.duration,
         drain_timeout: drain_timeout(workload),
-        // Leave the load generator's own consumer out beside a consumer group, whose measurement it
-        // would disturb, unless there are faults: the check for lost records needs it then.
+        // In a cell with a consumer group, do not run the load generator's own consumer, which
+        // would disturb the group's measurement. With faults it always runs, because the check for
+        // lost records needs it.
         consume: (cell.group.is_none() && load.subscriptions > 0) || !workload.faults.is_empty(),
         keep_history: !workload.faults.is_empty(),
         retry: match load.retry {
@@ -80,8 +81,8 @@ fn drain_timeout(workload: &Workload) -> Duration {
     }
 }
 
-/// Returns the load generator's specification for probe `number` of the saturation search for
-/// `cell`.
+/// Returns the load generator's specification for trial load `number` of the search for the highest
+/// rate that `cell` sustains (its saturation rate).
 ///
 /// # Errors
 /// As [`spec`].
@@ -109,7 +110,8 @@ pub(crate) fn topic(cell: &Cell, repeat: usize) -> String {
 fn load_mode(cell: &Cell) -> Result<LoadMode, RateError> {
     Ok(match cell.pacing {
         Pacing::Open { arrival, .. } | Pacing::Share { arrival, .. } => LoadMode::OpenLoop {
-            // An unresolved percentage of the saturation becomes 0, which is rejected.
+            // If the rate is a percentage of a saturation rate that is not known yet, this passes
+            // 0, which `Rate::per_second` rejects.
             rate: Rate::per_second(cell.pacing.rate_per_s().unwrap_or(0) as f64)?,
             arrivals: match arrival {
                 Arrival::Uniform => Arrivals::Uniform,
@@ -135,8 +137,8 @@ const LOCAL_RETENTION: &str = "local.retention.ms";
 
 /// The settings of the cell's topic.
 pub(crate) fn topic_configs(workload: &Workload, cell: &Cell) -> Vec<(String, String)> {
-    // Set `unclean.leader.election.enable` as well as the strategy, because below the feature level
-    // that adds recovery strategies, only that older key is read.
+    // Set `unclean.leader.election.enable` as well as the unclean recovery strategy, because a
+    // cluster whose feature level predates recovery strategies reads only that older key.
     let strategy = workload.cluster.unclean_recovery;
     let elects_uncleanly = strategy == UncleanRecovery::Proactive;
     let republish = (REPUBLISH, cell.republish.name().to_owned());
@@ -181,7 +183,7 @@ pub use self::CellObservations as Surroundings;
 pub struct CellObservations {
     /// The resource use of each process.
     pub nodes: Vec<schema::Node>,
-    /// The increase of the device's counters.
+    /// The increase of the data disk's I/O counters during the repeat.
     pub device: serde_json::Value,
     /// Why the cell's syncs may not have reached stable storage, if there is doubt.
     pub power_loss_doubt: Option<String>,
@@ -256,7 +258,8 @@ fn failover(failover: &Failover, zero: MonotonicTime) -> schema::Failover {
     }
 }
 
-/// Converts the checker's verdict to its form in a result.
+/// Converts the verdict of the check for lost, duplicated and reordered records to its form in a
+/// result. `promise` lists the guarantees that had to hold.
 pub fn check(promise: Promise, verdict: Verdict) -> schema::Check {
     let named = [
         ("acknowledged", promise.acknowledged),

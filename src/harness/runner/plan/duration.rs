@@ -7,13 +7,13 @@ use crate::config::workload::{Fault, Pacing, Workload};
 use crate::harness::runner::observe::floors::RunFloors;
 use crate::kafka::types::SystemKind;
 
-/// The overhead of one repeat of a cell, for starting its cluster and creating its topic. This and
-/// the next two constants were fitted to the published results.
+/// The overhead of one repeat of a cell, for starting its cluster and creating its topic. This
+/// value, `RECOVERY` and `PROBES` were fitted to the durations of the published runs.
 const SETUP: Duration = Duration::from_millis(300);
 /// The additional time that a repeat with node faults takes for recovery and the audit. Network
 /// faults add none, since a link recovers at once.
 const RECOVERY: Duration = Duration::from_millis(1_200);
-/// The usual number of probes in the search for a saturation rate.
+/// The usual number of trial loads in the search for the highest sustained rate.
 const PROBES: u32 = 6;
 /// A duration of at least this many seconds is given in minutes.
 const IN_MINUTES_FROM_S: u64 = 100;
@@ -24,7 +24,8 @@ const IN_HOURS_FROM_MIN: u64 = 120;
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct ExpectedDuration {
     time: Duration,
-    /// Whether cells end early once they are steady.
+    /// Whether the estimate is only an upper bound, because cells end early once they reach a
+    /// steady state.
     is_upper_bound: bool,
     starts_kafka: bool,
     preconditions: bool,
@@ -64,7 +65,8 @@ impl ExpectedDuration {
         }
     }
 
-    /// Whether the run has a part of unknown length, which the estimate leaves out.
+    /// Whether the estimate omits a step of unknown length: starting and warming up Kafka, or
+    /// preconditioning the disks.
     pub(crate) fn is_incomplete(&self) -> bool {
         self.starts_kafka || self.preconditions
     }

@@ -61,9 +61,9 @@ fn require_shares(
 
 /// Estimates the most bytes that `workload` may write on a machine with `cpus` CPUs.
 ///
-/// A load without a fixed rate is planned at a modest rate, so that small disks are not rejected.
-/// With a fast disk it may write a multiple of that. The multiple is the number of CPUs divided by
-/// twice the load's threads, but at least 1 and at most twice the replication factor.
+/// For a load without a fixed rate, `Workload::required_bytes` assumes a modest rate, so that small
+/// disks are not rejected. A fast machine writes more, so this multiplies that estimate by `cpus /
+/// (2 * load.threads)`, clamped between 1 and twice the replication factor.
 fn bytes_at_most(workload: &Workload, cpus: f64) -> u64 {
     let is_paced = workload.cells().iter().all(|cell| matches!(cell.pacing, Pacing::Open { .. }));
     let most = if is_paced { 1 } else { 2 * workload.cluster.replication_factor };
@@ -94,7 +94,8 @@ pub(crate) fn with_retention(
         workload.fit_retention(BUDGET_BYTES.min(short.free_bytes / 2), fits);
         let has_room = fits(workload);
         if !has_room {
-            // Use the smallest retention, so that the error reports the minimum space required.
+            // No retention limit fits the free space. Choose the smallest, so that the space
+            // check's error reports the minimum that is required.
             workload.fit_retention(0, |_| false);
         }
         let segments = match workload.cluster.segment_bytes {

@@ -27,7 +27,8 @@ use super::cell;
 /// The system under test.
 #[derive(Clone, Debug)]
 pub enum Subject {
-    /// The run starts a new cluster for each block.
+    /// Clusters that the run starts itself, one for each block (a group of cells with the same
+    /// cluster settings).
     Embedded(LaunchOptions),
     /// An existing cluster, given by its bootstrap address and connection settings.
     External(SocketAddr, Access),
@@ -43,7 +44,8 @@ pub struct LaunchOptions {
     pub executable: PathBuf,
     /// Whether to measure the machine's latency floors before and after the cells.
     pub floors: bool,
-    /// If set, the nodes serve metrics on the ports after this one.
+    /// The run's own metrics address, if any. The nodes then serve their metrics on the ports that
+    /// follow its port.
     pub metrics: Option<SocketAddr>,
     /// The jars of Apache Kafka, for workloads that start it.
     pub kafka: Option<Jars>,
@@ -72,7 +74,8 @@ pub enum UnfitError {
     /// fit into locked memory.
     #[error(transparent)]
     Uring(#[from] UringUnavailable),
-    /// The workload varies a factor that is fixed when the external cluster starts.
+    /// The workload's matrix lists several values for a setting that cannot be changed in a running
+    /// external cluster.
     #[error(
         "matrix.{key} lists {count} values: must list the one that the brokers at {bootstrap} run \
          with"
@@ -85,7 +88,8 @@ pub enum UnfitError {
         /// The cluster's bootstrap address.
         bootstrap: String,
     },
-    /// The workload varies a factor whose topic setting the cluster does not support.
+    /// The workload's matrix lists several values for a topic setting that the cluster does not
+    /// support.
     #[error(
         "matrix.{key} lists {count} values: must list one, because the cluster at {bootstrap} does \
          not know the topic setting {setting}"
@@ -142,8 +146,8 @@ impl LaunchOptions {
     /// Makes the checks of [`LaunchOptions::check`] other than for space.
     pub(crate) fn check_support(&self, workload: &Workload) -> Result<(), UnfitError> {
         if self.hosts.is_some() {
-            // Skip the checks of the nodes' requirements, since a remote node reports what it lacks
-            // when it starts.
+            // With remote hosts, do not check this machine for what the nodes need, such as
+            // `O_DIRECT`. A remote node reports what it lacks when it starts.
             check_hosts(workload)?;
             if !uring::is_denied() {
                 uring_available(1)?;
@@ -310,7 +314,8 @@ pub(crate) fn probe_external(
     external.with_brokers()?.within_policy(&name, shape, sample, &settings, wishes.assignment)
 }
 
-/// Checks that the cluster supports the topic setting of every factor that varies.
+/// Checks that the cluster supports every topic setting for which the workload's matrix lists
+/// several values.
 ///
 /// # Errors
 /// [`UnfitError::Untold`].

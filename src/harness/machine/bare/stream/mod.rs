@@ -50,7 +50,7 @@ const FRAME_S: f64 = 1e-3;
 /// without a fixed rate.
 const UNPACED_BYTES_PER_S: f64 = 2e9;
 
-/// The parameters of one run of the reference program.
+/// The parameters of one run of the reference program, which replicates frames without brokers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Load {
     pub(crate) mode: DurabilityMode,

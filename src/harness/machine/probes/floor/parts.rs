@@ -1,4 +1,5 @@
-//! Measures each part of the floor with the simplest possible code, at a steady rate.
+//! Measures each round trip and write that makes up the floor (a lower bound on latency), with the
+//! simplest possible code and at a steady rate.
 
 use std::io::{self, Read, Write};
 use std::path::Path;
@@ -19,8 +20,8 @@ use crate::harness::machine::{DirectIo, direct_io};
 /// The approximate size of a Produce response for one partition, in bytes.
 const ANSWER_BYTES: usize = 64;
 
-/// The number of unmeasured operations at the start of each part, which warm up connections, caches
-/// and extents.
+/// The number of unmeasured operations before each kind of round trip or write is timed. They warm
+/// up connections, caches and extents.
 const WARM_UP_COUNT: u64 = 10;
 
 /// The block size of writes in the buffered modes, in bytes. It is one page, because a sync writes

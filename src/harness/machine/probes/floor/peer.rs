@@ -62,8 +62,8 @@ fn answer_forever(fd: i32, request_bytes: usize, answer_bytes: usize, buffer: &m
             }
             received += count as usize;
         }
-        // SAFETY: the buffer holds at least `answer_bytes`; a socket that takes less ends the peer
-        // at its next read, since the requester then waits for the rest.
+        // SAFETY: the buffer holds at least `answer_bytes`. A short write is memory-safe too; it
+        // only leaves the requester waiting for the missing bytes.
         unsafe { libc::write(fd, buffer.as_ptr().cast(), answer_bytes) };
     }
 }

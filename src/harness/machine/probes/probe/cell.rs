@@ -38,7 +38,7 @@ pub struct ProbeCell {
     pub fio: Option<FioCell>,
 }
 
-/// The results of fio for one cell, as medians over its rounds.
+/// The results of fio for one durability mode and write size, as medians over its rounds.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct FioCell {
     /// The writes per second, each including its sync.

@@ -21,7 +21,8 @@ const HEADLINE_DURATION_MAX: Duration = Duration::from_secs(30);
 /// The most writes in one row, which bounds the memory for their latencies.
 const WRITES_MAX: usize = 1_000_000;
 
-/// The conditions under which a row, or one round of it, ends.
+/// The limits on time and writes that end the measurement of one row of a latency table, or of one
+/// round of that row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Length {
     duration_min: Duration,
@@ -31,7 +32,8 @@ pub(super) struct Length {
 }
 
 impl Length {
-    /// Returns the length of an ordinary row. `chosen` is the user's duration, if there is one.
+    /// Returns the limits for measuring a row of a latency table, except for the first row of
+    /// appends. `chosen` is the user's duration, if there is one.
     pub(super) fn of_row(chosen: Option<Duration>) -> Length {
         chosen.map_or(Length::until_p99(DURATION_MIN, DURATION_MAX), Length::exactly)
     }
@@ -56,7 +58,8 @@ impl Length {
         }
     }
 
-    /// Returns the length of each of `rounds` rounds, which share the row's writes and time limit.
+    /// Returns the limits for one of `rounds` rounds, among which the row's minimum number of
+    /// writes and its maximum duration are divided.
     pub(super) fn per_round(self, rounds: u32) -> Length {
         Length {
             writes_min: self.writes_min.div_ceil(rounds as usize),

@@ -74,7 +74,8 @@ pub(crate) struct Settings {
     pub(crate) row_duration: Option<Duration>,
 }
 
-/// A [`Probe`], whose rows are overwrites, together with the rows of appends.
+/// The results of `ackmark probe`: a [`Probe`], which holds the latencies of overwrites, together
+/// with the latencies of appends.
 #[derive(Debug)]
 pub(crate) struct Report {
     probe: Probe,
@@ -253,7 +254,7 @@ impl Probe {
     }
 }
 
-/// The directory, the file and the options that all cells of one probe share.
+/// The directory, the file and the options that all measurements of one probe share.
 struct Site<'a> {
     directory: &'a Path,
     path: PathBuf,

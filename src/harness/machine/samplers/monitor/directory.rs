@@ -69,8 +69,8 @@ impl Directory {
         let capacity_bytes = sensors.as_ref().and_then(Sensors::capacity_bytes);
         let mut write_through = sensors.as_ref().map(Sensors::write_through).unwrap_or_default();
         if write_through.is_empty() {
-            // Fall back to the device's own mode, because a container may not see the devices below
-            // it.
+            // No device in the stack reports `write through`. Check the top device's effective
+            // cache mode too, because a container may not see the devices below it.
             let dropping = device.iter().filter(|device| device.drops_flushes());
             write_through.extend(dropping.map(|device| device.name.clone()));
         }

@@ -117,8 +117,8 @@ impl StallSampler {
         })
     }
 
-    /// Stops sampling and returns the collected evidence. The caller must add what the brokers
-    /// themselves report.
+    /// Stops sampling and returns the samples and the machine's pauses. The fields of `Evidence`
+    /// that come from the brokers' own reports are left for the caller to fill in.
     pub(crate) fn finish(self) -> Evidence {
         drop(self.running);
         let delays = self.pauses.finish();
@@ -172,8 +172,9 @@ impl Sampler {
             }
             let stalled = now.since(stalled_since.unwrap_or(now));
             gap = (stalled / 4).max(self.budget.wait(now)).clamp(poll, gap_max);
-            // Compute the next wake-up from the sample's CPU time, so that any time for which
-            // sampling was blocked also counts as lateness.
+            // Compute when the next sample is due from this sample's CPU time rather than its wall
+            // time, so that time in which the sampler was blocked counts as lateness of the next
+            // one.
             due = now.plus(busy + gap);
         }
         let (last, _) = self.take(clock::now().since(due), false);
@@ -243,8 +244,9 @@ impl Budget {
 struct Kept {
     stalls: Vec<Vec<Sample>>,
     size: usize,
-    /// An evenly thinned selection of the other samples from between stalls. These serve as
-    /// evidence for stalls that end before they can be sampled.
+    /// An evenly thinned selection of the samples from between stalls, apart from those that
+    /// directly precede a stall in `stalls`. They serve as evidence for stalls that end before they
+    /// can be sampled.
     baselines: Vec<Sample>,
     thinning: Thinning,
 }

@@ -120,7 +120,8 @@ fn is_stopped(turns: u64) -> bool {
 fn oversleep(slept_ns: Range<u64>, period_ns: u64, queued_ns: u64) -> Option<Range<u64>> {
     let due_ns = slept_ns.start + period_ns;
     let late_ns = slept_ns.end.saturating_sub(due_ns + queued_ns);
-    // On average, a long pause began half a period before the timer was due.
+    // Start the pause up to half a period before the timer was due, because it may have begun at
+    // any time during the sleep.
     (late_ns >= LATE_MIN_NS).then(|| due_ns - late_ns.min(period_ns / 2)..due_ns + late_ns)
 }
 

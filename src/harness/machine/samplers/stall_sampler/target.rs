@@ -24,8 +24,8 @@ pub(super) struct Target {
     broker: Option<BrokerId>,
     /// The process's directory in /proc.
     directory: PathBuf,
-    /// The process's threads by id. The value is `None` for a thread that is not sampled because no
-    /// record ever waits for it.
+    /// The process's threads by id. The value is `None` for a thread that is not sampled because it
+    /// cannot delay a produced record.
     tasks: HashMap<u32, Option<Task>>,
     /// The link count of the process's `task` directory, which changes with the number of threads
     /// and so shows when to list them again.

@@ -22,8 +22,8 @@ pub(super) fn for_fault(kind: FaultKind) -> Option<(String, String)> {
     }
 }
 
-/// Applies the fault `how` to the bucket of `zone` on every running broker, and returns when the
-/// last one confirmed. A paused broker applies it when it resumes.
+/// Applies the fault `how` to the bucket of `zone` on every running broker, and returns the time at
+/// which the last broker confirmed it. A paused broker applies the fault when it resumes.
 ///
 /// # Errors
 /// A broker rejected the command.

@@ -322,8 +322,8 @@ impl<'a> Injector<'a> {
         Ok((at, Affected::Node(id), format!("{name} {done}").replace(" :", ":")))
     }
 
-    /// Returns the setting that a fault of `kind` changes, with the workload's own value, or `None`
-    /// if the fault changes no setting.
+    /// Returns the cluster setting that a fault of `kind` changes, with the value that the workload
+    /// configures for it. Returns `None` if the fault changes no setting.
     fn configured_setting(&self, kind: FaultKind) -> Option<Setting<'a>> {
         match Setting::for_fault(kind, self.roles.topic)? {
             Setting::MinIsr { topic, .. } => {

@@ -93,9 +93,9 @@ impl<'a> Judge<'a> {
             .then(|| format!("shorter than {ROUNDS} rounds of {}", show_duration(round)))
     }
 
-    /// Processes a progress update. If the window turns out not to be steady, extends the warm-up
-    /// past it and returns the reason. `written` returns the device counters as they were a given
-    /// time ago.
+    /// Processes a progress update of the load. If the measured period (the window) turns out not
+    /// to be steady, makes it part of the warm-up and returns the reason. `written` returns the
+    /// device counters as they were a given time ago.
     pub(crate) fn observe(
         &mut self,
         now: &Progress<'_>,
@@ -131,8 +131,9 @@ impl<'a> Judge<'a> {
         Some(reasons.join("; "))
     }
 
-    /// Returns the names of the thresholds, such as a segment roll, that the load has passed after
-    /// `elapsed`. Warm-up records are not counted, so they are estimated from the window's rate.
+    /// Returns the names of the thresholds, such as the first segment roll, that the load has
+    /// passed after `elapsed`. The load generator does not count warm-up records, so their number
+    /// is estimated from `records_per_s`.
     fn crossed(
         &self,
         elapsed: Duration,
@@ -174,8 +175,8 @@ impl<'a> Judge<'a> {
         all.into_iter().filter_map(|(name, is_crossed)| is_crossed.then_some(name)).collect()
     }
 
-    /// Returns the reasons why the window is not steady, of which there are none if it is.
-    /// `devices` are the counters at the window's start.
+    /// Returns the reasons why the measured period is not in a steady state, or an empty list if it
+    /// is. `devices` are the device counters at the start of that period.
     fn reasons(&self, records_per_s: f64, devices: &[Written]) -> Vec<String> {
         if self.rounds.len() < ROUNDS as usize {
             return vec![
@@ -187,8 +188,9 @@ impl<'a> Judge<'a> {
             rounds::unevenness(&self.rounds, tracks_latency).into_iter().collect();
         let crossed = self.crossed(self.warmup, records_per_s, devices);
         let mut missing = vec![SEGMENT_ROLL];
-        // Require write-back to have begun only if there are device counters to confirm it. Without
-        // counters, the window can be steady only with `load.device_cache_bytes = 0`.
+        // Require the kernel's write-back to have begun only if there are device counters to
+        // confirm it. Without counters, the measured period can count as steady only with
+        // `load.device_cache_bytes = 0`.
         if !devices.is_empty() {
             missing.push(WRITE_BACK);
         }
@@ -223,8 +225,9 @@ impl<'a> Judge<'a> {
         if !self.rounds.is_empty() && self.cell.acks == Acks::Leader {
             reasons.extend(follower_lag(&acknowledged.response, &committed.response, self.window));
         }
-        // Check for unsent records too. A backlog that has grown for hours changes little within
-        // one window, so its latency can look stable.
+        // A repeat that left records unsent is not steady, even with stable latency. A backlog that
+        // has grown for hours changes little within one measured period, so its latency can look
+        // stable.
         if reasons.is_empty() && outcome.counts.records_unsent > 0 {
             reasons.push("the rate was not sustained".to_owned());
         }

@@ -1,4 +1,5 @@
-//! Splits a window into rounds and applies SNIA's steady-state criterion to them.
+//! Splits a measured period into sub-intervals (rounds), and applies SNIA's steady-state criterion
+//! to them.
 
 use std::time::Duration;
 

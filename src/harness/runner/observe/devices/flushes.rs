@@ -9,8 +9,9 @@ use crate::kafka::types::cold::ColdCollect;
 use crate::kafka::types::{Acks, DurabilityMode, LogLayout, Preparation};
 
 impl Devices {
-    /// Returns the reason to doubt that the initial probe's trial syncs would survive a power loss,
-    /// if there is one. The doubt applies to every cell in a syncing mode.
+    /// Returns the reason to doubt that synced writes survive a power loss, if the trial syncs at
+    /// the start of the run gave one for any data directory. The doubt applies to every cell whose
+    /// durability mode syncs.
     pub(super) fn trial_doubt(&self) -> Option<String> {
         let mut data = self.volumes().filter(|(_, volume)| !volume.is_journals());
         data.find_map(|(host, volume)| Some(located(host, volume, volume.probe.doubt.clone()?)))
@@ -42,8 +43,8 @@ impl Recording {
                 |(_, volume)| if in_journals { volume.is_journals() } else { volume.brokers > 0 },
             )
             .collect();
-        // Unless every broker must sync every record, only the total over all devices can be
-        // checked.
+        // Each device's flush count can be checked separately only if every broker must sync every
+        // record. Otherwise only the total over all devices is checked.
         let is_of_each = cell.acks == Acks::All
             && cluster.replication_factor == cluster.brokers
             && workload.faults.is_empty();

@@ -103,7 +103,8 @@ impl Host {
     }
 
     /// Describes each group of brokers that share a disk, as in `2 brokers on dm-0`. `brokers` is
-    /// the cluster's size, which applies to the journal directory.
+    /// the number of brokers in the cluster, all of which share the journal directory if there is
+    /// one.
     fn shared(&self, brokers: usize) -> Vec<String> {
         let mut groups = Vec::new();
         let mut rest: Vec<&Volume> =
@@ -157,8 +158,8 @@ pub(crate) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
         }));
         devices.hosts.push(host);
     }
-    // If floors (latency bounds) are wanted, also time a synced write in each directory when there
-    // are several or they are remote, since the floors cover only one local directory.
+    // If the run measures floors (lower bounds on latency), those cover only one local directory.
+    // With several or remote data directories, therefore time a synced write in each.
     let speed = launch.floors && (hosts.is_some() || devices.volumes().count() > 1);
     devices.probe(workload, speed)?;
     warnings.iter().for_each(|warning| run.progress.note(warning));
@@ -185,8 +186,8 @@ impl Devices {
         self.hosts.iter().flat_map(|host| host.volumes.iter().map(move |volume| (host, volume)))
     }
 
-    /// Returns each warning about the directories that hold logs or journals once, with all the devices
-    /// or directories that it concerns.
+    /// Returns the warnings about the directories that hold logs or journals. Each distinct warning
+    /// appears once, and names all the devices or directories that it concerns.
     fn directory_warnings(&self) -> Vec<Warning> {
         let mut write_through = BTreeSet::new();
         let mut paths_of: BTreeMap<Warning, Vec<&str>> = BTreeMap::new();
@@ -208,8 +209,9 @@ impl Devices {
         of_devices.into_iter().chain(located).collect()
     }
 
-    /// Returns, for each directory that takes the brokers' appends, whether its file system is
-    /// copy-on-write. With `has_journal`, that is the separate journal directory if there is one.
+    /// Returns, for each directory to which the brokers append, whether its file system is
+    /// copy-on-write. With `has_journal`, only the separate journal directory is considered, if
+    /// there is one.
     pub(crate) fn copy_on_write(&self, has_journal: bool) -> Vec<bool> {
         let volumes = || self.volumes().map(|(_, volume)| volume);
         let is_apart = has_journal && volumes().any(Volume::is_journals);

@@ -68,9 +68,9 @@ pub(crate) fn precondition(run: &mut Run<'_>) -> Result<(), ClusterError> {
     Ok(())
 }
 
-/// Returns the bytes that preconditioning must leave free: enough for two clusters and the
-/// journals. A rate that is a percentage of the still unknown saturation rate is planned as maximum
-/// throughput.
+/// Returns the bytes that preconditioning must leave free: enough for the logs of two clusters,
+/// plus the journals. A cell whose rate is a percentage of the still unknown saturation rate is
+/// assumed to run at maximum throughput.
 fn reserved_bytes(workload: &Workload) -> u64 {
     let mut most = workload.clone();
     for pacing in most.matrix.pacings.iter_mut().filter(|pacing| pacing.percent().is_some()) {

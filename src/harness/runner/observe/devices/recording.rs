@@ -61,7 +61,8 @@ impl Track {
         }
     }
 
-    /// The increase of a counter from the first sample to the last one up to `until`.
+    /// Returns the increase of the counter of `device` that `of` selects, from the first sample to
+    /// the last one taken at or before `until`.
     fn total(
         &self,
         device: &str,

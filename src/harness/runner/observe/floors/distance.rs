@@ -27,8 +27,9 @@ pub(crate) fn crossings(
     Crossings { leader: lower_median(leader), all: lower_median(all) }
 }
 
-/// Adds the emulated round trips between zones to `floor`. Uses the lowest count among `repeats`,
-/// so that the floor stays a lower bound for all of them.
+/// Adds the emulated round trips between zones to `floor`, a lower bound on latency. `repeats`
+/// yields each repeat's number of such round trips, and the lowest is used so that the bound holds
+/// for all repeats.
 pub(crate) fn with_distance(
     mut floor: Floor,
     acks: Acks,

@@ -36,8 +36,8 @@ const RATE_PER_S_MAX: u32 = 4_000;
 /// `PART_MAX` is the longest.
 const PART_MIN: Duration = Duration::from_millis(100);
 const PART_MAX: Duration = Duration::from_secs(1);
-/// Each component of a floor is measured for a cell's measured period divided by this number,
-/// within `PART_MIN` and `PART_MAX`.
+/// Each round trip or write that makes up a latency floor is timed for the cell's measured period
+/// divided by this number, but for at least `PART_MIN` and at most `PART_MAX`.
 const PART_DIVISOR: u32 = 10;
 
 /// The floors (lower bounds on latency) of a run, with one measurement for each rate, batch size
@@ -49,8 +49,8 @@ pub struct RunFloors {
     /// The observed batching of each cell, by cell index. The list is empty before the cells have
     /// run.
     batching: Vec<Option<Batching>>,
-    /// The object store's PUT and GET times, for each store profile and object size that followers
-    /// read.
+    /// The object store's PUT and GET times, for each combination of store profile and object size
+    /// in the cells that replicate through the store.
     objects: Vec<ObjectFloor>,
 }
 
@@ -247,8 +247,9 @@ impl RunFloors {
         }
     }
 
-    /// Adds the object store's latency to `floor`: half the upload interval, a PUT, the
-    /// notification of the brokers if there is one, and a GET.
+    /// Adds the object store's latency to `floor`, a lower bound on latency: half the upload
+    /// interval, a PUT and a GET. With `Replication::RemoteWalTopic`, also adds one replicated
+    /// page-cache write, which announces the object to all brokers.
     fn with_object(
         &self,
         mut floor: schema::Floor,

@@ -29,7 +29,9 @@ pub(super) struct ObjectSettings {
 }
 
 impl ObjectSettings {
-    /// Returns `None` if acknowledgements do not wait for objects, or the object size is unknown.
+    /// Returns the settings for timing the object store as `cell` uses it. Returns `None` if the
+    /// cell's acknowledgements do not wait for the store, or if it has no fixed rate from which the
+    /// object size follows.
     pub(super) fn of(workload: &Workload, cell: &Cell, duration: Duration) -> Option<Self> {
         let reads_objects = cell.cluster.replication.has_store();
         let rate_per_s = cell.pacing.rate_per_s().filter(|_| reads_objects)?;
@@ -96,7 +98,7 @@ impl ObjectFloor {
         Ok(ObjectFloor { settings, put, get })
     }
 
-    /// Pools the samples of both measurements.
+    /// Returns this measurement with the PUT and GET times of `later` added to its own.
     pub(super) fn merged(self, later: ObjectFloor) -> ObjectFloor {
         let (put, get) = (self.put.merged(later.put), self.get.merged(later.get));
         ObjectFloor { put, get, ..self }
