@@ -28,7 +28,8 @@ impl Connections {
     fn of(config: &BrokerConfig) -> Connections {
         let files_each = match config.engine {
             EngineKind::Uring => 1,
-            // The socket, and a second descriptor for operations that glommio lacks.
+            // A connection takes its socket, and a second descriptor for operations that glommio
+            // lacks.
             EngineKind::Glommio => 2,
         };
         let is_asked = config.connections_max < i32::MAX as usize;
@@ -95,7 +96,7 @@ impl OpenReplicas {
         self.unserved.fetch_sub(1, Ordering::Relaxed);
     }
 
-    /// Returns whether no replica on any shard is unserved, that is, failed to open for lack of
+    /// Returns whether all of the broker's replicas could be opened: none has failed for lack of
     /// file descriptors or disk space.
     pub(crate) fn are_complete(&self) -> bool {
         self.unserved.load(Ordering::Relaxed) == 0

@@ -16,7 +16,7 @@ use crate::config::node::LogConfig;
 use crate::kafka::types::{DurabilityMode, Flush, LeaderEpoch, MonotonicTime, Offset, ProducerId};
 use crate::runtime::engine::{Io, OperationId};
 
-/// A partition log that counts as an open replica while it has files open.
+/// A partition log that counts against the broker's open-file limit while it has files open.
 pub(crate) struct Log {
     pub(super) log: PartitionLog,
     /// The broker's log configuration, without the topic's overrides.
@@ -81,7 +81,7 @@ impl Log {
                 copy.display()
             )),
             Err(error) => {
-                // A partial copy would hold on to the space that the log needs.
+                // Remove the partial copy, which would hold on to disk space that the log needs.
                 let _ = std::fs::remove_dir_all(&copy);
                 (self.warn)(format_args!(
                     "{}: truncated without a copy: {error}",

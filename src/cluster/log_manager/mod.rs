@@ -52,7 +52,8 @@ pub(crate) struct LogManager {
     /// The current leader epoch, according to the metadata, of the partition whose log is opened
     /// next. A higher epoch in that log may be damage.
     expected_epoch: LeaderEpoch,
-    /// The counts of open and unserved replicas, which all shards share.
+    /// The broker-wide counts of the replicas that are open and of those that could not be opened,
+    /// which all shards share.
     open: OpenReplicas,
     /// The replicas that could not be opened for lack of file descriptors or disk space.
     unserved: BTreeSet<TopicPartition>,
@@ -220,7 +221,8 @@ impl LogManager {
         Ok(Opened::NotServed)
     }
 
-    /// Removes `id` from the unserved replicas, and returns whether it was among them.
+    /// Removes `id` from the replicas that could not be opened for lack of file descriptors or disk
+    /// space, and returns whether it was among them.
     fn forget_unserved(&mut self, id: TopicPartition) -> bool {
         let was_unserved = self.unserved.remove(&id);
         if was_unserved {
@@ -264,9 +266,9 @@ impl LogManager {
         self.storage.commit(io, ready)
     }
 
-    /// Retries moving logs to `stray/` that a full disk kept in place, and schedules the next
-    /// retry. The shard itself retries the unserved replicas before each commit, so they only need
-    /// the deadline.
+    /// Retries moving the logs to `stray/` that a full disk kept in place, and sets the time of the
+    /// next retry. Replicas that could not be opened only need that time to be set, because the
+    /// event loop itself retries them before each commit.
     fn retry(&mut self, io: &mut dyn Io) -> Result<(), StorageError> {
         let began = io.now();
         if self.retry_at.is_some_and(|at| began < at) {
@@ -294,7 +296,8 @@ impl LogManager {
         self.storage.deadline().into_iter().chain(self.retry_at).min()
     }
 
-    /// Handles the completion of an operation that [`ShardStorage::owns`].
+    /// Handles the completion of a journal write, which is an operation for which
+    /// [`ShardStorage::owns`] is true.
     pub(crate) fn written(&mut self, operation: OperationId, result: io::Result<()>) {
         self.storage.written(operation, result);
     }
@@ -389,7 +392,8 @@ impl LogManager {
             Err(error) if capacity::remedy(&error).is_some() => self.open.add_unserved(),
             started => vouched.extend(started.err().map(Err)),
         }
-        // After any failure the journal keeps its entries for the next start.
+        // Close the journal only if nothing has failed so far. Otherwise it keeps its entries, and
+        // the next start replays them.
         if vouched.iter().all(Result::is_ok) {
             vouched.extend(self.storage.close(io).err().map(Err));
         }

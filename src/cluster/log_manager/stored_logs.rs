@@ -20,7 +20,8 @@ pub(super) const STRAY_DIRECTORY: &str = "stray";
 /// reassignment that added a replica to this broker lies below the highest such offset.
 const ADDED_PREFIX: &str = "replica-added-at.";
 
-/// One shard's list of stored logs.
+/// The logs in the data directory that belong to one shard (a broker's event-loop thread) and are
+/// not open.
 pub(super) struct StoredLogs {
     data_dir: PathBuf,
     directories: BTreeMap<TopicPartition, PathBuf>,
@@ -46,7 +47,8 @@ impl StoredLogs {
             has_strays: data_dir.join(STRAY_DIRECTORY).is_dir(),
             superseded: SupersededLogs::default(),
             adding: BTreeMap::new(),
-            // Read the markers now, before another shard can write a higher one.
+            // Read the `replica-added-at` marker files now, before another shard can write one with
+            // a higher offset.
             last_added_at: addition_marks(data_dir).max().unwrap_or(Offset::ZERO),
             warn,
         }
@@ -122,8 +124,9 @@ impl StoredLogs {
         self.has_strays && !self.adding.contains_key(&id) && self.stray_path(id).is_dir()
     }
 
-    /// Durably records that replicas were added up to `metadata_end`. This blocks for one directory
-    /// sync per batch of metadata that adds replicas.
+    /// Durably records, in a marker file's name, that reassignments have added replicas to this
+    /// broker up to the metadata offset `metadata_end`. This blocks for one directory sync per
+    /// batch of metadata that adds replicas.
     fn mark_addition(&mut self, metadata_end: Offset) -> Result<(), StorageError> {
         if metadata_end <= self.last_added_at {
             return Ok(());
@@ -133,7 +136,8 @@ impl StoredLogs {
         fs::File::create(&path).map_err(|source| StorageError::Io { action, path, source })?;
         storage::sync_directory(&self.data_dir)?;
         for older in addition_marks(&self.data_dir).filter(|offset| *offset < metadata_end) {
-            // Another shard may have removed it, and one that stays does no harm.
+            // Ignore a failure: another shard may have removed the older marker file, and one that
+            // stays does no harm.
             let _ = fs::remove_file(path_of(older));
         }
         self.last_added_at = metadata_end;
@@ -210,8 +214,8 @@ impl StoredLogs {
         Ok(())
     }
 
-    /// Lists `directory` among the logs that are not open again, after `claim` removed it and
-    /// opening the log failed.
+    /// Puts `directory` back on the list of logs that are not open. `claim` took it off that list,
+    /// but opening the log then failed.
     pub(super) fn release(&mut self, id: TopicPartition, directory: &Path) {
         if directory.is_dir() && !self.postponed.contains_key(directory) {
             self.directories.insert(id, directory.to_owned());

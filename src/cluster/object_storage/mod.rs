@@ -24,7 +24,7 @@ use bytes::Bytes;
 
 use self::object::Life;
 
-/// A shard's request to the object store.
+/// A request from a shard (a broker's event-loop thread) to the object store.
 #[derive(Debug)]
 pub enum Request {
     /// Create an object. Its key must never be used for different contents.

@@ -29,7 +29,7 @@ const GET_TIMEOUT: Duration = Duration::from_millis(500);
 /// The number of attempts of a GET before it fails.
 const GET_ATTEMPTS: u32 = 3;
 
-/// A [`Request::Get`] with this key reads nothing, and succeeds if the bucket is reachable.
+/// A [`Request::Get`] with this key reads no object, and succeeds if the bucket is reachable.
 pub(crate) const BUCKET_ITSELF: &str = "";
 
 /// The callback that receives an answer.
@@ -48,7 +48,7 @@ pub struct Buckets {
     pub faults: Arc<BucketFaults>,
 }
 
-/// A handle for sending requests to the thread.
+/// A handle for sending requests to the thread that does a broker's object store I/O.
 #[derive(Clone, Debug)]
 pub struct Service(UnboundedSender<(Request, Reply)>);
 
@@ -83,7 +83,8 @@ impl Service {
     }
 }
 
-/// Blocks on a store operation. A run uses it for setup and cleanup.
+/// Blocks on an object store operation. A benchmark run uses this to set up and clean up its
+/// buckets.
 ///
 /// # Errors
 /// Fails if the operation fails or no runtime can be created.
@@ -136,8 +137,8 @@ impl Store {
             }
             Request::Get { number, zone, key, range } => {
                 let mut result = Err(StoreError::Failed("not asked".to_owned()));
-                // Without named zones each broker counts as its own zone, and reads only other
-                // brokers' objects.
+                // Without named zones, every read counts as crossing zones: each broker counts as
+                // its own zone, and reads only other brokers' objects.
                 let is_far = zone.is_none() || zone != self.buckets.zone;
                 for _ in 0..GET_ATTEMPTS {
                     let get = self.get_once(zone.as_deref(), &key, range.clone());

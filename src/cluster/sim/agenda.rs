@@ -33,7 +33,8 @@ pub(crate) enum Event {
     Wake(Node),
     /// An event loop's I/O operation completes.
     Done(Node, engine::Event),
-    /// An event loop's operation on a file of the real storage code is executed and completes.
+    /// A read, write or sync that the real storage code submitted on this event loop is executed
+    /// and completes.
     Transfer(Node, Transfer),
     /// A background job of a process runs.
     Job(Node, u64),
@@ -45,7 +46,7 @@ pub(crate) enum Event {
     StartBroker(BrokerId),
     /// The node that owns this end of a connection times out, and closes it.
     GiveUp(ConnectionId),
-    /// The metadata log is committed up to the offset. The number is the controller's incarnation;
+    /// The metadata log is committed up to the offset. The `u64` is the controller's incarnation;
     /// the event is ignored if the controller has restarted since.
     Commit(u64, Offset),
     /// A client takes its next action.
@@ -125,7 +126,7 @@ fn peer(end: ConnectionId) -> ConnectionId {
 }
 
 impl Agenda {
-    /// Creates an empty agenda.
+    /// Creates a schedule without any events or connections.
     pub fn new(options: NetworkOptions) -> Agenda {
         Agenda {
             queue: Queue::new(),
@@ -305,7 +306,7 @@ impl Agenda {
         self.options.store_fails_per_mille
     }
 
-    // --- loops -----------------------------------------------------------------------------------
+    // --- event loops -----------------------------------------------------------------------------
 
     /// Delivers messages from one shard to others, in order.
     pub fn post(&mut self, random: &mut Random, node: Node, mail: Vec<(ShardId, Message)>) {

@@ -33,7 +33,8 @@ use crate::kafka::types::{
 use crate::runtime::engine::Io;
 use crate::runtime::measure::traffic::Traffic;
 
-/// A shard's simulated environment.
+/// The simulated environment (logs, clock and outgoing messages) of one shard, which is an event
+/// loop of a broker.
 pub(super) struct SimEnv {
     config: Arc<BrokerConfig>,
     /// The logs of this shard's partitions that are not open.
@@ -95,8 +96,8 @@ impl ShardEnv for SimEnv {
             let log = stored.open_log(id, &mut self.disks, io)?.map(Box::new);
             return Ok(log.map_or(Opened::NotServed, |log| Opened::Log(SimLog::Stored(log))));
         }
-        // Real log directories are named by topic name, so the log of an older topic of that name
-        // would be in the way. The model fails in the same case.
+        // Real log directories are named by topic name, so the log of a deleted topic of that name
+        // would be in the way. Make opening an in-memory model log fail in that case too.
         let is_in_the_way = |other: &&TopicPartition| {
             is_under_load(other.topic) && other.topic != id.topic && other.partition == id.partition
         };
@@ -134,13 +135,15 @@ impl ShardEnv for SimEnv {
         stored.logs.delete_stored_log(id)
     }
 
-    /// Only runs on real storage get here. Runs with model logs take no metadata snapshots and lose
-    /// no committed metadata, so a broker never has a log of an unknown topic.
+    /// Moves the unopened log of `id`, whose topic the controllers do not know, to `stray/`. Only
+    /// runs on real storage get here: runs with in-memory model logs take no metadata snapshots and
+    /// lose no committed metadata, so they never have such a log.
     fn set_stored_log_aside(&mut self, id: TopicPartition) -> Result<(), HostError> {
         let Some(stored) = &mut self.stored else {
             unreachable!("{id:?} is taken for a log of an unknown topic")
         };
-        // The simulated metadata log loses nothing, so the replica is obsolete.
+        // The simulated metadata log loses nothing, so the unknown replica is obsolete and its
+        // records need not survive.
         stored.give_up(id, &mut self.disks);
         stored.logs.set_stored_log_aside(id)
     }

@@ -14,7 +14,7 @@ use crate::kafka::types::{BrokerId, Offset, TopicPartition};
 
 /// All controllers and brokers of a run.
 pub struct Cluster {
-    /// All voters; one is active.
+    /// All voters of the metadata quorum, one of which is the active controller.
     pub controllers: Controllers,
     /// All brokers, running or not.
     pub brokers: Vec<Broker>,
@@ -31,8 +31,8 @@ impl Cluster {
         self.brokers.iter().position(|broker| broker.id() == id)
     }
 
-    /// Returns the event loop that accepts a connection to `address`: a random shard, if the
-    /// process is running.
+    /// Returns the event loop that accepts a connection to `address`. For a broker that is a random
+    /// one of its shards, or `None` if it is not running.
     pub fn listening(&self, random: &mut Random, address: Address) -> Option<Node> {
         match address {
             Address::Controller(voter) => Some(Node::controller(voter)),

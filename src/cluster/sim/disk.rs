@@ -23,8 +23,8 @@ pub struct Disk {
     batches: Vec<Stored>,
     /// The number of leading batches that survive a power failure.
     flushed_count: usize,
-    /// The stored log start offset. Earlier batches have expired and are kept only for the
-    /// invariants.
+    /// The stored log start offset. Earlier batches have expired, and are kept only so that the
+    /// simulation's checks can compare whole logs.
     pub(super) log_start: Offset,
     /// The offset at which the log was last restarted empty. The broker has no producer state for
     /// batches below it.
@@ -113,7 +113,8 @@ impl Disk {
         self.flushed_count = self.flushed_count.max(self.count_below(end));
     }
 
-    /// Sets the flushed end to `end`, even if that lowers it.
+    /// Sets the offset below which batches survive a power failure to `end`, even if that lowers
+    /// it.
     pub(super) fn set_flushed_end(&mut self, end: Offset) {
         self.flushed_count = self.count_below(end);
     }

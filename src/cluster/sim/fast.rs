@@ -15,8 +15,8 @@ pub(super) fn apply(random: &mut Random, options: &mut Options, has_storage: boo
     let fast = StorageConfig::of(&cluster, broker.storage.layout);
     broker.replica_fetch_pipeline = cluster.fetch_pipeline;
     broker.storage = StorageConfig {
-        // Some runs use a `fetch_depth` of 2, because the bytes in flight to a follower would
-        // seldom reach the limit that the preset's depth sets.
+        // Some runs use a `replica.fetch_depth` of 2 instead of the preset's, at which the bytes in
+        // flight to a follower would seldom reach their limit.
         fetch_depth: random.pick(&[2, fast.fetch_depth]),
         journal_bytes: broker.storage.journal_bytes,
         ..fast

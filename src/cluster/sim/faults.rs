@@ -55,7 +55,8 @@ pub enum Fault {
 
 /// The faults that cut links.
 pub const CUTS: [Fault; 3] = [Fault::CutFromController, Fault::CutFromBrokers, Fault::CutOneWay];
-/// The faults that are an operator's changes to the replication rules.
+/// The operator's changes that count as faults: of min ISR, of the ELR feature level, and of the
+/// replica assignment.
 pub const CHANGES: [Fault; 3] = [Fault::MinIsrChange, Fault::LevelChange, Fault::Reassignment];
 
 /// Chooses a run's faults and their timing.
@@ -84,7 +85,8 @@ impl Faults {
         self.armed.push(fault);
     }
 
-    /// Returns whether `fault` was armed and so hits the current operation, and disarms it.
+    /// Returns whether `fault` was waiting for its next operation (see `arm`), and so hits the
+    /// current one. It then waits no longer.
     pub fn fires(&mut self, fault: Fault) -> bool {
         let armed = self.armed.iter().position(|&armed| armed == fault);
         armed.map(|index| self.armed.swap_remove(index)).is_some()

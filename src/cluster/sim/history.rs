@@ -19,7 +19,8 @@ pub struct Write {
     pub digest: u64,
     /// Whether the batch was acknowledged to its producer.
     pub is_acknowledged: bool,
-    /// Brokers that had an unclean shutdown since the append and have not rejoined the ISR since.
+    /// The brokers that had an unclean shutdown after this batch was appended, and have not
+    /// rejoined the ISR yet.
     pub unclean: Vec<BrokerId>,
     /// The lowest min ISR that any node has used since the append.
     pub min_isr: usize,
@@ -114,8 +115,9 @@ impl History {
         }
     }
 
-    /// Records the acknowledgement of an idempotent batch. It applies to the copy in the responding
-    /// leader's log, whichever leader appended it.
+    /// Records that a leader acknowledged the idempotent batch `number`, possibly on a retry. Of
+    /// the appends of that batch, the one in that leader's log `disk` is marked, whichever leader
+    /// made it.
     pub fn repeated(&mut self, number: u64, disk: &Disk) {
         let is_it = |write: &&mut Write| {
             write.number == number && disk.digest_at(write.end) == Some(write.digest)
@@ -180,8 +182,8 @@ impl History {
     fn observe_decisions(&mut self, now: &Present<'_>) {
         let Some(partition) = now.partition() else { return };
         for &broker in &partition.isr {
-            // A broker elected from the ELR before its crash was known has not recovered its
-            // records.
+            // A broker that joins the ISR holds the records again, unless it was elected from the
+            // ELR before the controller knew of its crash.
             if !self.isr.contains(&broker) && !self.crash_is_unheard(broker, now.metadata) {
                 self.writes.iter_mut().for_each(|write| write.unclean.retain(|&id| id != broker));
             }

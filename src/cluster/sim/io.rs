@@ -1,5 +1,5 @@
-//! The engine of a simulated node for one step. It records the requested I/O, which `world` then
-//! performs.
+//! The I/O engine of a simulated node while it handles one event. It records the requested I/O,
+//! which `world` then performs.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -72,7 +72,8 @@ pub struct SimIo<'a> {
     opened: &'a mut u64,
     /// The requests of this step, in order.
     pub(crate) actions: Vec<Action>,
-    /// The shard's files, if it has real logs.
+    /// The event loop's open files, if the run uses the real storage code instead of in-memory
+    /// logs.
     pub(crate) files: Option<LoopFiles>,
 }
 

@@ -26,7 +26,7 @@ const SEGMENT_BATCHES: usize = 5;
 #[derive(Debug)]
 pub struct ModelLog {
     disk: Disk,
-    /// The log's configuration. The model reads its byte limits as numbers of batches.
+    /// The log's configuration. This in-memory log reads `memory_bytes` as a number of batches.
     config: LogConfig,
     durable_offset: Offset,
     contents: Contents,

@@ -48,7 +48,7 @@ pub struct Meeting {
 #[non_exhaustive]
 pub struct LoneBroker {}
 
-/// The broker's state during one connection.
+/// The state of the single fuzzed broker while one client is connected.
 struct Session {
     host: Host<SimEnv>,
     now: MonotonicTime,

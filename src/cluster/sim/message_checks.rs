@@ -50,7 +50,8 @@ impl MessageChecks {
         actions: &[Action],
     ) -> Result<(), Violation> {
         for action in actions {
-            // The initiator's end of a connection is even.
+            // Look only at requests. They leave from the node that opened the connection, whose end
+            // has an even id.
             if let Action::Send(end, frame) = action
                 && end.0 & 1 == 0
                 && agenda.node(*end).is_some()
@@ -152,7 +153,7 @@ fn check_fetch(broker: &Broker, to: Address, fetch: &FetchRequest) -> Result<(),
     for topic in &fetch.topics {
         for asked in &topic.partitions {
             let id = TopicPartition { topic: topic.topic.id, partition: asked.partition };
-            // A missing replica was closed after the fetch was sent.
+            // Skip a replica that is not open, since it was closed after the fetch was sent.
             if let Some((machine, _)) = broker.replica(id) {
                 let role = (machine.leader().map(Address::Broker), machine.leader_epoch());
                 let is_so = role == (Some(to), asked.current_leader_epoch);

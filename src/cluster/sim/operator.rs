@@ -70,7 +70,8 @@ pub fn choose(random: &mut Random, options: &Options, metadata: &ClusterMetadata
         1 => ElectionKind::LongestLogBalanced,
         2 => ElectionKind::LongestLogProactive,
         _ => {
-            // A designated leader must be a current replica, and reassignments change those.
+            // Designate each partition's first replica in the current metadata: the new leader must
+            // be a replica, and reassignments change those.
             let first = metadata
                 .partitions()
                 .filter_map(|(_, partition)| partition.replicas.first().copied());

@@ -75,7 +75,7 @@ impl Profile {
 /// The settings of one simulated run: its cluster, replication rules, network, faults and clients.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The number of brokers. Each replicates every partition.
+    /// The number of brokers. Initially, each has a replica of every partition.
     pub broker_count: usize,
     /// The number of partitions.
     pub partition_count: usize,
@@ -84,7 +84,8 @@ pub struct Options {
     /// The min-ISR gate, which decides when the high watermark may advance; `None` derives it from
     /// the compatibility mode and the ELR feature level.
     pub hwm_gate: Option<HwmGate>,
-    /// Whether leaders wait for the controller to commit an ISR change.
+    /// Whether a leader waits for the controller to commit an addition to the ISR before it counts
+    /// the addition as committed (`isr.wait`).
     pub isr_wait: IsrWait,
     /// The rule by which followers rejoin the ISR.
     pub isr_expand: IsrExpand,
@@ -348,7 +349,8 @@ impl Options {
             // another.
             _ if self.faults.has(Fault::LevelChange) => false,
             _ if logs_decide => true,
-            // The last leader may have come back with an empty disk.
+            // Without a comparison of the logs, recovery relies on the last leader, which may have
+            // come back with an empty disk.
             _ if self.faults.has(Fault::DiskReplacement) => false,
             0 => true,
             1 => !self.faults.has(Fault::MinIsrChange),

@@ -31,7 +31,7 @@ impl SimLog {
         }
     }
 
-    /// Returns the real log, or `None` for a model.
+    /// Returns the log of the real storage code, or `None` if this is an in-memory model log.
     pub(super) fn stored(&self) -> Option<&StoredLog> {
         match self {
             SimLog::Model(_) => None,

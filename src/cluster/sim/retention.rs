@@ -68,7 +68,7 @@ impl Archive {
         }
     }
 
-    /// Returns the digest of what expired before `start`.
+    /// Returns the digest of the expired batches of partition `id` below offset `start`.
     pub fn digest_at(&self, id: TopicPartition, start: Offset) -> Option<u64> {
         self.disks().get(&id)?.digest_at(start)
     }

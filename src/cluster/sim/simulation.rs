@@ -1,5 +1,5 @@
-//! The simulations that `ackmark simulate --profile` can select: each is a [`Profile`] on model
-//! logs or on real storage.
+//! The simulations that `ackmark simulate --profile` can select. Each is a [`Profile`] that runs on
+//! in-memory model logs or on the real storage code.
 
 use super::options::Profile;
 use super::stats::Stats;
@@ -27,8 +27,8 @@ impl Simulation {
     pub(crate) const STORAGE: Simulation =
         Simulation { profile: Profile::Kip966, has_storage: true, is_fast: false, defect: None };
 
-    /// The simulation `fast`, which applies the preset `fast` to `storage` for even seeds, and to
-    /// `kip966` for odd ones.
+    /// The simulation `fast`, which applies the settings of `preset = "fast"` to the simulation
+    /// `storage` for even seeds, and to the profile `kip966` for odd ones.
     pub(crate) const FAST: Simulation =
         Simulation { profile: Profile::Kip966, has_storage: false, is_fast: true, defect: None };
 

@@ -91,7 +91,8 @@ impl<'t> Witness<'t> {
         }
     }
 
-    /// Starts over for a recreated topic. Returns the old topic's statistics.
+    /// Discards the recorded histories, and starts empty ones for the `partitions` of a recreated
+    /// topic. Returns the old topic's statistics.
     pub fn start_over(&mut self, partitions: impl Iterator<Item = TopicPartition>) -> Stats {
         let old = std::mem::replace(self, Witness::new(partitions, self.promises, self.only));
         let stats = old.stats();
@@ -99,8 +100,8 @@ impl<'t> Witness<'t> {
         stats
     }
 
-    /// Records that a disk was lost, and synced records with it. From now on, synced logs are no
-    /// longer expected to lose nothing, and only KIP-966's own guarantee is checked.
+    /// Records that a disk was lost together with its synced records. From now on, acknowledged
+    /// records need survive only as far as KIP-966 guarantees, even in a synced durability mode.
     pub fn saw_disk_loss(&mut self) {
         self.promises.lossless = false;
     }
@@ -150,8 +151,8 @@ impl<'t> Witness<'t> {
             let before = self.seen.get_mut(&id).filter(|(before, _)| *before == fingerprint);
             match before {
                 Some((_, true)) => continue,
-                // The last check added this state to the history, so check it once more before
-                // skipping it.
+                // The last check added this unchanged state to the history, so check it once
+                // against that history. Further repeats are skipped.
                 Some((_, is_compared)) => *is_compared = true,
                 None => _ = self.seen.insert(id, (fingerprint, false)),
             }
@@ -191,7 +192,8 @@ impl<'t> Witness<'t> {
         self.histories.values_mut()
     }
 
-    /// Checks a step of `broker` before its `actions` are performed.
+    /// Checks a broker's logs and outgoing messages after it has handled an event, and before the
+    /// I/O `actions` that it requested are performed.
     pub fn saw_step(
         &mut self,
         broker: &Broker,

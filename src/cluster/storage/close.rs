@@ -55,8 +55,8 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Does the blocking part of [`PartitionLog::close`]: finishes background tasks, syncs, and
-    /// writes the marker.
+    /// Does the blocking part of [`PartitionLog::close`]: finishes background tasks, syncs the log,
+    /// and writes its clean shutdown marker.
     fn settle(&mut self) -> Result<Vec<StoredFile>, StorageError> {
         if !self.has_files() {
             self.health.close();

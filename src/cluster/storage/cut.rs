@@ -94,8 +94,8 @@ impl PartitionLog {
         let (offset, position) = if to == *base_offset {
             (to, 0)
         } else if self.segments.background.is_standalone() {
-            // Finish the background tasks first: if one trimmed the rolled segment's file during
-            // the search, that would look like corruption.
+            // Finish the background tasks first: if one trimmed the rolled segment's file while it
+            // is searched for the batch, that would look like corruption.
             drop(self.segments.background.queue.drain());
             find_batch(path, index, to)?
         } else {

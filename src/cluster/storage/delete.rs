@@ -82,7 +82,8 @@ pub(super) fn rename_deleted(directory: &Path) -> Result<PathBuf, StorageError> 
 /// Finishes the log deletions that a crash interrupted, and removes any temporary files left from
 /// testing the disk for direct I/O.
 pub(super) fn remove_leftovers(data_directory: &Path) -> Result<(), StorageError> {
-    // After a killed process the renames may not be durable yet.
+    // Sync before removing the renamed directories, because a killed process may not have made the
+    // renames durable.
     device::sync_directory(data_directory)?;
     for name in list_names(data_directory)? {
         if name.ends_with(DELETED_SUFFIX) {

@@ -16,8 +16,9 @@ use super::{PartitionLog, StorageError};
 use crate::kafka::types::Offset;
 use crate::runtime::measure::storage::{Counter, StorageCounters};
 
-/// Appends are written to their segment once this many bytes have accumulated. Larger writes would
-/// delay the journal's writes on the same device for longer.
+/// Under the journal layout, appends are written to their segment in the background once this many
+/// bytes have accumulated. Larger writes would delay the journal's writes on the same device for
+/// longer.
 const WRITE_BEHIND_BYTES: usize = 256 << 10;
 
 /// Batches that become durable with the journal group (one write of the journal) numbered
@@ -81,8 +82,9 @@ impl Journaled {
         self.written_offset = self.file_writes.pop_front().unwrap_or(self.written_offset);
     }
 
-    /// Queues `change` for the journal; `tail` already reflects it. After a truncation or restart,
-    /// pending offsets are adjusted so that late completions cannot pass the new log end.
+    /// Queues `change` for the journal. The log's batches in memory, `tail`, already reflect it.
+    /// After a truncation or restart, the offsets of writes in flight are adjusted so that their
+    /// completions cannot pass the new log end.
     pub(super) fn record(&mut self, change: Change, tail: &Tail) {
         self.changes.push(change);
         let offsets = (self.commits.iter_mut().map(|commit| &mut commit.end_offset))
@@ -100,7 +102,7 @@ impl Journaled {
 
 impl PartitionLog {
     /// Appends the log's new changes and batches to `journal`. Returns the sequence number of the
-    /// last journal group that received any.
+    /// last journal write that carries any of them.
     pub(super) fn append_to_journal(
         &mut self,
         journal: &mut Journal,
@@ -174,11 +176,11 @@ impl PartitionLog {
     }
 
     /// Queues the writes and the sync that make the log's files hold everything that is durable in
-    /// the journal.
+    /// the journal, so that a checkpoint can free that part of the journal.
     ///
     /// The sync overtakes the background tasks that are held back until their journal entry is
-    /// durable. The checkpoint does not cover those entries. In a full journal they also wait for
-    /// the checkpoint, so waiting for the tasks would deadlock.
+    /// durable, which is safe because the checkpoint does not cover those entries. It must overtake
+    /// them, because in a full journal those entries wait for the checkpoint.
     pub(super) fn sync_for_checkpoint(&mut self, shared_device: Option<u64>) {
         self.write_behind();
         if let Some(log) = &mut self.journaled {

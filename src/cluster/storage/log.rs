@@ -27,7 +27,7 @@ pub struct LogStats {
     pub groups: u64,
     /// The bytes of record batches in those commit groups.
     pub payload_bytes: u64,
-    /// The bytes of padding that filled commit groups up to a block boundary.
+    /// The bytes of padding that filled the log's writes up to a block boundary.
     pub padding_bytes: u64,
     /// The number of syncs and synced writes issued for commit groups and for `flush.ms`.
     pub syncs: u64,
@@ -55,8 +55,8 @@ pub struct PartitionLog {
     pub(super) contents: Contents,
     pub(super) segments: Segments,
     pub(super) writes: Writes,
-    /// The log's state in the shard's journal; `None` under the segments layout, which has no
-    /// journal.
+    /// The log's state in the journal, the write-ahead log that the partitions of an event loop
+    /// share; `None` under the segments layout, which has no journal.
     pub(super) journaled: Option<Box<Journaled>>,
     pub(super) topic_id: TopicId,
     pub(super) start_offset: Offset,
@@ -98,7 +98,7 @@ impl PartitionLog {
     }
 
     /// Appends like [`PartitionLog::append`], but does not copy a large batch that was received
-    /// into the shard's memory.
+    /// into the event loop's memory pool.
     pub(crate) fn append_received(
         &mut self,
         batch: &Bytes,
@@ -111,8 +111,8 @@ impl PartitionLog {
         self.append_with(batch, shared, base_offset, end_offset, leader_epoch, stamp)
     }
 
-    /// Appends `batch`. If `shared` is set, it holds the same bytes, and the log may keep its
-    /// memory instead of copying.
+    /// Appends `batch`. If `shared` is set, it is a reference-counted view of the same bytes, which
+    /// the log may keep instead of copying them.
     pub(super) fn append_with(
         &mut self,
         batch: &[u8],
@@ -169,7 +169,8 @@ impl PartitionLog {
         self.contents.producers.age();
     }
 
-    /// Passes the first unissued producer id to [`record::Producers::bound_forgotten`].
+    /// Tells the producer state that no id from `first_unissued` on has been issued, so that none
+    /// of those producers can have been forgotten. See [`record::Producers::bound_forgotten`].
     pub(crate) fn bound_forgotten_producers(&mut self, first_unissued: ProducerId) {
         self.contents.producers.bound_forgotten(first_unissued);
     }
@@ -275,7 +276,8 @@ impl PartitionLog {
         };
         if !fits(position) {
             // A broker's topic may have segments smaller than its batches, and each such batch then
-            // gets its own segment. Only a log outside a broker rejects it.
+            // gets its own segment. Only a log outside a broker rejects a batch that exceeds a
+            // segment.
             if !fits(0) && self.segments.background.is_standalone() && self.journaled.is_none() {
                 return Err(StorageError::BatchTooLarge { batch_bytes, segment_bytes });
             }

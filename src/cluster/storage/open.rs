@@ -37,7 +37,8 @@ pub(super) struct LogOptions<'a> {
     pub(super) config: &'a LogConfig,
     pub(super) spec: SegmentSpec,
     pub(super) preparer: &'a Preparer,
-    /// The means to wake the log's shard; `None` for a standalone log, which belongs to no shard.
+    /// The handle by which background threads wake the log's event loop; `None` for a standalone
+    /// log, which is used outside a broker.
     pub(super) notifier: Option<Notifier>,
     pub(super) pool: Option<Arc<Pool>>,
     pub(super) is_journaled: bool,
@@ -168,9 +169,9 @@ impl<'a> LogOptions<'a> {
         Ok((log, report))
     }
 
-    /// Stores the offset from which every commit group must end in a trailer, which tells new data
-    /// from a recycled file's old contents. That is the recovered log end, unless the stored offset
-    /// is still valid or the log writes no trailers.
+    /// Stores the offset from which every write must end in a trailer, which tells new data from a
+    /// recycled file's old contents. That offset is the recovered log end, except that a cleanly
+    /// closed log keeps its stored offset, and a log that does not recycle files needs none.
     fn resume_trailers(
         &mut self,
         stored: Option<Trailers>,
@@ -253,8 +254,8 @@ pub(super) fn make_directory(directory: &Path) -> Result<(), StorageError> {
     device::sync_parent(directory)
 }
 
-/// Returns the default segment settings for `config`: each segment is allocated in full, and is
-/// synced and indexed when it rolls.
+/// Returns the default segment settings for `config`: each segment file is allocated in full, and
+/// is synced and indexed when it rolls.
 pub(super) fn segment_spec(
     config: &LogConfig,
     preparation: Preparation,

@@ -23,7 +23,7 @@ const DISK_READ_BYTES_MAX: usize = 1 << 20;
 /// the read may begin before the wanted batch.
 const DISK_READ_SLACK_BYTES: usize = 8 << 10;
 
-/// A placeholder id for a segment that is not open. Engines fail a read from it.
+/// A placeholder file id for a segment that is not open. The I/O engines fail a read that uses it.
 const CLOSED_FILE: FileId = FileId(u64::MAX);
 
 /// The outcome of a read: the batches were in memory, or they must be read from disk.
@@ -59,7 +59,8 @@ pub struct DiskRead {
     /// position in the file.
     batch_offset: Offset,
     batch_position: u64,
-    /// The log's count of truncations and restarts when the read was planned.
+    /// The number of times that the log had been truncated or restarted empty when the read was
+    /// planned. If that has changed, the read is stale.
     cuts: u64,
 }
 

@@ -25,8 +25,8 @@ impl PartitionLog {
         if self.writes.tail.may_splice(records) { self.splice_runs(records) } else { Ok(0) }
     }
 
-    /// Appends like [`PartitionLog::append_in_place`], without checking the length and the memory
-    /// of `records`.
+    /// Appends fetched batches without a copy, like [`PartitionLog::append_in_place`], but even if
+    /// `records` is short or lies outside the memory pool.
     pub(super) fn splice_runs(&mut self, records: &Bytes) -> Result<usize, StorageError> {
         self.health.check()?;
         // A journaled log never splices (keeps batches in their receive buffer instead of copying

@@ -20,7 +20,7 @@ const INDEX_SUFFIX: &str = ".index";
 /// The state of the event loop's handle to a segment's file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Handle {
-    /// The segment has no file yet, and waits for a prepared one.
+    /// The segment has no file yet, and waits for one that is being created in the background.
     Missing,
     /// The file exists, and is opened by its path when needed.
     Closed,

@@ -28,9 +28,9 @@ use crate::runtime::measure::storage::{Awaited, Counter, StorageCounters};
 /// The most rolled segments that may wait to be sealed (synced and indexed), each with an open
 /// file. At this limit, writes to a new segment wait.
 const SEALS_QUEUED_MAX: usize = 32;
-/// The most bytes of rolled segments that may wait to be sealed (synced and indexed), unless
-/// `SEALS_QUEUED_MIN` segments are more or the log defers its syncs. Deletions wait behind seals,
-/// so a log that outruns its disk exceeds its retention by this much.
+/// The most bytes of rolled segments that may wait to be sealed (synced and indexed).
+/// `SEALS_QUEUED_MIN` segments may always wait, and a log that postpones its syncs is exempt.
+/// Deletions wait behind seals, so a log that outruns its disk exceeds its retention by this much.
 const SEAL_BACKLOG_BYTES_MAX: u64 = 512 << 20;
 /// The lowest limit on the rolled segments that wait to be sealed (synced and indexed), however
 /// large they are. With it, the write throttle never slows a log whose seals finish before its next
@@ -55,7 +55,8 @@ pub(super) struct Segments {
     preparer: Preparer,
     /// The request to the preparer thread for the next segment's file.
     pub(super) order: Option<Arc<Order>>,
-    /// The files of expired segments that can be recycled. They are used before `order`.
+    /// The files of expired segments that can be recycled. A new segment takes one of these in
+    /// preference to the new file that `order` requests.
     pub(super) spares: Vec<Spare>,
     /// The seal tasks (sync and index) of rolled segments that are not completely written yet, and
     /// so cannot be queued.
@@ -77,8 +78,9 @@ pub(super) struct Segments {
     slowed_since: Option<MonotonicTime>,
     /// The base offset of the last segment whose writes the throttle held back.
     slowed_segment: Option<Offset>,
-    /// Whether `order` repeats a failed request for a segment file, and a write has waited for
-    /// nothing else since. Only then is a failure of `order` recent enough to take the log offline.
+    /// Whether `order` repeats a failed request for a segment file, and the write that needs the
+    /// file has waited only for it since. Only then is a failure of `order` recent enough to take
+    /// the log offline.
     is_retrying_order: bool,
 }
 
@@ -257,7 +259,8 @@ impl Segments {
         }
     }
 
-    /// Prepares a file on this thread.
+    /// Creates and allocates a file for the next segment on the calling thread, instead of in the
+    /// background.
     pub(super) fn prepare_now(&self) -> Result<Prepared, StorageError> {
         prepare(self.spec, &self.directory, self.spec.allocation(0), || Ok(()))
     }
@@ -270,7 +273,8 @@ impl Segments {
         })
     }
 
-    /// Changes [`SegmentSpec::syncs_prepared_name`] for every file that is not prepared yet.
+    /// Sets whether the name of a new segment file is synced before the file takes appends
+    /// ([`SegmentSpec::syncs_prepared_name`]). This applies to every file that is not created yet.
     pub(super) fn set_syncs_prepared_name(&mut self, syncs: bool) {
         if std::mem::replace(&mut self.spec.syncs_prepared_name, syncs) != syncs {
             self.order.take_if(|order| order.cancel_if_pending());
@@ -287,7 +291,8 @@ impl Segments {
         let overwrites = end <= segment.recycled_bytes || spec.preparation == Preparation::ZeroFill;
         StorageCounters::global().count_write(overwrites);
         if spec.paces_write_back && start / WRITE_BACK_BYTES < end / WRITE_BACK_BYTES {
-            // The write-back stops short of this write, which could otherwise wait for its pages.
+            // Start write-back only up to a point before this write, which could otherwise have to
+            // wait for pages under write-back.
             let bytes = start - start % WRITE_BACK_BYTES;
             self.background.push(Task::WriteBack { segment: base_offset, bytes });
         }

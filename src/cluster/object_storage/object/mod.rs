@@ -14,7 +14,7 @@ const FIXED_BYTES: usize = 40;
 const SLICE_BYTES: usize = 52;
 const CRC_BYTES: usize = 4;
 
-/// The broker and shard that wrote an object, and when.
+/// The broker and shard (event-loop thread) that wrote a WAL object, and when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Origin {
     /// The broker that wrote the object.
@@ -106,7 +106,8 @@ pub struct Extent {
 }
 
 impl Extent {
-    /// Returns the extent of an object whose `pieces` form a single slice.
+    /// Returns the byte range and checksum that cover all of an object, which consists of `pieces`
+    /// and has only batches.
     pub fn of_all(pieces: &[Bytes]) -> Extent {
         let length = pieces.iter().map(Bytes::len).sum::<usize>() as u32;
         let crc32c = pieces.iter().fold(0, |crc, piece| crc::append(crc, piece));
@@ -152,13 +153,13 @@ pub struct Listed {
 /// The kind of corruption found in an object that was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Damage {
-    /// The head is corrupt, so no part of the object can be trusted.
+    /// The object's header is corrupt, so no part of the object can be trusted.
     #[error("its head is damaged")]
     Head,
-    /// The head is intact, but belongs to another key.
+    /// The object's header is intact, but belongs to an object with another key.
     #[error("it is another object")]
     Name,
-    /// One slice is damaged; the others may be intact.
+    /// The batches of one partition (a slice) are damaged; the object's other slices may be intact.
     #[error("a slice is damaged")]
     Slice,
 }

@@ -52,8 +52,8 @@ fn given(object: &Value) -> (Origin, Vec<Slice>) {
     (origin, slices.as_array().expect("a list").iter().map(slice).collect())
 }
 
-/// Returns the parts of the object `key` that a reader rejects: the whole object, or some of its
-/// slices.
+/// Returns the parts of the WAL object `key` that a reader rejects: the whole object, or some of
+/// its slices (each one partition's batches).
 fn refused(key: &str, object: &[u8]) -> Vec<String> {
     let object = Bytes::copy_from_slice(object);
     let Ok(head) = Head::read(key, &object) else { return vec!["object".to_owned()] };
@@ -70,7 +70,8 @@ fn vectors() -> Vec<Value> {
     vectors.into_iter().filter(is_object).collect()
 }
 
-/// Returns the key and the bytes of the test vector's object of two slices.
+/// Returns the key and the bytes of the WAL object in the test vector `RWY-OBJECT`, which has two
+/// slices of batches.
 fn object() -> (String, Vec<u8>) {
     let vectors = vectors();
     let vector = vectors.iter().find(|vector| vector["id"] == "RWY-OBJECT").expect("it exists");

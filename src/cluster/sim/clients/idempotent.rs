@@ -33,8 +33,8 @@ pub(super) struct Idempotent {
     /// The batches from the oldest unacknowledged one onwards.
     outstanding: VecDeque<Sequenced>,
     refusals: u32,
-    /// The number of the oldest outstanding batch at each restart of the producer, which abandoned
-    /// that batch.
+    /// The identifying number of the oldest unacknowledged batch at each restart of the producer. A
+    /// restart abandons that batch.
     given_up: Vec<u64>,
 }
 
@@ -47,7 +47,7 @@ pub(super) struct Sequenced {
     pub(super) is_acknowledged: bool,
 }
 
-/// The producer fields of a new batch.
+/// The idempotent-producer fields for the header of a new batch.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BatchIdentity {
     pub(super) id: ProducerId,

@@ -38,7 +38,7 @@ pub fn successor(mut topic: TopicId) -> TopicId {
     topic
 }
 
-/// Returns whether `topic` is [`TOPIC`] or one of its successors.
+/// Returns whether `topic` is [`TOPIC`], or an id that it got by being deleted and recreated.
 pub fn is_under_load(topic: TopicId) -> bool {
     topic.0[1..] == TOPIC.0[1..]
 }
@@ -111,7 +111,7 @@ struct Sent {
     producer: Option<usize>,
 }
 
-/// A response, as the partition's history records it.
+/// A broker's response to a client, reduced to what the invariants need to know of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Note {
     /// The `acks=all` batch with this number got a response; the flag says whether it succeeded.
@@ -448,8 +448,8 @@ impl Clients {
             let known = asked.shards().next()?.metadata().partition(partition)?;
             (known.leader?, Some(known.leader_epoch))
         };
-        // Requests name the topic, so a broker with stale metadata would apply them to the deleted
-        // topic of that name.
+        // Wait until the leader knows the recreated topic. Requests carry only the topic's name, so
+        // a broker with stale metadata would apply them to the deleted topic.
         let mut shards =
             up.iter().filter(|broker| broker.id() == leader).flat_map(|broker| broker.shards());
         let is_current = partition.topic == TOPIC

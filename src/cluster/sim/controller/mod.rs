@@ -50,8 +50,8 @@ pub struct Controllers {
     queries: BTreeMap<ConnectionId, LogInfoQuery>,
     /// The number of requests passed to the state machine.
     asked: u64,
-    /// Whether a metadata fetch ends before each broker registration, as a size limit could make
-    /// it.
+    /// Whether a response to a metadata fetch ends just before each broker registration, as a limit
+    /// on its size could make it.
     splits_fetches: bool,
     /// Whether the metadata has been rebuilt from a broker's copy. Controller takeovers carry a
     /// timestamp only from then on, since only rebuilds compare those times.
@@ -79,7 +79,7 @@ enum Busy {
 pub struct Waiting {
     connection: ConnectionId,
     head: RequestHead,
-    /// The response to send if the voter stops being active.
+    /// The response to send if the controller that received the request stops being the active one.
     if_deposed: Option<Response>,
 }
 
@@ -96,7 +96,7 @@ struct LogInfoQuery {
 pub struct Outbox<'a> {
     /// The I/O that the step requested.
     pub io: SimIo<'a>,
-    /// The new log end, which is to be committed after a delay.
+    /// The metadata log's new end offset, which is to be committed after a delay.
     pub commit: Option<Offset>,
     /// The kind of request that the step handled.
     pub cause: Cause,

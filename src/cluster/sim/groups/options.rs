@@ -21,11 +21,12 @@ pub struct Options {
     /// Whether the group uses server-side reconciliation, in which the coordinator assigns
     /// partitions without rebalance rounds.
     pub is_reconciled: bool,
-    /// How members are kept from processing the same partition.
+    /// How a member that has lost contact with the coordinator is kept from processing a partition
+    /// that was reassigned (`group.fencing`).
     pub fencing: Fencing,
     /// The longest time that a member takes to finish the fetched records of a revoked partition.
     pub drain_max: Duration,
-    /// The heartbeat phase of every member.
+    /// The delay from a member's new assignment to its next heartbeat. All members use this value.
     pub heartbeat_phase: Duration,
 }
 

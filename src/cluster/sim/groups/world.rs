@@ -357,8 +357,8 @@ impl World<'_> {
         }
     }
 
-    /// Fails the coordinator over. Its successor finds a random prefix of the appends in flight
-    /// committed.
+    /// Moves the group to a new coordinator. Of the old coordinator's appends in flight, a random
+    /// prefix is committed and the others are lost.
     fn move_coordinator(&mut self) {
         let appending = std::mem::take(&mut self.broker.appending);
         let survive = self.random.disk.below(appending.len() + 1);

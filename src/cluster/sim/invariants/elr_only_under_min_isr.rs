@@ -1,6 +1,7 @@
-//! Checks that the ELR is empty unless the ISR is below min ISR, because at min ISR the high
-//! watermark advances without the ELR's members. At feature level 0 the ELR must always be empty.
-//! The check is skipped in runs that imitate released Kafka, which departs from this rule.
+//! Checks that the ELR (eligible leader replicas) is empty unless the ISR is below min ISR, because
+//! at min ISR the high watermark advances without the ELR's members. At ELR feature level 0 it must
+//! always be empty. The check is skipped in runs that imitate released Kafka, which departs from
+//! this rule.
 //!
 //! Source: KIP-966; spec/kip966.md 2.5 (ELR invariants), 2.7.
 

@@ -33,8 +33,8 @@ pub struct ReplicaView<'a> {
     pub machine: Option<MachineView>,
 }
 
-/// The part of a replica's state machine that invariants read. If it, the logs and the metadata are
-/// unchanged, no invariant needs checking.
+/// The part of a replica's state machine that invariants read. The invariants need no new check
+/// while this view, the logs and the metadata are unchanged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MachineView {
     /// The leader epoch that the replica knows; `None` before it has applied any metadata.
@@ -91,8 +91,8 @@ pub struct Promises {
     /// Whether no number of crashes may lose acknowledged records, because they are synced and the
     /// controller can find a replica that has them all.
     pub lossless: bool,
-    /// Whether an ELR may remain although the ISR has min ISR members, as it does in released
-    /// Kafka.
+    /// Whether the ELR may be non-empty although the ISR has min ISR members, as happens in
+    /// released Kafka.
     pub elr_outlives_min_isr: bool,
 }
 

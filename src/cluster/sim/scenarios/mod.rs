@@ -119,8 +119,8 @@ pub(super) fn of(profile: Profile) -> &'static [&'static str] {
 
 const MS: fn(u64) -> Duration = Duration::from_millis;
 
-/// Adjusts `options` to favour a rare scenario, for eight seeds in every hundred. Profiles that
-/// require no scenarios are left alone.
+/// Adjusts `options` to favour a rare scenario, for eight seeds in every hundred. A profile whose
+/// runs need not reach any rare scenario is left alone.
 pub(super) fn steer(seed: u64, profile: Profile, options: &mut Options) {
     if of(profile).is_empty() {
         return;

@@ -26,7 +26,8 @@ fn assert_reached(scenario: &str, steer: fn(&mut Options)) {
     println!("seed {seed} has {scenario}");
 }
 
-/// Sets up one synced partition with little load, a fast network and frequent, short faults.
+/// Sets up one partition in `fsync` mode, with little load, a fast network and frequent, short
+/// faults.
 fn quieten(options: &mut Options) {
     options.partition_count = 1;
     options.broker.log.durability = DurabilityMode::Fsync;
@@ -50,8 +51,8 @@ fn a_commit_in_the_last_step_of_a_leader_counts() {
     });
 }
 
-/// A batch expires before its producer gets the response, and the next leader's log starts after
-/// it.
+/// In this test, a batch expires before its producer gets the response, and the next leader's log
+/// starts after that batch.
 #[test]
 fn only_the_retry_of_an_expired_batch_may_be_refused() {
     assert_reached(EXPIRED_RETRY_REFUSED, |options| {

@@ -21,7 +21,8 @@ use crate::runtime::engine::{Io, OperationId};
 pub(crate) struct StoredLog {
     pub(super) id: TopicPartition,
     pub(crate) log: log_manager::Log,
-    /// The batches that were appended. Its flushed end is the log's durable offset.
+    /// A record of the batches that were appended to the real log. Its flushed end is that log's
+    /// durable offset.
     pub(crate) disk: Disk,
     pub(super) shared: Rc<Shared>,
 }

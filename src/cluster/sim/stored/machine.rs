@@ -55,7 +55,8 @@ pub(crate) struct Shared {
     /// Logs as they were before a truncation, restart, deletion or crash. The files are updated in
     /// the background, so a crash can restore any of these states.
     pub(super) superseded: RefCell<BTreeMap<TopicPartition, Vec<Disk>>>,
-    /// The offsets that the running process has reported.
+    /// The log start and end offsets that the running process has reported to other nodes, and that
+    /// must therefore survive a crash.
     pub(super) reported: RefCell<BTreeMap<TopicPartition, Reported>>,
     /// The logs that the running process has moved to `stray/` because the controllers' metadata
     /// was rebuilt while the broker was away.
@@ -201,8 +202,8 @@ impl Machine {
         self.jobs.iter_mut().for_each(|jobs| jobs.run(number));
     }
 
-    /// Ends the process. Reduces `disks` to what the next process will find, and returns the number
-    /// of batches lost.
+    /// Ends the process. Cuts `disks`, the record of the batches appended to each log, down to what
+    /// the next process will find. Returns the number of batches lost.
     pub(crate) fn end(&mut self, end: End, disks: &mut BTreeMap<TopicPartition, Disk>) -> usize {
         self.jobs = None;
         // The checks below recover a copy of the disk. Attribute that I/O to this broker, so that

@@ -84,7 +84,8 @@ impl StorageRun {
         use DurabilityMode::{Direct, DirectDsync, DirectFsync, Fsync, PageCache, PageCacheFlush};
         let interval = random.between(MS(5), MS(100));
         let flush = PageCacheFlush(Flush { messages: random.pick(&[20, u64::MAX]), interval });
-        // The modes with the most states come up most often.
+        // The durability modes with the most internal states are listed twice, so that they are
+        // drawn more often.
         let modes = [PageCache, flush, flush, Fsync, Direct, Direct, DirectFsync, DirectDsync];
         // Some values of `focus`, each a tenth of the runs, steer towards scenarios that plain
         // draws seldom reach.
@@ -159,7 +160,8 @@ impl StorageRun {
         }
         faults.pause_max = faults.pause_max.min(MS(500));
         faults.outage_max = faults.outage_max.min(MS(1_000));
-        // No append waits for the sync of `flush.ms`, so the cluster goes on while it is slow.
+        // Allow much slower writes under `page-cache-flush`: no append waits for the sync of
+        // `flush.ms`, so the cluster goes on meanwhile.
         let slow = if durability == flush { 400 } else { 40 };
         let mut run = StorageRun {
             defect,

@@ -105,7 +105,8 @@ impl StoredPlace {
         self.logs.yield_logs(keeps)
     }
 
-    /// Injects [`Defect::EarlyYield`], if the run has that defect.
+    /// Injects [`Defect::EarlyYield`], if the run has that deliberate bug: after a rebuild of the
+    /// metadata, logs are moved to `stray/` before their partitions' elections.
     pub(crate) fn yield_early_if_defective(&mut self, metadata: &ClusterMetadata, own: BrokerId) {
         if self.is_yielding && self.shared.defect == Some(Defect::EarlyYield) {
             let is_sole_candidate = |id| {

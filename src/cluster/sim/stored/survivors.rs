@@ -87,8 +87,8 @@ pub(super) fn reconcile(
     Ok(lost_count)
 }
 
-/// Checks that the start and end reported in a fetch survived, and that truncated batches did not
-/// return.
+/// Checks that the recovered `log` has the start and end offsets that the replica reported to other
+/// nodes, and that truncated batches did not return.
 fn check_reported(
     id: TopicPartition,
     reported: Reported,

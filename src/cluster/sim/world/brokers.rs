@@ -14,7 +14,7 @@ use crate::cluster::sim::{scenarios, trace};
 use crate::kafka::types::BrokerId;
 
 impl World<'_> {
-    /// Runs one step of a shard, unless its process has ended.
+    /// Runs one iteration of a broker's event loop (a shard), unless its process has ended.
     pub(super) fn with_shard(
         &mut self,
         node: Node,
@@ -49,7 +49,8 @@ impl World<'_> {
         let deadline = deadline.filter(|_| !host.is_finished());
         self.check_storage()?;
         let broker = &self.cluster.brokers[index];
-        // A failed broker's log may disagree with its state machine, and it sends nothing more.
+        // Handle a storage failure before the usual checks: the failed broker's log may disagree
+        // with its state machine, and the broker sends nothing more.
         if let (Some(_), Some(Err(HostError::Storage(error)))) = (&broker.machine, broker.end()) {
             self.judge_storage_error(index, &format!("{error:?}"))?;
             self.trace.detail(|| format!("broker {id} fails for lack of space"));
@@ -82,7 +83,8 @@ impl World<'_> {
         let id = self.cluster.brokers[index].id();
         match self.cluster.brokers[index].end() {
             None => Ok(()),
-            // The controller assigned a new epoch to the running broker.
+            // The controller assigned a new broker epoch to the running broker, which exits. That
+            // counts as an unclean shutdown.
             Some(Err(HostError::EpochChanged { .. })) => self.end_uncleanly(index, false),
             Some(Err(error)) => broken("log_follows_machine", format!("broker {id}: {error}")),
             Some(Ok(())) => {

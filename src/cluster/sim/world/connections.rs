@@ -100,7 +100,8 @@ impl World<'_> {
                         let clients = &mut self.clients;
                         self.witness.saw_answer(other, &frame, &self.cluster, clients);
                     }
-                    // Requests leave from the even end, and begin with their API key.
+                    // Recognise an AlterPartition request: requests leave from the connection's end
+                    // with the even id, and begin with their API key.
                     let key = ApiKey::AlterPartition.code().to_be_bytes();
                     let is_proposal = end.0 & 1 == 0 && frame.starts_with(&key);
                     if is_proposal

@@ -59,7 +59,8 @@ impl World<'_> {
             self.agenda.end_process(&mut self.random.network, address);
             self.cluster.controllers.process_ended(active);
         }
-        // Uncommitted changes are lost, so the invariants must not compare against them.
+        // A controller restart loses uncommitted metadata changes, so the invariants must not
+        // compare against them.
         self.witness.forget_decisions();
         self.with_controllers(|controllers, out| controllers.take_over(next, out))
     }

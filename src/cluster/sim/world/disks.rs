@@ -35,7 +35,8 @@ impl World<'_> {
         Some((index, broker.machine.as_mut().filter(|_| is_current)?))
     }
 
-    /// Schedules the jobs and wake-ups that a step or a job of a broker has asked for.
+    /// Schedules the background jobs and event-loop wake-ups that the broker at `index` has
+    /// requested since the last call.
     pub(super) fn schedule_background(&mut self, index: usize) {
         let node = self.cluster.brokers[index].node();
         let Some((_, machine)) = self.machine(node) else { return };

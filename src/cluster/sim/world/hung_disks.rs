@@ -37,7 +37,7 @@ pub(super) struct StuckDisk {
     broker: BrokerId,
     device: Device,
     since: MonotonicTime,
-    /// How long records have to wait before the broker must give up its partitions.
+    /// How long records may wait for the stuck disk before the broker must give up its partitions.
     wait_max: Duration,
     held: Vec<Event>,
 }
@@ -71,7 +71,8 @@ impl World<'_> {
         let Some(stuck) = &self.stuck_disk else { return Ok(()) };
         let (config, id) = (&self.options.broker, self.cluster.brokers[index].id());
         let elapsed = self.agenda.now().since(stuck.since);
-        // An operation may have begun just before the disk got stuck.
+        // Allow one interval of the load less, since an operation may have begun just before the
+        // disk got stuck.
         let is_due = id == stuck.broker && elapsed + TICK >= stuck.wait_max;
         // Under the journal layout, the broker may rightly be waiting for a journal entry without
         // records, which later records must follow.

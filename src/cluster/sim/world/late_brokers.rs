@@ -21,8 +21,8 @@ use crate::kafka::types::{Acks, BrokerId, UncleanRecovery};
 /// The longest pause between two steps. It is three session timeouts, so that a step may come
 /// before or after the fencing of a broker.
 const PAUSE_MAX: Duration = Duration::from_millis(1_500);
-/// The number of ticks (rounds of one record per partition) between two brokers' stops. Several are
-/// needed, because the first tick may only open a connection.
+/// The number of ticks (rounds in which each partition gets one record) between stopping one broker
+/// and the next. Several are needed, because the first tick may only open a connection.
 const TICKS_BETWEEN_STOPS: usize = 4;
 
 impl World<'_> {
@@ -56,8 +56,8 @@ impl World<'_> {
             committed.extend(self.committed());
             self.hold_down(id)?;
         }
-        // Usually make the brokers that stopped last start late: they have the newest copies of the
-        // metadata, which the rebuild then discards.
+        // Usually make the brokers that stopped last start after the controllers' rebuild: they
+        // have the newest copies of the metadata, which the rebuild then discards.
         let mut late = if self.random.faults.chance(800) { order } else { self.shuffled_brokers() };
         late.drain(..self.random.faults.below(late.len() - 1));
         while !self.rebuilds_without(&late)? {
@@ -157,9 +157,9 @@ impl World<'_> {
         self.reaches_within(pause, |_| false).map(drop)
     }
 
-    /// Starts the brokers that are not held down, and runs for a random time. When a replica drops
-    /// committed records that are listed in `kept`, checks that its leader holds them, and removes
-    /// them from the list.
+    /// Starts the brokers that are not in `held_down`, and runs for a random time. When a replica
+    /// drops committed records that are listed in `kept`, checks that the partition's leader holds
+    /// those records, and removes them from `kept`.
     fn start_and_watch(&mut self, kept: &mut Vec<&Committed>) -> Outcome {
         self.start_brokers();
         let end = self.agenda.now().plus(self.random.faults.between(TICK, PAUSE_MAX));

@@ -22,8 +22,8 @@ pub(super) const TICK: Duration = Duration::from_millis(30);
 /// s, which exceeds the longest pause between leader handovers that the earlier faults can build
 /// up.
 const TICKS_MAX: usize = 400;
-/// The delay that a lasting fault adds to a write or a background task. It is two intervals of the
-/// load, so that the log start offset moves at least once meanwhile.
+/// The delay that the fault of the liveness check adds to a write or a background task. It is twice
+/// the interval between records, so that the log start offset moves at least once meanwhile.
 const SLOW: Duration = TICK.saturating_mul(2);
 /// The number of new records that count as progress, and also the number that each DeleteRecords
 /// leaves in the log.
@@ -37,8 +37,8 @@ pub(super) enum Lasting {
     DiskFull,
     /// A broker's writes are slow.
     SlowSyncs,
-    /// Old records are deleted with every new record, and one broker needs longer than that
-    /// interval to store a truncation or restart of its log.
+    /// Each new record is accompanied by a DeleteRecords request, and one broker needs longer than
+    /// the interval between records to store a truncation or restart of its log.
     Deletions,
 }
 
@@ -157,8 +157,8 @@ impl World<'_> {
         });
     }
 
-    /// Returns the delay that the fault of the liveness check adds to an action of `node`. Only
-    /// writes and syncs under `SlowSyncs` get one.
+    /// Returns the delay that the fault of the liveness check adds to an I/O `action` of `node`. It
+    /// is zero except for the faulty broker's writes and syncs under `SlowSyncs`.
     pub(super) fn lasting_delay(&self, node: Node, action: &Action) -> Duration {
         if let (Some((Lasting::SlowSyncs, id)), Action::Transfer(transfer)) = (self.lasting, action)
             && node.address == Address::Broker(id)
@@ -171,8 +171,9 @@ impl World<'_> {
         Duration::ZERO
     }
 
-    /// Returns the delay that the fault of the liveness check adds to a broker's next background
-    /// jobs. They get one only under `Deletions`, while a truncation or restart is not stored yet.
+    /// Returns the delay that the fault of the liveness check adds to the next background jobs of
+    /// the broker at `index`. It is zero except for the faulty broker under `Deletions`, while one
+    /// of its logs has a truncation or restart that is not stored yet.
     pub(super) fn lasting_job_delay(&self, index: usize) -> Duration {
         let broker = &self.cluster.brokers[index];
         let is_slow = self.lasting == Some((Lasting::Deletions, broker.id()))

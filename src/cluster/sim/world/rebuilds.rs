@@ -17,8 +17,8 @@ use crate::kafka::protocol::controller::{CopyCheck, CopyVerdict};
 use crate::kafka::protocol::metadata::ClusterMetadata;
 use crate::kafka::types::{BrokerId, MonotonicTime};
 
-/// The time for which the broker stays absent. It is three session timeouts, enough for it to be
-/// fenced and for others to lead.
+/// The time for which a broker stays down while the controllers' metadata is rebuilt without it. It
+/// is three session timeouts, enough for it to be fenced and for other brokers to lead.
 const ABSENT_FOR: Duration = Duration::from_millis(1_500);
 /// The time within which all brokers must be unfenced and have current metadata. It equals the
 /// limit for the cluster's first start.

@@ -17,7 +17,8 @@ use crate::kafka::types::{Acks, TopicPartition};
 const HEAL_WITHIN: Duration = Duration::from_secs(6);
 /// The time within which producers' last batches must be acknowledged, once the cluster has healed.
 const RETRY_WITHIN: Duration = Duration::from_secs(20);
-/// The time within which the last write must be acknowledged and consumed.
+/// The time within which the final write to each partition, made after the cluster has healed, must
+/// be acknowledged and consumed.
 const WRITE_WITHIN: Duration = Duration::from_secs(2);
 /// The time within which all objects of the remote WAL must be deleted. It allows for the last
 /// leader uploading its whole log again first.

@@ -120,8 +120,8 @@ impl World<'_> {
         committed
     }
 
-    /// Grows the restored metadata log past `end` before any broker connects, and sometimes
-    /// replaces it by a snapshot.
+    /// Grows the restored metadata log past the offset `end` before any broker connects, and
+    /// sometimes replaces the log by a snapshot.
     fn outgrow(&mut self, end: Offset) -> Outcome {
         for number in self.cluster.metadata().end_offset().0..=end.0 + 1 {
             self.administer(operator::change_min_isr(1 + number as usize % 2))?;

@@ -39,14 +39,15 @@ const READING_MAX: Duration = Duration::from_millis(1_500);
 /// The Fetch version that followers use.
 const FETCH_VERSION: i16 = 17;
 
-/// The simulated store's objects, and which of them brokers have announced.
+/// The simulated store's objects, and which of their locations brokers have sent to followers.
 #[derive(Debug, Default)]
 pub(super) struct Buckets {
     /// The objects by key, in a single bucket.
     objects: BTreeMap<String, Bytes>,
-    /// The objects whose PUT succeeded. Others are never announced, so they may be deleted at once.
+    /// The objects whose PUT succeeded. No follower is told of any other object, so those may be
+    /// deleted at once.
     stored: BTreeSet<String>,
-    /// When each object was last announced to a follower.
+    /// The time at which each object's location was last sent to a follower.
     told: BTreeMap<String, MonotonicTime>,
     /// The highest end offset that each replica's log has ever had.
     reached: BTreeMap<(BrokerId, TopicPartition), Offset>,
@@ -68,7 +69,8 @@ impl Buckets {
         self.objects.keys().filter(|key| is_of_tier(key)).count() as u64
     }
 
-    /// Returns the keys of the remaining objects outside the slow tier.
+    /// Returns the keys of the remaining objects outside the slow tier, the bucket that survives
+    /// the loss of any zone.
     pub(super) fn names(&self) -> String {
         let names = self.objects.keys().filter(|key| !is_of_tier(key));
         names.map(String::as_str).collect::<Vec<_>>().join(", ")
@@ -88,7 +90,8 @@ impl Buckets {
             *reached = log.disk().end().max(*reached);
         }
         for action in actions {
-            // The initiator's end is even, so responses to followers leave from odd ends.
+            // The id of a connection's end is even at the node that opened it, so responses to
+            // followers leave from odd ids.
             let Action::Send(end, frame) = action else { continue };
             let asked_by = agenda.address(ConnectionId(end.0 ^ 1));
             if end.0 & 1 == 0 || !matches!(asked_by, Some(Address::Broker(_))) {
@@ -220,8 +223,8 @@ impl Buckets {
             let leads = |machine: &Partition| {
                 machine.is_leader() && machine.leader_epoch() == Some(publisher_epoch)
             };
-            // Check only while the writer is still the leader: a newer leader may have made the
-            // object obsolete before this one learns that it was deposed.
+            // Check only while the object's writer is still the leader: a newer leader may have
+            // made the object obsolete before the writer learns that it was deposed.
             let partition = cluster.metadata().partition(id);
             let partition = partition.filter(|partition| partition.leader_epoch == publisher_epoch);
             let Some(partition) = partition.filter(|_| machine.is_some_and(leads)) else {

@@ -20,8 +20,9 @@ use crate::kafka::types::{Acks, BrokerId, TopicPartition};
 /// first tick may only open a connection, and by the end of the second the followers' last requests
 /// have arrived.
 const TICKS_BETWEEN_FAULTS: usize = 2;
-/// The number of ticks (intervals of the load) for which both faults last. They take 600 ms, which
-/// exceeds the session timeout, after which an unreachable broker cannot become leader.
+/// The number of ticks (intervals of the load) for which the leader's disk is full while its
+/// followers are full or unreachable. They take 600 ms, which exceeds the session timeout, after
+/// which an unreachable broker cannot become leader.
 const TICKS_WITH_BOTH: usize = 20;
 
 impl World<'_> {

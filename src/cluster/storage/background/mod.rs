@@ -48,8 +48,8 @@ impl Background {
         Background { queue, held: VecDeque::new(), barriers: 0, queued: 0, awaits_directory: false }
     }
 
-    /// Returns whether the log is outside a shard's storage. Nothing wakes such a log, so it blocks
-    /// on the tasks that its writes must not overtake.
+    /// Returns whether the log is used outside a broker. No event loop is woken for such a log, so
+    /// it blocks on the background tasks that its writes must not overtake.
     pub(super) fn is_standalone(&self) -> bool {
         self.queue.notifier().is_none()
     }
@@ -78,8 +78,9 @@ impl Background {
         !self.held.is_empty()
     }
 
-    /// Records that the pending journal entries are now in group `sequence` or earlier, so that
-    /// their tasks wait for that group.
+    /// Records that the log's pending journal entries are now in the journal write numbered
+    /// `sequence` or an earlier one. The tasks that waited for those entries now wait for that
+    /// write.
     pub(super) fn journaled(&mut self, sequence: u64) {
         for (gate, _) in self.held.iter_mut().filter(|(gate, _)| *gate == Gate::JournalEntry) {
             *gate = Gate::JournalGroup(sequence);
@@ -97,7 +98,8 @@ impl Background {
         }
     }
 
-    /// Queues a task ahead of the held ones.
+    /// Queues `task` at once, ahead of the tasks that are held back until a write or a journal
+    /// entry is done.
     pub(super) fn push_ahead(&mut self, task: Task) {
         self.queued += 1;
         self.queue.push(task);
@@ -131,9 +133,9 @@ impl Background {
 }
 
 impl PartitionLog {
-    /// Returns the log start offset that is stored in both the log's files and its journal, if it
-    /// has one. The files alone do not suffice, since replaying an earlier restart or deletion
-    /// rebuilds them from the journal.
+    /// Returns the log start offset that would survive a crash: the lower of those in the log's
+    /// files and in its journal, if it has one. The files alone do not suffice, since replaying an
+    /// earlier restart or deletion rebuilds them from the journal.
     pub(crate) fn stored_start_offset(&self) -> Offset {
         let in_files = self.confirmed.start_offset.min(self.start_offset);
         self.journaled.as_ref().map_or(in_files, |log| log.start_offset.min(in_files))
@@ -145,8 +147,8 @@ impl PartitionLog {
         self.confirmed.cuts < self.cuts || self.segments.background.awaits_directory
     }
 
-    /// Queues a marker that confirms the truncations, restarts and start offsets so far as stored,
-    /// once their tasks have run.
+    /// Queues a task that does nothing. Its result tells the log that the truncations, restarts and
+    /// start offsets queued so far have reached its files.
     pub(super) fn confirm_changes(&mut self) {
         let confirmed = Confirmed { start_offset: self.start_offset, cuts: self.cuts };
         self.segments.background.push(Task::Confirm(confirmed));
@@ -194,7 +196,7 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Blocks until every task has run. Nothing may be in flight.
+    /// Blocks until every background task has run. No write or sync of the log may be in flight.
     pub(super) fn finish_background(&mut self) -> Result<(), StorageError> {
         self.write_behind();
         self.segments.background.release(|_| true);

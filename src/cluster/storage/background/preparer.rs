@@ -35,7 +35,8 @@ const TASK_THREADS: usize = 4;
 /// its base offset is known.
 pub(in crate::cluster::storage) const PREPARED_SUFFIX: &str = ".prepared";
 
-/// Counts prepared files, so that no two of a process share a name.
+/// Counts the segment files that were created in advance, so that no two of a process share a
+/// temporary name.
 static PREPARED_COUNT: AtomicU64 = AtomicU64::new(0);
 
 /// A file ready to become a segment.
@@ -67,7 +68,7 @@ pub(in crate::cluster::storage) fn prepare(
 ) -> Result<Prepared, StorageError> {
     let path = prepared_path(directory);
     let file = spec.create(&path, allocated_bytes, pause).inspect_err(|_| {
-        // Best effort: recovery removes a leftover.
+        // Ignore a failure to remove the partial file, since recovery removes any that is left.
         let _ = fs::remove_file(&path);
     })?;
     if spec.syncs_prepared_name {
@@ -111,7 +112,8 @@ impl Order {
         matches!(*lock(&self.outcome), Outcome::Pending)
     }
 
-    /// Returns [`Prepared::available_bytes`] once the file is ready, and `None` before.
+    /// Returns the disk's free bytes just after the requested file was created
+    /// ([`Prepared::available_bytes`]), or `None` while the file is not ready.
     pub(in crate::cluster::storage) fn available_bytes(&self) -> Option<u64> {
         match &*lock(&self.outcome) {
             Outcome::Finished(Ok(prepared)) => prepared.available_bytes,

@@ -29,7 +29,8 @@ pub(in crate::cluster::storage) trait Executor:
     fn execute(&mut self, task: Self::Task) -> Result<Self::Done, StorageError>;
 }
 
-/// A handle that wakes a shard's event loop, and tells it which log, if any, needs its attention.
+/// A handle by which a background thread wakes an event loop, and tells it which log, if any, needs
+/// its attention.
 #[derive(Clone, Debug)]
 pub(in crate::cluster::storage) struct Notifier {
     pub(in crate::cluster::storage) log: Option<(TopicPartition, Sender<TopicPartition>)>,
@@ -152,8 +153,8 @@ impl<E: Executor> Queue<E> {
 }
 
 impl<E: Executor> Job for Queue<E> {
-    /// Runs one task and then reschedules the queue behind the others, so that a busy log does not
-    /// starve them.
+    /// Runs one task, and then reschedules this queue behind the other queues, so that a busy log
+    /// does not starve other logs.
     fn run(self: Arc<Self>) {
         self.run_next(&mut lock(&self.executor));
         let has_more = {

@@ -77,7 +77,8 @@ fn written_bytes() -> u64 {
     counters.get(Counter::PayloadBytes) + counters.get(Counter::PaddingBytes)
 }
 
-/// The number of bytes that may be freed before the next pause.
+/// The number of bytes of expired segments that may be freed before the freeing thread pauses
+/// again.
 struct Budget {
     bytes: u64,
     written_bytes: u64,
@@ -140,8 +141,8 @@ fn shrink(file: &File, budget: &mut Budget, mut pause: impl FnMut() -> u64) -> i
 mod tests {
     use super::*;
 
-    /// Shrinks a file of `steps` steps, and returns its length in steps at each pause.
-    /// `bytes_per_pause` are written during each pause.
+    /// Shrinks a file of `steps` times `STEP_BYTES`, and returns its length in that unit at each
+    /// pause. The process is taken to write `bytes_per_pause` during each pause.
     fn lengths(file: &File, steps: u64, bytes_per_pause: u64) -> Vec<u64> {
         file.set_len(steps * STEP_BYTES).unwrap();
         let mut seen = Vec::new();

@@ -31,15 +31,16 @@ use crate::cluster::storage::segment::index_path;
 /// next.
 pub(in crate::cluster::storage) const SPARES_MAX: usize = 2;
 
-/// The file of an expired segment, renamed like a prepared file so that it can be reused.
+/// The file of an expired segment, kept under a temporary name so that a new segment can overwrite
+/// it.
 #[derive(Clone, Debug)]
 pub(in crate::cluster::storage) struct Spare {
     pub(in crate::cluster::storage) path: PathBuf,
     bytes: u64,
     written_bytes: u64,
-    /// Whether the event loop has begun to write a segment to the file. A used file must not count
-    /// against `SPARES_MAX`, although the task that renames it may wait behind the syncs of many
-    /// rolled segments.
+    /// Whether the event loop has begun to write a new segment to the file. From then on the file
+    /// does not count against `SPARES_MAX`, even while the task that renames it still waits behind
+    /// the syncs of rolled segments.
     is_used: Arc<AtomicBool>,
 }
 

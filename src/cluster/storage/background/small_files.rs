@@ -144,7 +144,8 @@ mod tests {
 
     type Replace = fn(&mut SmallFiles, &Path, &[u8]) -> Result<(), StorageError>;
 
-    /// Stores versions of these lengths, and returns how many of their files were freed.
+    /// Replaces one file repeatedly with contents of the given `lengths`, and returns how many
+    /// times that freed a file instead of reusing it.
     fn freed(mut files: SmallFiles, replace: Replace, lengths: &[usize]) -> usize {
         let directory = tempfile::tempdir().unwrap();
         let (path, mut held) = (directory.path().join("state"), Vec::new());

@@ -45,7 +45,7 @@ pub(in crate::cluster::storage) enum Task {
         spec: SegmentSpec,
         syncs_names: bool,
     },
-    /// Gives a prepared file its segment's name.
+    /// Renames a file that was created in advance to the name of the segment that now uses it.
     Rename {
         from: PathBuf,
         segment: Offset,
@@ -81,8 +81,9 @@ pub(in crate::cluster::storage) enum Task {
     Truncate(Box<Truncation>),
     /// Removes all segments, and restarts the log at this offset.
     Restart(Offset),
-    /// Syncs the segments in `unsealed`, stores the log start offset, and removes or recycles the
-    /// segments in `expired`. A log that has deferred all its syncs so far skips the syncs.
+    /// Syncs the segments in `unsealed`, which have not been synced since they were written, then
+    /// stores the log start offset, and removes or recycles the segments in `expired`. A log that
+    /// has postponed all its syncs so far (`SegmentSpec::defers_syncs`) skips the syncs.
     AdvanceStart {
         start: LogStart,
         unsealed: Vec<Offset>,
@@ -95,7 +96,8 @@ pub(in crate::cluster::storage) enum Task {
     Confirm(Confirmed),
 }
 
-/// The changes of a log that have reached its files.
+/// The log start offset, truncations and restarts that background tasks have finished storing in a
+/// log's files.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::cluster::storage) struct Confirmed {
     pub(in crate::cluster::storage) start_offset: Offset,
@@ -121,7 +123,7 @@ pub(in crate::cluster::storage) struct Seal {
 
 #[derive(Debug)]
 pub(in crate::cluster::storage) struct Truncation {
-    /// The segment that is truncated, described as it is after the truncation.
+    /// The segment in which the truncation falls, described as it is afterwards.
     pub(in crate::cluster::storage) kept: Seal,
     /// Whether `kept.end_position` is exact. If not, the task finds the position on disk, ends the
     /// segment there, and syncs and indexes it.
@@ -163,7 +165,8 @@ pub(in crate::cluster::storage) struct LogFiles {
     directory: PathBuf,
     spec: SegmentSpec,
     reclaimer: Reclaimer,
-    /// The recycled files, each of which stays here until it is renamed to a segment.
+    /// The files of expired segments that are kept for reuse. Each stays here until it is renamed
+    /// to a new segment.
     spares: Vec<Spare>,
     small_files: SmallFiles,
     /// The claim on free disk space of each segment that is preallocated in one piece, held until
@@ -176,11 +179,13 @@ pub(in crate::cluster::storage) struct LogFiles {
     /// The rolled segments whose sync and indexing are postponed under
     /// [`SegmentSpec::defers_syncs`]. That work is done before any task that relies on it.
     deferred: Vec<Seal>,
-    /// The log start of a log that has deferred all its syncs so far. Retention does not sync such
-    /// a log either, since it has nothing durable to lose.
+    /// The stored log start, as long as the log has postponed all its syncs
+    /// (`SegmentSpec::defers_syncs`); otherwise `None`. Retention does not sync such a log, since
+    /// it has nothing durable to lose.
     unsynced_start: Option<LogStart>,
-    /// Whether the next rename may name the log's first segment. The sync of that name is never
-    /// deferred, because recovery begins there.
+    /// Whether the log may have no segment file yet, so that the next renamed file becomes its
+    /// first. The sync of that name is never postponed, because recovery begins at the first
+    /// segment.
     lacks_first_segment: bool,
     has_unsynced_names: bool,
     has_unsynced_directory: bool,
@@ -418,8 +423,8 @@ impl LogFiles {
     /// covers only what is on the device.
     fn seal(&mut self, seal: &Seal) -> Result<(), StorageError> {
         let path = self.path(seal.segment);
-        // Zeroing and trimming both remove stale bytes, but a trim frees blocks that a recycled
-        // file will need again.
+        // Zeroing the file's remainder and trimming it both remove the leftovers of its previous
+        // use, but a trim frees blocks that the file will need when it is recycled again.
         let spec = SegmentSpec { capacity_bytes: seal.capacity_bytes, ..self.spec };
         let is_zeroed = spec.recycles()
             && !spec.defers_syncs
@@ -428,7 +433,8 @@ impl LogFiles {
         let allowance = self.allowances.remove(&seal.segment);
         let trimmed = match (is_zeroed, &allowance) {
             (false, _) => spec.trim(&file, seal.end_position),
-            // The topic's segments may have been larger when this one was reserved.
+            // Free any space reserved beyond the file's end, since the topic's segment size may
+            // have been larger when the space was reserved.
             (true, Some(_)) => release_reservation(&file),
             (true, None) => Ok(()),
         };
@@ -499,8 +505,9 @@ impl LogFiles {
         Ok(Done::Located { segment, end_offset, end_position: kept.end_position })
     }
 
-    /// Durably stores the log start, after syncing the `unsealed` segments. The producer state of
-    /// expired batches was already stored when their segments were synced after the roll.
+    /// Durably stores the log start offset and first segment, after syncing the segments in
+    /// `unsealed`. The producer state of expired batches was already stored when their segments
+    /// were synced after the roll.
     fn store_start(&mut self, start: LogStart, unsealed: &[Offset]) -> Result<(), StorageError> {
         self.seal_deferred()?;
         self.sync_segments(unsealed)?;

@@ -36,8 +36,8 @@ pub(crate) struct WaitId {
 /// The waits and completed operations of one broker.
 #[derive(Debug, Default)]
 pub(crate) struct DiskActivity {
-    /// One slot per waiter. The lock is taken to register a waiter and by the hung-disk check, but
-    /// never on the write path.
+    /// The published state of each log, journal and event loop that may wait for a disk. The lock
+    /// is taken to register one and by the hung-disk check, but never on the write path.
     slots: Mutex<Vec<Weak<Slot>>>,
     next_waiter: AtomicU64,
     completions: AtomicU64,

@@ -33,7 +33,8 @@ const EXTENT_BYTES_MAX: u64 = 128 << 20;
 #[derive(Clone, Copy, Debug)]
 pub(in crate::cluster::storage) struct SegmentSpec {
     pub(in crate::cluster::storage) capacity_bytes: u64,
-    /// The fewest bytes that fallocate reserves. More are reserved as the segment is written.
+    /// The fewest bytes that fallocate reserves for a segment. More are reserved as the segment is
+    /// written.
     pub(in crate::cluster::storage) allocation_bytes_min: u64,
     pub(in crate::cluster::storage) preparation: Preparation,
     /// Whether fallocate leaves the file size unchanged. Where appends are synced it sets the size
@@ -60,8 +61,8 @@ impl SegmentSpec {
         self.trailer_key.is_some()
     }
 
-    /// Returns the byte position after the trailer and padding of a commit group whose batches end
-    /// at `batches_end`.
+    /// Returns the byte position after the trailer and padding of a commit group (appends that are
+    /// written together) whose batches end at `batches_end`.
     pub(in crate::cluster::storage) fn group_end(&self, batches_end: u64) -> u64 {
         let trailer_bytes = if self.recycles() && batches_end > 0 { TRAILER_BYTES } else { 0 };
         device::align_up(batches_end + trailer_bytes as u64, self.block_bytes)
@@ -206,7 +207,8 @@ impl SegmentSpec {
         };
         let file = device::open_segment(path, false, self.direct)?;
         let written = file.write_all_at(&zeros(rest as usize, self.block_bytes), from);
-        // The topic's segments may have been larger when the file was last used.
+        // Shrink the file to the capacity, since the topic's segment size may have been larger when
+        // the file was last used.
         let written = written.and_then(|()| match file.metadata()?.len() > self.capacity_bytes {
             true => file.set_len(self.capacity_bytes),
             false => Ok(()),

@@ -139,7 +139,7 @@ pub(in crate::cluster::storage) fn sync_data(file: &File) -> io::Result<()> {
 }
 
 /// Calls syncfs(2) on the file system that holds `directory`. An fsync(2) then flushes the device
-/// once more, because ext4 without a journal writes metadata after the first flush.
+/// once more, because ext4 without a journal writes metadata after the flush of syncfs.
 pub(in crate::cluster::storage) fn sync_file_system(directory: &File) -> io::Result<()> {
     #[cfg(test)]
     if crate::cluster::storage::tests::power::intercept_file_system_sync() {

@@ -87,7 +87,8 @@ pub(crate) fn with_space<T, E>(
         && let Some(reserve) = RESERVE.get().filter(|reserve| path.starts_with(&reserve.directory))
     {
         let _resizing = reserve.resizing.lock().unwrap_or_else(PoisonError::into_inner);
-        // Another thread may have made room meanwhile.
+        // Retry before shrinking the reserve, since another thread may have made room while this
+        // one waited for the lock.
         result = write();
         while result.as_ref().is_err_and(is_full) && reserve.shrink().is_ok() {
             result = write();

@@ -24,8 +24,9 @@ const RACING_LOGS: u64 = 8;
 const HEADROOM_BYTES: u64 = 64 << 20;
 /// The free bytes at which a disk never counts as running out, however much more it had before.
 const AMPLE_BYTES: u64 = 64 << 30;
-/// The whole-segment preallocations of a process together take at most the free space divided by
-/// this. Those of three brokers then fit into the tenth that a run's space check leaves spare.
+/// The whole-segment preallocations of a process together take at most the free disk space divided
+/// by this. Those of three brokers then fit into the tenth of the disk that a benchmark run's space
+/// check leaves spare.
 const ALLOWANCE_DIVISOR: u64 = 32;
 
 static ALLOWED_BYTES: AtomicU64 = AtomicU64::new(0);
@@ -111,8 +112,8 @@ pub(in crate::cluster::storage) fn available_bytes(file: &File) -> Option<u64> {
     Some(space.f_bavail.saturating_mul(space.f_frsize))
 }
 
-/// Returns whether `bytes` are free in addition to the space promised to new logs. A file system
-/// without a limit reports a size of zero, and always has room.
+/// Returns whether `bytes` are free in addition to the space claimed for new logs that are not on
+/// disk yet. A file system without a limit reports a size of zero, and always has room.
 pub(in crate::cluster::storage) fn fits(space: &StatVfs, bytes: u64) -> bool {
     let logs = PROMISED_LOGS.load(Ordering::Relaxed) + RACING_LOGS;
     let promised = PROMISED_BYTES.load(Ordering::Relaxed) + logs * BLOCKS_PER_LOG * space.f_frsize;

@@ -122,9 +122,9 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// Returns the seconds at which the disk counts as hung, under a lag limit of 3 s. An
-    /// acknowledgement waits for `disk` during the seconds `waiting`, and `second_passes` returns
-    /// the device counters at each second.
+    /// Returns the seconds at which the disk counts as hung, with a `replica.lag.time.max.ms` of 3
+    /// s. An acknowledgement waits for `disk` during the seconds `waiting`, and `second_passes`
+    /// returns the device counters at each second.
     fn hung_at(
         disk: Disk,
         waiting: Range<u64>,

@@ -17,7 +17,8 @@ pub(in crate::cluster::storage) type Found = (u64, BatchHeader);
 
 #[derive(Clone, Debug)]
 pub(in crate::cluster::storage) struct GroupScan {
-    /// The trailer key and the first offset that needs a trailer, if the log has trailers.
+    /// The key of the trailers, which mark each write as complete, and the first offset that needs
+    /// one; `None` if the log needs no trailers.
     trailers: Option<(Key, Offset)>,
     position: u64,
     /// The offset after the last valid batch, whether or not a trailer has confirmed it.
@@ -34,8 +35,9 @@ impl GroupScan {
         base_offset: Offset,
         next: Option<Offset>,
     ) -> GroupScan {
-        // Require trailers from the next segment's base offset on at the latest, because stale
-        // bytes may follow a rolled segment's batches until its file is trimmed or zeroed.
+        // Accept no batch at or past the next segment's base offset without a trailer, because a
+        // recycled file's old contents may follow a rolled segment's batches until it is trimmed or
+        // zeroed.
         let limit = |from: Offset| next.map_or(from, |next| from.min(next));
         let trailers = trailers.and_then(|stored| Some((stored.key, limit(stored.from?))));
         GroupScan { trailers, position: 0, expected: base_offset, end_position: 0 }

@@ -12,8 +12,7 @@ use super::scan::PADDING_UNIT_BYTES;
 use crate::kafka::record::{self, HEADER_BYTES};
 use crate::kafka::types::{LeaderEpoch, Offset};
 
-/// The byte position of the magic in a batch header. The next constants are the positions of two
-/// other fields, and the only valid magic.
+/// The byte position of the magic in a batch header.
 pub(in crate::cluster::storage) const MAGIC_AT: usize = 16;
 const LAST_OFFSET_DELTA_AT: usize = 23;
 const RECORD_COUNT_AT: usize = 57;
@@ -119,8 +118,8 @@ mod tests {
         builder.finish().to_vec()
     }
 
-    /// The test fixes the log's bytes, so it stamps each batch with the values that those bytes
-    /// already have.
+    /// In this test the segment's bytes are given, so each batch is placed with the base offset and
+    /// leader epoch that its bytes already contain.
     #[test]
     fn a_header_at_a_sector_boundary_is_found_wherever_two_batches_meet() {
         let mut forged = batch(1);

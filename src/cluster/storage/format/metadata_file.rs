@@ -15,7 +15,8 @@ use crate::cluster::storage::disk::{device, reserve};
 use crate::cluster::storage::{Preparer, StorageError};
 
 pub(crate) const METADATA_COPY_FILE: &str = "metadata-copy";
-/// The name that the file gets once the broker's logs have turned out to be newer than it.
+/// The name that a broker's copy of the metadata gets once the broker's logs have turned out to be
+/// newer than that copy.
 pub(crate) const OUTDATED_METADATA_FILE: &str = "metadata-copy.outdated";
 
 /// The appended bytes after which the file is replaced by a snapshot. Replacing blocks, so it is

@@ -54,7 +54,8 @@ impl From<u64> for Key {
     }
 }
 
-/// The stored trailer settings of a log that has ever had trailers.
+/// The trailer settings in a log's `partition.metadata`, which exist once the log has recycled its
+/// files. A trailer ends each write, and tells its batches from a recycled file's old contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::cluster::storage) struct Trailers {
     pub(in crate::cluster::storage) key: Key,
@@ -88,8 +89,9 @@ impl Trailers {
         checkpoint::store_metadata(directory, topic_id, Some(trailers))
     }
 
-    /// Durably stores that batches below `offset` need no trailer, before a truncation cuts one
-    /// off. The segments from the one that contains `recovery_point` on are synced first.
+    /// Durably stores that batches below `offset` are valid without a trailer (the marker that ends
+    /// each write), because a truncation is about to cut off the trailer of some that it keeps. The
+    /// segments from the one that contains `recovery_point` on are synced first.
     pub(in crate::cluster::storage) fn waive_below(
         directory: &Path,
         offset: Offset,

@@ -25,7 +25,8 @@ pub(super) struct Effect {
     deletes: bool,
     restart: Option<Offset>,
     truncations: Vec<(u64, Offset)>,
-    /// The numbers of the entries from the last deletion or restart on.
+    /// The numbers of the journal entries that still count for this log: those from its last
+    /// deletion or restart on.
     entries: Range<u64>,
     start_offset: Offset,
     /// The batches that are still to be written to the files.
@@ -34,7 +35,8 @@ pub(super) struct Effect {
     log: Option<PartitionLog>,
     /// Whether the active segment was written to and closed without a sync.
     needs_sync: bool,
-    /// Whether the log's files do not match the remaining batches, which are then not replayed.
+    /// Whether the log's files cannot be continued by the journal's remaining batches, which are
+    /// then not replayed.
     is_damaged: bool,
 }
 
@@ -177,8 +179,8 @@ impl Effect {
         if let Some(at) = self.restart {
             log.restart_at(at)?;
         }
-        // Skip truncations below the stored log start, since they reached the files before that
-        // start did.
+        // Skip truncations below the stored log start offset: they were applied to the files before
+        // that offset was stored.
         let start_offset = log.log_start_offset();
         let truncations = self.truncations.iter().map(|(_, to)| *to);
         if let Some(to) = truncations.filter(|to| *to >= start_offset).min() {

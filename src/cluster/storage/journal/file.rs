@@ -124,7 +124,8 @@ impl JournalFile {
     }
 }
 
-/// Each task stores a checkpoint in the journal's header.
+/// Each task durably stores a checkpoint, the position at which a replay would begin, in the
+/// journal's header.
 impl Executor for JournalFile {
     type Task = Mark;
     type Done = Mark;

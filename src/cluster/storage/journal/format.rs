@@ -28,8 +28,8 @@ pub(super) const RING_START: u64 = 2 * SLOT_BYTES;
 pub(super) const HEADER_BYTES: usize = 57;
 pub(super) const GROUP_HEADER_BYTES: usize = 32;
 const ENTRY_HEADER_BYTES: usize = 30;
-/// The batch size in bytes from which combining the batch's own CRC into the group's is cheaper
-/// than reading the batch again.
+/// The smallest batch, in bytes, whose own CRC is combined into the CRC of a journal write. From
+/// this size on, that is cheaper than reading the batch again.
 const COMBINED_BYTES_MIN: usize = 4 << 10;
 
 /// A position in the journal, between two groups. A group is the entries of one write.

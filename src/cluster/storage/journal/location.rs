@@ -29,10 +29,11 @@ const SUFFIX: &str = ".journal";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Owner {
     ThisBroker,
-    /// Another data directory, of which this broker's is a copy.
+    /// The journals belong to another broker, whose data directory was copied to make this
+    /// broker's.
     Another,
-    /// The directory has no `owner` file, as early releases wrote none, and is not in the
-    /// configured `journal_directory`.
+    /// The owner is unknown: the journals' directory has no `owner` file, as early releases wrote
+    /// none, and is not in the configured `journal_directory`.
     Unknown,
 }
 
@@ -113,7 +114,8 @@ impl Location {
         self.journals()?.iter().try_for_each(|path| JournalFile::open(path).map(drop))
     }
 
-    /// Removes what an interrupted start left.
+    /// Removes the temporary journal files that an interrupted start left, if this broker owns the
+    /// journals.
     pub(in crate::cluster::storage) fn remove_temporary_files(&self) -> Result<(), StorageError> {
         if self.owner != Owner::ThisBroker {
             return Ok(());
@@ -121,8 +123,8 @@ impl Location {
         self.files(TEMPORARY_SUFFIX)?.iter().try_for_each(|path| remove_if_there(path))
     }
 
-    /// Durably removes the `.in-use` marker files from the data directory, which says that no
-    /// journal holds records any more.
+    /// Durably removes the journals' `.in-use` marker files from the data directory. Their absence
+    /// tells the next start that no journal holds records.
     pub(in crate::cluster::storage) fn remove_markers(&self) -> Result<(), StorageError> {
         let markers = Marker::list(&self.data_directory)?;
         markers.iter().try_for_each(Marker::remove)?;

@@ -43,7 +43,7 @@ use crate::runtime::measure::storage::{Awaited, Counter, StorageCounters};
 const OPERATION_FLAG: u64 = 1 << 63;
 /// The largest journal group (the entries of one write) in bytes, unless a single batch is larger.
 const GROUP_BYTES_MAX: u64 = 512 << 10;
-/// The number of group buffers that are prefaulted at start-up and then reused.
+/// The number of buffers for journal writes that are prefaulted at start-up and then reused.
 const BUFFERS: usize = 8;
 
 /// A journal file that is ready for an event loop.
@@ -136,9 +136,9 @@ fn check_group_fits(bytes: usize, ring_bytes: u64, block_bytes: usize) -> Result
 struct Submitted {
     buffer: Chunk,
     end: Mark,
-    /// `None` until the group's write completes. After that, the group is durable once all groups
-    /// below this sequence number have completed, because those in flight may have received its
-    /// write-back error.
+    /// `None` until this journal write completes, and then a sequence number. The write is durable
+    /// once all writes below that number have completed, because those in flight may have received
+    /// its write-back error.
     awaits: Option<u64>,
 }
 
@@ -155,14 +155,16 @@ pub(super) struct Journal {
     in_flight_max: usize,
     header: Header,
     group_bytes: usize,
-    /// The groups that are not submitted yet. New entries go into the last one.
+    /// The groups of entries (each one journal write) that are not submitted yet. New entries go
+    /// into the last one.
     waiting: VecDeque<Chunk>,
     in_flight: VecDeque<Submitted>,
     spare: Vec<Chunk>,
     submitted: Mark,
     durable: Mark,
     full_since: Option<MonotonicTime>,
-    /// Tells the hung-disk check that the journal waits for its oldest group in flight.
+    /// The handle that tells the hung-disk check that the journal waits for its oldest write in
+    /// flight.
     write_waiter: Waiter,
     /// The handle that tells the hung-disk check that the journal is full, and waits for the
     /// checkpoint that syncs the logs.
@@ -222,13 +224,14 @@ impl Journal {
         Ok(Chunk::new(capacity, device::memory_alignment(block_bytes)))
     }
 
-    /// Raises the limit on groups in flight to `groups_max`, to match a log whose pipeline depth
-    /// rises before it closes.
+    /// Raises the limit on journal writes in flight to `groups_max`, to match a log that allows
+    /// more writes in flight while it closes.
     pub(super) fn raise_depth(&mut self, groups_max: usize) {
         self.in_flight_max = self.in_flight_max.max(groups_max);
     }
 
-    /// Submits waiting groups, as far as the pipeline depth and the ring's free space allow.
+    /// Submits the waiting journal writes, as far as the limit on writes in flight and the
+    /// journal's free space allow.
     pub(super) fn submit(&mut self, io: &mut dyn Io) -> Result<(), StorageError> {
         let counters = StorageCounters::global();
         while let Some(stored) = self.headers.take_result() {
@@ -268,13 +271,14 @@ impl Journal {
         Ok(())
     }
 
-    /// Returns the number of leading groups in flight whose writes have completed.
+    /// Returns how many of the oldest submitted journal writes have completed, up to the first that
+    /// has not.
     fn done_count(&self) -> usize {
         self.in_flight.iter().take_while(|group| group.awaits.is_some()).count()
     }
 
-    /// Returns the ring position for the first waiting group, or `None` if no group waits or the
-    /// ring has no space for it.
+    /// Returns the position in the ring buffer for the next journal write, or `None` if no entries
+    /// wait or the ring has no space for them.
     fn next_position(&mut self) -> Option<u64> {
         let Header { ring_bytes, block_bytes, checkpoint, .. } = self.header;
         let bytes = device::align_up(self.waiting.front()?.filled() as u64, block_bytes);

@@ -19,8 +19,8 @@ use crate::cluster::storage::{Preparer, StorageError};
 use crate::config::node::LogConfig;
 use crate::kafka::types::TopicPartition;
 
-/// The bytes of batches that replay buffers before writing them. Tests use a smaller value, because
-/// their journals are far smaller.
+/// The bytes of batches that a journal's replay buffers before it writes them to their logs. Tests
+/// use a smaller value, because their journals are far smaller.
 const HELD_BYTES_MAX: usize = if cfg!(test) { 8 << 10 } else { 16 << 20 };
 
 pub(in crate::cluster::storage) struct Replay<'a> {
@@ -34,7 +34,8 @@ pub(in crate::cluster::storage) struct Replay<'a> {
 }
 
 impl Replay<'_> {
-    /// Replays all journals, but not into `deleted` logs, and closes those that the broker owns.
+    /// Replays all journals (the shards' write-ahead logs) into the partition logs, except the
+    /// `deleted` ones. Then marks the journals that this broker owns as closed.
     pub(in crate::cluster::storage) fn run(
         &mut self,
         location: &Location,
@@ -50,14 +51,14 @@ impl Replay<'_> {
             };
             let Header { incarnation, is_closed, .. } = journal.header;
             let marker = Marker::new(self.data_directory, &path, incarnation);
-            // Skip another broker's journal if that broker has closed or reused it since the data
-            // directory was copied.
+            // Another broker's journal is found if this data directory is a copy of that broker's.
+            // Skip it if that broker has closed or reused it since the copy was made.
             if location.owner == Owner::Another && (is_closed || !expected.contains(&marker)) {
                 continue;
             }
             expected.retain(|other| *other != marker);
-            // Sync first: after a kill, the journal may have groups that are only in the page
-            // cache.
+            // Sync the journal before replaying it: after a kill, some of its writes may be only in
+            // the page cache.
             let synced = device::sync_data(journal.file());
             synced.map_err(StorageError::io("sync the journal", &path))?;
             if !is_closed {
@@ -96,7 +97,8 @@ impl Replay<'_> {
                 path.display()
             ));
         }
-        // Apply the deletions first, because they free space.
+        // Delete the logs whose deletion the journal records before copying any batch, because that
+        // frees space.
         logs.values().try_for_each(Effect::delete)?;
         logs.retain(|_, log| log.id().is_none_or(|id| !deleted.contains(&id)));
         let mut held_bytes = 0;
@@ -143,8 +145,9 @@ impl Ring<'_> {
         }
     }
 
-    /// Returns whether any group records that group `sequence` was durable. If so, its loss is
-    /// corruption and not a torn tail.
+    /// Returns whether the header of any group (one write of the journal) records that the group
+    /// numbered `sequence` was durable. If so, the loss of that group is corruption and not a torn
+    /// tail.
     fn was_durable(&mut self, sequence: u64) -> Result<bool, StorageError> {
         for position in (0..self.header.ring_bytes).step_by(self.header.block_bytes) {
             if self.group_at(position, |group| group.durable_sequence > sequence)?.is_some() {
@@ -154,8 +157,9 @@ impl Ring<'_> {
         Ok(false)
     }
 
-    /// Returns the encoded entries of the group at `position`, if it is intact, was written since
-    /// the journal was last started (has its incarnation id), and `is_wanted` accepts it.
+    /// Returns the encoded entries of the group (one write of the journal) at `position`. The group
+    /// must be intact, carry the incarnation id of the journal's last start, and be accepted by
+    /// `is_wanted`.
     fn group_at(
         &mut self,
         position: u64,

@@ -35,8 +35,8 @@ use bytes::Bytes;
 /// met in practice.
 pub(in crate::cluster::storage) const MEMORY_ALIGNMENT_BYTES: usize = 4096;
 
-/// The allocation unit of the pool, in bytes. Pooled chunks are multiples of it, and slabs are
-/// aligned to it.
+/// The allocation unit of the memory pool, in bytes. The buffers that logs take from the pool are
+/// multiples of it, and the pool's slabs are aligned to it.
 const UNIT_BYTES: usize = 64 << 10;
 /// The size of each of the pool's slabs, in bytes. It is three times the largest fetch response
 /// under the default limits.
@@ -212,7 +212,8 @@ impl Drop for Memory {
     }
 }
 
-/// Owns the first `length` bytes of an allocation on behalf of their views.
+/// The owner behind the `Bytes` views of a chunk: it keeps the allocation alive, and exposes only
+/// its first `length` bytes.
 struct Filled {
     memory: Arc<Memory>,
     length: usize,

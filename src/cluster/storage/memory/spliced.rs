@@ -19,7 +19,8 @@ struct Borrowed {
     range: Range<usize>,
     run: Bytes,
     run_start: usize,
-    /// The total bytes of this borrowed piece and all earlier ones.
+    /// The total bytes of this piece and of all earlier pieces of the chunk that stay in their
+    /// receive buffers.
     total_bytes: usize,
 }
 
@@ -105,7 +106,8 @@ impl Spliced {
         self.borrowed.is_empty() && self.own.recycle()
     }
 
-    /// Returns the borrowed pieces that overlap `range`, and the total bytes of those before it.
+    /// Returns the pieces in receive buffers that overlap `range`, and the total bytes of such
+    /// pieces before `range`.
     fn borrowed_in(&self, range: &Range<usize>) -> (&[Borrowed], usize) {
         let first = self.borrowed.partition_point(|piece| piece.range.end <= range.start);
         let (earlier, later) = self.borrowed.split_at(first);
@@ -115,8 +117,8 @@ impl Spliced {
         )
     }
 
-    /// Returns the bytes in `range`, which must be a header's length at either end of a batch, or
-    /// lie wholly in copied bytes.
+    /// Returns the bytes in `range`, which must not reach into a part that stayed in its receive
+    /// buffer. A header's length at either end of a batch may always be requested.
     pub(in crate::cluster::storage) fn bytes(&self, range: Range<usize>) -> &[u8] {
         match self.borrowed_in(&range) {
             ([], before) => self.own.bytes(range.start - before..range.end - before),

@@ -49,7 +49,8 @@ pub(in crate::cluster::storage) const SPLICED_BYTES_MIN: usize = PLACED_BYTES_MI
 /// chunk outlive its eviction by only about one socket write.
 const RETIRED_CHUNKS_MAX: usize = 2;
 
-/// The position among the chunks at which the next commit group (the batches of one write) begins.
+/// The place in the log's in-memory chunks at which the next commit group (the batches of one
+/// write) begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Cursor {
     /// The chunk's number, counted from the log's opening.
@@ -108,8 +109,9 @@ impl Tail {
         tail
     }
 
-    /// Lets one direct write take more large batches. Buffered writes stay short, because they are
-    /// the steps in which write-back is paced.
+    /// Raises the limit on the large batches that one chunk refers to in their receive buffers, so
+    /// that one direct write takes more of them. Buffered writes stay short, because write-back is
+    /// started between them.
     pub(in crate::cluster::storage) fn gather_writes(&mut self) {
         if self.is_direct {
             self.borrowed_bytes_max =
@@ -166,8 +168,8 @@ impl Tail {
         fits: impl Fn(u64) -> bool,
     ) -> bool {
         let (block_bytes, active) = (self.block_bytes, self.active());
-        // The chunk needs room for both copied ends of the batch, and for a group's trailer and
-        // padding on either side.
+        // The chunk needs room for the batch's first and last bytes, which are copied, and for the
+        // trailer and padding that end a write on either side of it.
         let own_bytes = 2 * (HEADER_BYTES + TRAILER_BYTES + 2 * block_bytes);
         let alignment = if self.is_direct { block_bytes } else { 1 };
         let skew = batch.as_ptr().addr() % alignment;
@@ -258,8 +260,9 @@ impl Tail {
         self.held_bytes += held_bytes - held_before;
     }
 
-    /// Appends `run`, valid batches that carry their offsets, copying only its ends.
-    /// [`Tail::make_room_to_splice`] must have succeeded first.
+    /// Appends `run`, consecutive valid batches that carry their offsets. Only its first and last
+    /// bytes are copied, and the middle stays in its receive buffer. [`Tail::make_room_to_splice`]
+    /// must have succeeded first.
     pub(in crate::cluster::storage) fn append_run(&mut self, run: &Bytes) {
         let block_bytes = self.block_bytes;
         let chunk = self.active_mut();
@@ -305,7 +308,8 @@ impl Tail {
         Some(group)
     }
 
-    /// Returns the base offset of the segment that the next commit group belongs to.
+    /// Returns the base offset of the segment that the next write goes to, or `None` if no batch
+    /// waits to be written.
     pub(in crate::cluster::storage) fn unissued_segment(&self) -> Option<Offset> {
         let number = self.first_unissued_chunk()?;
         Some(self.chunks[(number - self.first_chunk) as usize].segment)
@@ -318,7 +322,7 @@ impl Tail {
     }
 
     /// Returns the batches from offset `from` on, each with its end offset. All of them must have
-    /// been copied into the tail, not spliced.
+    /// been copied into the log's memory, and none left in its receive buffer.
     pub(in crate::cluster::storage) fn batches_from(
         &self,
         from: Offset,
@@ -498,7 +502,8 @@ impl Tail {
         for batch in moved {
             let start = batch.start as usize - issued;
             let copy = &bytes[start..start + batch.length as usize];
-            // The index has each batch's position, so the padding between them stays.
+            // Recreate any padding before this batch, because the segment's index already records
+            // the batches' byte positions.
             if self.active().memory.filled() < start {
                 self.end_group();
             }

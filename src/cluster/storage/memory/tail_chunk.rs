@@ -10,9 +10,9 @@ use crate::cluster::storage::format::trailer::{self, Digest, Key, TRAILER_BYTES}
 use crate::kafka::record::HEADER_BYTES;
 use crate::kafka::types::Offset;
 
-/// The bytes that a chunk refers to in received frames are divided by this to estimate the extra
-/// memory that those frames keep alive. The frame of a 64 KiB batch occupies up to four pages
-/// besides the fourteen or more that are referred to.
+/// A chunk that refers to batches in their receive buffers keeps those whole frames in memory. The
+/// extra memory is estimated as the bytes referred to, divided by this. The frame of a 64 KiB batch
+/// has up to four pages besides the fourteen or more that are referred to.
 const FRAME_OVERHEAD_PARTS: usize = 4;
 
 /// Whether a read from memory may return a batch in several pieces.
@@ -40,11 +40,13 @@ impl Batch {
     }
 }
 
-/// A chunk of a log's tail, with its place in a segment and its batches.
+/// One buffer of a log's most recent batches in memory, with the range of the segment that it
+/// mirrors and the list of its batches.
 #[derive(Debug)]
 pub(in crate::cluster::storage) struct TailChunk {
     pub(in crate::cluster::storage) memory: Spliced,
-    /// The byte position of the first batch that has no trailer or padding after it yet.
+    /// The byte position in the chunk at which the current commit group (the batches of one write)
+    /// begins. Every earlier group already has its padding and trailer.
     pub(in crate::cluster::storage) group_start: usize,
     /// The base offset of the segment that the chunk mirrors.
     pub(in crate::cluster::storage) segment: Offset,
@@ -79,8 +81,8 @@ impl TailChunk {
         self.batches.last().is_some_and(|batch| batch.end() == self.memory.filled())
     }
 
-    /// Ends the current commit group with its padding and, if `key` is set, its trailer. Returns
-    /// the byte position after the group.
+    /// Ends the current commit group (the batches of one write) with its padding and, if `key` is
+    /// set, with the trailer that marks it as complete. Returns the byte position after the group.
     pub(in crate::cluster::storage) fn end_group(
         &mut self,
         key: Option<Key>,
@@ -94,7 +96,7 @@ impl TailChunk {
                 digest.add(self.memory.bytes(header..header + HEADER_BYTES));
             }
             // Positions in the chunk have the same sector alignment as in the file, because the
-            // chunks of a log with trailers begin at block boundaries.
+            // chunks of a log that recycles its files begin at block boundaries.
             let trailer_end = trailer::end_after(self.memory.filled() as u64) as usize;
             self.memory.pad_to(trailer_end - TRAILER_BYTES);
             self.memory.append(&digest.trailer(), |_| ());
@@ -137,7 +139,8 @@ impl TailChunk {
         if self.memory.filled() > 0 { self.memory.capacity() + frames } else { 0 }
     }
 
-    /// Pushes the bytes of a run of batches to `out`, if there are any, and resets `run`.
+    /// Pushes the consecutive batches in the chunk's byte range `run` to `out`, unless the range is
+    /// empty, and then empties `run`.
     pub(in crate::cluster::storage) fn push_run(
         &self,
         run: &mut Range<usize>,
@@ -154,7 +157,8 @@ impl TailChunk {
     }
 }
 
-/// One commit group: a contiguous range of one chunk, ready to be written.
+/// The bytes of one commit group (appends that are written together): a contiguous range of one
+/// chunk of the log's memory, ready to be written.
 #[derive(Debug)]
 pub(in crate::cluster::storage) struct GroupBytes {
     /// The base offset of the segment that the group belongs to.

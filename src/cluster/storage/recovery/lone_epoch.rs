@@ -11,7 +11,8 @@ use crate::cluster::storage::format::checkpoint;
 use crate::cluster::storage::{PartitionLog, StorageError};
 use crate::kafka::types::{LeaderEpoch, Offset};
 
-/// The last batch of a recovered log, if it was scanned and no other batch has its epoch.
+/// The last batch of a recovered log, if recovery scanned it and no other batch has its leader
+/// epoch. No checksum covers that epoch, so it may be corrupt.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LoneEpoch {
     pub(crate) epoch: LeaderEpoch,

@@ -132,7 +132,8 @@ pub(super) fn recover(
     }
     let Some(LogStart { offset, .. }) = start else { return Ok(recovered) };
     if offset > recovered.report.log_end_offset {
-        // Only expired records have survived.
+        // The surviving batches all lie below the stored log start offset, so restart the log empty
+        // at that offset.
         log_start::restart(directory, offset)?;
         let report = Recovery { log_end_offset: offset, ..recovered.report };
         let empty = recover_from(directory, spec, is_of_broker, offset, false)?;
@@ -141,9 +142,9 @@ pub(super) fn recover(
     Ok(Recovered { start_offset: recovered.start_offset.max(offset), ..recovered })
 }
 
-/// Recovers the log from `first_segment` on; earlier segments have expired. If that segment is
-/// missing, the log is empty with `needs_first`, and otherwise starts at the first segment that
-/// exists.
+/// Recovers the log from the segment at `first_segment` on; earlier segments have expired. If that
+/// segment is missing and `needs_first` is set, the log is empty. Without `needs_first`, it starts
+/// at the first segment that exists.
 fn recover_from(
     directory: &Path,
     spec: SegmentSpec,
@@ -242,7 +243,7 @@ impl Recoverer<'_> {
             return self.discard(&path);
         }
         // This segment continues the log, so any batch found after the previous segment's end was
-        // stale, and no sign of lost writes.
+        // left over in a recycled file, and is no sign of lost writes.
         self.report.hole = false;
         let metadata = fs::metadata(&path).map_err(StorageError::io("open the segment", &path))?;
         let modified_ms = metadata.mtime() * 1000 + metadata.mtime_nsec() / 1_000_000;
@@ -382,9 +383,9 @@ impl Recoverer<'_> {
                 self.end_offset = header.end_offset();
             }
         }
-        // If the scan stopped at a batch with a lower epoch, record whether that shows the last
-        // batch's epoch to be corrupt. Skip this for a log with trailers, since in a recycled file
-        // that batch may be stale.
+        // If the scan stopped at a batch with a lower leader epoch, record whether that shows the
+        // last accepted batch's epoch to be corrupt. Skip this for a log that has recycled its
+        // files, where the rejected batch may be a leftover.
         if let (Some(lone), Some(next), None) = (&mut self.lone_epoch, fell_to, self.trailers) {
             let before = self.epochs.iter().nth_back(1);
             lone.is_contradicted = before.is_none_or(|(epoch, _)| *epoch <= next);
@@ -408,7 +409,8 @@ impl Recoverer<'_> {
         Ok(())
     }
 
-    /// Returns the index of the prepared file that begins with the expected next batch.
+    /// Returns the index in `prepared` of the file that begins with the log's expected next batch.
+    /// Those files were created in advance for a roll, and still have temporary names.
     fn find_next_prepared(&self) -> Result<Option<usize>, StorageError> {
         for (at, path) in self.prepared.iter().enumerate() {
             if first_batch(path, self.end_offset)? {

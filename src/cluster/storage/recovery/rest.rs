@@ -16,9 +16,9 @@ use crate::cluster::storage::format::scan::Window;
 /// further ahead cannot belong to the same log.
 const OFFSETS_AHEAD_MAX: i64 = 1 << 31;
 
-/// The budget of the search for batches after a segment's valid end: candidates are checked until
-/// their sizes add up to this multiple of the bytes examined. Torn batches do not overlap, so they
-/// use at most one multiple, which leaves one for the first intact batch.
+/// The limit on the search for batches after a segment's valid end: candidates are checked until
+/// their sizes add up to this many times the bytes examined. Torn batches do not overlap, so they
+/// use at most half of that, which leaves enough for the first intact batch.
 const SEARCH_BUDGET_FACTOR: u64 = 2;
 
 /// What follows the last valid batch of a segment.
@@ -106,7 +106,8 @@ mod tests {
 
     const PIECES: usize = 4;
 
-    /// Examines a file of headers that each claim half of it, and then one whole batch.
+    /// Runs `examine_rest` on a file of false batch headers, each of which claims half the file's
+    /// length, followed by one real batch. Returns the result and the number of file reads.
     fn examine(has_counts: bool) -> (Rest, u64) {
         let mut builder = BatchBuilder::default();
         builder.start(0);

@@ -42,8 +42,8 @@ pub(in crate::cluster::storage) fn describe_files(
     })
 }
 
-/// Describes the files of the log in `directory`, with checksums over the same ranges as in
-/// `before`.
+/// Describes the files of the log in `directory` again, for comparison with `before`, their
+/// description when the log was closed. The checksums cover the same byte ranges as in `before`.
 ///
 /// # Errors
 /// [`StorageError::Io`]

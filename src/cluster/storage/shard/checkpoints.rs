@@ -13,21 +13,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::cluster::storage::journal::Mark;
 use crate::kafka::types::TopicPartition;
 
-/// The fraction of the journal in use at which a checkpoint begins. All its syncs should have
-/// started by `END_USAGE`.
+/// The fraction of the journal in use at which a checkpoint begins. By the fraction `END_USAGE`,
+/// every log should have started its sync for that checkpoint.
 const BEGIN_USAGE: f64 = 0.4;
 const END_USAGE: f64 = 0.75;
 /// The most logs that sync at the same time once the journal's usage reaches `END_USAGE`. Before
 /// that, they sync one at a time.
 const SYNCS_MAX: usize = 4;
-/// The number of logs that share one sync of the file system. With more, their metadata would reach
-/// the device in a burst.
+/// The number of logs that share one sync of the whole file system during a journal checkpoint.
+/// With more, their metadata would reach the device in a burst.
 pub(super) const LOGS_PER_SHARED_SYNC: usize = 32;
 
 #[derive(Debug, Default)]
 pub(super) struct Checkpoints {
-    /// The logs with journal entries that no begun checkpoint covers, each with the sequence number
-    /// of the last journal write that has one.
+    /// The logs with journal entries that no checkpoint has begun to cover. Each has the sequence
+    /// number of the last journal write that carries an entry of that log.
     dirty: BTreeMap<TopicPartition, u64>,
     running: Option<Running>,
     /// The journal position up to which the last checkpoint that was begun reaches.
@@ -63,8 +63,8 @@ pub(super) struct Progress {
     /// The fraction of the journal in use, from 0 to 1. An idle shard reports 1, so that it
     /// checkpoints at once.
     pub(super) usage: f64,
-    /// Whether a deleted log's directory still exists although its files lack journal entries, or a
-    /// new log waits for it.
+    /// Whether the checkpoint must wait for a deleted log's directory to go: either the journal has
+    /// entries that its files lack, or a new log needs the directory.
     pub(super) is_deleting: bool,
     pub(super) is_syncing_file_system: bool,
 }

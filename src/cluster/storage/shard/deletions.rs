@@ -19,8 +19,8 @@ use crate::runtime::engine::Waker;
 pub(super) struct Deletion {
     pub(super) directory: PathBuf,
     pub(super) queue: Arc<Queue<LogFiles>>,
-    /// The sequence number of the journal write that records the deletion, and must be durable
-    /// before the directory is used again.
+    /// The sequence number of the journal write that records the deletion. That write must be
+    /// durable before the directory is used again.
     pub(super) sequence: Option<u64>,
 }
 
@@ -62,7 +62,7 @@ impl Executor for Remover {
 pub(super) struct Deletions {
     renamer: Arc<Queue<Renamer>>,
     remover: Arc<Queue<Remover>>,
-    /// The deletions that are not urgent and have not started.
+    /// The deletions that have not started, and that no new log or journal checkpoint waits for.
     waiting: BTreeMap<PathBuf, Deletion>,
     urgent: Vec<Deletion>,
     renaming: Vec<Deletion>,
@@ -125,8 +125,8 @@ impl Deletions {
         is_hurried
     }
 
-    /// Returns whether a directory whose deletion a new log or a journal checkpoint waits for may
-    /// still be there after a crash.
+    /// Returns whether a new log or a journal checkpoint is waiting for a deleted log's directory
+    /// to be durably renamed.
     pub(super) fn has_urgent(&self) -> bool {
         !self.urgent.is_empty() || self.is_renaming_urgent
     }

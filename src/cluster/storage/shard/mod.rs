@@ -1,4 +1,5 @@
-//! The storage that a shard owns: appends are queued per log and committed here.
+//! The storage of one shard (a broker's event-loop thread). Appends are queued in each log, and
+//! their writes are started here.
 //!
 //! After each batch of events the shard calls [`ShardStorage::start_writes`] for every log it has
 //! changed, then [`ShardStorage::commit`], and repeats both for the logs that `commit` names.
@@ -99,8 +100,8 @@ pub(crate) struct ShardStorage {
     mode: DurabilityMode,
     /// The shared start-up state and this shard's index, until the start is complete.
     startup: Option<(Arc<Mutex<Startup>>, usize)>,
-    /// This shard's result of the start-up. Its files become `journal` and `shared_syncs` when the
-    /// first log is opened, since they need the event loop.
+    /// The files that the start-up opened for this shard. They become `journal` and `shared_syncs`
+    /// only when the first log is opened, since they must be registered with the event loop.
     started: Started,
     preparer: Preparer,
     pool: Arc<Pool>,
@@ -115,7 +116,8 @@ pub(crate) struct ShardStorage {
     checkpoints: Checkpoints,
     /// The background deletions; `None` until the first log is deleted.
     deletions: Option<Deletions>,
-    /// The time at which the journal will count as idle; `None` if it is idle already.
+    /// The time at which the journal will have had no new entry for `IDLE`, and is checkpointed;
+    /// `None` if that time has passed.
     idle_at: Option<MonotonicTime>,
     /// The first error of a journal completion, which the next `commit` returns.
     failure: Option<StorageError>,
@@ -216,8 +218,9 @@ impl ShardStorage {
             log.writes.set_group_commit(self.config.group_commit);
             log.segments.background.awaits_directory = true;
             if deletions.await_directory(directory, id) {
-                // Journal the old log's deletion again: a checkpoint may have dropped that entry,
-                // and the new log's entries must not be replayed into the old log.
+                // Journal the deletion of the old log in this directory again: a checkpoint may
+                // have dropped that entry, and the new log's entries must not be replayed into the
+                // old log.
                 self.journal_deletion(&log)?;
                 log.segments.background.wake();
             }
@@ -226,8 +229,8 @@ impl ShardStorage {
         let (mut log, recovery) = options.open()?;
         log.writes.set_group_commit(self.config.group_commit);
         if log.has_files() && log.journaled.is_none() {
-            // Open the file now, when reaching the open-file limit costs only this partition. At a
-            // write it would end the broker.
+            // Open the segment now, when reaching the open-file limit leaves only this partition
+            // unserved. Reaching it at a write would end the broker.
             log.segments.active_mut().open(io, spec.direct)?;
         }
         Ok((log, recovery))
@@ -389,8 +392,8 @@ impl ShardStorage {
             return Ok(());
         }
         let sequence = self.journal_deletion(log)?;
-        // If the log's files lack journal entries, they must be gone before a checkpoint drops
-        // those entries.
+        // The deletion is urgent if the journal has entries that the log's files lack: the files
+        // must then be gone before a checkpoint drops those entries.
         let is_urgent = self.checkpoints.deleted(id);
         let (directory, background) = (log.directory().to_path_buf(), &log.segments.background);
         let deletion = Deletion { directory, queue: Arc::clone(&background.queue), sequence };

@@ -24,7 +24,8 @@ use crate::kafka::types::{LogLayout, MonotonicTime, TopicPartition};
 /// deleted meanwhile. Without it, a shard would try again for each of thousands of logs.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// One shard's result of the start-up.
+/// What the storage's start-up has prepared for one shard (a broker's event-loop thread), such as
+/// its journal file.
 #[derive(Debug, Default)]
 pub(super) struct Started {
     pub(super) direct_block_bytes: Option<usize>,
@@ -43,7 +44,8 @@ pub(super) struct Startup {
     /// The result for each shard; `None` until an attempt has succeeded.
     started: Option<Vec<Started>>,
     retry_at: Option<MonotonicTime>,
-    /// The logs deleted since the first attempt, which are not replayed.
+    /// The logs that were deleted while a full disk delayed the start-up. Their journal entries are
+    /// not replayed.
     deleted: BTreeSet<TopicPartition>,
     /// The warnings that were already returned, so that a later attempt does not repeat them.
     reported: BTreeSet<String>,
@@ -116,8 +118,8 @@ impl Startup {
         let data_directory = self.data_directory.as_path();
         let check_direct =
             || mode.is_direct().then(|| device::block_bytes(data_directory, mode)).transpose();
-        // Fail on an unavailable mode before anything is changed. On a full disk, continue, since
-        // the next steps may free space.
+        // If O_DIRECT is needed but unavailable, fail before anything is changed. If the check only
+        // failed on a full disk, continue, since the next steps may free space.
         let checked = match check_direct() {
             Err(error) if !error.is_disk_full() => return Err(error),
             checked => checked,

@@ -90,7 +90,8 @@ impl Drive {
         copy
     }
 
-    /// Sets [`substitute::trusts_stale_batches`] for the recoveries on this drive and its copies.
+    /// Sets whether recoveries on this drive and its copies have the deliberate bug described at
+    /// [`substitute::trusts_stale_batches`].
     pub(crate) fn trust_stale_batches(&self, trusts: bool) {
         self.0.trusts_stale_batches.set(trusts);
     }
@@ -174,7 +175,8 @@ impl Drive {
         Ok(())
     }
 
-    /// Executes some sectors of a write whose process has ended.
+    /// Executes a random subset of the sectors of `write`, which was in flight when its process
+    /// ended.
     pub(super) fn write_partly(&self, file: &File, write: &Write) {
         let mut random = self.0.random.borrow_mut();
         let share = [0.0, 0.5, 1.0][random.random_range(0..3)];

@@ -20,7 +20,7 @@ pub(crate) struct Transfer(u64);
 #[derive(Debug)]
 enum Pending {
     Write(Rc<File>, Write),
-    /// A write that was made, and whose completion is still to come.
+    /// A write that was already executed, and whose completion has not been delivered yet.
     Written(OperationId, io::Result<()>),
     Read {
         operation: OperationId,

@@ -57,8 +57,9 @@ pub(in crate::cluster::storage) struct Inodes {
 }
 
 impl Inodes {
-    /// Starts to track the tree at `root`, whose current state counts as durable. `pins` must be
-    /// true on any file system but tmpfs, to keep inode numbers unique.
+    /// Starts to track the tree at `root`, whose current state counts as durable. With `pins`,
+    /// files are held open so that their inode numbers are not reused, which any file system but
+    /// tmpfs needs.
     pub(in crate::cluster::storage) fn new(root: &Path, pins: bool) -> io::Result<Inodes> {
         let (histories, pinned) = (BTreeMap::new(), pins.then(Vec::new));
         let mut inodes = Inodes { root: root.to_path_buf(), histories, pinned };

@@ -16,7 +16,8 @@ pub(crate) struct Jobs {
 }
 
 impl Jobs {
-    /// Creates an empty list of jobs, and the preparer that schedules into it.
+    /// Creates an empty list of jobs, and a `Preparer` that adds the logs' background work to that
+    /// list instead of running it on threads.
     pub(crate) fn new() -> (Jobs, Preparer) {
         let (preparer, scheduled) = Preparer::manual();
         (Jobs { scheduled, waiting: BTreeMap::new(), next_number: 0 }, preparer)

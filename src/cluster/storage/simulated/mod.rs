@@ -25,7 +25,8 @@ pub(crate) fn groups_in_flight(log: &PartitionLog) -> usize {
     log.groups_in_flight()
 }
 
-/// Appends a batch of any size as if it were a large one that was received into the shard's memory.
+/// Appends a batch of any size by the path for large batches, which stay in their receive buffer
+/// instead of being copied.
 pub(crate) fn append_as_received(
     log: &mut PartitionLog,
     batch: &[u8],
@@ -38,8 +39,8 @@ pub(crate) fn append_as_received(
     log.append_with(&batch, Some(&batch), base_offset, end_offset, leader_epoch, stamp)
 }
 
-/// Appends the batches of a fetch response as if they had been received into the shard's memory.
-/// Returns how many it appended.
+/// Appends the batches of a fetch response by the path that leaves them in their receive buffer
+/// instead of copying them. Returns how many it appended.
 pub(crate) fn append_as_fetched(
     log: &mut PartitionLog,
     records: &[u8],
@@ -48,8 +49,9 @@ pub(crate) fn append_as_fetched(
     log.splice_runs(&records)
 }
 
-/// Copies `records` into a new frame. Their length picks their alignment in it: at the frame's
-/// start, continuing the log's last batch, or arbitrary.
+/// Copies `records` into a new buffer, as if they had been received. Their length serves as a
+/// random choice of their alignment: page-aligned, aligned like the log's next append, or
+/// arbitrary.
 fn as_received(log: &PartitionLog, records: &[u8]) -> Bytes {
     let alignment = device::memory_alignment(log.segments.spec.block_bytes);
     let skews = [0, 0, log.writes.tail.append_position() as usize, records.len()];

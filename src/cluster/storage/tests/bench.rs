@@ -49,7 +49,7 @@ pub(super) struct Batch {
     pub(super) bytes: Bytes,
 }
 
-/// A log, its disk, and its model.
+/// A log under test, its test disk, and a list of the batches that the log must hold.
 pub(super) struct Bench {
     pub(super) directory: TempDir,
     pub(super) disk: Disk,
@@ -137,7 +137,8 @@ impl Bench {
         self.builder.finish_sequenced(id, ProducerEpoch(0), end as i32)
     }
 
-    /// Appends a batch of `records` records as a leader does, and adds it to the model.
+    /// Appends a batch of `records` records as a leader does, and adds it to the list of expected
+    /// batches.
     pub(super) fn append(&mut self, records: usize, record_bytes: usize) {
         let batch = self.build(records, record_bytes);
         let base_offset = self.log.log_end_offset();
@@ -230,7 +231,7 @@ impl Bench {
         (out.concat(), end_offset)
     }
 
-    /// Asserts that the log holds exactly the model's batches.
+    /// Asserts that the log holds exactly the expected batches, `self.batches`.
     pub(super) fn check_content(&mut self) {
         let (start, end) = (self.log.log_start_offset(), self.log.log_end_offset());
         assert_eq!(self.batches.last().map_or(start, |batch| batch.end_offset), end);
@@ -288,7 +289,8 @@ impl Bench {
     }
 }
 
-/// Returns `config` with the inline commit route, so that commits need no completions.
+/// Returns the test configuration for `durability` with the inline commit route, on which writes
+/// and syncs finish within the call that starts them.
 pub(super) fn inline(durability: DurabilityMode) -> LogConfig {
     LogConfig { commit_route: CommitRoute::Inline, ..config(durability) }
 }

@@ -21,7 +21,7 @@ enum Step {
     /// Completes one pending operation, chosen by the number.
     Complete(usize),
     NewEpoch,
-    /// Truncates at a batch, which the number counts from the end.
+    /// Truncates the log at the batch that lies this many batches before the last one.
     Truncate(usize),
     Reopen,
 }
@@ -44,8 +44,8 @@ fn step() -> impl Strategy<Value = Step> {
 fn crash(bench: &mut Bench, uncut: &mut Vec<Batch>) {
     let durable = bench.log.durable_offset();
     if bench.log.segments.background.blocks_writes() {
-        // A truncation has not reached the files yet, so they still hold what it dropped, and
-        // nothing that came after it.
+        // A truncation has not reached the files yet, so they still hold the batches that it
+        // dropped, and none that were appended after it.
         bench.batches = std::mem::take(uncut);
     }
     let mut random = bench.random.clone();

@@ -5,8 +5,8 @@ use crate::kafka::types::{DurabilityMode, LeaderEpoch, Offset};
 
 use super::bench::{Bench, MODES, config};
 
-/// Truncates the log and its model to `to`, and checks the contents: at once, after more appends,
-/// and after reopening.
+/// Truncates the log and the list of expected batches to `to`, and compares the two: at once, after
+/// more appends, and after reopening.
 fn cut_and_check(bench: &mut Bench, to: Offset) {
     let end = bench.log.truncate(&mut bench.disk, to).expect("cut");
     bench.log.check_invariants();
@@ -26,7 +26,7 @@ fn cut_and_check(bench: &mut Bench, to: Offset) {
     bench.check_content();
 }
 
-/// Runs `check` in every durability mode, with one and with two groups in flight.
+/// Runs `check` in every durability mode, with a `commit_pipeline_depth` of 1 and of 2.
 fn for_each(check: impl Fn(&mut Bench)) {
     for mode in MODES {
         for commit_pipeline_depth in [1, 2] {

@@ -26,7 +26,7 @@ struct DiskFile {
     /// A buffered descriptor of the same file, for inspecting and corrupting it.
     plain: File,
     direct: bool,
-    /// What each sector written since its last sync held before, oldest first.
+    /// The earlier contents of each sector that was written since its last sync, oldest first.
     unsynced: BTreeMap<u64, Vec<Vec<u8>>>,
     synced_length: u64,
 }
@@ -40,7 +40,7 @@ pub(super) struct Disk {
     pub(super) pending: Vec<Write>,
     /// The virtual clock, in nanoseconds.
     pub(super) now: u64,
-    /// The virtual time that each inline call takes.
+    /// The virtual time that each inline (blocking) write or sync takes.
     pub(super) inline_call: Duration,
     /// Whether the next write or sync fails with EIO.
     pub(super) fails_next: bool,
@@ -48,8 +48,9 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    /// Executes the pending write at index `at`, and returns its completion. A helper thread writes
-    /// each file in order, so an earlier write that this one's sync must cover is executed instead.
+    /// Executes the pending write at index `at`, and returns its completion. If an earlier unsynced
+    /// write to the same file is pending on the helper thread, that one is executed instead,
+    /// because the thread writes each file in order.
     pub(super) fn complete(&mut self, at: usize) -> (OperationId, io::Result<()>) {
         let earlier = (self.pending[at].file, Route::Helper, Sync::None);
         let first = self.pending[..at]

@@ -38,7 +38,7 @@ fn a_copy_has_every_record_and_leaves_the_journal_of_the_original_alone() {
         let [original, copied] = ["original", "copy"].map(|name| root.path().join(name));
         let written = fill(&mut start(&original, Some(original_setting)), 2);
         if !has_owner {
-            // Early releases wrote no `owner` file.
+            // Remove the journal directory's `owner` file, since early releases wrote none.
             let parent = original.join(original_setting);
             fs::remove_file(parent.join(&list_names(&parent).unwrap()[0]).join("owner")).unwrap();
         }

@@ -70,7 +70,8 @@ pub(super) fn simulate<T>(root: Option<&Path>, seed: u64, test: impl FnOnce() ->
     result
 }
 
-/// Returns an image for each sync since the last call, and one for a power loss now.
+/// Returns snapshots of the files that a power loss could have left: one for each sync since the
+/// last call, and one for this moment.
 pub(super) fn take_images() -> Vec<Image> {
     DISK.with_borrow_mut(|disk| {
         let disk = disk.as_mut().expect("a simulated disk");

@@ -18,7 +18,8 @@ use crate::kafka::types::{
     ProducerId, TopicId, WriteBack,
 };
 
-/// A log as it was between two truncations, restarts or deletions. Batches have two records.
+/// One state of a log between two truncations, restarts or deletions, which recovery may find. Each
+/// batch has two records.
 #[derive(Clone, Default)]
 struct Version {
     base: i64,
@@ -49,7 +50,7 @@ impl Version {
 struct History {
     random: ChaCha8Rng,
     mode: DurabilityMode,
-    /// For each log the versions that the disk may hold, the present one last.
+    /// For each log, the states that the disk may hold, with the current one last.
     logs: Vec<Vec<Version>>,
     epoch: i32,
     variant: Variant,
@@ -60,8 +61,8 @@ enum Variant {
     Plain,
     SharesSyncs,
     Recycles,
-    /// The settings of the fast preset: whole commit groups and paced write-back, with or without
-    /// recycled files.
+    /// The settings of `preset = "fast"`, with or without recycled files: all waiting appends are
+    /// committed together, and write-back closely follows the appends.
     Fast,
     /// As `Fast`, with batches of several blocks that stay in their receive buffers instead of
     /// being copied.
@@ -93,8 +94,8 @@ impl History {
         settings
     }
 
-    /// Returns the version of log `index` that `rig` has recovered, cut to the recovered end.
-    /// Panics if none matches.
+    /// Returns the recorded state of log `index` that matches what `rig` has recovered, cut to the
+    /// recovered end offset. Panics if none matches.
     fn recognise(&self, rig: &mut Rig, index: usize, keeps_durable: bool) -> Version {
         let content = rig.read(index).unwrap();
         let log = &rig.replicas[index].log;
@@ -124,8 +125,8 @@ impl History {
         Version { base: found.base, batches, start, durable: end, fork: end }
     }
 
-    /// Recovers from `image` and checks the logs. With `interrupts`, also checks a power loss at
-    /// each sync of that recovery.
+    /// Recovers from `image`, the files that a power loss left, and checks the logs. With
+    /// `interrupts`, also checks a power loss at each sync of that recovery.
     fn check_image(&mut self, image: &Image, interrupts: bool) {
         let root = directory(DurabilityMode::Fsync).unwrap();
         image.write_to(root.path());
@@ -216,7 +217,8 @@ impl History {
         None
     }
 
-    /// Drops the versions of each log that lack a batch which has become durable.
+    /// Drops the recorded states of each log that lack a batch which has become durable, since
+    /// recovery may no longer find them.
     fn note_acknowledged(&mut self, rig: &Rig) {
         for (versions, replica) in self.logs.iter_mut().zip(&rig.replicas) {
             let durable = replica.log.durable_offset().0;

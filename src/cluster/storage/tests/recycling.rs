@@ -30,7 +30,8 @@ fn start(mode: DurabilityMode) -> Option<(TempDir, Settings, Rig)> {
     Some((root, settings, rig))
 }
 
-/// Commits batches with values of these sizes as one group.
+/// Commits batches with values of these sizes in bytes as one commit group (appends that are
+/// written together).
 fn commit(rig: &mut Rig, sizes: &[usize]) -> Vec<Vec<u8>> {
     let append = |size: &usize| rig.append(0, LeaderEpoch(0), &vec![7; *size]);
     let batches = sizes.iter().map(append).collect();
@@ -185,8 +186,8 @@ fn stale_batches_behind_a_rolled_segment_do_not_end_the_log() {
         rig.replicas[0].log.roll();
         written.extend(commit(&mut rig, &[200]));
         drop(rig);
-        // Restore the rolled segment to its state before its stale bytes were removed and its index
-        // was stored.
+        // Restore the rolled segment to its state before the leftovers of the file's previous use
+        // were removed and its index was stored.
         fs::write(&recycled, stale).unwrap();
         let _ = fs::remove_file(recycled.with_extension("index"));
 
@@ -198,8 +199,8 @@ fn stale_batches_behind_a_rolled_segment_do_not_end_the_log() {
     }
 }
 
-/// The old and the new segment in the recycled file have batches of the same sizes, so each new
-/// batch lies on a stale one.
+/// In this test, the old and the new segment in the recycled file have batches of equal sizes, so
+/// each new batch overwrites exactly one old batch.
 #[test]
 fn no_torn_write_gives_a_stale_batch_a_new_offset() {
     for first_size in 410..440 {
@@ -249,8 +250,8 @@ fn a_segment_that_a_backup_links_to_is_not_overwritten() {
     assert!(fs::read(&backup).unwrap() == before);
 }
 
-/// Returns a forged batch with the same length and record count as the rig's batch for a value of
-/// 14 bytes.
+/// Returns a valid batch that is never appended, but has the length and record count of the batch
+/// that `Rig::append` builds for a value of 14 bytes.
 fn forged(base_offset: i64) -> Vec<u8> {
     let mut builder = BatchBuilder::default();
     builder.start(0);
@@ -261,7 +262,8 @@ fn forged(base_offset: i64) -> Vec<u8> {
     batch
 }
 
-/// Returns the value that puts a batch with `base_offset` at byte `at` of the batch that holds it.
+/// Returns a record value that contains a forged batch with `base_offset`. The forged batch begins
+/// at byte `at` of the real batch that carries the value.
 fn value_with_batch(base_offset: i64, at: usize) -> Vec<u8> {
     // The batch header and the first record's fields take 69 bytes before the value.
     [vec![7; at - 69], forged(base_offset)].concat()
@@ -275,11 +277,12 @@ fn recovered(root: &Path, settings: &Settings) -> Vec<u8> {
     stored
 }
 
-/// In this test, the stale sector after a torn write begins with the very bytes that end the new
-/// batch, whose CRC therefore holds.
+/// In this test, a write to a recycled file is torn. The old sector that survives begins with
+/// exactly the bytes that end the new batch, so that batch's CRC still matches.
 #[test]
 fn a_stale_value_that_lies_exactly_where_a_torn_batch_ends_is_not_the_next_batch() {
-    // The forged header is inside a sector, across a boundary, and at one.
+    // These sizes put the forged batch's header inside a sector, across a sector boundary, and at a
+    // boundary.
     for size in [600, 930, 940, 947] {
         let Some((root, settings, mut rig)) = start(DurabilityMode::DirectDsync) else { return };
         let Some((_other_root, _, mut other)) = start(DurabilityMode::DirectDsync) else { return };
@@ -312,8 +315,9 @@ fn a_trailer_does_not_confirm_another_batch_of_the_same_size() {
     assert_eq!(recovered(root.path(), &settings), kept);
 }
 
-/// The sizes put the end of a commit group's last batch before, inside and at the end of the
-/// sector's last bytes, where its trailer would go.
+/// In this test, the sizes put the end of a write's last batch before, inside and at the end of the
+/// sector's last bytes. Those bytes are where the trailer, which marks the write as complete, would
+/// go.
 #[test]
 fn groups_survive_truncations_restarts_and_changes_of_mode() {
     for size in [3826, 3827, 3835, 3842] {
@@ -344,7 +348,7 @@ fn groups_survive_truncations_restarts_and_changes_of_mode() {
 #[test]
 fn a_log_goes_on_behind_its_last_trailer_after_a_clean_stop() {
     let Some((root, settings, mut rig)) = start(DurabilityMode::Direct) else { return };
-    // The trailer is alone in the second block.
+    // With these sizes, the trailer that ends the write is alone in the second block.
     let mut written = commit(&mut rig, &[100, 3842]);
     rig.close();
     let mut rig = Rig::start(root.path(), &settings);

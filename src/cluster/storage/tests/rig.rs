@@ -66,7 +66,7 @@ pub(super) struct Rig {
 }
 
 impl Rig {
-    /// Opens the storage in `root`, as the last of the shards.
+    /// Opens a broker's storage in `root`, and returns a fixture for the last of its shards.
     pub(super) fn start(root: &Path, settings: &Settings) -> Rig {
         Rig::with_pool(root, settings, 0)
     }

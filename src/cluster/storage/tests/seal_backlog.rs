@@ -108,7 +108,8 @@ fn log_starts_that_come_faster_than_they_are_stored_do_not_queue_up() {
         }
         rig.settle();
         starts.iter().for_each(|start| rig.replicas[0].log.expire_below(*start));
-        // One task stores the start, and one confirms it.
+        // Run two rounds of jobs: one task stores the new log start offset, and the next reports
+        // that to the log.
         for _ in 0..2 {
             rig.turn([0]);
             std::mem::take(&mut rig.jobs).into_iter().for_each(|job| job.run());

@@ -223,8 +223,9 @@ fn a_roll_whose_name_was_lost_with_the_power_is_found_by_its_content() {
         bench.append_some(2);
         bench.commit();
         let paths = bench.segment_paths();
-        // Undo the renames of the second of four segments, so that a named one follows it, and of
-        // the last.
+        // Give the second and the fourth of four segments back their temporary names, as if a power
+        // loss had undone the renames. Only the second is then followed by a properly named
+        // segment.
         for (number, path) in [&paths[1], &paths[3]].into_iter().enumerate() {
             let first_name = bench.directory.path().join(format!("next-1-{number}.prepared"));
             fs::rename(path, first_name).expect("renamed");

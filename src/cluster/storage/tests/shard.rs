@@ -19,7 +19,8 @@ pub(super) fn fsync(layout: LogLayout) -> (TempDir, Settings) {
     (directory(DurabilityMode::Fsync).unwrap(), Settings::small(DurabilityMode::Fsync, layout))
 }
 
-/// Commits `count` batches to the first log, three to a segment and one to a journal block.
+/// Commits `count` batches to the first log. They are sized so that three fill a segment, and each
+/// takes one block of the journal.
 pub(super) fn fill(rig: &mut Rig, count: usize) -> Vec<u8> {
     let commit = |_| {
         let batch = rig.append(0, EPOCH, &[7; 3500]);

@@ -1,5 +1,5 @@
-//! Tests splicing, by which large batches and long runs stay in the memory that they were received
-//! into.
+//! Tests splicing: a log keeps a large batch, or a long run of fetched batches, in its receive
+//! buffer instead of copying it.
 
 use bytes::Bytes;
 
@@ -20,8 +20,8 @@ fn batch(value_bytes: usize) -> Vec<u8> {
     builder.finish().to_vec()
 }
 
-/// Receives `records` as a frame into the shard's pool, and returns them there. Returns `None` if
-/// the pool does not take the frame.
+/// Copies `records` into a frame in the shard's memory pool, as if they had been received there,
+/// and returns that copy. Returns `None` if the pool does not take the frame.
 fn receive(rig: &Rig, records: &[u8]) -> Option<Bytes> {
     let frame = [&[0; RECORDS_AT], records].concat();
     let mut buffer = rig.storage.frame_memory()(RECORDS_AT..frame.len(), frame.len())?;
@@ -42,8 +42,8 @@ fn append(rig: &mut Rig, records: &Bytes) -> Vec<Vec<u8>> {
     appended.collect()
 }
 
-/// Runs `test` on several kinds of log that end at offset 2. The batches that it returns must
-/// follow that offset in memory, on disk and after a crash.
+/// Runs `test` on several kinds of log that end at offset 2. `test` returns the batches that it
+/// appended, which must then be readable from memory, from disk and after a crash.
 fn with_each_log(test: impl Fn(&mut Rig) -> Vec<Vec<u8>>) {
     for mode in [DurabilityMode::PageCache, DurabilityMode::Direct] {
         for preparation in [Preparation::Growing, Preparation::Recycle] {
@@ -90,7 +90,8 @@ fn only_the_ends_of_received_batches_are_copied() {
     });
 }
 
-/// Returns `count` stamped batches that continue the log, as a leader would send them.
+/// Returns `count` batches that continue the log and carry their base offsets and leader epoch, as
+/// a leader would send them.
 fn fetched(rig: &Rig, value_bytes: usize, count: usize) -> Vec<Vec<u8>> {
     let stamped = |offset| {
         let mut batch = batch(value_bytes);

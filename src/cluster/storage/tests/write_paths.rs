@@ -13,7 +13,7 @@ use crate::kafka::types::{
     WriteBack,
 };
 
-/// A record value of which two do not fit into the smallest chunk.
+/// A record value so large that two do not fit into the smallest chunk of a log's memory.
 const LARGE: &[u8] = &[7; 40 << 10];
 /// A record value of which two do not fit into a small segment.
 const OVER_HALF: &[u8] = &[7; 7 << 10];

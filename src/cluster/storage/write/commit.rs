@@ -17,8 +17,8 @@ use crate::runtime::engine::OperationId;
 struct Group {
     /// The operation whose completion the group waits for; `None` once it has completed.
     waits_for: Option<OperationId>,
-    /// The latest sync that was in flight when this group's own completed, and so may have received
-    /// its write-back error.
+    /// The latest other sync that was in flight when this group's sync completed. It may have
+    /// received this group's write-back error.
     overlaps: Option<OperationId>,
     /// The offset after the group's last batch.
     end_offset: Offset,
@@ -66,8 +66,8 @@ impl Commits {
         self.groups.iter().filter_map(|group| group.waits_for).chain(self.flush)
     }
 
-    /// Adds a group that completes with the operation `waits_for`, or at once if that is `None`.
-    /// Returns the resulting progress.
+    /// Adds a commit group that completes with the operation `waits_for`, or at once if that is
+    /// `None`. Returns what has become durable as a result.
     pub(in crate::cluster::storage) fn push(
         &mut self,
         waits_for: Option<OperationId>,
@@ -82,8 +82,8 @@ impl Commits {
         self.advance()
     }
 
-    /// Marks `operation` as completed, and returns the resulting progress. Returns `None` if it is
-    /// not in flight.
+    /// Marks `operation` as completed, and returns what has become durable as a result. Returns
+    /// `None` if the operation is not in flight.
     pub(in crate::cluster::storage) fn complete(
         &mut self,
         operation: OperationId,

@@ -68,8 +68,9 @@ pub(super) struct Writes {
     pub(super) is_closing: bool,
     pub(super) durable_offset: Offset,
     undurable_bytes: usize,
-    /// Tells the hung-disk check that records are not durable yet, whether they wait for their own
-    /// write or for a background task. Under the journal layout the journal reports this instead.
+    /// The handle that tells the hung-disk check that records are not durable yet, whether they
+    /// wait for their own write or for a background task. Under the journal layout the journal
+    /// reports this instead.
     pub(super) waiter: Waiter,
     /// The log's counters, except those about segments, which `Segments` keeps.
     pub(super) stats: LogStats,
@@ -134,7 +135,8 @@ impl Writes {
         self.undurable_bytes += bytes;
     }
 
-    /// Returns whether the mode ever puts records on the device before they are acknowledged.
+    /// Returns whether the log's writes or syncs ever go to the device, which is so in every
+    /// durability mode but `page-cache`.
     pub(super) fn reaches_device(&self) -> bool {
         self.plan.mode != DurabilityMode::PageCache
     }
@@ -222,8 +224,8 @@ impl Writes {
     }
 
     /// Tells the write throttle how many rolled segments wait for their sync and how many have
-    /// finished. This applies only to a shard's logs in the modes whose writes do not wait for the
-    /// disk.
+    /// finished. This applies only to a broker's logs, and only in the durability modes whose
+    /// writes do not wait for the disk.
     fn observe_seals(&mut self, io: &dyn Io, segments: &mut Segments) {
         let (mode, queued) = (self.plan.mode, segments.seals_queued);
         if (queued == 0 && self.throttle.is_idle())
@@ -302,7 +304,8 @@ impl Writes {
         engine.submit(segments, write, more, "write the log")
     }
 
-    /// Copies the group to the page cache, on the shard's thread.
+    /// Writes a commit group (appends that are written together) into the page cache, with a
+    /// blocking call on the event loop.
     fn write_buffered(
         &mut self,
         engine: &mut Engine<'_>,
@@ -352,8 +355,9 @@ impl Writes {
         self.submit_sync(engine, segments, file)
     }
 
-    /// Under `page-cache-flush`, syncs the unsynced records of the previous segment before a write
-    /// to `segment` counts. One sync then always covers all unsynced records.
+    /// Under `page-cache-flush`, syncs the previous segment's unsynced records before the first
+    /// write to `segment` can count as durable. Unsynced records thus lie in only one segment, and
+    /// one sync covers them all.
     fn sync_previous_segment(
         &mut self,
         engine: &mut Engine<'_>,
@@ -370,8 +374,8 @@ impl Writes {
         Ok(())
     }
 
-    /// Syncs the segment with unsynced records, unless its file has been closed meanwhile, after
-    /// its background sync or its deletion.
+    /// Syncs the segment that holds the unsynced records of a `page-cache-flush` log. Does nothing
+    /// if its file is closed, since it has then been synced in the background or deleted.
     fn sync_flushing(
         &mut self,
         engine: &mut Engine<'_>,

@@ -16,20 +16,21 @@ pub(in crate::cluster::storage) const SEGMENT_BYTES_MAX: u64 = i32::MAX as u64;
 /// after its size is rounded down to a block.
 const BLOCK_BYTES_ASSUMED: u64 = 4096;
 
-/// How commit groups are written and synced.
+/// How a log's commit groups (appends that are made durable together) are written and synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::cluster::storage) struct Plan {
     pub(crate) mode: DurabilityMode,
     /// The kind of sync for a group that is to be synced.
     pub(in crate::cluster::storage) sync: Sync,
-    /// The route of the I/O calls, except for inline buffered writes.
+    /// How the writes and syncs reach the kernel, according to `commit_route`. Buffered writes that
+    /// the event loop makes itself do not use it.
     pub(in crate::cluster::storage) route: Route,
 }
 
 impl Plan {
-    /// Returns whether one sync can receive the write-back error of another. A direct write always
-    /// gets its own error. So does an `fsync` group on a helper thread, which syncs it before
-    /// writing the next.
+    /// Returns whether the kernel may report one commit group's write-back error to the sync of
+    /// another. That cannot happen with direct writes, nor in `fsync` mode on a helper thread,
+    /// which syncs each group before it writes the next.
     pub(in crate::cluster::storage) fn shares_errors(&self) -> bool {
         let is_serial = self.mode == DurabilityMode::Fsync && self.route == Route::Helper;
         self.sync != Sync::None && !self.mode.is_direct() && !is_serial

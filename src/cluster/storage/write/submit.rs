@@ -24,7 +24,8 @@ impl Engine<'_> {
         operation
     }
 
-    /// Calls [`submit`] for a write to one of `segments`, and describes a failure with `action`.
+    /// Submits a write to one of `segments` with [`submit`]. `action` names the operation in the
+    /// error if it fails.
     pub(in crate::cluster::storage) fn submit(
         &mut self,
         segments: &Segments,
@@ -53,8 +54,8 @@ pub(in crate::cluster::storage) fn submit(
     let reaches_device = is_direct || is_synced;
     let is_spared = !reaches_device && faults.is_some_and(DiskFaults::spares_page_cache);
     if is_spared {
-        // Write inline so that this page-cache write completes: during an injected hang, the shard
-        // holds back all asynchronous completions.
+        // This hang is meant to spare writes into the page cache. Make this one inline, because the
+        // event loop holds back all asynchronous completions during an injected hang.
         write.route = Route::Inline;
     }
     let Some(result) = io.submit_vectored(write, more) else { return Ok(Some(operation)) };

@@ -22,8 +22,8 @@ const SEALS_AVERAGED: u32 = 4;
 /// throttle a writer halfway between its two limits on dirty pages.
 const SLOW_BELOW_HEADROOM: f64 = 0.5;
 /// Writes stop being slowed once the headroom (the segments that may be written before the log
-/// stalls) is back at this fraction of its maximum. While they are slowed, it settles at half of
-/// that, or at one segment if that is more.
+/// stalls) is back at this fraction of its maximum. While writes are slowed, the headroom settles
+/// at half of this fraction, or at one segment if that is more.
 ///
 /// The value was fitted to nine logs at maximum throughput on a virtual disk, whose slowest
 /// acknowledgement took three times as long with 0.5. Rerun `scripts/bench_stream.py --only max
@@ -42,10 +42,10 @@ pub(in crate::cluster::storage) struct Backlog {
 
 #[derive(Debug, Default)]
 pub(in crate::cluster::storage) struct Throttle {
-    /// The time since which the oldest queued seal (the sync and indexing of a rolled segment) has
-    /// been the oldest.
+    /// The time at which the oldest queued seal (the sync and indexing of a rolled segment) reached
+    /// the front of the queue.
     sealing_since: Option<MonotonicTime>,
-    /// The number of seals that had finished at the last observation.
+    /// The number of rolled segments that had been synced and indexed at the last observation.
     finished: u64,
     mean_seal: Option<Duration>,
     is_slowing: bool,
@@ -81,7 +81,8 @@ impl Throttle {
         }
     }
 
-    /// Records a write of `bytes`, and starts the pause after it if the backlog requires one.
+    /// Records a write of `bytes`, and starts a pause after it if too many rolled segments wait for
+    /// their sync.
     pub(in crate::cluster::storage) fn wrote(
         &mut self,
         now: MonotonicTime,
@@ -93,7 +94,8 @@ impl Throttle {
         self.is_slowing = headroom < threshold * headroom_max;
         let Some(since) = self.sealing_since.filter(|_| self.is_slowing) else { return };
         let seal = now.since(since).max(self.mean_seal.unwrap_or_default());
-        // Headroom returns a segment at a time, so it cannot settle at less than one.
+        // The room for further segments is freed one whole segment at a time, so the level at which
+        // it settles cannot be less than one.
         let factor = headroom.max(0.0) / (RELEASE_AT_HEADROOM * headroom_max / 2.0).max(1.0);
         let pause = seal.mul_f64((bytes as f64 / segment_bytes as f64 / factor).min(1.0));
         self.resumes_at = (!pause.is_zero()).then(|| now.plus(pause));
