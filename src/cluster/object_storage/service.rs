@@ -83,8 +83,8 @@ impl Service {
     }
 }
 
-/// Blocks on an object store operation. A benchmark run uses this to set up and clean up its
-/// buckets.
+/// Blocks on an object store operation. This is for checking buckets at start-up, and for emptying
+/// them after a benchmark run.
 ///
 /// # Errors
 /// Fails if the operation fails or no runtime can be created.

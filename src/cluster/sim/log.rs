@@ -26,7 +26,8 @@ const SEGMENT_BATCHES: usize = 5;
 #[derive(Debug)]
 pub struct ModelLog {
     disk: Disk,
-    /// The log's configuration. This in-memory log reads `memory_bytes` as a number of batches.
+    /// The log's configuration. This in-memory log reads its byte limits, such as `memory_bytes`,
+    /// as numbers of batches.
     config: LogConfig,
     durable_offset: Offset,
     contents: Contents,

@@ -106,8 +106,8 @@ pub struct Extent {
 }
 
 impl Extent {
-    /// Returns the byte range and checksum that cover all of an object, which consists of `pieces`
-    /// and has only batches.
+    /// Returns the total length and the checksum of `pieces`, as the extent of one slice that
+    /// begins at byte 0.
     pub fn of_all(pieces: &[Bytes]) -> Extent {
         let length = pieces.iter().map(Bytes::len).sum::<usize>() as u32;
         let crc32c = pieces.iter().fold(0, |crc, piece| crc::append(crc, piece));

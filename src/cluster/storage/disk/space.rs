@@ -25,8 +25,8 @@ const HEADROOM_BYTES: u64 = 64 << 20;
 /// The free bytes at which a disk never counts as running out, however much more it had before.
 const AMPLE_BYTES: u64 = 64 << 30;
 /// The whole-segment preallocations of a process together take at most the free disk space divided
-/// by this. Those of three brokers then fit into the tenth of the disk that a benchmark run's space
-/// check leaves spare.
+/// by this. Those of three brokers then fit into the margin of a tenth that a benchmark run's check
+/// of disk space adds.
 const ALLOWANCE_DIVISOR: u64 = 32;
 
 static ALLOWED_BYTES: AtomicU64 = AtomicU64::new(0);

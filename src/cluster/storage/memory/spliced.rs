@@ -117,8 +117,9 @@ impl Spliced {
         )
     }
 
-    /// Returns the bytes in `range`, which must not reach into a part that stayed in its receive
-    /// buffer. A header's length at either end of a batch may always be requested.
+    /// Returns the bytes in `range` as one slice. The range must be a header's length at either end
+    /// of a batch, or lie wholly in bytes that were copied into the chunk, since other ranges may
+    /// span two buffers.
     pub(in crate::cluster::storage) fn bytes(&self, range: Range<usize>) -> &[u8] {
         match self.borrowed_in(&range) {
             ([], before) => self.own.bytes(range.start - before..range.end - before),

@@ -100,8 +100,8 @@ pub(crate) struct ShardStorage {
     mode: DurabilityMode,
     /// The shared start-up state and this shard's index, until the start is complete.
     startup: Option<(Arc<Mutex<Startup>>, usize)>,
-    /// The files that the start-up opened for this shard. They become `journal` and `shared_syncs`
-    /// only when the first log is opened, since they must be registered with the event loop.
+    /// What the start-up prepared for this shard. Its files become `journal` and `shared_syncs`
+    /// only when the first log is opened, since they need the event loop.
     started: Started,
     preparer: Preparer,
     pool: Arc<Pool>,
