@@ -124,8 +124,8 @@ mod tests {
         state
     }
 
-    /// The workload mixes hot and cold keys, tombstones and appends in flight. A batch's offset is
-    /// its index in the log.
+    /// Compacts a random workload of hot and cold keys, tombstones and appends in flight. The
+    /// remaining log must stay bounded and replay to the same values as everything written.
     #[test]
     fn what_is_left_replays_as_everything_that_was_written_and_stays_bounded() {
         let mut random = ChaCha8Rng::seed_from_u64(1);

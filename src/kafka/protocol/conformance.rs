@@ -25,17 +25,19 @@ fn rebalancing() -> Vec<Value> {
     serde_json::from_str(REBALANCING).expect("the vectors are JSON")
 }
 
-/// Returns the specification's vectors.
+/// Returns the conformance vectors (JSON test cases) that come with the KIP-966 specification.
 pub(super) fn shared() -> Vec<Value> {
     serde_json::from_str(SHARED).expect("the vectors are JSON")
 }
 
-/// Returns this project's additional vectors, in the same format.
+/// Returns the conformance vectors (JSON test cases) that this project adds to those of the KIP-966
+/// specification.
 pub(super) fn own() -> Vec<Value> {
     serde_json::from_str(OWN).expect("the vectors are JSON")
 }
 
-/// Runs every vector of `scope`. Panics with all failures, or if the scope has no vector.
+/// Calls `run` on every conformance vector (JSON test case) whose `scope` field has this value.
+/// Panics with all failures, or if there is no such vector.
 pub(super) fn check_scope(scope: &str, run: impl Fn(&Value) -> Result<(), String>) {
     check(scope, [shared(), own(), rebalancing()].concat().iter(), run);
 }

@@ -11,7 +11,7 @@ use crate::kafka::protocol::controller::Notice;
 use crate::kafka::protocol::metadata::ClusterMetadata;
 use crate::kafka::types::{BrokerId, LeaderEpoch, TopicPartition};
 
-/// The damaged logs of one shard.
+/// The damaged logs on one shard (a broker's event-loop thread).
 #[derive(Debug)]
 pub(crate) struct DamagedLogs {
     broker: BrokerId,

@@ -8,9 +8,9 @@
 use crate::kafka::protocol::metadata::Lineage;
 use crate::kafka::types::{BrokerEpoch, LeaderEpoch, Offset};
 
-/// A number of leader elections that a partition rarely has between two of its batches. Unless the
-/// metadata was verified against the broker's copy, a smaller jump of the leader epoch is not taken
-/// for a flipped bit.
+/// The smallest lead of a batch's leader epoch over the metadata's that may be blamed on a flipped
+/// bit, rather than on elections that restored metadata lacks. It applies only if the metadata
+/// could not be verified against the broker's own copy.
 const UNLIKELY_ELECTIONS: i32 = 32;
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -26,8 +26,8 @@ use crate::kafka::types::{
 pub(crate) enum Unable {
     /// The leader cannot append. The search for a successor lasts until it accepts a record again.
     Append,
-    /// The leader cannot read but still accepts records, so the search for a successor times out,
-    /// after one `Handovers::turn` for each ISR member.
+    /// The leader cannot read its log but still accepts records. It therefore gives up looking for
+    /// a successor after one fetch interval (`Handovers::turn`) for each ISR member.
     Read,
 }
 
@@ -42,8 +42,8 @@ pub(crate) struct FollowerReport {
     pub(crate) received: MonotonicTime,
 }
 
-/// The attempts of one shard's partition leaders to pass leadership to a follower after a storage
-/// fault.
+/// The attempts of the partition leaders on one shard (a broker's event-loop thread) to pass
+/// leadership to a follower after a storage fault.
 #[derive(Debug)]
 pub(crate) struct Handovers {
     broker: BrokerId,
@@ -136,10 +136,12 @@ impl Handovers {
         Some(self.offer(id, partition, vec![(report.follower, report.epoch)]))
     }
 
-    /// Returns the handover offer of a leader that cannot create its log.
+    /// Returns the request with which a leader that cannot create its log asks the controller to
+    /// move leadership to another replica.
     ///
-    /// No follower can fetch from such a leader, so all in-sync followers are offered. The leader
-    /// has no record to lose, and it leads again if its successor turns out to be dead.
+    /// No follower can fetch from such a leader, so the request names all in-sync followers as
+    /// possible successors. The leader has no record to lose, and it leads again if its successor
+    /// turns out to be dead.
     pub(crate) fn offer_empty(
         &mut self,
         now: MonotonicTime,
@@ -213,8 +215,8 @@ mod tests {
     const ID: TopicPartition =
         TopicPartition { topic: TopicId([7; 16]), partition: PartitionId(0) };
 
-    /// Starts a search for a successor after a fault of broker 2 at time 100 and offset 50.
-    /// Followers become eligible 10 time units apart.
+    /// Makes leader 2 start looking for a successor after a storage fault at 100 ns, when its log
+    /// ends at offset 50. Its followers become eligible as successor 10 ns apart.
     fn searching(unable: Unable) -> (Handovers, PartitionRegistration) {
         let partition = PartitionRegistration {
             leader: Some(BrokerId(2)),

@@ -207,9 +207,12 @@ impl IsrProposals {
         out.push(IsrProposalsOutput::ForgetController);
     }
 
-    /// Passes each partition's result to that partition, except for a notice to the controller or a
-    /// proposal that must now be withdrawn. A partition missing from the response stays queued, and
-    /// one that was not requested is ignored.
+    /// Passes each partition's result in an AlterPartition response to that partition's state
+    /// machine. Results of fault reports and other special requests, and of proposals that must now
+    /// be withdrawn, are not passed on.
+    ///
+    /// A partition missing from the response stays queued, and one that was not requested is
+    /// ignored.
     fn deliver_results(
         &mut self,
         sent: &[TopicPartition],

@@ -110,7 +110,8 @@ fn a_broker_registers_catches_up_is_unfenced() {
     assert_eq!(step(&mut broker, 17, reply(true, true, false)), [LifecycleOutput::State(Recovery)]);
     step(&mut broker, 2017, LifecycleInput::Tick);
     assert_eq!(step(&mut broker, 2018, reply(true, true, false)), [], "it is fenced still");
-    // Once ready, it requests unfencing without waiting for the interval.
+    // Once its logs are ready, the broker asks to be unfenced at once, without waiting for the
+    // heartbeat interval.
     assert_eq!(step(&mut broker, 2020, LifecycleInput::Ready), [heartbeat(61, false, false)]);
     let unfenced = step(&mut broker, 2021, reply(true, false, false));
     assert_eq!(unfenced, [LifecycleOutput::State(Running)]);
@@ -329,7 +330,8 @@ fn without_single_flight_proposals_leave_at_once_and_are_answered_in_turn() {
     assert_eq!(propose(&mut queue, 1, 4), [sends(&[(1, 4)])]);
     assert_eq!(propose(&mut queue, 0, 4), [sends(&[(0, 4)])]);
     assert_eq!(queue.deadline(), None);
-    // A response must not complete a partition of another request.
+    // Each response also names a partition that was sent in a different AlterPartition request.
+    // That entry must be ignored.
     let foreign = answer(&[(1, Ok(committed())), (0, Ok(committed()))]);
     assert_eq!(ask(&mut queue, 5, foreign), [is_committed(1, 4)]);
     let foreign = answer(&[(1, Ok(committed())), (0, Err(ErrorCode::IneligibleReplica))]);

@@ -13,7 +13,8 @@ use crate::kafka::protocol::metadata::ClusterMetadata;
 use crate::kafka::protocol::partition::IsrProposal;
 use crate::kafka::types::{BrokerId, MonotonicTime, TopicPartition};
 
-/// The followers of one shard that have failed to append records.
+/// The follower replicas on one shard (a broker's event-loop thread) that have failed to append
+/// records.
 #[derive(Debug)]
 pub(crate) struct UnwritableLogs {
     broker: BrokerId,
@@ -25,7 +26,7 @@ impl UnwritableLogs {
         UnwritableLogs { broker, logs: BTreeMap::new() }
     }
 
-    /// Forgets the backoff of a replica that was deleted.
+    /// Forgets when a deleted replica may next ask the controller to remove it from the ISR.
     pub(crate) fn forget(&mut self, id: TopicPartition) {
         self.logs.remove(&id);
     }

@@ -31,8 +31,8 @@ pub struct Resources {
     pub disk: u64,
     /// Free bytes on that file system.
     pub free_bytes: u64,
-    /// Bytes preallocated per new replica. Zero also means that a replica opens no files before its
-    /// first record.
+    /// The disk space that the broker preallocates for each new replica, in bytes. Zero means that
+    /// a new replica takes neither disk space nor open files before its first record.
     pub replica_bytes: u64,
     /// The number of replicas that already hold their disk space and files.
     pub replicas: u64,
@@ -53,8 +53,8 @@ pub fn connections_max(open_files_max: u64, files_each: u64, asked: Option<u64>)
     asked.map_or(usual, |asked| asked.min((open_files_max / 4 * 3 / files_each).max(1)))
 }
 
-/// Returns the file limit to pass to [`replicas_max`] when connections take `connection_files`
-/// files instead of their default eighth.
+/// Returns the open-file limit to pass to [`replicas_max`] when connections take `connection_files`
+/// files, instead of their default share of one eighth of `open_files_max`.
 pub fn limit_beside(open_files_max: u64, connection_files: u64) -> u64 {
     let left = open_files_max.saturating_sub(connection_files);
     open_files_max.min(left.saturating_add(left / 7))

@@ -1,5 +1,6 @@
-//! The controller's latest metadata, committed or not, and the changes that depend on nothing else.
-//! Broker sessions, pending responses and unclean recovery are in other modules.
+//! The controller's latest metadata, committed or not, and the changes to brokers and partitions
+//! that can be decided from that metadata alone. Broker sessions, pending responses and unclean
+//! recovery are in other modules.
 //!
 //! Source: spec/kip966.md section 2.
 
@@ -21,7 +22,8 @@ pub(super) struct Cluster {
     pub(super) metadata: ClusterMetadata,
     /// The offset of the next record.
     pub(super) next_offset: Offset,
-    /// Records not yet emitted for appending.
+    /// The metadata records that are already applied but not yet handed to the caller for appending
+    /// to the metadata log.
     batch: Vec<Record>,
     changes: Changes,
     /// The id with which this controller will mark its stretch of the metadata log (its timeline),
@@ -122,8 +124,9 @@ impl Cluster {
         self.metadata.feature(ELR_FEATURE) > 0
     }
 
-    /// Moves a partition to the state `targets` under its topic's rules, without electing the
-    /// broker `excluded`. Returns the record written, or `None` if nothing changed.
+    /// Changes a partition to the ISR and replicas that `targets` requests, and elects a leader
+    /// other than `excluded` if one is needed. Returns the metadata record written, or `None` if
+    /// nothing changed.
     pub(super) fn change_partition(
         &mut self,
         id: TopicPartition,

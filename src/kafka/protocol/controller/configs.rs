@@ -158,9 +158,9 @@ impl Cluster {
         }
     }
 
-    /// Clears the ELRs after a min ISR value was written, for the topics that follow Kafka 4.2's
-    /// behaviour. For the other topics, `change_rules` clears an ELR only if the ISR has reached
-    /// the new min ISR.
+    /// Clears the ELRs after `min.insync.replicas` was written for `resource`, but only in topics
+    /// that follow Kafka 4.2. In topics that follow KIP-966, `change_rules` clears an ELR only if
+    /// the ISR has reached the new min ISR.
     fn min_isr_changed(&mut self, resource: &ConfigResource) {
         let topics = self.topics_of(resource);
         let clears = |topic: &TopicId| {

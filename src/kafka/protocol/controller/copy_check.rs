@@ -1,6 +1,8 @@
-//! Decides whether the controllers' metadata may be rebuilt from one broker's copy of it. This is
-//! allowed only if no other broker reports that it has acted on a better copy. Each broker
-//! describes its own copy whenever it connects.
+//! Decides whether the controllers' lost metadata may be rebuilt from one broker's copy of it.
+//!
+//! This is allowed only if no other broker reports a better copy: one that is further along in the
+//! cluster's history (see `Lineage::rank`). Each broker describes its own copy whenever it
+//! connects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,11 +19,13 @@ const UNKNOWN_BROKERS_WAIT: Duration = Duration::from_millis(500);
 pub(crate) enum CopyVerdict {
     /// More brokers may still report, so there is no verdict yet.
     Pending,
-    /// Too few brokers have described their own metadata for the copy to be accepted. Waiting alone
-    /// does not change this verdict.
+    /// The controllers may not be rebuilt from this metadata copy yet: no majority of the required
+    /// brokers has reported its own copy for comparison. Only further reports can change this
+    /// verdict.
     TooFew,
     Accepted,
-    /// The copy is rejected, because this broker has a better one.
+    /// The controllers must not be rebuilt from this metadata copy, because the given broker has a
+    /// copy that is further along in the cluster's history.
     Refused(BrokerId),
 }
 
@@ -33,10 +37,11 @@ pub(crate) struct CopyCheck<'a> {
     /// copy, or that it lists as candidates to lead a partition.
     needed: BTreeSet<BrokerId>,
     reports: BTreeMap<BrokerId, Lineage>,
-    /// The time at which a broker last reported for the first time. The wait for further brokers is
-    /// counted from then.
+    /// When the most recent broker to report its metadata copy sent its first report. The wait for
+    /// further brokers is counted from then.
     last_news: MonotonicTime,
-    /// How long to wait for missing brokers before a majority of `needed` suffices.
+    /// How long to wait for registered brokers that have not reported their metadata copy. After
+    /// that, reports from a majority of `needed` suffice.
     patience: Duration,
 }
 
@@ -65,7 +70,8 @@ impl<'a> CopyCheck<'a> {
         }
     }
 
-    /// Returns the brokers that are registered in the copy and have not reported.
+    /// Returns the brokers that are registered in the metadata copy being checked and have not yet
+    /// reported their own copy.
     pub(crate) fn missing(&self) -> Vec<BrokerId> {
         let registered = self.copy.brokers().map(|broker| broker.id);
         registered.filter(|broker| !self.reports.contains_key(broker)).collect()
@@ -79,8 +85,8 @@ impl<'a> CopyCheck<'a> {
         diverged.map(|(&broker, _)| broker).collect()
     }
 
-    /// Returns the broker that has reported the best copy so far, if that is better than the copy
-    /// being checked.
+    /// Returns the broker whose reported copy of the metadata is furthest along in the cluster's
+    /// history, or `None` if no reported copy ranks above the one being checked.
     pub(crate) fn better(&self) -> Option<BrokerId> {
         let all: Vec<_> = self.reports.values().collect();
         let (rank, broker) =
@@ -133,8 +139,8 @@ mod tests {
         with(&taken_over(&ClusterMetadata::default(), 10), &brokers)
     }
 
-    /// Returns the verdict on `copy`, `seconds` after brokers 1, 2 and so on have reported
-    /// `copies`.
+    /// Returns whether the controllers may be rebuilt from the metadata `copy`, judged `seconds`
+    /// after brokers 1, 2 and so on have reported `copies` as their own metadata.
     fn judge(copy: &ClusterMetadata, copies: &[&ClusterMetadata], seconds: u64) -> CopyVerdict {
         let mut check = CopyCheck::new(copy, Duration::from_secs(9), MonotonicTime::ZERO);
         for (id, lineage) in (1..).zip(copies.iter().map(|copy| copy.lineage())) {
@@ -159,8 +165,9 @@ mod tests {
 
     #[test]
     fn a_broker_that_missed_a_rebuild_never_has_the_better_copy() {
-        // Each base-3 digit of `absences` names the broker that runs ahead and then misses one
-        // rebuild.
+        // Try every sequence of four metadata rebuilds. Each base-3 digit of `absences` says which
+        // of three brokers misses that rebuild, while holding metadata records that the rebuild
+        // discards.
         for absences in 0..3_usize.pow(4) {
             let mut history = backup();
             let mut abandoned = Vec::new();

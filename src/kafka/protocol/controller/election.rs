@@ -42,7 +42,7 @@ pub(super) enum Elected {
 }
 
 impl Elected {
-    /// Returns the new leader.
+    /// Returns the elected broker, or `None` if no replica was eligible.
     pub(super) fn leader(self) -> Option<BrokerId> {
         match self {
             Elected::Isr(leader)
@@ -62,7 +62,8 @@ impl Elected {
     }
 }
 
-/// Elects a leader for the target state of `partition`.
+/// Elects a leader for `partition`, given the replicas, ISR and kind of election that `targets`
+/// requests for it.
 pub(super) fn elect(
     partition: &PartitionRegistration,
     targets: &Targets,

@@ -108,8 +108,8 @@ pub(super) struct Sessions {
 /// together are fenced in the order of these variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Contact {
-    /// The broker has sent no heartbeat since a metadata rebuild, and a new process of that broker
-    /// is trying to register.
+    /// The controllers' metadata was rebuilt from a broker's copy. This broker has sent no
+    /// heartbeat since, and a new process with its id is trying to register.
     Restarted,
     /// The broker has sent no heartbeat since this controller became active.
     Silent,
@@ -167,11 +167,11 @@ impl Sessions {
         silent.filter(|_| self.follows_rebuild).map(|(&broker, _)| broker).collect()
     }
 
-    /// Notes that a broker has restarted after a metadata rebuild, so that it is fenced before the
-    /// brokers that are still absent.
+    /// Notes that a broker has restarted after the controllers' metadata was rebuilt from a
+    /// broker's copy, so that it is fenced before the brokers that have not been heard from at all.
     ///
-    /// The absent brokers may have run for longer and committed more records, so they should leave
-    /// the ISRs last and stay eligible to lead.
+    /// Those absent brokers may have run for longer and committed more records, so they should
+    /// leave the ISRs last and stay eligible to lead.
     pub(super) fn note_restart(&mut self, broker: BrokerId) {
         if let Some(session) = self.by_broker.get_mut(&broker)
             && self.follows_rebuild

@@ -123,7 +123,8 @@ impl Controller {
     /// that are being added.
     ///
     /// # Errors
-    /// No reassignment is in progress, or the partition depends on an added replica.
+    /// No reassignment is in progress, or the partition cannot do without a replica that is being
+    /// added.
     fn cancelled(
         &self,
         id: TopicPartition,

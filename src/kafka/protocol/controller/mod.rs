@@ -172,8 +172,9 @@ impl Controller {
             waiting: VecDeque::new(),
         };
         controller.cluster.new_timeline = timeline;
-        // If the metadata was just rebuilt, the rebuild takes effect with this controller's
-        // timeline record, so write that record now instead of with the next change.
+        // If the metadata was just rebuilt from a broker's copy, the rebuild takes effect only with
+        // the record that marks this controller's takeover (its timeline id). So write that record
+        // now instead of with the next change.
         if controller.metadata().lineage().ends_in_rebuild() {
             controller.cluster.begin_timeline();
         }

@@ -25,8 +25,8 @@ const NO_EPOCH: LeaderEpoch = LeaderEpoch(-1);
 /// A request to the controller that is encoded as an otherwise invalid ISR proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Notice {
-    /// Bump the partition epoch, so that an earlier proposal that is still in transit on a closed
-    /// connection can no longer be committed.
+    /// The sender withdraws an ISR proposal that may still be in transit on a closed connection.
+    /// The controller bumps the partition epoch, so that the proposal can no longer be committed.
     Withdrawal,
     /// The sender is a follower and cannot read a part of its log.
     Damage,
@@ -38,7 +38,8 @@ pub(crate) enum Notice {
 }
 
 impl Notice {
-    /// Returns the notice that a proposal encodes, or `None` for an ordinary proposal.
+    /// Returns the special request (such as a fault report) that this ISR proposal encodes, or
+    /// `None` if it is an ordinary ISR change.
     pub(crate) fn of(proposal: &IsrProposal) -> Option<Notice> {
         match (proposal.isr.is_empty(), proposal.recovering, proposal.leader_epoch) {
             (true, false, _) => Some(Notice::Withdrawal),
@@ -58,7 +59,8 @@ impl Notice {
         IsrProposal { leader_epoch: NO_EPOCH, partition_epoch, isr: successors, recovering: true }
     }
 
-    /// Encodes a notice other than a handover as a proposal that is valid only at these epochs.
+    /// Encodes this withdrawal or fault report as an ISR proposal that is valid only at these
+    /// epochs. A leadership handover is encoded by `handover` instead.
     pub(crate) fn at(
         self,
         leader_epoch: LeaderEpoch,

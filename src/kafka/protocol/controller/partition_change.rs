@@ -21,19 +21,22 @@ pub(super) struct Targets {
     pub(super) adding: Vec<BrokerId>,
     /// The log directory of each replica, in assignment order.
     pub(super) directories: Vec<DirectoryId>,
-    /// The requested leader recovery state.
+    /// Whether the partition is to be marked as recovering from an unclean election
+    /// (`LeaderRecoveryState`).
     pub(super) recovering: bool,
     /// A replica that may have lost records, and so must not enter or stay in the ELR.
     pub(super) unclean_shutdown: Option<BrokerId>,
-    /// A replica whose files changed after its clean shutdown. It may lack even durable records, so
-    /// it is not kept as a last resort if there is another replica.
+    /// A replica whose log files changed after its clean shutdown. It may lack even durable
+    /// records, so it does not remain the last ISR member or the last known leader, unless it is
+    /// the only replica.
     pub(super) damaged: Option<BrokerId>,
     /// How a leader is elected.
     pub(super) election: Election,
 }
 
 impl Targets {
-    /// Returns targets that equal the partition's current state, with the given kind of election.
+    /// Returns a requested partition state that equals the current one, with the given kind of
+    /// election. Callers then modify it.
     pub(super) fn of(partition: &PartitionRegistration, election: Election) -> Targets {
         Targets {
             isr: partition.isr.clone(),

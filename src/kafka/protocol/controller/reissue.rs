@@ -62,8 +62,9 @@ impl Cluster {
     }
 }
 
-/// Returns the change that removes the ELR or last known ELR of a partition if they are not valid
-/// under the topic's new rules, `now`. The change may be empty.
+/// Returns the partition change that empties the ELR or the last known ELR where they are invalid
+/// under `now`, the topic's settings after a configuration or feature change. The change may be
+/// empty.
 fn remove_forbidden_state(
     id: TopicPartition,
     partition: &PartitionRegistration,

@@ -49,9 +49,10 @@ pub enum Request {
 /// The response to the [`Request`] of the same name.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Response {
-    /// The broker's epoch.
+    /// The broker epoch that the registered broker now has, or the error.
     RegisterBroker(Result<BrokerEpoch, ErrorCode>),
-    /// The broker's state.
+    /// Whether the broker is caught up with the metadata, is fenced, and may shut down; or the
+    /// error.
     Heartbeat(Result<HeartbeatReply, ErrorCode>),
     /// Success, or an error if the broker is not registered.
     UnregisterBroker(Result<(), ErrorCode>),
@@ -168,7 +169,7 @@ pub type ProposalOutcome = (TopicPartition, Result<AlteredPartition, ErrorCode>)
 /// A partition after an accepted proposal.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AlteredPartition {
-    /// Leader, ISR and epochs.
+    /// The partition's leader, ISR, leader epoch and partition epoch after the ISR change.
     pub committed: IsrCommitted,
     /// Whether the leader was elected uncleanly and has not yet reported that it has recovered.
     pub recovering: bool,
@@ -258,18 +259,20 @@ pub struct PartitionName {
     pub partition: PartitionId,
 }
 
-/// Kinds of election a client may ask for. The last three are the KIP's and need the unclean
-/// recovery manager.
+/// The kinds of leader election that a client may request. The longest-log and designated kinds
+/// come from KIP-966 and need the unclean recovery manager.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ElectionKind {
     /// Wire value 0: give leadership to the first replica.
     Preferred,
     /// Wire value 1: give a leaderless partition any live replica.
     Unclean,
-    /// Wire value 2: elect the replica with the best log, after inspecting at least all last known
-    /// ELR members.
+    /// Wire value 2: give a leaderless partition the replica with the highest leader epoch and then
+    /// the longest log, once all members of the ELR and the last known ELR have reported their
+    /// logs.
     LongestLogBalanced,
-    /// Wire value 3: give a leaderless partition the best log found within a few seconds.
+    /// Wire value 3: give a leaderless partition the replica with the highest leader epoch and then
+    /// the longest log, among those that report their logs within a few seconds.
     LongestLogProactive,
     /// Wire value 4: elect the given replicas, one per requested partition, in the same order.
     Designated(Vec<BrokerId>),
@@ -361,7 +364,7 @@ pub struct FeatureUpdate {
     pub name: String,
     /// The requested level; 0 turns the feature off.
     pub level: i16,
-    /// The direction that the operator intends.
+    /// Whether the operator means this update as an upgrade or as a downgrade.
     pub change: LevelChange,
 }
 

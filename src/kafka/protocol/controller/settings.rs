@@ -14,7 +14,8 @@ pub enum LastKnown {
     FullSet,
 }
 
-/// Individual departures from KIP-966. [`Quirks::of`] returns those of a compatibility mode.
+/// Switches for the individual ways in which Apache Kafka departs from KIP-966. [`Quirks::of`]
+/// returns the switches for a value of `ackmark.compat`.
 ///
 /// Ids such as C26 name conformance vectors of spec/kip966.md.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -35,8 +36,9 @@ pub struct Quirks {
     /// When a leader is elected from the ELR and alone satisfies min ISR, the other ELR members
     /// stay in the ELR.
     pub elr_outlives_min_isr: bool,
-    /// A settings change does not bump partition epochs. A leader that has not read it yet can
-    /// commit ISR changes under rules that it does not follow, and ELRs survive a downgrade.
+    /// A change of settings, such as min ISR, does not bump partition epochs. A leader that has not
+    /// yet read the change can still get ISR changes committed, and ELRs survive a downgrade of the
+    /// ELR feature.
     pub settings_leave_partitions: bool,
 }
 

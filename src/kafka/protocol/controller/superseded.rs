@@ -72,7 +72,8 @@ impl Cluster {
         }
     }
 
-    /// Returns whether the topic would rather lose records than wait for a replica.
+    /// Returns whether the partition's topic would rather lose records than wait for a replica: it
+    /// allows unclean elections, or uses the proactive unclean recovery strategy.
     fn prefers_availability(&self, id: TopicPartition) -> bool {
         self.topic_rules(id.topic).is_some_and(|rules| {
             let is_proactive = rules.config.unclean_recovery == UncleanRecovery::Proactive;

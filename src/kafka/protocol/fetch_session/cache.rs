@@ -22,8 +22,8 @@ pub enum FetchKind {
     Next,
 }
 
-/// The fetch sessions of a broker or a shard. `C` identifies a connection; `S` is a session's
-/// state.
+/// The fetch sessions of a broker, or of one of its shards (event-loop threads). `C` identifies a
+/// connection, and `S` is a session's state.
 #[derive(Debug)]
 pub struct FetchSessionCache<C, S> {
     open: BTreeMap<C, Entry<S>>,

@@ -19,7 +19,8 @@ pub struct FetchSessionHandler<F> {
     has_sent: bool,
     /// The fetches listed in each in-flight request, oldest first.
     in_flight: VecDeque<Vec<(TopicPartition, F)>>,
-    /// The fetches that the leader holds, as of its last response.
+    /// Each partition's fetch parameters as the leader's session has them cached, as of its last
+    /// response.
     at_leader: IdMap<TopicPartition, F>,
     /// Emptied partition lists of earlier requests, kept to reuse their allocations.
     spare: Vec<Vec<(TopicPartition, F)>>,
@@ -118,8 +119,9 @@ impl<F: Copy> FetchSessionHandler<F> {
         }
     }
 
-    /// Returns the fetch that a partition in the response belongs to. If it has records or an error
-    /// (`is_complete`), the leader no longer holds that fetch.
+    /// Returns the fetch parameters that a partition in the response answers. If the partition has
+    /// records or an error (`is_complete`), they are also removed, because the leader has stopped
+    /// reading with them.
     pub fn take(&mut self, partition: TopicPartition, is_complete: bool) -> Option<F> {
         match is_complete {
             true => self.at_leader.remove(&partition),

@@ -1,7 +1,8 @@
-//! The leader's side of a session, like Kafka's `FetchSession`.
+//! The leader's side of a fetch session, like Kafka's `FetchSession`.
 //!
-//! Each partition has one read outstanding at its shard until there are records or an error. A
-//! request therefore touches only the partitions that it lists and those in the previous response.
+//! Each partition keeps one read waiting at the shard (event-loop thread) that owns it, until there
+//! are records or an error. A fetch request therefore touches only the partitions that it lists and
+//! those in the previous response.
 
 use super::LogOffsets;
 use crate::kafka::types::{IdMap, TopicPartition};
@@ -20,7 +21,8 @@ pub struct FetchSession<A, N> {
     due: Vec<TopicPartition>,
     /// Results for the next response, and whether each is a failure.
     results: Vec<(PartitionResult<N>, bool)>,
-    /// Partitions whose offsets may differ from those last sent.
+    /// The partitions whose high watermark or log start offset may differ from the values last sent
+    /// to the fetcher.
     changed: Vec<TopicPartition>,
 }
 
@@ -50,7 +52,7 @@ enum State {
 /// The outcome of a partition read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReadOutcome<N> {
-    /// The wait expired without records.
+    /// The read's maximum wait expired without any records arriving.
     Nothing,
     /// The read returned records.
     News(N),
@@ -58,7 +60,7 @@ pub enum ReadOutcome<N> {
     Failed(N),
 }
 
-/// A read to send to the shard that owns the partition.
+/// A read of one partition, to be sent to the shard (event-loop thread) that owns the partition.
 #[derive(Debug)]
 pub struct PartitionRead<'a, A> {
     /// The partition to read.
@@ -164,7 +166,8 @@ impl<A, N> FetchSession<A, N> {
         }
     }
 
-    /// Adds or updates a partition that a request lists. Returns the read to cancel, if any.
+    /// Adds or updates a partition that a fetch request lists. Returns the number of the
+    /// partition's outstanding read, if any, which the caller must cancel.
     ///
     /// A follower may have discarded the last response as stale, so it is sent the high watermark
     /// and log start again.
@@ -191,13 +194,15 @@ impl<A, N> FetchSession<A, N> {
         Some(number)
     }
 
-    /// Removes a partition that the fetcher has forgotten. Returns the read to cancel, if any.
+    /// Removes a partition that a fetch request lists as forgotten. Returns the number of the
+    /// partition's outstanding read, if any, which the caller must cancel.
     pub fn forget(&mut self, partition: TopicPartition) -> Option<u64> {
         let before = self.partitions.remove(&partition)?;
         self.discard_result(partition, before.state)
     }
 
-    /// Discards a partition's unsent result. Returns the read to cancel, if any.
+    /// Discards the partition's read result if it has not been sent yet. If the read is still
+    /// outstanding, returns its number, so that it can be cancelled.
     fn discard_result(&mut self, partition: TopicPartition, state: State) -> Option<u64> {
         match state {
             State::Pending(number) => return Some(number),
@@ -207,7 +212,8 @@ impl<A, N> FetchSession<A, N> {
         None
     }
 
-    /// Starts a read for each due partition. `start` returns the read's number.
+    /// Calls `start` for each partition that is queued to be read. `start` begins the read and
+    /// returns a number that identifies it.
     pub fn start_reads(&mut self, mut start: impl FnMut(PartitionRead<'_, A>) -> u64) {
         for partition in self.due.drain(..) {
             let Some(cached) = self.partitions.get_mut(&partition) else { continue };

@@ -24,7 +24,8 @@ pub(crate) struct FetchStream {
 
 #[derive(Debug)]
 struct Streamed {
-    /// The position of the next response, with the durable offset and log start last reported.
+    /// The fetch that the leader's next response for this partition will answer. It also holds the
+    /// durable offset and log start offset that the follower last reported.
     fetch: FollowerFetch,
     /// The number of the request that listed the partition, counting from 1.
     listed_by: u64,

@@ -32,7 +32,8 @@ fn session_id_and_epoch_classify_a_request() {
         (1, session + 1, 3, unknown),
         // A session cannot be continued on another connection.
         (2, session, 3, unknown),
-        // A sessionless acknowledgement alongside the session's fetch.
+        // A fetch without a session, such as a follower's acknowledgement, leaves the connection's
+        // session intact.
         (1, NO_SESSION, SESSIONLESS, Ok(FetchKind::Whole { opens: false })),
         (1, session, 3, Ok(FetchKind::Next)),
         (1, session, 0, Ok(FetchKind::Whole { opens: true })),
@@ -117,7 +118,8 @@ fn only_new_or_completed_partitions_are_read() {
         assert!(session.has_results());
         assert_eq!(session.answer(), [told(0, 4, Some("records"))]);
         assert!(!session.has_results() && session.answer().is_empty(), "sent once");
-        // A follower must list the partition again first.
+        // After a response with records, a consumer's partition is read again at once. A follower's
+        // is read only once a request lists it again.
         assert_eq!(start_reads(&mut session, 20), again);
         assert_eq!(session.update(id(0), 'b'), (!is_follower).then_some(20));
         assert_eq!(session.update(id(1), 'b'), Some(11), "the old read is cancelled");
@@ -174,7 +176,8 @@ fn errors_are_always_sent_and_offsets_resent_after_them() {
         session.complete_read(id(0), first, marks(-1), ReadOutcome::Failed("error"));
         assert_eq!(session.answer(), [told(0, -1, Some("error"))]);
     }
-    // A follower lists the partition again if this is still its leader.
+    // A partition with an error leaves a follower's session. The follower lists it again if this
+    // broker is still its leader.
     let mut session = Session::new(true);
     session.add_initial(id(0), 'a', None, true);
     assert!(session.is_empty());

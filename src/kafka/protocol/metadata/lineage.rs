@@ -49,11 +49,12 @@ impl Lineage {
         MetadataMark { timeline, end: self.end }
     }
 
-    /// Returns a key by which the better copy of the metadata sorts higher.
+    /// Returns a key that ranks this copy of the metadata log among the copies in `all`. The copy
+    /// with the highest key is the one to rebuild the controllers from.
     ///
-    /// A log ranks above its own prefixes, and the cluster's history above other branches. Between
-    /// branches without start times, the one that more of the lineages in `all` have taken ranks
-    /// higher.
+    /// A log ranks above its own prefixes. After a fork, the branch that counts as the cluster's
+    /// history (see the module's comment) ranks above the other branches. If branches have no
+    /// recorded start times, the one that more copies in `all` have taken ranks higher.
     pub(crate) fn rank(&self, all: &[&Lineage]) -> impl Ord + use<> {
         let steps = self.takeovers.iter().enumerate().map(|(index, takeover)| {
             let sharing = all.iter().filter(|other| other.takeovers.get(index) == Some(takeover));
@@ -66,8 +67,8 @@ impl Lineage {
         self.takeovers.last().is_some_and(|last| last.began_ms == REBUILD_MS)
     }
 
-    /// Returns when a controller first became active after the latest rebuild, in wall-clock
-    /// milliseconds.
+    /// Returns when a controller first became active after the metadata was last rebuilt from a
+    /// broker's copy, in wall-clock milliseconds.
     pub(super) fn rebuilt_ms(&self) -> Option<i64> {
         let rebuilds = self.takeovers.windows(2).filter(|pair| pair[0].began_ms == REBUILD_MS);
         rebuilds.map(|pair| pair[1].began_ms).max()

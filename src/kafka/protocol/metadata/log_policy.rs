@@ -137,7 +137,8 @@ impl LogPolicy {
 }
 
 impl ClusterMetadata {
-    /// Returns a topic's values, falling back to the cluster's. Unrecognised values count as unset.
+    /// Returns the log settings (retention, segments, batch size, flushes) of topic `name`, falling
+    /// back to the cluster's values. Unrecognised values count as unset.
     pub(crate) fn log_policy(&self, name: &str) -> LogPolicy {
         let (cluster, topic) = (ConfigResource::Cluster, ConfigResource::Topic(name.to_owned()));
         let mut values: Vec<_> = self.configs(&cluster).chain(self.configs(&topic)).collect();

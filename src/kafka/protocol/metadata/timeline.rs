@@ -41,19 +41,22 @@ impl Timeline {
         LeaderEpoch(self.0)
     }
 
-    /// Returns the record that begins this timeline at `offset`.
+    /// Returns the metadata record that marks `offset` as the start of this timeline (the records
+    /// that one active controller writes).
     pub(crate) fn record(self, offset: Offset) -> Record {
         let name = format!("{KEY_PREFIX}{:020}", offset.0);
         Record::Config { resource: RESOURCE, name, value: Some(self.0.to_string()) }
     }
 
-    /// Returns the record that stores the start time of the timeline which begins at `offset`.
+    /// Returns the metadata record that stores `began_ms`, the wall-clock time at which a
+    /// controller took over. `offset` is that of the controller's first record.
     pub(crate) fn time_record(offset: Offset, began_ms: i64) -> Record {
         let (name, value) = (time_key(offset), Some(began_ms.to_string()));
         Record::Config { resource: RESOURCE, name, value }
     }
 
-    /// Returns whether `record` stores a timeline's id or start time.
+    /// Returns whether `record` marks a controller's takeover, with either its timeline id or its
+    /// wall-clock time.
     pub(crate) fn owns(record: &Record) -> bool {
         matches!(record, Record::Config { resource, .. } if *resource == RESOURCE)
     }

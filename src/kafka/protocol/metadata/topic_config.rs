@@ -46,11 +46,14 @@ pub struct TopicConfig {
     /// Whether a replica outside the ISR and the ELR may be elected
     /// (`unclean.leader.election.enable`).
     pub unclean_election: bool,
-    /// `unclean.recovery.strategy`, or the equivalent of `unclean.leader.election.enable`. The
-    /// topic's value overrides the cluster's; at the same level the strategy overrides the older
-    /// key.
+    /// How a partition without a live ISR or ELR member gets a leader: `unclean.recovery.strategy`,
+    /// or the strategy that `unclean.leader.election.enable` implies.
+    ///
+    /// A topic's value overrides the cluster's. If both keys are set on the topic, or both on the
+    /// cluster, `unclean.recovery.strategy` wins.
     pub unclean_recovery: UncleanRecovery,
-    /// The min-ISR gate of the high watermark (`ackmark.hwm.gate`).
+    /// The rule for whether the high watermark may advance while the ISR is under min ISR
+    /// (`ackmark.hwm.gate`).
     pub hwm_gate: HwmGate,
     /// Whether the leader waits for the controller to commit an ISR change (`ackmark.isr.wait`).
     pub isr_wait: IsrWait,
@@ -103,9 +106,10 @@ impl TopicConfig {
     /// Returns the default settings for `compat`, with `eligible.leader.replicas.version` at
     /// `elr_level`.
     ///
-    /// Kafka applies the min-ISR gate at every level. It neither requires a follower to be caught
-    /// up to join, nor fails waiting produce requests under min ISR (spec/kip966.md, departures 1,
-    /// 7 and 8). Under `kip`, all three rules come with the feature, and level 0 has none of them.
+    /// KIP-966 has three rules for a partition under min ISR: the high watermark stops, a follower
+    /// must be caught up to join the ISR, and waiting produce requests fail. With `kip`, all three
+    /// apply from level 1 on, and none at level 0. With `kafka-4.2`, only the first applies, at
+    /// every level (spec/kip966.md, departures 1, 7 and 8).
     pub fn unset(compat: Option<Compat>, elr_level: i16) -> TopicConfig {
         let (gate, expand, produce) = match (compat, elr_level) {
             (Some(Compat::Kafka42), _) => {

@@ -112,8 +112,9 @@ fn is_applied_together(metadata: &ClusterMetadata, topic: TopicId) -> bool {
 }
 
 impl ClusterMetadata {
-    /// Returns the settings for a topic's replicas. The durations come from the broker; the fetch
-    /// options are Kafka's unless the broker overrides them.
+    /// Returns the settings for a topic's replicas, from the topic's configuration and the broker's
+    /// `lag_time_max` and `fetch_backoff`. `fetch_pipeline` and `serve_followers` are set to
+    /// Kafka's behaviour, which the caller may override.
     pub fn partition_settings(
         &self,
         topic: TopicId,

@@ -183,7 +183,9 @@ impl Follower {
             // The high watermark and log start offset of a diverging response are not applied;
             // those of the next response are (KAFKA-14704).
             let truncation = leader_epochs::truncation(&local.log, diverging);
-            // Ignore a leader log start beyond this log, unless the leader can verify none of it.
+            // Adopt the leader's log start offset only if it is below this log's end offset, or if
+            // the leader reports a divergence at offset 0, which means that it could verify none of
+            // this log.
             let mut start = local.log.log_start_offset;
             if fetched.leader_start < local.log.log_end_offset || diverging.1 == Offset::ZERO {
                 start = start.max(fetched.leader_start);

@@ -14,7 +14,7 @@ pub struct Question {
     /// The min-ISR gate in force (`hwm.gate`): the rule for whether the high watermark may advance
     /// while the ISR is under min ISR.
     pub gate: HwmGate,
-    /// The ISR size that the min-ISR gate checks: that of the committed or of the maximal ISR,
+    /// The ISR size that is compared with `min_isr`: that of the committed or of the maximal ISR,
     /// depending on `gate`.
     pub isr_count: usize,
     /// Effective min ISR.
@@ -55,7 +55,7 @@ pub enum HighWatermark {
 pub enum Hold {
     /// The ISR is under min ISR.
     UnderMinIsr {
-        /// The ISR size that the min-ISR gate checked.
+        /// The ISR size that was compared with `min_isr`.
         isr_count: usize,
         /// Effective min ISR.
         min_isr: usize,

@@ -25,7 +25,7 @@ pub enum Ignored {
     FailureOutdated,
     /// A fetch error while no fetch is in flight.
     FailureUnasked,
-    /// The leader's offsets were not requested.
+    /// The leader's log start and end offsets arrived while this follower was not waiting for them.
     OffsetsUnasked,
     /// The metadata is older than what the replica already has.
     MetadataOutdated,

@@ -18,7 +18,7 @@ use crate::kafka::types::{BrokerId, IsrWait};
 pub(super) enum IsrState {
     /// Nothing is pending.
     Committed { isr: Vec<BrokerId> },
-    /// `proposal` would add `joining`.
+    /// The leader has sent `proposal` to the controller, to add the replica `joining` to the ISR.
     PendingExpand {
         isr: Vec<BrokerId>,
         /// The replica being added, which is not yet in `isr`.
@@ -52,7 +52,7 @@ impl IsrState {
         }
     }
 
-    /// Returns whether the pending proposal is for exactly these members.
+    /// Returns whether an ISR proposal is pending whose members are exactly `isr`.
     pub(super) fn proposes(&self, isr: &[BrokerId]) -> bool {
         self.pending().is_some_and(|proposal| {
             proposal.isr.len() == isr.len() && proposal.isr.iter().all(|(id, _)| isr.contains(id))

@@ -436,7 +436,7 @@ pub(super) fn epoch_error(claimed: LeaderEpoch, known: LeaderEpoch) -> Option<Er
 ///
 /// The interval is half of `replica.lag.time.max.ms`, so a replica leaves the ISR 1 to 1.5 times
 /// that limit after it falls behind. It is at least a millisecond, so that a limit of zero does not
-/// make the shard spin.
+/// make the event loop spin.
 fn shrink_interval(settings: &Settings) -> Duration {
     (settings.lag_time_max / 2).max(Duration::from_millis(1))
 }

@@ -26,7 +26,8 @@ pub struct Truncation {
 }
 
 impl LeaderEpochs {
-    /// Builds the history from ordered entries. As in `assign`, contradictory entries are dropped.
+    /// Builds a leader epoch cache from `(epoch, start offset)` entries, oldest first. As in
+    /// `assign`, entries that would make the epochs or the offsets stop growing are dropped.
     pub fn from_entries(entries: impl IntoIterator<Item = (LeaderEpoch, Offset)>) -> LeaderEpochs {
         let mut epochs = LeaderEpochs::default();
         entries.into_iter().for_each(|(epoch, start)| epochs.assign(epoch, start));

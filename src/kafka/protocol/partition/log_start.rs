@@ -15,8 +15,8 @@ impl Partition {
         self.local.log.raise_log_start(to);
     }
 
-    /// Reports the state of log files that are updated in the background. Returns whether anything
-    /// changed.
+    /// Tells the state machine what the log's files, which are updated in the background, now hold.
+    /// Returns whether that has changed.
     ///
     /// `start_offset` is the stored log start offset, and `has_pending_cut` says whether a
     /// truncation or an emptying of the log is not yet stored. The first call must precede the

@@ -13,7 +13,8 @@ pub struct LogState {
     pub log_start_offset: Offset,
     /// The offset of the next record to append.
     pub log_end_offset: Offset,
-    /// The exclusive end of what is durable in the replica's durability mode.
+    /// The offset below which all records count as durable. The replica's durability mode says what
+    /// that takes, such as a write to the page cache or an fsync.
     pub durable_offset: Offset,
     /// Exclusive end of what is known to be committed. Moves back only on a follower.
     pub high_watermark: Offset,

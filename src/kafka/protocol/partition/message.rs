@@ -9,7 +9,8 @@ use crate::kafka::types::{
     LeaderEpoch, MonotonicTime, Offset, PartitionEpoch, ProduceUnderMinIsr, ServeFollowers,
 };
 
-/// Identifies a client request in outputs. Chosen by the caller, unique per shard.
+/// Identifies a client request in outputs. The caller chooses it, and it must be unique within a
+/// shard (a broker's event-loop thread).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
@@ -171,8 +172,9 @@ pub enum Input {
         /// When a waiting `acks=all` request times out.
         deadline: MonotonicTime,
     },
-    /// The local log is durable up to this offset (exclusive) in its durability mode. It must refer
-    /// to the current log, never to records since removed by `Truncate` or `Restart`.
+    /// The local log's records below this offset now count as durable, for example because they
+    /// were synced. The offset must refer to the current log, never to records since removed by
+    /// `Truncate` or `Restart`.
     Durable(Offset),
     /// A fetch from a consumer or follower. Ends with exactly one [`Output::AnswerFetch`].
     Fetch {
@@ -349,9 +351,9 @@ pub struct FollowerFetch {
 }
 
 impl FollowerFetch {
-    /// Returns the fetch that a leader which streams records without waiting for requests assumes
-    /// to come next, once it has sent the batches up to `last`. The new fetch acknowledges no more
-    /// records than this one does.
+    /// Returns the follower's next fetch after the batches up to `last`. A leader that streams
+    /// records without waiting for requests assumes this fetch. It acknowledges no more records
+    /// than `self` does.
     pub fn continued(self, last: &BatchSpan) -> FollowerFetch {
         FollowerFetch {
             offset: last.end_offset,
@@ -361,8 +363,8 @@ impl FollowerFetch {
         }
     }
 
-    /// Returns whether both fetches ask the same leader, in the same epoch, to continue the same
-    /// log.
+    /// Returns whether `self` and `other` go to the same leader, in the same leader epoch, with the
+    /// same fetch offset and last fetched epoch.
     pub fn has_position_of(&self, other: &FollowerFetch) -> bool {
         let position = |fetch: &FollowerFetch| {
             (fetch.leader, fetch.leader_epoch, fetch.offset, fetch.last_fetched_epoch)

@@ -22,7 +22,8 @@ impl Partition {
         self.local.log.log_end_offset
     }
 
-    /// Returns the exclusive end of what is durable in this replica's durability mode.
+    /// Returns the offset below which all records count as durable. The replica's durability mode
+    /// says what that takes, such as a write to the page cache or an fsync.
     pub fn durable_offset(&self) -> Offset {
         self.local.log.durable_offset
     }
@@ -96,8 +97,9 @@ impl Partition {
         self.leading().is_some_and(|leader| leader.produces.await_commit())
     }
 
-    /// Returns whether a session's fetch may stay parked across requests. The fetch of a follower
-    /// outside the ISR may not, because that follower can join only by fetching again.
+    /// Returns whether this leader may keep a read for `fetcher` waiting across the requests of a
+    /// fetch session. It may not for a follower outside the ISR, because that follower can join
+    /// only with a new fetch.
     pub fn lets_stand(&self, fetcher: Fetcher) -> bool {
         self.leading().is_some_and(|leader| match fetcher {
             Fetcher::Consumer => true,
@@ -171,8 +173,8 @@ impl Partition {
         self.leading().is_some() && !(is_gated && self.is_under_min_isr())
     }
 
-    /// Returns the outcome of the leader's last evaluation of its high watermark, with the reason
-    /// if it held.
+    /// Returns the outcome of the leader's last attempt to advance its high watermark: the new
+    /// offset, or the reason why it did not move.
     pub fn high_watermark_decision(&self) -> Option<HighWatermark> {
         self.leading().and_then(|leader| leader.decision)
     }

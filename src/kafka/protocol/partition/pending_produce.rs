@@ -83,7 +83,8 @@ impl PendingProduces {
         self.earliest_deadline = self.for_committed.iter().map(|waiter| waiter.deadline).min();
     }
 
-    /// Fails all `acks=all` requests, because the high watermark is blocked.
+    /// Fails all waiting `acks=all` requests with `error`, for when the high watermark cannot
+    /// advance to their records.
     pub(super) fn fail_uncommitted(&mut self, error: ErrorCode, out: &mut Vec<Output>) {
         out.extend(self.for_committed.drain(..).map(|waiter| answer(&waiter, Some(error))));
         self.earliest_deadline = None;

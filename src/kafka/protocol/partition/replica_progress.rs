@@ -32,9 +32,9 @@ pub(super) struct ReplicaProgress {
     pub(super) in_maximal_isr: bool,
     /// The broker epoch of the follower's last fetch.
     pub(super) fetch_epoch: FetchEpoch,
-    /// The end of what followers could fetch, at this follower's last fetch. For a follower that
-    /// reports a separate durable offset (pipelined), it is updated only once that offset has
-    /// reached it.
+    /// The offset that the follower must acknowledge to count as caught up: the end of the records
+    /// that the leader served at its last fetch. For a follower that reports a separate durable
+    /// offset (pipelined), the value stays fixed until that durable offset has reached it.
     pub(super) leader_end_at_last_fetch: Option<Offset>,
     /// When `leader_end_at_last_fetch` was recorded.
     pub(super) last_fetch_time: Option<MonotonicTime>,
@@ -135,15 +135,17 @@ impl ReplicaProgress {
         }
     }
 
-    /// Returns whether the broker is unfenced and registered with a newer epoch than `asking`. A
-    /// stale fetch from a fenced broker is harmless, since that broker is not eligible.
+    /// Returns whether a fetch with broker epoch `asking` comes from an earlier process of this
+    /// follower: the broker is unfenced and registered with a newer epoch. A stale fetch of a
+    /// fenced broker is harmless, since that broker cannot join the ISR.
     pub(super) fn is_outdated(&self, asking: Option<BrokerEpoch>) -> bool {
         let registered = self.peer.filter(|peer| !peer.fenced).and_then(|peer| peer.epoch);
         asking.zip(registered).is_some_and(|(asking, registered)| asking < registered)
     }
 
-    /// Returns whether the follower's last fetch had a newer broker epoch than the local metadata.
-    /// If so, the leader has not yet seen the ISR change that this registration caused either.
+    /// Returns whether the follower's last fetch had a newer broker epoch than the leader's
+    /// metadata shows. If so, the follower has restarted, and the leader has not yet seen the ISR
+    /// change that its new registration caused.
     fn is_ahead_of_metadata(&self) -> bool {
         let registered = self.peer.and_then(|peer| peer.epoch);
         matches!((self.fetch_epoch, registered), (FetchEpoch::Given(last), Some(known)) if last > known)

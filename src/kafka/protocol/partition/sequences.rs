@@ -108,8 +108,9 @@ impl DeletedTopics {
         }
     }
 
-    /// Notes the topics that `snapshot` has deleted. Call this before it replaces `metadata`. Any
-    /// producer id allocated in the snapshot may be older than those deletions.
+    /// Notes as deleted the topics that are in `metadata` but not in `snapshot`. Call this before
+    /// the snapshot replaces `metadata`. Every producer id that the snapshot shows as allocated
+    /// counts as older than those deletions.
     pub(crate) fn observe_snapshot(
         &mut self,
         metadata: &ClusterMetadata,
@@ -119,7 +120,8 @@ impl DeletedTopics {
             self.insert(&topic.name, snapshot.next_producer_id());
         }
         // The snapshot may also hide an ISR expansion, by a replica that has emptied its log and
-        // forgotten the earlier producers. New producers therefore get ids from here on.
+        // forgotten the earlier producers. New producers must therefore get ids that the snapshot
+        // shows as unallocated.
         self.latest = snapshot.next_producer_id();
     }
 

@@ -1,4 +1,5 @@
-//! Gathers the batches of all partitions that a shard leads into objects for upload.
+//! Gathers the record batches of all partitions led on one shard (a broker's event-loop thread)
+//! into objects for upload.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,14 +14,15 @@ pub struct ObjectLimits {
     /// An object is closed when it reaches this size in bytes, or before a batch would take it past
     /// this size (`upload.max.bytes`).
     pub bytes_max: usize,
-    /// Whether an object is closed as soon as the shard has nothing else to do (`upload.eager`).
+    /// Whether an object is made ready for upload as soon as the broker's event-loop thread has
+    /// nothing else to do (`upload.eager`).
     pub eager: bool,
 }
 
 /// The batches of one object, by partition and in offset order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Gathered<B> {
-    /// One slice for each partition.
+    /// The object's batches of each partition.
     pub slices: BTreeMap<TopicPartition, Vec<B>>,
     /// The total size of the batches, in bytes.
     pub bytes: usize,
@@ -41,8 +43,8 @@ impl<B> Batcher<B> {
         Batcher { limits, open: None }
     }
 
-    /// Adds a batch and returns the objects that this closes. An oversized batch becomes an object
-    /// of its own.
+    /// Adds a batch to the object that is being filled, and returns the objects that are thereby
+    /// complete and ready for upload. An oversized batch becomes an object of its own.
     pub fn add(
         &mut self,
         now: MonotonicTime,
@@ -64,23 +66,26 @@ impl<B> Batcher<B> {
         closed
     }
 
-    /// Returns when the open object's interval expires.
+    /// Returns when the object that is being filled must be uploaded: `upload.interval` after its
+    /// first batch.
     pub fn deadline(&self) -> Option<MonotonicTime> {
         self.open.as_ref().map(|open| open.since.plus(self.limits.interval))
     }
 
-    /// Closes the open object if its interval has expired.
+    /// Takes the object that is being filled, for upload, if `upload.interval` has passed since its
+    /// first batch.
     pub fn take_due(&mut self, now: MonotonicTime) -> Option<Gathered<B>> {
         let is_due = self.deadline().is_some_and(|due| due <= now);
         self.open.take_if(|_| is_due)
     }
 
-    /// Closes the open object.
+    /// Takes the object that is being filled, if any, for upload.
     pub fn take(&mut self) -> Option<Gathered<B>> {
         self.open.take()
     }
 
-    /// Closes the open object of an idle shard, if `eager` is set.
+    /// Takes the object that is being filled, for upload, if `eager` is set. It is called when the
+    /// broker's event-loop thread has nothing else to do.
     pub fn take_idle(&mut self) -> Option<Gathered<B>> {
         self.open.take_if(|_| self.limits.eager)
     }

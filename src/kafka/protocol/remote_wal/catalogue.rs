@@ -29,8 +29,8 @@ const HOLD_MAX: Duration = Duration::from_secs(15 * 60);
 /// `gc.interval`: how often to check which objects all replicas have fetched.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The initial value of `Partition::released`, before any leader has announced an offset that all
-/// replicas have reached.
+/// The initial value of `Partition::released`, which means that no leader has yet announced an
+/// offset below which all replicas have the records.
 const NOTHING: (LeaderEpoch, Offset) = (LeaderEpoch(-1), Offset::ZERO);
 
 /// Batches of one partition in an object.
@@ -49,7 +49,8 @@ pub struct Slice {
 /// The owner of an object, which is responsible for deleting it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
-    /// This shard, with the object's sequence number.
+    /// This shard (event-loop thread) of this broker uploaded the object, with this sequence
+    /// number.
     Own(u64),
     /// Another broker, with this broker epoch.
     Other(BrokerId, BrokerEpoch),
@@ -57,7 +58,8 @@ pub enum Owner {
     Tier,
 }
 
-/// A slice's location, its object's owner, and when it was added.
+/// What the catalogue knows about one partition's batches in a stored object: where they lie, who
+/// must delete the object, and when they were added.
 #[derive(Clone, Debug)]
 struct Known<T> {
     location: T,
@@ -68,14 +70,15 @@ struct Known<T> {
 /// How to serve a follower's fetch.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Found<'a, T> {
-    /// These slices hold the records from the fetch offset to this end, in order.
+    /// The follower can read its records from these locations in stored objects, in order. They
+    /// cover the fetch offset up to the given end offset.
     Stored(Vec<&'a T>, Offset),
     /// The records are in another zone's bucket, which must first be probed to see if it is
     /// readable. The fields are that zone and the records' location. The follower waits.
     Unsure(&'a str, &'a T),
     /// An upload or a probe is in flight. The follower waits.
     Soon,
-    /// The store will not have the records.
+    /// The object store will not have the records, so the leader must send them itself.
     Never,
 }
 
@@ -85,10 +88,11 @@ pub enum Role<'a> {
     /// The broker leads with this epoch. The range holds the offsets that some replica still lacks,
     /// and the last field holds the log's leader epochs.
     Leads(LeaderEpoch, Range<Offset>, Epochs<'a>),
-    /// The broker follows, with these leader epochs in its log. It keeps its entries in case it is
-    /// elected.
+    /// The broker follows the partition, with these leader epochs in its log. It keeps its index of
+    /// the partition's stored objects in case it is elected.
     Follows(Epochs<'a>),
-    /// The broker neither leads nor follows the partition, so the partition's entries are dropped.
+    /// The broker neither leads nor follows the partition, so it drops its index of the partition's
+    /// stored objects.
     Nothing,
 }
 
@@ -116,15 +120,17 @@ struct Partition<T> {
     tiered: Option<(LeaderEpoch, Offset)>,
 }
 
-/// The published slices of a shard's partitions. `T` locates a stored slice.
+/// The index of stored objects for the partitions of one shard (a broker's event-loop thread). `T`
+/// says where one partition's batches lie in an object.
 #[derive(Debug)]
 pub struct Catalogue<T> {
     partitions: BTreeMap<TopicPartition, Partition<T>>,
     /// When to call [`Catalogue::look`], unless the catalogue is empty.
     look_at: MonotonicTime,
-    /// The limit on entries of all partitions.
+    /// The maximum number of index entries (one for each partition in each object), summed over all
+    /// partitions.
     pub(super) entries_max: usize,
-    /// Deletes this shard's objects.
+    /// Schedules the deletion of the objects that this shard (event-loop thread) has uploaded.
     pub collector: Collector,
     /// The ranges that this broker must upload again as a new leader, or copy to tiered storage.
     pub copies: Copies,
@@ -148,8 +154,8 @@ impl<T> Default for Catalogue<T> {
 }
 
 impl<T> Catalogue<T> {
-    /// Adds a slice of a stored object, with the object's owner, its bucket's zone and the slice's
-    /// location.
+    /// Adds one partition's batches in a stored object (a slice) to the index, with the object's
+    /// owner, its bucket's zone and the batches' location.
     pub fn add(
         &mut self,
         now: MonotonicTime,
@@ -159,8 +165,8 @@ impl<T> Catalogue<T> {
         let partition = self.partition(slice.partition);
         let is_other = matches!(owner, Owner::Other(..));
         if is_other && slice.offsets.end <= partition.released.1 {
-            // The slice's publisher has missed the announcement that all replicas already have
-            // these offsets. If this broker leads, it repeats that announcement.
+            // The broker that uploaded these batches has missed the announcement that all replicas
+            // already have them. If this broker leads the partition, it repeats that announcement.
             partition.must_repeat_release = true;
         }
         if let (Owner::Tier, Some(&(epoch, _))) = (owner, slice.epochs.last()) {
@@ -221,8 +227,9 @@ impl<T> Catalogue<T> {
         }
     }
 
-    /// Finds the slices from the start of `offsets` up to at most its end, for a leader with these
-    /// `epochs` in this `zone`. The last slice may continue with records that are not the leader's.
+    /// Finds the stored objects from which a follower can read `offsets`, or a prefix of them, for
+    /// a leader in `zone` whose log has these `epochs`. The last object may also hold later records
+    /// that are not in the leader's log.
     pub fn find(
         &self,
         now: MonotonicTime,
@@ -421,7 +428,9 @@ fn is_of_tier<T>(entry: &Entry<Known<T>>) -> bool {
 }
 
 impl<T> Partition<T> {
-    /// Invalidates what earlier leaders published beyond the start of `epoch`.
+    /// Invalidates the records that earlier leaders uploaded at or beyond the offset at which
+    /// leader epoch `epoch` starts. Returns the event that announces this, or `None` if there are
+    /// no such records.
     fn void(
         &mut self,
         partition: TopicPartition,

@@ -19,23 +19,25 @@ pub enum Waste {
     EarlierLives,
 }
 
-/// Counts references to a shard's objects and schedules their deletion.
+/// Tracks which of the objects uploaded by one shard (a broker's event-loop thread) are still
+/// offered to followers, and schedules the deletion of those that are not.
 #[derive(Debug, Default)]
 pub struct Collector {
-    /// The number of slices still offered, by object.
+    /// For each object, by sequence number: the number of partitions whose batches in it are still
+    /// offered to followers.
     slices: BTreeMap<u64, usize>,
     /// Scheduled deletions, by time.
     waste: BTreeSet<(MonotonicTime, Waste)>,
 }
 
 impl Collector {
-    /// Registers a stored object with this many slices.
+    /// Registers the stored object `sequence`, which holds batches of `slices` partitions.
     pub fn stored(&mut self, sequence: u64, slices: usize) {
         self.slices.insert(sequence, slices);
     }
 
-    /// Notes that one slice of object `sequence` is no longer offered. After its last slice, the
-    /// object is scheduled for deletion.
+    /// Notes that one partition's batches in object `sequence` are no longer offered to followers.
+    /// Once that is true of all its partitions, the object is scheduled for deletion.
     pub fn forgot_slice(&mut self, now: MonotonicTime, sequence: u64) {
         let Some(left) = self.slices.get_mut(&sequence) else { return };
         *left -= 1;

@@ -9,7 +9,8 @@ use std::time::Duration;
 use super::index::Epochs;
 use crate::kafka::types::{LeaderEpoch, MonotonicTime, Offset, Republish, TopicPartition};
 
-/// Interval between scans for ranges to copy.
+/// The interval between scans for log ranges that must be uploaded again or copied to tiered
+/// storage.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 const NOTHING: Range<Offset> = Offset::ZERO..Offset::ZERO;
@@ -31,23 +32,25 @@ pub struct Led<'a> {
     pub high_watermark: Offset,
 }
 
-/// Where a copy goes.
+/// The destination of records that a leader copies from its log to the object store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// To the local zone's bucket, because an earlier leader's is lost.
+    /// The records are uploaded again to the bucket of this broker's zone, because followers cannot
+    /// read them from an earlier leader's bucket.
     Again,
     /// To tiered storage.
     Tier,
 }
 
-/// A request to copy one object's worth of batches.
+/// A request to read one object's worth of batches from a partition's log, and to upload them again
+/// or copy them to tiered storage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Copy {
     /// The partition.
     pub partition: TopicPartition,
     /// The leader epoch under which this broker leads the partition.
     pub leader_epoch: LeaderEpoch,
-    /// The destination.
+    /// Whether the batches go to the bucket of this broker's zone or to tiered storage.
     pub purpose: Purpose,
     /// The offsets left to copy, which may exceed one object.
     pub offsets: Range<Offset>,
@@ -57,20 +60,22 @@ pub struct Copy {
 struct Wanted {
     leader_epoch: LeaderEpoch,
     again: Range<Offset>,
-    /// The range that must be uploaded again but whose last copy made no progress. It is retried at
-    /// the next periodic check.
+    /// The offsets that must be uploaded again, but whose last upload attempt made no progress.
+    /// They are retried at the next periodic check.
     later: Range<Offset>,
     tier: Range<Offset>,
 }
 
-/// The log ranges that one shard has yet to upload again or to copy to tiered storage.
+/// The log ranges that one shard (a broker's event-loop thread) has yet to upload again or to copy
+/// to tiered storage.
 #[derive(Debug, Default)]
 pub struct Copies {
     look_at: Option<MonotonicTime>,
     /// For each partition, the leader epoch in which this broker has already decided which records
     /// to upload again.
     planned: BTreeMap<TopicPartition, LeaderEpoch>,
-    /// The ranges left to copy.
+    /// For each partition, the log ranges that are still to be uploaded again or copied to tiered
+    /// storage.
     wanted: BTreeMap<TopicPartition, Wanted>,
     /// The last partition copied, for round-robin.
     last: Option<TopicPartition>,
@@ -147,13 +152,15 @@ impl Copies {
         wanted
     }
 
-    /// Forgets the planned copies of the partitions for which `is_known` is false.
+    /// Forgets the pending repeated uploads and copies to tiered storage of the partitions for
+    /// which `is_known` is false.
     pub(super) fn retain(&mut self, is_known: impl Fn(&TopicPartition) -> bool) {
         self.planned.retain(|partition, _| is_known(partition));
         self.wanted.retain(|partition, _| is_known(partition));
     }
 
-    /// Returns the next copy, unless one is in progress. [`Copies::ended`] must follow.
+    /// Returns the next log range to upload again or to copy to tiered storage, unless one is in
+    /// progress. [`Copies::ended`] must follow.
     pub fn next_copy(&mut self) -> Option<Copy> {
         if self.is_under_way {
             return None;
@@ -171,8 +178,8 @@ impl Copies {
         Some(Copy { partition, leader_epoch: wanted.leader_epoch, purpose, offsets })
     }
 
-    /// Completes a copy that got as far as offset `reached`. If it made no progress, the remaining
-    /// range waits for the next periodic check.
+    /// Completes the upload of the log range in `copy`, which got as far as offset `reached`. If it
+    /// made no progress, the remaining range waits for the next periodic check.
     pub fn ended(&mut self, copy: &Copy, reached: Offset) {
         self.is_under_way = false;
         let wanted = self.wanted.get_mut(&copy.partition);

@@ -10,11 +10,12 @@ pub const METADATA_TOPIC: &str = "__remote_wal_log_metadata";
 /// One record of the topic. Events from different brokers may be read in any order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// An object was stored.
+    /// A leader has stored an object of record batches in the object store.
     Add(Added),
     /// A new leader's log diverges: what earlier leaders stored from an offset on is invalid.
     DeleteRange(Ranges<Voided>),
-    /// Every replica has the records below an offset.
+    /// Every replica has the records below an offset, so the objects that hold only those records
+    /// are no longer needed.
     Released(Ranges<Released>),
     /// An object was added to tiered storage.
     TierAdd(Ranges<Tiered>),
@@ -47,9 +48,10 @@ pub struct Added {
     pub broker: BrokerId,
     /// The uploading broker's epoch.
     pub broker_epoch: BrokerEpoch,
-    /// The uploading shard.
+    /// The index of the broker's shard (event-loop thread) that uploaded the object.
     pub shard: u8,
-    /// The object's sequence number, from 0 each time the shard starts.
+    /// The object's number among the uploads of its shard (a broker's event-loop thread), counted
+    /// from 0 each time the shard starts.
     pub sequence: u64,
     /// The zone of the bucket; empty if brokers have no zones.
     pub zone: String,
@@ -61,7 +63,7 @@ pub struct Added {
     pub event_ms: i64,
     /// When the object's first batch was appended, in Unix milliseconds.
     pub first_append_ms: i64,
-    /// The object's slices, sorted by partition.
+    /// The object's slices (each holds the batches of one partition), sorted by partition.
     pub slices: Vec<AddedSlice>,
 }
 
@@ -134,6 +136,6 @@ pub struct Released {
 pub struct Tiered {
     /// The object key.
     pub key: String,
-    /// The object's only slice, at position 0.
+    /// Describes the partition's batches in the object, which start at byte 0.
     pub slice: AddedSlice,
 }

@@ -9,7 +9,7 @@ use crate::kafka::types::{LeaderEpoch, Offset};
 /// Leader epochs and the first offset of each, oldest first.
 pub type Epochs<'a> = &'a [(LeaderEpoch, Offset)];
 
-/// A partition's slice of an object.
+/// An index entry: the batches of one partition in one stored object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry<T> {
     /// The leader epoch of the leader that uploaded the object.
@@ -26,10 +26,11 @@ pub struct Entry<T> {
     pub location: T,
 }
 
-/// The entries of one partition.
+/// The index of the stored objects that hold batches of one partition, with one entry per object.
 ///
 /// An entry that holds an offset starts at most `longest` records before it. A partition's objects
-/// are of similar length, so a lookup is one short range scan per publisher epoch.
+/// are of similar length, so a lookup is one short range scan for each leader epoch in which
+/// objects were uploaded.
 #[derive(Clone, Debug)]
 pub struct Index<T> {
     /// The entries, keyed by the uploading leader's epoch, the base offset and the insertion order.
@@ -87,7 +88,8 @@ impl<T> Index<T> {
         ends.max().map(|end| end.plus(-1))
     }
 
-    /// Returns the end of the valid part of `entry`.
+    /// Returns the offset at which the valid records of `entry` end. This is below its end offset
+    /// if a later leader has invalidated the records from there on.
     fn end_of(&self, entry: &Entry<T>) -> Offset {
         let voided = self.voided.range(LeaderEpoch(entry.publisher_epoch.0 + 1)..).next();
         voided.map_or(entry.end_offset, |(_, from)| entry.end_offset.min(*from))

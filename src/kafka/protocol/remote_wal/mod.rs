@@ -25,7 +25,7 @@ mod tests;
 
 use crate::kafka::types::Offset;
 
-/// Where a follower finds a slice of an object.
+/// Where a follower finds one partition's batches (a slice) in a stored object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Location {
     /// The zone of the bucket.

@@ -16,13 +16,13 @@ pub struct Outlook<'a> {
     pub epochs: Epochs<'a>,
     /// Tiered storage holds the records below this offset.
     pub tier_end: Offset,
-    /// The lowest follower log end offset after divergence checks, which may truncate. A follower
-    /// that has not fetched counts as [`Offset::ZERO`].
+    /// The lowest log end offset of any follower, after the followers have truncated what diverges
+    /// from this leader's log. A follower that has not fetched counts as [`Offset::ZERO`].
     pub lowest_follower: Offset,
 }
 
-/// Returns the offsets to store again, ascending. `is_lost` says whether a zone's bucket cannot be
-/// read.
+/// Returns the offset ranges that a new leader uploads to the object store again, ascending.
+/// `is_lost` says whether a zone's bucket cannot be read.
 pub fn plan<T>(
     republish: Republish,
     outlook: &Outlook<'_>,

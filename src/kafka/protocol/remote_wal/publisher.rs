@@ -1,8 +1,10 @@
-//! Publishes objects (makes them available to followers) in the shard's sequence order, whatever
-//! order their PUTs complete in, so that a reader never sees a gap that is filled later.
+//! Publishes uploaded objects (makes them available to followers) in the order of their sequence
+//! numbers, whatever order their PUTs complete in, so that a reader never sees a gap that is filled
+//! later.
 //!
-//! Brokers use this total order. A caller that declares each object's partitions gets a weaker
-//! guarantee: the order holds only within each partition.
+//! Brokers use this total order, separately on each shard (event-loop thread). A caller that
+//! declares each object's partitions gets a weaker guarantee: the order holds only within each
+//! partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,8 +26,9 @@ impl<T> Default for Publisher<T> {
 }
 
 impl<T> Publisher<T> {
-    /// Declares that object `sequence` holds only these partitions. It may then be published ahead
-    /// of declared objects that hold none of them.
+    /// Declares that object `sequence` holds only these partitions. It may then be offered to
+    /// followers ahead of earlier objects, if those are declared too and share no partition with
+    /// it.
     pub fn declare(&mut self, sequence: u64, partitions: Vec<TopicPartition>) {
         self.declared.insert(sequence, partitions);
     }

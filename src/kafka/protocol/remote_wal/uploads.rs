@@ -1,5 +1,6 @@
-//! A leader shard's uploads, and how a follower's fetch is served: from objects, by waiting for an
-//! upload, or directly from the leader.
+//! The uploads of the partition leaders on one shard (a broker's event-loop thread), and how a
+//! follower's fetch is served: from stored objects, by waiting for an upload, or directly from the
+//! leader.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -19,18 +20,18 @@ const UNANNOUNCED_OBJECTS_MAX: usize = 1_000;
 /// announced alone.
 const SLICES_MAX: usize = 2_000;
 
-/// How a shard uploads.
+/// The settings for the uploads of one shard (a broker's event-loop thread) to the object store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// When an object is closed.
+    /// The age and size at which an object stops collecting batches and is ready for upload.
     pub limits: ObjectLimits,
     /// The maximum number of concurrent PUTs.
     pub in_flight_max: usize,
     /// The maximum number of bytes that await upload. Batches beyond it
     /// are not uploaded.
     pub unsent_bytes_max: usize,
-    /// The number of consecutive successful PUTs needed after an abandoned one before
-    /// followers use the store again.
+    /// After a PUT was given up, followers fetch directly from the leader until this many PUTs in a
+    /// row have succeeded.
     pub recover_successes: u32,
     /// The zone of the bucket.
     pub zone: Option<String>,
@@ -58,7 +59,8 @@ pub struct Batch<D> {
 /// An object to be stored.
 #[derive(Debug)]
 pub struct Object<D> {
-    /// The object's sequence number, from 0 each time the shard starts.
+    /// The object's number among the uploads of its shard (a broker's event-loop thread), counted
+    /// from 0 each time the shard starts.
     pub sequence: u64,
     /// When the object's first batch was appended.
     pub since: MonotonicTime,
@@ -66,14 +68,16 @@ pub struct Object<D> {
     pub slices: Vec<(TopicPartition, Vec<Batch<D>>)>,
 }
 
-/// A stored object and where its slices lie.
+/// An uploaded object, and where each partition's batches lie in it.
 #[derive(Debug)]
 pub struct Stored<T> {
-    /// The object's sequence number, from 0 each time the shard starts.
+    /// The object's number among the uploads of its shard (a broker's event-loop thread), counted
+    /// from 0 each time the shard starts.
     pub sequence: u64,
     /// When the object's first batch was appended.
     pub since: MonotonicTime,
-    /// The object's slices and their locations, sorted by partition.
+    /// The object's slices (each holds the batches of one partition) with their locations, sorted
+    /// by partition.
     pub slices: Vec<(Slice, T)>,
 }
 
@@ -85,7 +89,8 @@ struct InFlight {
     slices: Vec<Slice>,
 }
 
-/// The upload state of one shard. `D` holds a batch's bytes; `T` locates a stored slice.
+/// The upload state of one shard (a broker's event-loop thread). `D` holds a batch's bytes, and `T`
+/// says where one partition's batches lie in a stored object.
 #[derive(Debug)]
 pub struct Uploads<D, T> {
     settings: Settings,
@@ -107,8 +112,8 @@ pub struct Uploads<D, T> {
     /// given up, ascending.
     pending: BTreeMap<TopicPartition, Vec<Range<Offset>>>,
     successes_missing: u32,
-    /// No object from this sequence number on holds an earlier leader's batches that are being
-    /// uploaded again.
+    /// Only objects with a sequence number below this may hold batches that an earlier leader wrote
+    /// and this leader uploads again.
     republished_until: u64,
 }
 
@@ -142,8 +147,9 @@ impl<D, T> Uploads<D, T> {
         self.unsent_bytes += batch.bytes;
         let last = self.pending.get(&partition).and_then(|pending| pending.last());
         if last.is_some_and(|last| last.end != batch.base_offset) {
-            // A batch was skipped or another broker led in between. A slice must be contiguous and
-            // of one history, so start a new object.
+            // This batch does not follow the partition's previous one: a batch was skipped, or
+            // another broker led in between. A partition's batches in one object must be contiguous
+            // and from the same log, so start a new object.
             let closed = self.batcher.take();
             closed.into_iter().for_each(|closed| self.close(closed));
             self.settle(partition, &(batch.base_offset..Offset(i64::MAX)));
@@ -158,8 +164,9 @@ impl<D, T> Uploads<D, T> {
         }
     }
 
-    /// Queues an earlier leader's batches for upload. They must be contiguous, in order, and
-    /// precede this leader's own. Returns false if they exceed the unsent limit.
+    /// Queues batches that an earlier leader wrote, to upload them again. They must be contiguous,
+    /// in order, and precede the batches that this leader appended. Returns false, and queues
+    /// nothing, if the bytes awaiting upload would exceed `unsent_bytes_max`.
     pub fn republish(
         &mut self,
         now: MonotonicTime,
@@ -197,19 +204,21 @@ impl<D, T> Uploads<D, T> {
             || self.catalogue.copies.has_republishing()
     }
 
-    /// Returns when to call [`Uploads::tick`] or service the catalogue.
+    /// Returns the next time at which [`Uploads::tick`] is due, or the catalogue of stored objects
+    /// has a periodic check or a deletion due.
     pub fn deadline(&self) -> Option<MonotonicTime> {
         MonotonicTime::earliest([self.batcher.deadline(), self.catalogue.deadline()])
     }
 
-    /// Closes the open object if its interval has expired.
+    /// Stops adding batches to the current object and queues it for upload, if `upload.interval`
+    /// has passed since its first batch.
     pub fn tick(&mut self, now: MonotonicTime) {
         let due = self.batcher.take_due(now);
         due.into_iter().for_each(|closed| self.close(closed));
     }
 
-    /// Notes that the shard has nothing else to do. With `upload.eager`, that closes the open
-    /// object for upload.
+    /// Notes that the broker's event-loop thread has nothing else to do. With `upload.eager`, the
+    /// object that is collecting batches is then queued for upload at once.
     pub fn idle(&mut self) {
         let closed = self.batcher.take_idle();
         closed.into_iter().for_each(|closed| self.close(closed));
@@ -298,14 +307,16 @@ impl<D, T> Uploads<D, T> {
         }
     }
 
-    /// Returns whether followers are referred to objects. They are not while announcements fail,
-    /// nor after an abandoned PUT until `recover_successes` PUTs in a row have succeeded.
+    /// Returns whether the leader may tell followers to read from the object store. It may not
+    /// while announcing objects to other brokers fails, nor after an abandoned PUT until
+    /// `recover_successes` PUTs in a row have succeeded.
     pub fn is_well(&self) -> bool {
         self.successes_missing == 0 && !self.announcement_failed
     }
 
-    /// Returns whether there is spare upload capacity for background copies: no object is waiting,
-    /// and fewer than half of the allowed PUTs are in flight.
+    /// Returns whether there is spare capacity to upload older records again or to copy them to
+    /// tiered storage: no object is waiting for its PUT, and fewer than half of the allowed PUTs
+    /// are in flight.
     pub fn has_room(&self) -> bool {
         self.ready.is_empty() && 2 * self.in_flight.len() < self.settings.in_flight_max
     }
@@ -343,7 +354,8 @@ impl<D, T> Uploads<D, T> {
 }
 
 impl Slice {
-    /// Returns the slice of these contiguous batches; `None` if there are none.
+    /// Describes the offsets and leader epochs of these contiguous batches of `partition`, as one
+    /// slice of an object. Returns `None` if there are no batches.
     pub fn of<D>(partition: TopicPartition, batches: &[Batch<D>]) -> Option<Slice> {
         let mut epochs: Vec<(LeaderEpoch, Offset)> = Vec::new();
         for batch in batches {

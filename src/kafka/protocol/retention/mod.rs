@@ -41,7 +41,8 @@ pub(crate) fn end_of_older(segments: &[Segment], limit_ms: u64, wall_ms: i64) ->
     older.last().map(|segment| segment.end_offset)
 }
 
-/// The offsets that retention depends on.
+/// The offsets of a log that retention depends on: how far it is committed, and where its active
+/// segment starts.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Progress {
     /// The lower of high watermark and durable offset.
@@ -65,7 +66,8 @@ pub(crate) struct Schedule {
     check_at: Option<MonotonicTime>,
     /// The log's progress at the last call of `observe`.
     seen: Option<Progress>,
-    /// The end of the oldest segment that was sealed and not yet committed at a check.
+    /// The end offset of the oldest rolled segment that is not yet fully committed. A retention
+    /// check is due as soon as the committed offset reaches it.
     sealed: Option<Offset>,
     /// When the active segment's first record was seen to be committed.
     active_since: Option<MonotonicTime>,

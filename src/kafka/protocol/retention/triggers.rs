@@ -9,8 +9,9 @@ use crate::kafka::types::{MonotonicTime, Offset};
 const CHECKS_PER_SEGMENT_MAX: u64 = 16;
 
 impl Schedule {
-    /// Returns whether the next batch must begin a new segment because of `segment.ms`. In the old
-    /// segment, it would keep the earlier records from expiring.
+    /// Returns whether the active segment is older than `segment.ms`, so that the next batch must
+    /// begin a new one. Appending that batch to the old segment would keep the segment's earlier
+    /// records from expiring.
     pub(crate) fn must_roll(&self, now: MonotonicTime) -> bool {
         let limit = self.policy.segment_ms.map(Duration::from_millis);
         self.active_since.zip(limit).is_some_and(|(since, limit)| now.since(since) >= limit)

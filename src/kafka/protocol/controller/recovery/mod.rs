@@ -161,7 +161,8 @@ impl Recovery {
         self.tasks.len()
     }
 
-    /// Recovers a leaderless partition whatever its strategy, until `deadline`. Replaces an earlier
+    /// Starts an unclean recovery of a leaderless partition at an operator's request, whatever the
+    /// topic's `unclean.recovery.strategy`. It is cancelled at `deadline`, and replaces an earlier
     /// request for the partition.
     pub(super) fn begin_on_request(
         &mut self,

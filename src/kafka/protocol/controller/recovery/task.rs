@@ -11,7 +11,8 @@ use crate::kafka::types::{BrokerEpoch, BrokerId, LeaderEpoch, MonotonicTime, Unc
 /// How long a proactive recovery collects responses before it elects.
 pub(super) const PROACTIVE_WINDOW: Duration = Duration::from_secs(5);
 
-/// What a recovery waits for, ordered by increasing eagerness.
+/// Which replicas an unclean recovery waits for before it elects a leader. Later variants wait less
+/// and compare as greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(in crate::kafka::protocol::controller) enum Mode {
     /// Wait for a report from every replica that may hold acknowledged records.
@@ -23,10 +24,11 @@ pub(in crate::kafka::protocol::controller) enum Mode {
 /// One partition under recovery. Invariant: every log in `seen` was reported under `leader_epoch`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Task {
-    /// The mode that the topic's recovery strategy calls for, or `None` if that strategy would not
-    /// recover the partition.
+    /// How the topic's `unclean.recovery.strategy` recovers this partition (balanced or proactive),
+    /// or `None` if it would not recover it.
     pub(super) by_strategy: Option<Mode>,
-    /// The mode of an operator's ElectLeaders request.
+    /// The kind of recovery (balanced or proactive) that an operator has asked for with
+    /// ElectLeaders, if any.
     pub(super) by_request: Option<Mode>,
     /// When the operator's request times out and is cancelled.
     pub(super) request_deadline: Option<MonotonicTime>,
@@ -79,8 +81,8 @@ impl Task {
         }
     }
 
-    /// Returns the more eager of the strategy's mode and the requested mode, or `None` if neither
-    /// calls for a recovery.
+    /// Returns `Proactive` if the topic's strategy or an operator's request calls for it, otherwise
+    /// `Balanced` if either calls for that, and otherwise `None`.
     pub(super) fn mode(&self) -> Option<Mode> {
         self.by_strategy.max(self.by_request)
     }
@@ -116,8 +118,9 @@ impl Task {
         }
     }
 
-    /// Returns the replica with the best log once all required replicas have reported. If its
-    /// broker is still fenced, returns `None`, so that the recovery waits for it.
+    /// Returns the replica with the best log, once every member of the ELR and the last known ELR
+    /// (or every replica, if both are empty) has reported its log. Returns `None` until then, and
+    /// while the winner's broker is still fenced.
     fn balanced_winner(
         &self,
         partition: &PartitionRegistration,
@@ -133,8 +136,9 @@ impl Task {
         }
         let counts = |broker| needed.contains(&broker) || metadata.is_active(broker);
         let best = self.best(partition, metadata, counts)?;
-        // An ELR member wins a tie. Electing another would empty the ELR, and a single crash of
-        // that one could then lose acknowledged records.
+        // If an ELR member's log ties with the best log, elect the ELR member. Electing a replica
+        // outside the ELR would empty the ELR, and a single crash of the new leader could then lose
+        // acknowledged records.
         let log = |broker: BrokerId| self.seen.get(&broker).map(|seen| seen.log);
         let eligible = partition
             .elr

@@ -87,8 +87,9 @@ fn only_the_damaged_partitions_are_left_as_after_an_unclean_stop() {
     assert_eq!(found, [kept.clone(), lost.clone(), kept, lost]);
 }
 
-/// The last candidate is kept in the ISR (level 0), as last known leader (level 1) or in the ELR.
-/// None of these may elect a damaged replica, because the others would truncate to its log.
+/// The last replica that may lead is recorded in the ISR (ELR feature level 0), as the last known
+/// leader (level 1) or in the ELR. In no case may it be elected if its log is damaged, because the
+/// other replicas would truncate to that log.
 #[test]
 fn the_last_replica_that_may_lead_does_so_unless_it_is_damaged() {
     let last_leader = Given { elr: &[], last_known_elr: &[1], ..LAST };
@@ -149,7 +150,8 @@ fn a_damaged_replica_is_not_elected_uncleanly_to_become_eligible_after_it() {
     assert_eq!((members(world.partition(0)), world.partition(0).leader), ([vec![], vec![]], None));
 }
 
-/// Kafka 4.0 elects a last known leader that is fenced (C26).
+/// Kafka 4.0 elects the last known leader even if it is fenced (conformance vector C26). With that
+/// rule enabled, a last known leader whose log is damaged must still not be elected.
 #[test]
 fn a_damaged_last_known_leader_is_not_elected_where_a_fenced_one_is() {
     let quirks = Quirks { last_known_leader_may_be_fenced: true, ..Quirks::of(Compat::Kip) };
@@ -198,8 +200,8 @@ fn send(world: &mut World, sender: i32, notice: Notice) {
 
 #[test]
 fn only_a_follower_that_cannot_read_its_log_leaves_the_isr_if_it_can_be_spared() {
-    // The columns are min ISR, the ISR and the sender, then the expected leader, ISR and leader
-    // epoch.
+    // The columns are min ISR, the ISR and the broker that reports a damaged log, then the expected
+    // leader, ISR and leader epoch.
     for (min_isr, isr, sender, expected) in [
         ("2", &[1, 2, 3][..], 2, (2, vec![1, 2, 3], 7)),
         ("2", &[1, 2, 3], 3, (2, vec![1, 2], 8)),
@@ -221,7 +223,8 @@ fn only_a_follower_that_cannot_read_its_log_leaves_the_isr_if_it_can_be_spared()
 
 #[test]
 fn only_a_follower_that_cannot_append_leaves_the_isr_down_to_min_isr() {
-    // The columns are min ISR, the ISR, the ELR and the sender, then the expected leader and ISR.
+    // The columns are min ISR, the ISR, the ELR and the broker that reports that it cannot append,
+    // then the expected leader and ISR.
     for (min_isr, isr, elr, sender, expected) in [
         ("2", &[1, 2, 3][..], &[][..], 3, (2, vec![1, 2])),
         ("3", &[1, 2, 3], &[], 3, (2, vec![1, 2, 3])),
@@ -256,7 +259,8 @@ fn only_the_leaders_withdrawal_raises_the_partition_epoch_and_only_once() {
 
 #[test]
 fn a_leader_hands_over_only_to_the_in_sync_process_that_it_names_and_stays_in_the_isr() {
-    // The columns are the sender, the successor and its broker epoch, then the expected leader.
+    // The columns are the broker that asks to hand over leadership, the successor that it names and
+    // the broker epoch that it gives for that successor, then the expected leader.
     for (sender, successor, named_epoch, leader) in
         [(2, 3, 103, 3), (2, 3, 7, 2), (2, 1, LAST_EPOCH, 2), (3, 3, 103, 2)]
     {

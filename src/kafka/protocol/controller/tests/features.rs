@@ -108,7 +108,8 @@ fn levels_go_down_and_up_and_a_check_changes_nothing() {
     assert_eq!(error, ErrorCode::InvalidUpdateVersion);
     assert!(words.ends_with("and only an upgrade can raise it"), "{words}");
     assert_eq!((ask(&mut world, up(Upgrade), false), level(&world)), (named.clone(), 1));
-    // The cluster's min ISR must be in the log by now.
+    // While the ELR feature is enabled, the metadata log must hold a cluster-wide
+    // `min.insync.replicas`.
     let min_isr = world.metadata().config(&ConfigResource::Cluster, topic_config::MIN_ISR);
     assert_eq!(min_isr, Some("1"));
     // Unchanged levels, in either direction, write nothing.

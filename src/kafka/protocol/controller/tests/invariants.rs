@@ -36,7 +36,8 @@ struct History {
     logs: Logs,
     min_isr: usize,
     random: ChaCha8Rng,
-    /// Whether an ISR or ELR member was dropped for an unclean shutdown, or min ISR changed.
+    /// Whether the ISR and the ELR together may now have fewer than min ISR members, because a
+    /// member was dropped after an unclean shutdown or min ISR changed.
     weakened: bool,
 }
 
@@ -124,7 +125,7 @@ impl History {
     }
 
     /// Simulates replication: the leader appends, some followers fetch, and the high watermark
-    /// advances if the min-ISR gate allows it.
+    /// advances unless the ISR is under min ISR.
     fn replicate(&mut self) {
         let partition = self.world.partition(0).clone();
         let Some(leader) = partition.leader else { return };

@@ -154,7 +154,8 @@ fn a_proposal_names_each_member_once() {
     }
 }
 
-/// A recovering proposal must have a single member, and the partition must already be recovering.
+/// An ISR proposal whose leader recovery state is RECOVERING is accepted only if it has a single
+/// member and the partition is already recovering.
 #[test]
 fn a_proposal_that_recovers_has_one_member() {
     let invalid = Err(ErrorCode::InvalidRequest);
@@ -284,7 +285,8 @@ fn a_reassignment_takes_the_directories_along() {
     let mut world = world(2, false, &[], &[partition(&[1, 2, 3])]);
     let [one, two, three] = [1, 2, 3].map(|id| directory(BrokerId(id)));
     let new = DirectoryId::UNASSIGNED;
-    // A repeated request keeps the adding replicas.
+    // Sending the reassignment a second time leaves its lists of adding and removing replicas
+    // unchanged.
     for _ in 0..2 {
         assert_eq!(reassign(&mut world, 0, &[4, 2, 1]), Ok(()));
         let partition = world.partition(0);
@@ -331,7 +333,8 @@ fn a_directory_is_assigned_by_the_replica_that_has_it() {
     assert_eq!(world.partition(0).directories, [none, chosen, none]);
 }
 
-/// A new leader writes records that the last known ELR lacks, and level 0 would never clear it.
+/// At ELR feature level 0, electing a leader empties the last known ELR. The leader writes records
+/// that those replicas lack, and nothing else would clear the list at that level.
 #[test]
 fn a_leader_at_level_0_ends_the_memory_of_lost_members() {
     let state =
@@ -356,8 +359,8 @@ fn assigning_a_directory_at_level_0_elects_no_last_known_leader() {
     assert_eq!(world.partition(0).leader, None);
 }
 
-/// Before metadata.version 3.6-IV0 (C48), Kafka bumped the leader epoch so that followers would
-/// notice the change.
+/// Before metadata.version 3.6-IV0, Kafka bumped the leader epoch whenever the ISR lost a member,
+/// so that followers would notice (conformance vector C48).
 #[test]
 fn an_isr_that_loses_a_member_raises_the_leader_epoch_where_that_is_asked_for() {
     for (isr, proposed, raised) in [

@@ -72,8 +72,8 @@ fn an_answer_waits_for_the_commit_of_everything_decided_before_it() {
         out
     };
     let unregister = || Request::UnregisterBroker(BrokerId(9));
-    // This request writes nothing, but its response still waits, because it may depend on
-    // uncommitted records.
+    // This UnregisterBroker request writes no record, but its response is still held back, because
+    // it may depend on metadata records that are not yet committed.
     assert_eq!(ask(&mut controller, 1, unregister()), []);
     let delete = Request::DeleteTopics(vec![TopicSelector::Name("x".to_owned())]);
     assert_eq!(ask(&mut controller, 2, delete), []);

@@ -101,8 +101,8 @@ fn set_compat(world: &mut World, resource: ConfigResource, value: Option<&str>) 
     alter(world, resource, topic_config::COMPAT, value);
 }
 
-/// Kafka 4.2's departures from KIP-966 that affect the ELR, such as after a change of min ISR or a
-/// reassignment, apply per topic within one cluster.
+/// Two topics of one cluster differ in `compat`. Events that affect the ELR, such as a change of
+/// min ISR or a reassignment, follow KIP-966 in one topic and Kafka 4.2 in the other.
 #[test]
 fn each_topic_follows_its_own_compat() {
     let mut world = two_topics(2, &[1], &[2], &[]);
@@ -130,7 +130,8 @@ fn each_topic_follows_its_own_compat() {
     assert_eq!(elrs(&world), [vec![], vec![3]], "reassigned to fewer than min ISR");
 }
 
-/// A replica that was lost and then removed has no log that could be recovered.
+/// A replica that restarted uncleanly enters the last known ELR. Once a reassignment removes it, it
+/// must leave that list, because its log can no longer be recovered.
 #[test]
 fn a_removed_replica_is_no_last_known_member() {
     let mut world = two_topics(2, &[1, 2], &[], &[]);
@@ -242,8 +243,8 @@ fn below_min_isr_a_topic_that_comes_under_the_kip_loses_the_foreign_members_of_i
     }
 }
 
-/// Under kafka-4.2, writing any min ISR value clears the ELRs, but only those of the topics that it
-/// is written for.
+/// With `compat = kafka-4.2`, setting `min.insync.replicas` on one topic clears that topic's ELRs,
+/// and not those of other topics.
 #[test]
 fn a_min_isr_written_for_one_topic_leaves_the_elr_of_others() {
     let mut world = two_topics(1, &[1], &[2], &[]);
@@ -339,7 +340,8 @@ fn at_level_0_the_elr_becomes_the_isr_where_that_is_empty_and_nothing_else_is_ke
     assert_eq!(after.last_known_elr, []);
 }
 
-/// Level 0 never clears the last known ELR, so its members may lack later records.
+/// ELR feature level 0 does not maintain the last known ELR, so its members may lack later records.
+/// An upgrade to level 1 therefore empties it.
 #[test]
 fn a_list_from_level_0_names_nobody_at_level_1() {
     let mut world = two_topics(0, &[1], &[], &[3]);
@@ -347,8 +349,8 @@ fn a_list_from_level_0_names_nobody_at_level_1() {
     assert_eq!(known(&world, KIP).last_known_elr, []);
 }
 
-/// Under kafka-4.2 an ELR survives the downgrade to level 0, and an unclean registration at that
-/// level does not change it.
+/// With `compat = kafka-4.2`, an ELR can remain after the ELR feature is turned off (level 0). A
+/// member that then registers after an unclean shutdown stays in it.
 #[test]
 fn an_elr_that_is_left_at_level_0_is_not_looked_at_by_registrations() {
     let mut world = two_topics(0, &[1], &[2], &[]);

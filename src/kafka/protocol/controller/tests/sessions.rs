@@ -69,7 +69,8 @@ fn a_registered_process_keeps_its_id_while_it_is_heard() {
     assert_eq!(register(&mut world, true), duplicate, "it has registered once more");
 }
 
-/// A restarted broker may not have applied a handover that its previous process had.
+/// A controlled shutdown ends only once the other brokers have applied the change of leader. For a
+/// restarted broker, the metadata offset that its previous process reported must not count.
 #[test]
 fn what_an_earlier_life_had_applied_says_nothing_of_the_next() {
     let mut world = three_brokers(&[3]);

@@ -193,8 +193,8 @@ impl Cluster {
         self.world.heartbeat(broker, false, false);
     }
 
-    /// Kills the leader. Returns whether a committed record is lost because the empty follower is
-    /// elected.
+    /// Fences the leader. Returns whether a committed record is lost, because the follower, which
+    /// has no records, is elected.
     fn loses(mut self) -> bool {
         self.unfence(FOLLOWER);
         self.fence(LEADER);
@@ -245,8 +245,9 @@ fn downgraded_and_back(compat: Compat) -> Cluster {
     cluster
 }
 
-/// History e: the leader has not yet read the upgrade to level 2, so it commits under the min-ISR
-/// gate of level 0, and gets an ISR shrink committed.
+/// History e: the leader has not yet read the upgrade of the ELR feature to level 2. It therefore
+/// still advances the high watermark under min ISR, as level 0 allows, and gets an ISR shrink
+/// committed.
 fn upgraded_before_a_shrink(compat: Compat) -> Cluster {
     let mut cluster = Cluster::start(compat, 0, "2", &[1, 2], &[]);
     cluster.write(Acks::Leader);
@@ -263,8 +264,9 @@ fn no_change_of_settings_loses_what_a_leader_committed() {
     type History = fn(Compat) -> Cluster;
     const DONE: Result<Offset, ErrorCode> = Ok(Offset(0));
     const TOO_FEW: Result<Offset, ErrorCode> = Err(ErrorCode::NotEnoughReplicasAfterAppend);
-    // Each case has the produce result under `kip`, and whether Kafka's rules lose the record.
-    // Kafka has the min-ISR gate at every feature level, so it loses nothing in the last history.
+    // Each case gives the expected produce result with `compat = kip`, and whether `compat =
+    // kafka-4.2` loses the record. Kafka stops the high watermark under min ISR at every ELR
+    // feature level, so it loses nothing in the last case.
     let cases: [(&str, History, Result<Offset, ErrorCode>, bool); 5] = [
         ("a: min ISR raised, then a shrink", raised_before_a_shrink, TOO_FEW, true),
         ("b: min ISR raised and a shrink, in one answer", raised_with_a_shrink, TOO_FEW, true),
@@ -298,7 +300,7 @@ fn a_leader_that_has_not_read_a_change_gets_no_isr_change_committed() {
     assert_eq!(cluster.answers, [Err(ErrorCode::NotEnoughReplicasAfterAppend)]);
 }
 
-/// A change that does not affect commits bumps no partition epoch.
+/// A settings change that has no effect on when a leader commits records bumps no partition epoch.
 #[test]
 fn only_what_a_leader_commits_by_re_issues_partitions() {
     let set = |cluster: &mut Cluster, key: &str, value: &str| {

@@ -19,7 +19,8 @@ pub(in crate::kafka::protocol::controller) struct World {
     pub(in crate::kafka::protocol::controller) controller: Controller,
     pub(in crate::kafka::protocol::controller) now: MonotonicTime,
     pub(in crate::kafka::protocol::controller) written: Vec<Record>,
-    /// GetReplicaLogInfo requests to brokers.
+    /// The controller's outputs other than appends and responses, that is, its GetReplicaLogInfo
+    /// requests to brokers.
     pub(in crate::kafka::protocol::controller) others: Vec<Output>,
     incarnations: u8,
 }
@@ -197,7 +198,8 @@ impl World {
         }
     }
 
-    /// Registers after the old session has expired.
+    /// Advances the clock until the broker's previous session has expired, then registers the
+    /// broker and returns the response.
     pub(in crate::kafka::protocol::controller) fn register(
         &mut self,
         broker: BrokerId,

@@ -22,7 +22,8 @@ use crate::kafka::protocol::group::{Generation, GroupPartition, MemberId};
 use crate::kafka::protocol::partition::RequestId;
 use crate::kafka::types::{ErrorCode, MonotonicTime};
 
-/// The time, settings and outputs of one step.
+/// What a group needs while it handles one input: the current time, the coordinator's settings, and
+/// the list that collects responses and appends.
 pub(super) struct Scope<'a> {
     pub(super) now: MonotonicTime,
     pub(super) settings: &'a Settings,

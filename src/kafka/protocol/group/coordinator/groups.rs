@@ -236,8 +236,8 @@ impl Coordinator {
 
     // --- requests --------------------------------------------------------------------------------
 
-    /// Handles a request like [`Input::Ask`], together with the extra `details` that the broker
-    /// passes.
+    /// Handles a request like [`Input::Ask`]. `details` adds what [`Request`] has no field for,
+    /// such as a KIP-848 member's subscription.
     pub(crate) fn ask(
         &mut self,
         now: MonotonicTime,

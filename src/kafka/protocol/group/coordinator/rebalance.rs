@@ -29,7 +29,8 @@ impl Group {
                 refuse(cx, parked, ErrorCode::RebalanceInProgress);
             }
         }
-        // An assignment still being appended is obsolete, whatever the append's result.
+        // If an assignment is still being appended to the offsets topic, this rebalance makes it
+        // obsolete, so ignore that append's result.
         self.storing = None;
         self.sync_ends_at = None;
         let timeout = self.members.rebalance_timeout();

@@ -33,7 +33,8 @@ impl Reconciling {
         Reconciling { group: group.unwrap_or_default(), stored: 0 }
     }
 
-    /// Records that the changes up to `changes` are committed.
+    /// Records that the offsets topic has committed the group's state up to the value `changes` of
+    /// the group's change counter.
     pub(super) fn stored(&mut self, changes: u64) {
         self.stored = self.stored.max(changes);
     }
@@ -130,7 +131,8 @@ pub(super) fn handle(
     let changes = reconciled.changes();
     match response {
         Ok(response) if changes > *stored => {
-            // Append even if the same state is already in flight, because that append may fail.
+            // Append the group's state even if an append of that state is already in flight,
+            // because that one may fail.
             let change = Change::Reconciled(Some(reconciled.to_stored()));
             let append = cx.append(vec![Record { group: group.name.clone(), change }]);
             group.appending.insert(append, Appending::Reconciled { request, response, changes });

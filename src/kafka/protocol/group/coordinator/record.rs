@@ -68,7 +68,8 @@ pub enum Change {
 pub struct Record {
     /// The group id.
     pub group: String,
-    /// The rest of the key, and the value.
+    /// What the record sets or deletes for the group: a partition's committed offset, or the
+    /// group's metadata.
     pub change: Change,
 }
 

@@ -25,7 +25,8 @@ pub(super) struct Lease {
     phase: Phase,
 }
 
-/// The part of a rebalance that determines what a heartbeat response proves.
+/// Whether the member was between JoinGroup and SyncGroup when it sent a heartbeat. If it was, a
+/// successful response renews only the session timeout and not the rebalance timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     /// The member is not rebalancing, or has already sent its SyncGroup.
@@ -97,8 +98,9 @@ impl Lease {
         }
     }
 
-    /// Renews the lease after the response to a KIP-848 heartbeat sent at `sent`. While a
-    /// revocation is pending, the rebalance timeout keeps running.
+    /// Extends the time for which the member may process records, after the response to a KIP-848
+    /// heartbeat sent at `sent`. The session timeout restarts at `sent`, and so does the rebalance
+    /// timeout unless a revocation is pending.
     pub(super) fn reconciled(&mut self, sent: MonotonicTime, is_revoking: bool) {
         self.alive = self.alive.max(Some(sent));
         if !is_revoking {
@@ -110,7 +112,8 @@ impl Lease {
         self.phase = Phase::Joining;
     }
 
-    /// Renews the lease after the JoinGroup sent at `sent` has succeeded.
+    /// Extends the time for which the member may process records, after the JoinGroup sent at
+    /// `sent` has succeeded. Both the session timeout and the rebalance timeout restart.
     pub(super) fn on_join_response(&mut self, sent: MonotonicTime) {
         self.alive = self.alive.max(Some(sent));
         self.settled = self.settled.max(Some(sent));
@@ -127,7 +130,8 @@ impl Lease {
         self.phase = Phase::Settled;
     }
 
-    /// Drops the lease after the coordinator has removed the member.
+    /// Ends the member's right to process records, after the coordinator has removed it from the
+    /// group.
     pub(super) fn lose(&mut self) {
         *self = Lease::new(self.session_timeout, self.rebalance_timeout);
     }

@@ -174,7 +174,8 @@ impl Member {
         }
     }
 
-    /// Handles the errors that mean the same for every request.
+    /// Handles the coordinator's error codes whose treatment does not depend on the kind of
+    /// request, such as UNKNOWN_MEMBER_ID.
     pub(super) fn refused(&mut self, now: MonotonicTime, error: ErrorCode, out: &mut Vec<Output>) {
         match error {
             ErrorCode::UnknownMemberId | ErrorCode::FencedMemberEpoch => {

@@ -81,14 +81,16 @@ pub struct Settings {
     pub commit_interval: Duration,
     /// The delay before a failed request is retried.
     pub retry_backoff: Duration,
-    /// Whether the member stops processing once the coordinator may have reassigned its partitions.
+    /// Whether the member stops processing, by its own clock, as soon as the coordinator could have
+    /// reassigned its partitions.
     pub fencing: Fencing,
 }
 
 /// What prevents two members from processing the same partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fencing {
-    /// A member stops before the coordinator can have removed it.
+    /// The member stops processing, by its own clock, before its session or rebalance timeout can
+    /// have expired at the coordinator.
     Lease,
     /// No fencing, as in Kafka's consumer: a paused member continues until it gets an error.
     None,
@@ -181,7 +183,8 @@ pub struct Member {
     lease: Lease,
     partitions: OwnedPartitions,
     rebalance: Rebalance,
-    /// The KIP-848 state, used instead of `rebalance` and `heartbeats`.
+    /// The state of a member of a KIP-848 group, which uses neither `rebalance` nor `heartbeats`;
+    /// `None` in a classic group.
     reconciled: Option<Reconciled>,
     heartbeats: Heartbeats,
     offsets: Offsets,

@@ -88,7 +88,8 @@ impl Rebalance {
         }
     }
 
-    /// Discards the state of the previous assignment.
+    /// Discards what the member kept from its previous assignment: the time of a scheduled
+    /// rebalance, the partitions that it owned, and whether it expects a follow-up rebalance.
     pub(super) fn forget(&mut self) {
         self.timer = None;
         self.previously_owned.clear();
@@ -122,8 +123,9 @@ impl Rebalance {
         self.join_at(join_at);
     }
 
-    /// Aborts the rebalance after the member was removed, since no heartbeat can confirm its
-    /// assignment now. An in-flight JoinGroup is left to its own response.
+    /// Aborts the rebalance after the coordinator has removed this member from the group, since no
+    /// heartbeat can confirm its assignment now. If a JoinGroup is in flight, does nothing and
+    /// leaves the outcome to that response.
     pub(super) fn abort_after_removal(&mut self, lease: &mut Lease, now: MonotonicTime) {
         match self.phase {
             Phase::Joining { .. } => {}

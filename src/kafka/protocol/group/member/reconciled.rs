@@ -31,8 +31,8 @@ struct Beat {
     owned: Vec<GroupPartition>,
     /// Whether a revocation was in progress when the heartbeat was sent.
     is_revoking: bool,
-    /// Whether a full heartbeat, which sets every field, became necessary after this one was sent,
-    /// and so is still needed.
+    /// Whether a full heartbeat (one with every field set) became necessary while this heartbeat
+    /// was in flight, so that the next one must be full whatever the response.
     is_outdated: bool,
 }
 

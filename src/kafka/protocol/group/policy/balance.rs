@@ -43,7 +43,8 @@ fn caps(kept: &[Option<usize>], member_count: usize) -> Vec<usize> {
     caps
 }
 
-/// The members that receive the partitions which are not kept.
+/// The members that can take more partitions in a sticky assignment, in the order in which they get
+/// those that no member keeps.
 struct Recipients {
     share: usize,
     below: BinaryHeap<Reverse<(usize, usize)>>,

@@ -21,19 +21,21 @@ enum PreviousOwner {
 /// members from new partitions.
 #[derive(Clone, Debug)]
 pub(super) struct Memory {
-    /// Each partition's owner after the rebalance, sorted by partition. A deferred partition keeps
-    /// its previous owner; a revoked one has none.
+    /// Each partition's owner after the rebalance, sorted by partition. A partition that is held
+    /// back for a departed member keeps that member as its owner, and a revoked partition has none.
     holders: Vec<(GroupPartition, Option<PreviousOwner>)>,
     /// The members of the rebalance, sorted.
     members: Vec<MemberId>,
-    /// The previous owners of the deferred partitions, in order of departure.
+    /// The departed members whose partitions are still held back in case they return, in order of
+    /// departure.
     departed: Vec<PreviousOwner>,
     /// The time until which departed members' partitions are left unassigned.
     deadline: Option<MonotonicTime>,
     /// The members that owned nothing in some rebalance while the reassignment was delayed. With
     /// `ReturnMode::AtExpiry`, they get the departed members' partitions when the delay ends.
     candidates: Vec<MemberId>,
-    /// Whether the delay is the initial delay of a new group.
+    /// Whether `deadline` ends a new group's initial wait for more members, rather than a wait for
+    /// departed members.
     forming: bool,
 }
 
@@ -49,9 +51,11 @@ pub(super) struct Inputs<'a> {
     pub(super) hint: Option<MonotonicTime>,
 }
 
-/// The outcome for unowned partitions.
+/// The group leader's decision on partitions that no member owns: which go back to a returning
+/// member, and which stay unassigned until when.
 pub(super) struct Decision {
-    /// For each partition, the member that validly claims it or to which it is returned.
+    /// For each partition, the index of the member that already owns it, or that gets it back
+    /// because it has returned to the group.
     pub(super) kept: Vec<Option<usize>>,
     /// The partitions that stay unassigned for now, grouped by their previous owner.
     waiting: Vec<Bundle>,
@@ -149,8 +153,8 @@ pub(super) fn decide(rule: &Deferral, round: &Inputs<'_>, last: Option<&Memory>)
     decision
 }
 
-/// Returns the end of the initial delay, if no member owns anything yet and the delay is still
-/// running.
+/// Returns the time until which a new group waits for more members before its first assignment, or
+/// `None` if a member already owns a partition or the wait is over.
 fn forming_until(
     rule: &Deferral,
     round: &Inputs<'_>,

@@ -29,8 +29,9 @@ pub struct Round<'a> {
 #[derive(Clone, Debug)]
 pub struct GroupLeader {
     offer: Offer,
-    /// The state of the last planned rebalance and of the generation before it. The next
-    /// subscriptions show which of the two took effect.
+    /// What the group leader remembers of the last rebalance that it computed, and of the
+    /// generation before that. The last rebalance may have failed, so the generations in the
+    /// members' next subscriptions decide which entry applies.
     memories: Vec<Memory>,
 }
 
@@ -131,7 +132,8 @@ impl GroupLeader {
         lists(round.partitions, claims, &owners, plan.timer.map(|timer| timer.since(now)))
     }
 
-    /// Keeps only the state of the newest generation that members report.
+    /// Discards what the group leader remembers of earlier rebalances, except for the newest
+    /// generation that any member reports in its subscription.
     fn recall(&mut self, round: &Round<'_>) {
         let newest =
             round.members.values().filter_map(|subscription| subscription.generation).max();
@@ -238,8 +240,8 @@ fn owners(targets: &[Option<usize>], claims: &Claims) -> Vec<Option<usize>> {
     targets.iter().zip(&claims.outcomes).map(owner).collect()
 }
 
-/// Asserts that no member gets a partition that another claims, unless its own claim is the valid
-/// one.
+/// Asserts that no member is assigned a partition that another member claims to own, unless the
+/// assignee is the partition's rightful owner, with a claim from a newer generation.
 fn check(owners: &[Option<usize>], claims: &Claims) {
     for (member, claimed) in claims.by_member.iter().enumerate() {
         for &partition in claimed {

@@ -40,7 +40,7 @@ pub enum Assignor {
     Sticky,
 }
 
-/// How the reassignment of a departed member's partitions is delayed.
+/// Settings for leaving a departed member's partitions unassigned for a while, in case it returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Deferral {
     /// The longest delay, like Kafka Connect's `scheduled.rebalance.max.delay.ms`. Zero disables
@@ -50,8 +50,9 @@ pub struct Deferral {
     pub return_mode: ReturnMode,
     /// What a new group leader does with unowned partitions.
     pub on_state_loss: StateLoss,
-    /// Whether a new group leader resumes a running delay from the shortest time left that any
-    /// member reports, instead of only from its own.
+    /// Whether a new group leader that takes over during a reassignment delay continues with the
+    /// shortest remaining time that any member reports. If false, it uses only the time that it
+    /// reports itself.
     pub delay_hint: bool,
     /// How long a new group waits for more members before its first assignment.
     pub initial_delay: Duration,
@@ -70,8 +71,8 @@ pub enum ReturnMode {
 /// partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StateLoss {
-    /// The leader assumes that the unowned partitions' owners have left, and starts the
-    /// reassignment delay.
+    /// The new group leader assumes that the owners of all unowned partitions have left, and keeps
+    /// those partitions unassigned for a full delay in case they return.
     RestartTimer,
     /// The leader assigns the unowned partitions at once, as Kafka Connect does.
     AssignNow,

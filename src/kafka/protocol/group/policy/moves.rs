@@ -13,7 +13,8 @@ use crate::kafka::types::MonotonicTime;
 /// which each further pause grows.
 const BACKOFF_BASE_MS: u64 = 40;
 
-/// The progress of incremental moves.
+/// The state of the incremental policy, which moves only a few partitions between members in each
+/// rebalance.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Moves {
     /// Whether the previous rebalance revoked partitions, which this one assigns.
@@ -119,7 +120,8 @@ pub(super) enum Pause {
 }
 
 impl Backoff {
-    /// Resets the pause between revoking rebalances, after a rebalance with nothing to revoke.
+    /// Resets the growing pause that separates consecutive rebalances which revoke partitions. It
+    /// is called after a rebalance that revokes none.
     pub(super) fn reset(&mut self) {
         *self = Backoff::default();
     }

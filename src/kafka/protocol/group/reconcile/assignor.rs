@@ -15,7 +15,8 @@ pub(crate) enum Assignor {
 pub(super) struct Topic {
     /// The numbers of the members that subscribe to the topic, ascending.
     pub(super) subscribers: Vec<usize>,
-    /// The previous target member of each partition, if that member still subscribes to the topic.
+    /// For each partition, the number of the member that got it in the previous target assignment,
+    /// or `None` if there is none or that member no longer subscribes to the topic.
     pub(super) kept: Vec<Option<usize>>,
 }
 

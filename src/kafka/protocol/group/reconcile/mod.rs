@@ -93,8 +93,8 @@ struct Member {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct PartitionState {
-    /// False once the partition is deleted or no longer subscribed. The entry stays until its
-    /// holder releases it.
+    /// Whether the partition still exists and some member subscribes to it. If not, the group keeps
+    /// this entry only until the member that owns the partition releases it.
     exists: bool,
     /// The member that gets the partition in the target assignment.
     target: Option<MemberId>,
@@ -338,7 +338,8 @@ impl Group {
         epoch
     }
 
-    /// Clears the holder of `partitions`.
+    /// Marks `partitions` as owned by no member, so that they can be assigned to their target
+    /// members.
     fn release(&mut self, partitions: &[GroupPartition]) {
         for partition in partitions {
             self.places.entry(partition.clone()).and_modify(|place| {

@@ -39,7 +39,8 @@ pub struct StoredPartition {
     pub target: Option<usize>,
     /// The member that the partition is currently assigned to.
     pub holder: Option<usize>,
-    /// Whether the holder has been told to revoke the partition and has not yet acknowledged that.
+    /// Whether the member in `holder` has been told to revoke the partition and has not yet
+    /// acknowledged that.
     pub is_revoked: bool,
 }
 

@@ -15,7 +15,8 @@ use crate::kafka::types::{ErrorCode, MonotonicTime};
 /// time that matching takes.
 const PATTERN_BYTES_MAX: usize = 256 << 10;
 
-/// A member's settings. In a heartbeat, `None` leaves a field as it is.
+/// A member's subscribed topics, preferred assignor and instance id. In a heartbeat, a field that
+/// is `None` means unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Subscription {
     pub(crate) names: Option<BTreeSet<Arc<str>>>,
@@ -74,7 +75,8 @@ impl Subscriber {
 }
 
 impl Group {
-    /// Handles a heartbeat like [`Group::heartbeat`], for a member with a subscription of its own.
+    /// Handles a heartbeat like [`Group::heartbeat`], and applies `update` to the member's
+    /// subscription, whose topic names and pattern are resolved against the cluster's `topics`.
     pub(crate) fn subscribed_heartbeat(
         &mut self,
         now: MonotonicTime,

@@ -12,12 +12,12 @@ use super::registration::BrokerRegistration;
 use crate::kafka::types::{BrokerEpoch, BrokerId, Offset, TopicPartition};
 
 impl ClusterMetadata {
-    /// Returns records that rebuild this state from empty, including
-    /// [`ClusterMetadata::last_offset`] and the registration offsets.
+    /// Returns metadata records, each with an offset, that rebuild this state from empty, including
+    /// [`ClusterMetadata::last_offset`] and the offsets of the broker registrations.
     ///
-    /// Registrations keep their offsets, and all other records take the lowest free ones. There are
-    /// always enough, since each item originally took a record of its own. If the last offset stays
-    /// free, a redundant feature level record fills it.
+    /// Broker registrations keep their original offsets, and all other records take the lowest
+    /// unused ones. There are always enough, since each item originally took a record of its own.
+    /// If the last offset stays unused, a redundant feature level record fills it.
     pub fn to_records(&self) -> Vec<(Offset, Record)> {
         let Some(last) = self.last_offset else { return Vec::new() };
         let mut records: BTreeMap<Offset, Record> = self

@@ -3,8 +3,9 @@
 
 use super::*;
 
-/// Returns whether broker 2 is proposed, given its registration and the epoch in its caught-up
-/// fetch.
+/// Returns whether the leader proposes to add broker 2 to the ISR after a caught-up fetch with
+/// broker epoch `fetching`. The broker is registered with epoch `registered`, and `leaving` means
+/// in controlled shutdown.
 fn proposes_2(registered: Option<i64>, fetching: Option<i64>, fenced: bool, leaving: bool) -> bool {
     let mut machine = Machine::leader(settings(1), &[1, 2], &[1]);
     let peer = Peer {
@@ -38,8 +39,8 @@ fn only_the_registered_life_of_an_active_broker_is_proposed_for_the_isr() {
     assert!(!proposes_2(Some(7), Some(7), false, true), "in controlled shutdown");
 }
 
-/// The follower restarts after its last fetch. That fetch does not make the new incarnation a
-/// candidate, so the high watermark does not wait for it.
+/// A follower outside the ISR restarts after its last fetch. That fetch does not qualify the new
+/// process to join the ISR, so the high watermark does not wait for it.
 #[test]
 fn a_high_watermark_does_not_wait_for_a_candidate_of_an_earlier_life() {
     for (known_epoch, expected) in [(102, 10), (202, 15)] {

@@ -11,7 +11,8 @@ fn in_epoch(epoch: i32, partition_epoch: i32, isr: &[i32]) -> Input {
     })
 }
 
-/// Another broker may have led in the skipped epoch and made the followers truncate.
+/// If the leader's epoch rises by more than one, it forgets its followers' offsets. Another broker
+/// may have led in the skipped epoch and made them truncate.
 #[test]
 fn after_a_skipped_leader_epoch_nothing_is_known_of_the_followers() {
     for (epoch, high_watermark) in [(6, 15), (7, 10)] {
@@ -72,7 +73,8 @@ fn metadata_of_the_same_leader_epoch_leaves_the_lag_clocks() {
     assert_eq!(pending.members, ids(&[2]));
 }
 
-/// Members of the ISR count as caught up when an epoch begins, others as never (spec/kip966.md 1.2).
+/// When a leader epoch begins, ISR members count as caught up at that moment, and replicas outside
+/// the ISR as never having been caught up (spec/kip966.md 1.2).
 #[test]
 fn what_a_replica_outside_the_isr_held_in_the_epoch_before_does_not_make_it_caught_up() {
     let settings = Settings { isr_expand: IsrExpand::CaughtUp, ..settings(3) };
@@ -86,8 +88,8 @@ fn what_a_replica_outside_the_isr_held_in_the_epoch_before_does_not_make_it_caug
     }
 }
 
-/// A classic follower counts as caught up at its previous fetch only once it has the leader's end
-/// as of that fetch.
+/// A follower that acknowledges with its fetch offset, as in Kafka, stays in sync only if a fetch
+/// reaches the log end offset that the leader had at the previous fetch.
 #[test]
 fn a_classic_follower_that_never_holds_what_there_was_at_its_last_fetch_leaves_the_isr() {
     for (third, leaves) in [(150, true), (200, false)] {
@@ -144,8 +146,8 @@ fn a_fetch_at_the_very_log_start_is_served() {
     assert_eq!((answer.error, answer.until), (ErrorCode::None, Offset(10)));
 }
 
-/// With `hwm.gate = legacy`, the producer gets its error only when the high watermark passes the
-/// record.
+/// With `hwm.gate = legacy`, an `acks=all` request whose ISR has fallen under min ISR fails only
+/// when the high watermark passes its record.
 #[test]
 fn the_legacy_gate_fails_nobody_before_the_high_watermark_has_passed() {
     let produce_under_min_isr = ProduceUnderMinIsr::Fail;

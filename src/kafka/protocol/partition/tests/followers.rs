@@ -265,7 +265,8 @@ fn while_the_leader_is_asked_for_its_offsets_no_answer_to_a_fetch_counts() {
     machine.step(failed(ErrorCode::OffsetOutOfRange));
     let ignored = [Output::Ignored(Ignored::AnswerOutdated)];
     assert_eq!(machine.step(response(10, &[batch(10, 12, 5)], 10)), ignored);
-    // The offsets request fails with the same error: it is not repeated, and a fetch follows later.
+    // The request for the leader's log start and end offsets also fails with OFFSET_OUT_OF_RANGE.
+    // The follower does not repeat it, and fetches again after its backoff.
     let out = machine.step(failed(ErrorCode::OffsetOutOfRange));
     let next = next_fetch(&out).expect("it tries again");
     assert_eq!((out.len(), next.not_before), (1, at_ms(START_MS + BACKOFF_MS)));

@@ -156,12 +156,15 @@ fn the_decision_equals_the_naive_model_in_every_small_state() {
         advances += u32::from(moved_to.is_some());
         gated += u32::from(matches!(decision, HighWatermark::Hold(Hold::UnderMinIsr { .. })));
     });
-    // 13 ISR states x 24 modes x 16 offsets x 25 ends x 4 joining.
+    // 13 pairs of committed and proposed ISR x 24 combinations of settings x 16 pairs of high
+    // watermark and durable offset x 25 pairs of follower log end offsets x 4 choices of followers
+    // about to join.
     assert_eq!(states, 13 * 24 * 16 * 25 * 4);
     assert!(advances > 0 && gated > 0, "{advances} advances, {gated} gated");
 }
 
-/// The maximal ISR can only be stricter, never looser, than what the controller may have committed.
+/// While the leader waits for the controller, a pending ISR change never lets the high watermark
+/// advance further than it would without that change. `hwm.gate = maximal-isr` is exempt.
 #[test]
 fn under_isr_wait_controller_a_pending_change_never_moves_the_high_watermark_further() {
     every_state(|state| {

@@ -4,8 +4,8 @@ use super::*;
 use crate::kafka::protocol::partition::Ignored;
 use crate::kafka::protocol::partition::high_watermark::{HighWatermark, Hold};
 
-/// Under min ISR, only the min-ISR gate decides whether a record that the leader alone holds is
-/// committed.
+/// With an ISR of one under min ISR 2, records that only the leader holds are committed with
+/// `hwm.gate = legacy`, and not with `hwm.gate = kip966`.
 #[test]
 fn hwm_gate_legacy_commits_under_min_isr_and_kip966_does_not() {
     for (hwm_gate, expected) in [(HwmGate::Kip966, 10), (HwmGate::Legacy, 15)] {
@@ -79,7 +79,8 @@ fn isr_expand_caught_up_keeps_a_laggard_out_only_under_min_isr() {
 
 #[test]
 fn a_follower_joins_only_from_high_watermark_and_epoch_start() {
-    // High watermark 7, epoch start 10.
+    // The high watermark is 7 and the leader's epoch starts at offset 10. A follower must reach
+    // both to join the ISR.
     let mut machine = Machine::new(settings(2), log(&[(4, 0)], 0, 10, 7));
     machine.step(Input::Metadata(metadata(1, &[1, 2, 3], &[1, 3])));
     for (offset, joins) in [(6, false), (9, false), (10, true)] {
@@ -231,7 +232,8 @@ fn a_new_epoch_of_the_same_leader_restarts_the_lag_clocks_of_the_isr_only() {
     machine.produce(Acks::Leader, 1);
     machine.durable(11);
     machine.fetch(2, 11);
-    // Follower 3 was caught up a moment ago, but the new epoch reset that.
+    // Follower 3, outside the ISR, was caught up a moment ago. The new leader epoch reset that, so
+    // the high watermark does not wait for it.
     assert_eq!(machine.high_watermark(), 11);
 }
 
@@ -261,7 +263,9 @@ fn late_metadata_of_the_same_partition_epoch_keeps_the_proposal_pending() {
     assert_eq!(machine.partition.committed_isr(), ids(&[1, 2, 3]));
 }
 
-/// What a replica outside the ISR fetched in the last epoch does not make it caught up in this one.
+/// A follower counts as caught up if it reaches the log end offset that the leader had at its
+/// previous fetch. That must not apply if the previous fetch was in an earlier leader epoch, or the
+/// high watermark would wait for this replica outside the ISR.
 #[test]
 fn a_new_epoch_of_the_same_leader_restarts_the_previous_fetch_rule() {
     let mut machine = Machine::leader_in_sync(settings(1), &[1, 2, 3], &[1, 2]);
@@ -278,8 +282,9 @@ fn a_new_epoch_of_the_same_leader_restarts_the_previous_fetch_rule() {
     assert_eq!(machine.high_watermark(), 20);
 }
 
-/// For each min-ISR gate (spec/kip966.md 5.3), checks the high watermark at three points: with an
-/// ISR of one under min ISR 2, with an expansion pending, and with that expansion committed.
+/// For each value of `hwm.gate` (spec/kip966.md 5.3), checks the high watermark at three points:
+/// with an ISR of one under min ISR 2, with an ISR expansion pending, and with that expansion
+/// committed.
 #[test]
 fn when_each_gate_lets_the_high_watermark_pass() {
     let rows = [
@@ -297,7 +302,8 @@ fn when_each_gate_lets_the_high_watermark_pass() {
         machine.fetch(2, 15);
         assert!(machine.last_proposal().is_some(), "{hwm_gate:?}");
         let pending = machine.high_watermark();
-        // With every min-ISR gate, produce requests are admitted by the size of the committed ISR.
+        // Whatever the value of `hwm.gate`, an `acks=all` request is rejected while the committed
+        // ISR is under min ISR.
         let (request, out) = machine.produce(Acks::All, 1);
         let refused = Some(Err(ErrorCode::NotEnoughReplicas));
         assert_eq!(produce_answer(&out, request), refused, "{hwm_gate:?}");
@@ -306,8 +312,8 @@ fn when_each_gate_lets_the_high_watermark_pass() {
     }
 }
 
-/// The maximal ISR of a pending shrink is the committed one, so only an expansion opens the
-/// `maximal-isr` gate early.
+/// With `hwm.gate = maximal-isr`, a pending ISR expansion counts early, but a pending shrink does
+/// not: the high watermark waits for the leaving follower until the controller commits the shrink.
 #[test]
 fn a_pending_shrink_opens_no_gate() {
     let settings = Settings { hwm_gate: HwmGate::MaximalIsr, ..settings(2) };
@@ -324,8 +330,8 @@ fn a_pending_shrink_opens_no_gate() {
     assert_eq!(machine.high_watermark(), 15);
 }
 
-/// Follower 2 fell behind before follower 3. The min-ISR gate decides which members the proposal
-/// keeps.
+/// Both followers lag, follower 2 for longer. With `hwm.gate = soft`, the proposed ISR keeps as
+/// many of them as min ISR needs, follower 3 first. Every other value of `hwm.gate` removes both.
 #[test]
 fn a_soft_gate_keeps_lagging_members_that_min_isr_needs() {
     let rows: [(HwmGate, usize, Option<&[i32]>); 6] = [
@@ -397,7 +403,8 @@ fn an_isr_that_was_not_proposed_is_no_change_of_this_leaders() {
     }
 }
 
-/// Responses may be late or duplicated; the pending member counts until its own arrives.
+/// An AlterPartition response to an earlier proposal may arrive late or twice. The follower that
+/// the current proposal adds stays in the maximal ISR until that proposal is answered.
 #[test]
 fn a_reply_to_another_proposal_leaves_the_pending_one() {
     let mut machine = Machine::leader(settings(1), &[1, 2, 3], &[1]);
@@ -482,7 +489,9 @@ fn a_member_that_is_no_replica_leaves_the_isr() {
     assert_eq!(pending.members, ids(&[3]));
 }
 
-/// A new `isr.wait` takes effect at once, even if the metadata that came with it is ignored.
+/// A changed `isr.wait` setting (whether the leader waits for the controller to commit an ISR
+/// change) takes effect at once, even if the partition metadata that came with it is stale and
+/// ignored.
 #[test]
 fn a_new_isr_wait_counts_at_once() {
     let without = Settings { isr_wait: IsrWait::None, ..settings(2) };

@@ -54,7 +54,8 @@ fn settings(min_isr: usize) -> Settings {
     }
 }
 
-/// Returns a log that is durable up to its end, so that only what a test appends is not.
+/// Returns a log state with these leader epochs and offsets, which is durable up to its log end
+/// offset.
 fn log(epochs: &[(i32, i64)], log_start: i64, log_end: i64, high_watermark: i64) -> LogState {
     LogState {
         log_start_offset: Offset(log_start),
@@ -88,7 +89,7 @@ fn peers(fenced: &[i32]) -> Vec<Peer> {
     (1..=9).map(peer).collect()
 }
 
-/// A machine with a clock and the outputs so far.
+/// A partition's state machine under test, with a manual clock and all outputs that it has emitted.
 struct Machine {
     partition: Partition,
     now_ms: u64,
@@ -139,7 +140,8 @@ impl Machine {
         RequestId(self.next_request)
     }
 
-    /// Appends without making durable.
+    /// Produces one batch of `record_count` records, without reporting it as durable. Returns the
+    /// request's id and the outputs.
     fn produce(&mut self, acks: Acks, record_count: u32) -> (RequestId, Vec<Output>) {
         let request = self.request();
         let deadline = at_ms(self.now_ms + PRODUCE_TIMEOUT_MS);

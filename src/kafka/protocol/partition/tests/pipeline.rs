@@ -61,7 +61,7 @@ fn the_next_fetch_leaves_while_the_last_batch_syncs() {
     let next = next_fetch(&machine.step(batches(10, 10, 15))).expect("without waiting");
     assert_eq!((next.offset, next.durable_offset), (Offset(15), Some(Offset(10))));
     assert_eq!(next.last_fetched_epoch, Some(LEADER_EPOCH));
-    // More arrives before the first sync ends.
+    // More batches arrive before the follower's sync of the first ones has completed.
     let next = next_fetch(&machine.step(batches(15, 15, 20))).expect("without waiting");
     assert_eq!((next.offset, next.durable_offset), (Offset(20), Some(Offset(10))));
     let out = machine.durable(15);
@@ -144,8 +144,9 @@ fn a_diverging_acknowledgement_counts_nothing() {
     assert_eq!(machine.high_watermark(), 10);
 }
 
-/// Under load a pipelined follower's durable offset never reaches the leader's end, nor even the
-/// end as of its previous fetch.
+/// Under load, a follower that fetches while it is still syncing (pipelined) always has a durable
+/// offset behind the leader's log end offset, even the one at its previous fetch. It must stay in
+/// the ISR nevertheless.
 #[test]
 fn a_pipelined_follower_that_keeps_up_stays_in_the_isr() {
     let run = |served: i64| {
@@ -188,8 +189,8 @@ fn after_its_own_sync_a_leader_serves_what_is_durable() {
     assert_eq!(fetch_answer(&out, parked).map(|answer| answer.until), Some(Offset(15)));
 }
 
-/// A follower is in sync once it has what it was served, although the log is always two syncs
-/// ahead.
+/// If the leader serves only records that it has synced, a follower that has all of those is in
+/// sync, even though the leader's log end offset is always further ahead.
 #[test]
 fn a_follower_served_after_the_sync_is_caught_up_at_the_durable_end() {
     let after = Settings { serve_followers: ServeFollowers::AfterSync, ..settings(1) };

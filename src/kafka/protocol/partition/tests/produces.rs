@@ -86,9 +86,9 @@ fn acks_all_waits_for_the_leaders_own_durability() {
     );
 }
 
-/// The ISR shrinks under min ISR after the append. With the min-ISR gate, the request fails at once
-/// under the KIP and times out in Kafka. Without the gate, it fails when the high watermark passes
-/// the record.
+/// The ISR shrinks under min ISR while an `acks=all` request waits. If the high watermark then
+/// stops (`HwmGate::Kip966`), the request fails at once or times out, as `produce_under_min_isr`
+/// says. If it keeps advancing (`HwmGate::Legacy`), the request fails when it passes the record.
 #[test]
 fn an_isr_that_shrinks_after_the_append_is_told_by_error_20_or_by_the_timeout() {
     use {HwmGate::*, ProduceUnderMinIsr::*};

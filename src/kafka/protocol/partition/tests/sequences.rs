@@ -19,8 +19,8 @@ fn after(count: i32) -> KnownProducer {
     KnownProducer::Known(last)
 }
 
-/// Produces a batch with this epoch and base sequence. The log already holds ten committed records,
-/// in batches 0 and 1.
+/// Produces an idempotent batch of five records with this producer epoch and base sequence.
+/// `producer` is what the log knows of the producer's earlier batches.
 fn produce(
     machine: &mut Machine,
     acks: Acks,

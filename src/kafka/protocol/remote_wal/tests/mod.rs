@@ -139,7 +139,8 @@ fn planner_vectors_hold() {
     });
 }
 
-/// Returns the index after these events, with releases as the leader announces them.
+/// Builds an index of stored objects from a test vector's ADD, DELETE_RANGE and RELEASED `events`.
+/// `leader` holds the leader epochs of the leader's log.
 fn index_of(events: &Value, leader: &[(LeaderEpoch, Offset)]) -> Index<Value> {
     let mut index = Index::default();
     for event in events.as_array().expect("a list") {
@@ -293,7 +294,8 @@ fn wasted(uploads: &mut Uploads<(), u64>, now: MonotonicTime) -> Vec<Waste> {
     std::iter::from_fn(|| uploads.catalogue.collector.next_due(now)).collect()
 }
 
-/// Runs the periodic check with all brokers alive.
+/// Runs the catalogue's periodic check for objects that are no longer needed, with all brokers
+/// alive. Returns the events to announce.
 fn look<'a>(
     uploads: &mut Uploads<(), u64>,
     now: MonotonicTime,
@@ -302,7 +304,8 @@ fn look<'a>(
     uploads.catalogue.look(now, role, |_, _| false)
 }
 
-/// Returns the leader of epoch 1, while some replica lacks the records from `held` to `end`.
+/// Returns the role of a broker that leads in epoch 1, while some replica lacks the records from
+/// offset `held` to `end`.
 fn leads(held: i64, end: i64) -> Role<'static> {
     Role::Leads(LeaderEpoch(1), Offset(held)..Offset(end), &EPOCH)
 }
@@ -478,7 +481,8 @@ fn a_new_leader_tells_of_what_the_last_one_stored_and_voids_what_it_lacks() {
     assert_eq!(notices, [Notice::Voided(voided), Notice::Released(released)]);
     assert_eq!(look(&mut uploads, at(2_000), role), [], "it was said");
 
-    // The previous leader continues, and receives the new leader's event.
+    // The deposed leader of epoch 1 keeps uploading, and this broker, the new leader, learns of
+    // those objects.
     hear(&mut uploads, foreign(1, 7, 8));
     assert_eq!(look(&mut uploads, at(3_000), role), [], "it is void already");
     hear(&mut uploads, foreign(1, 1, 2));
@@ -503,7 +507,8 @@ fn an_object_goes_once_the_leader_says_that_nobody_needs_it_or_it_is_void() {
     assert_eq!(wasted(&mut uploads, at(103_000)), [Waste::Object(0), Waste::Object(3)]);
 }
 
-/// The next leader started after the objects were stored, and never learned of them.
+/// A follower deletes its object once its own log shows the records to be invalid. The next leader
+/// announces no invalidation, because it started too late to learn of the object.
 #[test]
 fn an_object_goes_that_the_own_log_shows_to_be_void() {
     let mut uploads = uploads(1_000);
@@ -517,7 +522,8 @@ fn an_object_goes_that_the_own_log_shows_to_be_void() {
     assert_eq!(wasted(&mut uploads, at(3_000)), [Waste::Object(2), Waste::Object(3)]);
 }
 
-/// A leader was deposed during a PUT; its successor has already announced the release.
+/// A leader is deposed during a PUT, and its successor announces that all replicas have those
+/// records before the PUT completes. The object must still be deleted.
 #[test]
 fn an_object_goes_that_is_known_only_after_its_release() {
     let mut uploads = uploads(1_000);
@@ -531,7 +537,8 @@ fn an_object_goes_that_is_known_only_after_its_release() {
     assert_eq!(wasted(&mut uploads, at(4_000)), [Waste::Object(0)]);
 }
 
-/// The next leader stores the whole log again.
+/// The next leader uploads the whole log again. That must not keep the previous leader's object
+/// from being deleted once all replicas have its records.
 #[test]
 fn what_a_leader_stores_again_keeps_no_object_of_the_last_one() {
     let mut uploads = uploads(1_000);
@@ -627,7 +634,8 @@ fn another_zone_s_objects_count_once_its_bucket_was_read() {
     assert_eq!(later, Found::Unsure("az2", &100), "it may be back");
 }
 
-/// Returns a leader's log from 0 to 100 that earlier leaders wrote up to 90; segments of ten.
+/// Returns the state of a led partition whose log runs from offset 0 to 100, of which earlier
+/// leaders wrote the records below 90.
 fn led(republish: Republish) -> Led<'static> {
     static EPOCHS: [(LeaderEpoch, Offset); 2] =
         [(LeaderEpoch(1), Offset(0)), (LeaderEpoch(2), Offset(90))];
@@ -641,7 +649,8 @@ fn led(republish: Republish) -> Led<'static> {
     }
 }
 
-/// Runs the next copy and completes it at `reached`.
+/// Takes the next log range to upload again or to copy to tiered storage, and reports it done up to
+/// offset `reached`. Returns its destination and its offsets.
 fn copied(uploads: &mut Uploads<(), u64>, reached: i64) -> Option<(Purpose, i64, i64)> {
     let copies = &mut uploads.catalogue.copies;
     let copy = copies.next_copy()?;
@@ -731,7 +740,7 @@ fn the_slow_tier_gets_closed_segments_that_are_committed_and_keeps_them() {
     find(&mut uploads);
     assert_eq!(copied(&mut uploads, 80), Some((Purpose::Tier, 50, 80)));
 
-    // Every replica has all of it.
+    // Every replica has the whole log, but the object in tiered storage must still be offered.
     look(&mut uploads, at(100_000_000), |_| leads(100, 100));
     let offsets = Offset(0)..Offset(100);
     let found = uploads.find(at(0), partition("T0"), offsets, &EPOCH);
@@ -758,7 +767,8 @@ fn partitions_take_turns_to_be_copied() {
     assert_eq!(copies.next_copy(), None);
 }
 
-/// A republishing copy makes no progress when new appends leave no upload capacity for it.
+/// Uploading a range again makes no progress when new appends leave no upload capacity for it. It
+/// is retried after the next periodic check.
 #[test]
 fn what_was_not_taken_is_stored_again_after_the_next_look() {
     let mut copies = Copies::default();

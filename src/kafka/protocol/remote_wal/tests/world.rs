@@ -38,7 +38,8 @@ fn world_vectors_hold() {
         for (index, step) in vector["steps"].as_array().expect("a list").iter().enumerate() {
             let wrong = |why| format!("step {index}, {}: {why}", step["op"]);
             let mut expected = step["out"].clone();
-            // The number of retained entries is an implementation detail.
+            // Do not compare how many index entries the broker retains, which is an implementation
+            // detail.
             expected.as_object_mut().and_then(|out| out.remove("entries"));
             same(&world.act(step), &expected).map_err(wrong)?;
             same(&world.state(), &step["state"]).map_err(wrong)?;
@@ -79,7 +80,8 @@ struct Broker {
     catalogue: Catalogue<String>,
     /// The number of events that the broker has read.
     position: usize,
-    /// The leader's epoch cache as last reported, and its leader epoch then.
+    /// The leader epoch in which this follower last confirmed that its log agrees with the
+    /// leader's, and the leader's epoch cache at that time.
     agreed: Option<(LeaderEpoch, Vec<(LeaderEpoch, Offset)>)>,
     puts: usize,
 }
@@ -87,9 +89,11 @@ struct Broker {
 /// Deliberately wrong rules, as negative controls.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Flaw {
-    /// A follower reads the first announced object, and the next if that is unreadable.
+    /// A follower reads the object that was announced first, or the next one if that is unreadable,
+    /// without checking that its leader epochs match the leader's log.
     SeedOrder,
-    /// An epoch's objects are trusted up to the start of the next epoch.
+    /// A follower trusts the objects that a leader uploaded up to the offset at which the next
+    /// leader epoch starts, without comparing the records' epochs.
     Limit,
     /// A new leader cuts its log to the high watermark that it knows.
     TruncateToHighWatermark,
@@ -99,7 +103,7 @@ struct World {
     settings: Settings,
     flaw: Option<Flaw>,
     republish: Republish,
-    /// First offset of every leader's log, and the end of the slow tier.
+    /// The log start offset of every leader.
     local_start: Offset,
     tier_end: Offset,
     /// The brokers that appended a record which the leader does not have.
@@ -321,7 +325,8 @@ impl World {
         self.step(id, input, records);
     }
 
-    /// Appends records to the broker's log and returns how many.
+    /// Passes `records` to follower `id` as the response to its fetch, and returns how many it
+    /// appended.
     fn take(&mut self, id: BrokerId, records: &[Record]) -> usize {
         let broker = self.brokers.get_mut(&id).expect("it exists");
         let next = broker.next_fetch.take().expect("it follows");
@@ -501,7 +506,8 @@ impl World {
         }
     }
 
-    /// Returns the events that the leader would announce now.
+    /// Runs the periodic check of the leader's catalogue of objects, and returns the events that it
+    /// wants to announce to other brokers.
     fn look(&mut self) -> Vec<Notice> {
         let (leader, epoch) = (self.leader(), self.metadata.leader_epoch);
         self.consume(leader, self.events.len());
@@ -518,7 +524,8 @@ impl World {
         zones.iter().for_each(|zone| reach.learn(self.now, zone, known(zone)));
     }
 
-    /// Republishes and announces what the planner selects.
+    /// Makes the leader upload again, and announce, the offset ranges that its republish policy
+    /// selects. Returns those ranges.
     fn republish(&mut self, followers: &[BrokerId], log_end: Offset) -> Vec<[i64; 2]> {
         let (leader, down) = (self.leader(), self.down.clone());
         self.learn(leader, |zone| if down.contains(zone) { Known::Lost } else { Known::There });
@@ -647,7 +654,8 @@ impl World {
             return self.copy_believing(id, until.0, (flaw, &epochs));
         }
         let leader_end = self.brokers[&self.leader()].end();
-        // Here followers find out for themselves which buckets can be read.
+        // Treat every bucket as readable at first. In this simulation, a follower finds out that
+        // one is down by trying to read from it.
         self.learn(id, |_| Known::There);
         'reading: while self.brokers[&id].end() < until {
             let broker = &self.brokers[&id];

@@ -313,7 +313,8 @@ fn a_broker_that_registers_anew_must_answer_again() {
     assert_eq!(scene.leader(), Some(2), "what its earlier life held is gone");
 }
 
-/// A query left open by a broker's previous registration does not block the next query.
+/// A broker is unregistered while a GetReplicaLogInfo request to it is unanswered. When it
+/// registers again, it gets a new request at once.
 #[test]
 fn a_broker_that_was_unregistered_is_asked_anew() {
     let mut scene = Scene::of(&BALANCED);
@@ -456,7 +457,9 @@ fn balanced_waits_for_a_member_of_the_isr() {
     assert_eq!(world.others, []);
 }
 
-/// An ISR that loses a member may raise the leader epoch (C48), of a leaderless partition too.
+/// With Kafka's old rule that an ISR shrink bumps the leader epoch (conformance vector C48), the
+/// epoch of a leaderless partition can change during a recovery. The logs reported until then no
+/// longer count.
 #[test]
 fn a_new_leader_epoch_starts_the_recovery_over() {
     let quirks = Quirks { isr_shrink_raises_leader_epoch: true, ..Quirks::of(Compat::Kip) };

@@ -17,9 +17,9 @@ pub(super) fn run_heartbeat(vector: &Value) -> Result<(), String> {
         registration_offset: offset(&given["registrationOffset"]).unwrap(),
         leads_any: flag(&given["hasLeaderships"], false),
         controlled_shutdown_offset: offset(&given["controlledShutdownOffset"]),
-        // The vectors give the last applied offset, while the state machine takes the offset after
-        // it. An active broker that has applied nothing (-1) has not seen any handover. Null means
-        // that no broker is active.
+        // The test vectors give the last applied metadata offset, while the state machine takes the
+        // offset after it. So -1, for an active broker that has applied nothing, becomes 0. Null
+        // means that no broker is active.
         lowest_active_end: int(&given["lowestActiveOffset"]).map(|last| Offset(last + 1)),
     };
     let heartbeat = Heartbeat {
@@ -63,8 +63,8 @@ fn name(state: BrokerState) -> &'static str {
     }
 }
 
-/// Returns what the controller does to the broker's registration and partitions, named as the
-/// events are.
+/// Returns what the controller does when a broker goes from `state` to `next`, under the names that
+/// the test vectors use: `fence`, `unfence` or `controlled_shutdown`.
 fn actions(state: BrokerState, next: BrokerState) -> Vec<&'static str> {
     match next {
         _ if next == state => vec![],

@@ -31,8 +31,8 @@ pub(super) fn world(vector: &Value, compat: Compat) -> World {
     settings.last_known_when_off = if full_set { LastKnown::FullSet } else { LastKnown::Leader };
     settings.quirks.last_known_leader_may_be_fenced = !flag(&given["lastKnownLivenessCheck"], true);
     settings.quirks.isr_shrink_raises_leader_epoch = is_before_3_6(&given["metadataVersion"]);
-    // Vector C90 shows Kafka omitting the ELR flag in a directory assignment. In C91 the flag is
-    // passed, so the ELR survives.
+    // Conformance vector C90 shows a Kafka bug: a directory assignment omits the flag that the ELR
+    // is enabled, which wipes the ELR. C91 sets `elrFlagPassed`, which turns that bug off.
     settings.quirks.directory_assignment_wipes_elr &=
         !steps.iter().any(|step| flag(&step["elrFlagPassed"], false));
 

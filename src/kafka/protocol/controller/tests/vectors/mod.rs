@@ -35,8 +35,9 @@ fn broker_start_vectors_hold() {
     check_scope("broker-start", brokers::run_start);
 }
 
-/// A vector of ours that names a Kafka departure in `beside` gives the KIP's outcome for it. It
-/// must start from the same state and cite the KIP's paragraph.
+/// One of this project's test vectors may name, in its `beside` field, a Kafka 4.2 vector of the
+/// specification for which it gives KIP-966's outcome. The two must have the same initial state and
+/// event, and this project's must cite a paragraph of the KIP.
 #[test]
 fn departures_have_the_kips_own_outcome_beside_them() {
     let (shared, own) = (shared(), own());

@@ -181,7 +181,8 @@ fn set_config(world: &mut World, step: &Value, key: &str, value: Option<String>)
     error_of(world.ask(Request::AlterConfigs(AlterConfigs { resources, validate_only: false })))
 }
 
-/// Assigns a directory on the named broker, or else on the leader, or else on the first replica.
+/// Sends AssignReplicasToDirs from the broker that the step's field `b` names, or else from the
+/// partition's leader, or else from its first replica.
 fn assign_directory(world: &mut World, step: &Value) -> ErrorCode {
     refuse_unknown(step, &["type", "b", "elrFlagPassed"]);
     let partition = world.partition(0);

@@ -95,7 +95,8 @@ impl Scene {
         self.step(Input::Answered(heartbeat, Answer::Heartbeat { error, joined: false }));
     }
 
-    /// Responds to the oldest KIP-848 heartbeat, which must be a full one if `assignment` is given.
+    /// Responds to the oldest KIP-848 heartbeat with `assignment`. Asserts that the heartbeat was a
+    /// full one (with every field set) if and only if an assignment is given.
     fn answer_reconcile(&mut self, assignment: Option<Vec<GroupPartition>>) {
         let is_beat = |(_, sent): &(RequestId, Request)| matches!(sent, Request::Reconcile(_));
         let (id, request) = self.sent.remove(self.sent.iter().position(is_beat).expect("it beats"));
@@ -127,8 +128,9 @@ impl Scene {
     }
 }
 
-/// An eager rebalance lasts from the first member that notices it to the last. Heartbeats in
-/// lockstep would make it look too short.
+/// Members send their first heartbeat after an assignment at different delays. An eager rebalance
+/// lasts from the first member that notices it to the last, so heartbeats in lockstep would make it
+/// measure too short.
 #[test]
 fn heartbeats_are_staggered_after_an_assignment() {
     let after = |phase_ms| {
@@ -141,7 +143,8 @@ fn heartbeats_are_staggered_after_an_assignment() {
     assert_eq!(after(70), [80, 180]);
 }
 
-/// The session expired during a pause, so the coordinator may have removed the member since.
+/// An assignment arrives after the member's session timeout has passed. The coordinator may have
+/// removed the member since, so it applies the assignment only after a successful heartbeat.
 #[test]
 fn assignment_after_lease_expiry_waits_for_a_heartbeat() {
     let (mut scene, sync) = Scene::syncing(Duration::ZERO);
@@ -152,7 +155,9 @@ fn assignment_after_lease_expiry_waits_for_a_heartbeat() {
     assert_eq!(scene.member.generation(), Some(Generation(1)));
 }
 
-/// A loading coordinator accepts every heartbeat, so its response confirms nothing.
+/// An assignment that still awaits a successful heartbeat is dropped when the coordinator is lost.
+/// The next coordinator accepts every heartbeat while it loads, so its response would confirm
+/// nothing.
 #[test]
 fn unconfirmed_assignment_is_dropped_with_its_coordinator() {
     let (mut scene, sync) = Scene::syncing(Duration::ZERO);
@@ -165,7 +170,8 @@ fn unconfirmed_assignment_is_dropped_with_its_coordinator() {
     assert_eq!(scene.member.generation(), None);
 }
 
-/// Another member owned the partition between the two assignments and committed a later offset.
+/// The response to an OffsetFetch from before a rebalance is ignored, because another member may
+/// have owned the partition in between and committed a later offset.
 #[test]
 fn offset_fetch_from_before_a_rebalance_is_ignored() {
     let is_offset_fetch = |request: &Request| matches!(request, Request::OffsetFetch(_));
@@ -185,7 +191,8 @@ fn offset_fetch_from_before_a_rebalance_is_ignored() {
     assert_eq!(scene.started, [Some(Offset(9))]);
 }
 
-/// The lease expires with a heartbeat in flight. Its "unchanged" response must not count.
+/// The member's lease (its time to process records) expires while a heartbeat is in flight. A
+/// response that says "assignment unchanged" must not give the member its partitions back.
 #[test]
 fn kip848_member_sends_a_full_heartbeat_after_lease_expiry() {
     let settings = Settings {

@@ -35,7 +35,9 @@ enum Event<'a> {
     Answered(&'a str, bool),
 }
 
-/// Replays the requests in time order. As in the member, a later response does not undo an expiry.
+/// Replays the test vector's requests and responses in time order, and returns when the member must
+/// stop processing records, in milliseconds. As in a real member, a response that arrives after
+/// that time does not extend it.
 fn stop_at_ms(given: &Value) -> Option<u64> {
     refuse_unknown(given, &["session_timeout_ms", "rebalance_timeout_ms", "exchanges", "now_ms"]);
     let milliseconds = |value: &Value| int(value).map(|value| value as u64);
@@ -108,7 +110,7 @@ fn applied(given: &Value) -> Value {
         "stop": names(change.stop.iter()),
         "start": names(change.start.iter()),
         "keep": names(kept),
-        // Any assignment cancels the previous one's timer.
+        // Every new assignment cancels the rebalance that the previous assignment had scheduled.
         "cancel_timer": given["timer_running"],
         "violations": names(change.violations.iter()),
         "then": match change.then {

@@ -34,7 +34,8 @@ struct History {
     unowned_ms_max: i64,
 }
 
-/// Returns whether the vector has only joins and leaves.
+/// Returns whether the test vector is simple enough to replay here. Its only events must be joins,
+/// leaves and session timeouts.
 fn is_plain(vector: &Value) -> bool {
     let plain = |event: &Value| {
         let known = ["t_ms", "type", "members", "force_leader"];

@@ -41,7 +41,8 @@ fn leader(policy: Policy) -> GroupLeader {
     GroupLeader::new(Offer { protocol: EmbeddedProtocol::Cooperative2, policy, backoff: None })
 }
 
-/// Returns members with arbitrary claims, including duplicate, stale and deleted partitions.
+/// Generates group members that claim to own arbitrary partitions, including ones that another
+/// member claims, ones from an old generation, and deleted ones.
 fn members() -> impl Strategy<Value = BTreeMap<MemberId, Subscription>> {
     let generation = prop::option::of(0..3);
     let claims = prop::collection::vec(0..14_usize, 0..6);
@@ -94,7 +95,8 @@ proptest! {
         }
     }
 
-    /// spec/rebalancing.md 5.3: loads differ by at most one, and a member loses only its excess.
+    /// The sticky assignor gives members partition counts that differ by at most one, and takes
+    /// from a member only the partitions above its new count (spec/rebalancing.md 5.3).
     #[test]
     fn sticky_shares_move_the_minimum(
         kept in prop::collection::vec(prop::option::of(0..7_usize), 0..60),

@@ -1,4 +1,5 @@
-//! The vectors of scope `group`: each rebalance is run by its leader's assignor.
+//! Runs the conformance vectors (JSON test cases) of scope `group`, computing each rebalance with
+//! the assignor of that rebalance's group leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -59,13 +59,14 @@ pub(super) struct World {
     pub(super) controller: Controller,
     pub(super) messages: Vec<Message>,
     pub(super) next_request: u64,
-    /// Value and acks of produces under way, by request.
+    /// The pending produce requests, each with the number that identifies its batch and with its
+    /// `acks`.
     pub(super) produces: BTreeMap<RequestId, (u64, Acks)>,
     /// Base offset and value of every batch acknowledged under `acks=all`.
     pub(super) acknowledged: Vec<(Offset, u64)>,
-    /// The prefix some leader has committed.
+    /// The longest prefix of the log that any leader has had below its high watermark.
     pub(super) committed: Vec<Record>,
-    /// The first contradiction found.
+    /// A description of the first violated invariant, if any.
     pub(super) broken: Option<String>,
     pub(super) truncations: u64,
     /// Acknowledgements sent while a fetch was in flight.

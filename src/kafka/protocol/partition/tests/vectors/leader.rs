@@ -1,4 +1,5 @@
-//! The vectors of scope `leader`: their initial state and their steps.
+//! Runs the conformance vectors (JSON test cases) for a partition leader: builds their initial
+//! state and carries out their steps.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +7,8 @@ use super::*;
 use crate::kafka::protocol::partition::leader::Leader;
 use crate::kafka::protocol::partition::replica_progress::FetchEpoch;
 
-/// Produce deadlines start here, far enough away that they expire only when a step demands it.
+/// The earliest deadline that the test gives to a produce request, in milliseconds. It is so far
+/// away that a request times out only when a step of the test vector demands it.
 const TIMEOUTS_FROM_MS: u64 = 1_000_000_000_000;
 
 /// A leader under test and the state of the vector's run.
@@ -18,7 +20,8 @@ pub(super) struct Run {
     pub(super) last_fetch: Option<RequestId>,
     /// The latest metadata; the leader's own ISR may be newer.
     metadata: PartitionMetadata,
-    /// Produces that will time out, in that order.
+    /// The names of the produce requests that the test vector will time out, in the order in which
+    /// it does so.
     timeouts: Vec<String>,
 }
 
@@ -34,7 +37,8 @@ pub(super) fn run_leader(vector: &Value) -> Result<(), String> {
     differences(expect, |key| run.observed(key, &expect[key]))
 }
 
-/// Builds the leader of `given`, setting directly what no input can produce.
+/// Builds the partition leader that the test vector's `given` field describes. State that no input
+/// could produce is set directly.
 fn given(vector: &Value) -> Run {
     let given = &vector["given"];
     let shape = ["local", "replicas", "isr", "minISR", "leaderEpoch", "partitionEpoch"];
@@ -98,7 +102,8 @@ fn give_progress(leader: &mut Leader, id: i32, known: &Value) {
     }
 }
 
-/// Returns the broker epoch in a fetch from `id`: none for -1, the registered one by default.
+/// Reads the broker epoch for a fetch from broker `id` out of a test vector's `value`. -1 gives
+/// `None`, and a missing value gives the broker's registered epoch.
 fn carried_epoch(id: i32, value: &Value) -> Option<BrokerEpoch> {
     match int(value) {
         Some(-1) => None,
@@ -179,7 +184,8 @@ impl Run {
         TIMEOUTS_FROM_MS + u64::try_from(place.unwrap_or(self.timeouts.len())).unwrap()
     }
 
-    /// Times out the named produce, or all of them, without other effects.
+    /// Times out the waiting produce request that the step's `id` names, or all waiting ones if it
+    /// names none, without firing any other timer.
     fn time_out(&mut self, step: &Value) {
         refuse_unknown(step, &["type", "atMs", "id"]);
         let id = step["id"].as_str();

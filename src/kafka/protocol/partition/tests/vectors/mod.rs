@@ -44,7 +44,8 @@ fn l13_under_the_kip_proposes_nothing() {
     assert_eq!(run_leader(&vector), Ok(()));
 }
 
-/// Returns the settings for a vector. Vectors for both modes assume Kafka's two differing rules.
+/// Returns the partition settings for a test vector. A vector marked `kip` gets KIP-966's rules for
+/// joining the ISR and for produce requests under min ISR. Any other vector gets Kafka 4.2's.
 fn settings_of(vector: &Value, min_isr: usize) -> Settings {
     match compat(vector) {
         Some(Compat::Kip) => Settings {

@@ -72,8 +72,9 @@ pub(super) fn run_follower(vector: &Value) -> Result<(), String> {
     })
 }
 
-/// Returns a follower of broker 2. If the vector responds to a fetch of an older leader epoch, it
-/// has sent one in that epoch.
+/// Builds the follower of broker 2 that the test vector's `given` field describes. If the vector
+/// delivers a response for an older leader epoch, the follower has first sent a fetch in that
+/// epoch.
 fn given_follower(vector: &Value) -> Machine {
     let given = &vector["given"];
     refuse_unknown(given, &["epochCache", "leo", "hwm", "logStart", "leaderEpoch"]);
@@ -109,7 +110,8 @@ fn follower_step(
     let answered = Answered {
         offset: int(&step["requestOffset"]).map_or(machine.partition.log_end_offset(), Offset),
         claimed,
-        // The field names are those of `out_of_range` steps.
+        // Every kind of step gives the leader's offsets as `leaderStart` and `leaderHwm`, the names
+        // that `out_of_range` steps use.
         log_start: Offset(int(&step["leaderStart"]).unwrap_or(0)),
         high_watermark: int(&step["leaderHwm"]).map(Offset),
     };
@@ -120,7 +122,8 @@ fn follower_step(
             let diverging = (epoch, Offset(int(&step["endOffset"]).unwrap()));
             let end = machine.partition.log_end_offset();
             *complete = Some(truncation(&machine.partition.local.log, diverging).complete);
-            // High watermark and log start of this response must not be adopted, whatever they are.
+            // The follower must not adopt the high watermark or the log start offset of a response
+            // with a diverging epoch, whatever they are.
             let high_watermark = answered.high_watermark.or(Some(end));
             let log_start = if step["leaderStart"].is_null() { end } else { answered.log_start };
             let answered = Answered { high_watermark, log_start, ..answered };
