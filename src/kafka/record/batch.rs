@@ -192,8 +192,9 @@ pub fn check_crc(bytes: &[u8], header: &BatchHeader) -> Result<(), BatchError> {
     }
 }
 
-/// Splits a batch where its CRC-32C begins to cover it: the bytes before, the stored CRC, and the
-/// length that it covers. `None` unless `batch` is exactly one batch. Does not check the CRC.
+/// Returns three things about `batch`: the header bytes that its CRC-32C does not cover, the stored
+/// CRC, and the number of bytes that the CRC covers. Returns `None` unless `batch` is exactly one
+/// batch. The CRC is not checked.
 pub(crate) fn split_at_crc(batch: &[u8]) -> Option<(&[u8], u32, u32)> {
     let header = parse_batch(batch).ok().filter(|header| header.size_bytes == batch.len())?;
     let (uncovered, covered) = batch.split_at_checked(ATTRIBUTES_AT)?;

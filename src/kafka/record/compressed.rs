@@ -9,8 +9,8 @@ use super::{BatchError, Compression, HEADER_BYTES, parse_batch, varint};
 
 /// The limit on decompressed bytes, which is above the largest record that a workload may produce.
 const PLAIN_BYTES_MAX: usize = 65 << 20;
-/// The longest encoding of a record's length, in bytes. Every record is longer than this, so this
-/// many bytes can always be read.
+/// The most bytes that the varint with a record's length can take. Every record is longer than
+/// that, so this many bytes can always be read at the start of one.
 const LENGTH_BYTES_MAX: usize = 5;
 /// The stream format of snappy-java: this magic, two version numbers, length-prefixed blocks.
 pub(super) const XERIAL_MAGIC: &[u8] = b"\x82SNAPPY\0";

@@ -24,8 +24,8 @@ pub struct Producers {
     known: BTreeMap<ProducerId, Producer>,
     /// All batches below this offset have been recorded.
     end_offset: Offset,
-    /// An unknown producer with a smaller id may have had batches in this log whose state has
-    /// expired or was deleted.
+    /// The producer id below which a producer without an entry may have had batches in this log,
+    /// whose state has expired or was deleted. A producer with a higher id and no entry is new.
     forgotten_below: ProducerId,
 }
 

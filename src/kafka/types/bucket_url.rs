@@ -85,12 +85,14 @@ impl BucketUrl {
         BucketUrl { prefix: prefix.trim_matches('/').to_owned(), ..self.clone() }
     }
 
-    /// Appends the name of the run's `folder` to the prefix.
+    /// Returns this URL with the last component of `folder`, a benchmark run's output folder,
+    /// appended to the key prefix.
     pub fn of_run(&self, folder: &Path) -> BucketUrl {
         self.within(&folder.file_name().unwrap_or_default().to_string_lossy())
     }
 
-    /// Appends the names of the run's folder and of its subfolder `folder` to the prefix.
+    /// Returns this URL with the last two components of `folder` appended to the key prefix: the
+    /// name of a benchmark run's output folder, and that of its subfolder.
     pub fn in_run(&self, folder: &Path) -> BucketUrl {
         self.of_run(folder.parent().unwrap_or(folder)).of_run(folder)
     }

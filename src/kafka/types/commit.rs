@@ -35,7 +35,8 @@ impl Head {
         Some(Head { commit: *commit, is_reset })
     }
 
-    /// Sets the program's commit: `described` by git during this build, or else `head`.
+    /// Sets the git commit that the program reports. It is `described`, the commit that git named
+    /// during this build, or else the commit of the reflog entry `head`.
     pub fn stamp(described: Option<&str>, head: Option<Head>) {
         let described = described.filter(|commit| !commit.is_empty()).map(str::to_owned);
         if let Some(commit) = described.or_else(|| head.map(|head| head.describe(LIBRARY))) {
@@ -46,8 +47,8 @@ impl Head {
     /// Returns this commit's abbreviated hash, with `-dirty` if the compiled library may differ
     /// from it. `library` is the commit at which the library was compiled.
     ///
-    /// A library that was dirty stays dirty, because the new commit may have left some of the
-    /// changes out.
+    /// If the library was compiled with uncommitted changes, the result is always `-dirty`, because
+    /// the new commit may have left some of them out.
     fn describe(self, library: &str) -> String {
         let commit = String::from_utf8_lossy(&self.commit);
         let is_dirty = library.ends_with(DIRTY) || self.is_reset && !library.starts_with(&*commit);

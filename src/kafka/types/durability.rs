@@ -4,13 +4,13 @@
 use std::fmt;
 use std::time::Duration;
 
-/// Which event loop hosts a shard.
+/// The implementation of the event loop that runs a shard (one thread of a broker).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum EngineKind {
-    /// One io_uring per shard for disk, sockets, wake-ups and timers. This variant also stands for
-    /// the `epoll` engine, which only configuration files and results distinguish from it.
+    /// One io_uring per event loop for disk, sockets, wake-ups and timers. This variant also stands
+    /// for the `epoll` engine, which only configuration files and results distinguish from it.
     Uring,
-    /// A glommio executor per shard.
+    /// Each event loop runs on its own glommio executor.
     Glommio,
 }
 
@@ -57,7 +57,8 @@ pub enum DurabilityMode {
 pub enum FilePreparation {
     /// fallocate(2) with the size kept: the file grows by its appends.
     Reserved,
-    /// Written full of zeros and synced beforehand: a sync then carries no file metadata.
+    /// The file is filled with zeros and synced beforehand, so that the sync of an append has no
+    /// file metadata to write.
     ZeroFilled,
 }
 
@@ -72,8 +73,8 @@ pub enum Sync {
     Fdatasync,
 }
 
-/// How the batches that are written and synced together (a commit group) reach the disk from the
-/// shard (`commit.route`).
+/// How a shard (a broker's event-loop thread) issues the write and the sync of a group of batches
+/// that are committed together (`commit.route`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CommitRoute {
     /// `async`: one asynchronous write without a sync; the `direct` mode only.
@@ -84,7 +85,7 @@ pub enum CommitRoute {
     LinkedFsync,
     /// `blocking-helper`: a helper thread makes the blocking calls.
     BlockingHelper,
-    /// `inline`: the shard's own thread makes the blocking calls and stalls meanwhile.
+    /// `inline`: the event loop's own thread makes the blocking calls and stalls meanwhile.
     Inline,
 }
 

@@ -3,7 +3,7 @@
 
 use super::EngineKind;
 
-/// Which event loop hosts a shard.
+/// The implementation of the event loop that runs a shard (one thread of a broker).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Engine {
     Uring,
@@ -29,8 +29,8 @@ impl Engine {
         }
     }
 
-    /// Returns the engine to use, given the public `kind` field and the engine that the
-    /// configuration `named`. `kind` wins if a library user has since changed it.
+    /// Returns the engine to use: the one that the configuration file `named`, unless a library
+    /// user has since set the public `kind` field to a different engine.
     pub(crate) fn of(kind: EngineKind, named: Option<Engine>) -> Engine {
         match (kind, named) {
             (EngineKind::Glommio, _) => Engine::Glommio,

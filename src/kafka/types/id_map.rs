@@ -2,8 +2,8 @@
 
 use std::hash::{BuildHasherDefault, Hasher};
 
-/// A map without a random seed, so that simulations replay. Sort its entries before their order
-/// has an effect.
+/// A hash map without a random seed, so that simulations are reproducible. Sort its entries
+/// wherever their order could affect behaviour.
 #[allow(clippy::disallowed_types, reason = "the hasher is deterministic")]
 pub(crate) type IdMap<K, V> = std::collections::HashMap<K, V, BuildHasherDefault<IdHasher>>;
 

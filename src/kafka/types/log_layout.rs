@@ -1,4 +1,4 @@
-//! How a shard lays its logs out on disk.
+//! How a shard (a broker's event-loop thread) lays out the logs of its partitions on disk.
 
 use super::{DurabilityMode, FilePreparation};
 
@@ -10,8 +10,8 @@ pub enum LogLayout {
     /// partition written.
     #[default]
     Segments,
-    /// Appends are made durable in a journal file that the shard's partitions share: one sync for
-    /// all of them. Segment files are written later.
+    /// Appends are made durable in a journal file that all partitions of one shard (a broker's
+    /// event-loop thread) share, so one sync covers all of them. Segment files are written later.
     Journal,
 }
 
@@ -59,7 +59,8 @@ impl Preparation {
         Preparation::ALL[self as usize].0
     }
 
-    /// Returns what a broker uses under `mode` unless it is configured otherwise.
+    /// Returns the way of allocating segment space that a broker uses under the durability `mode`,
+    /// unless it is configured otherwise.
     pub fn default_for(mode: DurabilityMode) -> Preparation {
         match mode {
             DurabilityMode::Direct => Preparation::Recycle,
@@ -82,9 +83,9 @@ impl From<FilePreparation> for Preparation {
 /// synced together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum GroupCommit {
-    /// A commit group is one write, of at most about 1 MiB.
+    /// The batches that are synced together are limited to one write of at most about 1 MiB.
     Bounded,
-    /// A commit group takes the whole backlog, in several writes if necessary.
+    /// All of a log's unwritten batches are synced together, after several writes if necessary.
     Whole,
 }
 
@@ -98,7 +99,8 @@ impl GroupCommit {
 pub(crate) enum WriteBack {
     /// A rolled segment is synced, as in Kafka.
     AtRoll,
-    /// As `AtRoll`, but write-back follows the appends, so that the sync causes no burst.
+    /// A rolled segment is synced, but write-back of its pages is already started as they are
+    /// appended, so that the sync causes no burst of writes.
     Paced,
 }
 

@@ -63,8 +63,8 @@ impl LastBatches {
         &self.batches[..self.count.into()]
     }
 
-    /// Returns the epoch of the producer's newest remembered batch or, if none is remembered, that
-    /// of an older one.
+    /// Returns the producer epoch of the newest remembered batch. If none is remembered, returns
+    /// that of the newest batch that was too old to be remembered, if any.
     pub fn epoch(&self) -> Option<ProducerEpoch> {
         self.batches().last().map(|batch| batch.epoch).or(self.older)
     }

@@ -4,7 +4,7 @@
 /// When the leader's high watermark may advance (`hwm.gate`, spec/kip966.md 1.4), and how far the
 /// leader itself may shrink the ISR.
 ///
-/// The gate modes of spec/kip966.md 5.3, as cells of a workload:
+/// The modes that spec/kip966.md 5.3 compares, and the workload settings that select them:
 ///
 /// | mode | `hwm.gate` | `isr.wait` |
 /// |---|---|---|
@@ -13,8 +13,8 @@
 /// | maximal ISR, the unsafe control | `maximal-isr` | `controller` |
 /// | "soft" strict min ISR, rejected by the KIP | `soft` | `controller` |
 ///
-/// `isr.wait = none` goes further than `maximal-isr`: there a pending proposal counts as committed
-/// for everything, pending removals and the admission of `acks=all` included.
+/// `isr.wait = none` goes further than `maximal-isr`: it treats a pending ISR proposal as committed
+/// for every purpose, including pending removals and the admission of `acks=all` requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum HwmGate {
     /// The high watermark advances only while the ISR that the controller has committed has at

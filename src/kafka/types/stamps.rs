@@ -24,12 +24,13 @@ pub struct BrokerStamps {
     pub append_started: MonotonicTime,
     /// When the batch was in the log's memory.
     pub appended: MonotonicTime,
-    /// When the batch met the leader's durability mode.
+    /// When the batch was durable on the leader, as far as its durability mode requires.
     pub durable: MonotonicTime,
     /// When the fetch response with the batch was handed to the socket of the follower whose
     /// acknowledgement later moved the high watermark.
     pub follower_served: MonotonicTime,
-    /// The clock of the follower's own timestamps, which are the next three fields.
+    /// The clock of the follower's own timestamps: `follower_received`, `follower_appended` and
+    /// `follower_durable`.
     pub follower_clock: ClockId,
     /// When the follower whose acknowledgement moved the high watermark had read the fetch
     /// response.
@@ -58,7 +59,8 @@ pub struct FollowerStamps {
     pub received: MonotonicTime,
     /// When the response's batches were in the follower's log memory.
     pub appended: MonotonicTime,
-    /// When the batches met the follower's durability mode.
+    /// When the response's batches were durable on the follower, as far as its durability mode
+    /// requires.
     pub durable: MonotonicTime,
 }
 

@@ -38,14 +38,15 @@ impl Replication {
 /// Which records a new leader uploads to the object store again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Republish {
-    /// The records that followers lack, and the whole log if a bucket is lost.
+    /// A new leader uploads the records that followers lack, and the whole log if a bucket is lost.
     Comprehensive,
-    /// The records that followers lack and, if a bucket is lost, the whole log except what tiered
-    /// storage holds.
+    /// A new leader uploads the records that followers lack and, if a bucket is lost, the whole log
+    /// except what tiered storage holds.
     Optimized,
-    /// Only the records that followers lack.
+    /// A new leader uploads only the records that followers lack.
     Minimal,
-    /// No records: followers fetch them from the leader.
+    /// A new leader uploads nothing again, and followers fetch the records that they lack directly
+    /// from it.
     None,
 }
 
@@ -63,8 +64,9 @@ impl Republish {
         Republish::ALL.iter().find(|(_, policy)| *policy == self).map_or("", |(name, _)| name)
     }
 
-    /// Returns the policy for records that a follower lacks: `None` stays `None`, and every other
-    /// policy uploads just those records (`Minimal`).
+    /// Returns the upload policy that applies when a follower lacks records, as opposed to when a
+    /// bucket is lost: `None` stays `None`, and every other policy becomes `Minimal`, which uploads
+    /// just the lacking records.
     pub fn for_a_follower(self) -> Republish {
         if self == Republish::None { self } else { Republish::Minimal }
     }

@@ -1,7 +1,8 @@
-//! Divides a topic's partitions among a broker's shards, the load generator's threads, or several
-//! load generators.
+//! Divides a topic's partitions among a broker's shards (its event-loop threads), the load
+//! generator's threads, or several load generators.
 
-/// The items whose number is `index` modulo `count`. The default has all of them.
+/// One of `count` equal shares of a set of numbered items: those whose number modulo `count` is
+/// `index`. The default stripe has all items.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Stripe {
     pub(crate) index: usize,

@@ -39,7 +39,8 @@ pub(super) enum Served {
     ControllerFrom(i16),
 }
 
-/// One API, as its file describes it. Ranges: spec/kafka-wire.md 1.2.
+/// The key, versions and listeners of one API, as declared in that API's file in `apis`. The
+/// version ranges are from spec/kafka-wire.md 1.2.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Spec {
     pub(super) code: i16,
@@ -57,8 +58,9 @@ pub(super) const fn versions(min: i16, max: i16) -> VersionRange {
 }
 
 impl Spec {
-    /// Creates an API with this key, whose versions `codec` can be encoded and decoded, with
-    /// compact lengths and tagged fields from `flexible_from` on.
+    /// Describes the API whose key is `code`. `codec` is the range of versions that can be encoded
+    /// and decoded, and `flexible_from` is the first version with compact lengths and tagged
+    /// fields.
     pub(super) const fn new(
         code: i16,
         codec: VersionRange,
@@ -126,8 +128,8 @@ impl ApiKey {
     /// Returns the versions `listener` lists in ApiVersions.
     pub fn advertised_range(self, listener: Listener) -> Option<VersionRange> {
         let (served, listed_from) = (self.served_range(listener)?, self.spec().advertised_from?);
-        // Versions that the codec lacks are advertised (`advertised_from`) only if the listener
-        // serves the codec's whole range.
+        // Versions below those that can be decoded (see `advertised_from`) are advertised only if
+        // the listener serves every version that can be decoded.
         let is_whole = served == self.codec_range();
         let min = if is_whole { listed_from } else { served.min };
         Some(VersionRange { min, max: served.max })

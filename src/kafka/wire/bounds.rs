@@ -1,4 +1,5 @@
-//! Checks a message's lengths and counts against its shape before the schema crate decodes it.
+//! Checks a message's lengths and counts against its wire layout before the `kafka_protocol` crate
+//! decodes it.
 //!
 //! The crate's decoders allocate whatever count they find, so a frame of five bytes could abort the
 //! process (spec/kafka-wire.md MUST 1). After this check, every length and count is known to lie
@@ -13,8 +14,8 @@ pub(super) const NEWEST: i16 = i16::MAX;
 /// The largest response that a node sends, except for a controller's snapshot.
 pub(crate) const RESPONSE_BYTES_MAX: usize = 256 << 20;
 
-/// A name length in bytes that no legal topic name reaches. For every this many bytes of a name,
-/// each element listed under it counts once more towards the message's element limit.
+/// The bytes of a topic's or group's name for which each element listed under that name counts once
+/// more towards the message's limit on elements. No legal topic name is this long.
 const NAME_BYTES: usize = 256;
 
 /// The wire layout of a value. Null is accepted wherever the encoding allows it, and the decoder
@@ -86,8 +87,9 @@ impl Walk {
     fn array(self, reader: &mut Reader<'_>, element: &'static Shape) -> Result<(), Problem> {
         if let Shape::Fixed(size) = element {
             let count = reader.nullable_count(*size)?.unwrap_or(0);
-            // Integers take no more memory when decoded, but in a request each one may produce its
-            // own result, so there they count towards the element limit.
+            // Arrays of integers take no more memory when decoded than on the wire. In a request,
+            // though, each integer may produce its own result in the response, so there they count
+            // towards the message's limit on elements.
             if self.is_request && *size > 1 {
                 reader.spend(count * self.weight)?;
             }

@@ -59,7 +59,7 @@ impl<T, P> ByTopic<T, P> {
         &self.partitions
     }
 
-    /// Returns the number of topics and partitions.
+    /// Returns the number of topics plus the number of partitions.
     pub(crate) fn entries(&self) -> usize {
         self.iter().len() + self.partitions().len()
     }

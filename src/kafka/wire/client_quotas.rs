@@ -14,7 +14,8 @@ pub(crate) const API_KEY: i16 = 48;
 /// The quotas of one entity.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct QuotaEntry {
-    /// The names by their type, such as `user`. `None` is the default for that type.
+    /// The parts of the quota's entity, as a map from entity type (such as `user`) to name. A name
+    /// of `None` means the default entity of that type.
     pub(crate) entity: BTreeMap<String, Option<String>>,
     pub(crate) values: BTreeMap<String, f64>,
 }
@@ -34,7 +35,7 @@ pub(crate) fn request(correlation_id: i32, client_id: &str) -> Bytes {
 /// Decodes the quotas in a response frame. Returns `None` if the response is an error or malformed.
 pub(crate) fn entries(frame: &Bytes) -> Option<Vec<QuotaEntry>> {
     let mut reader = Reader::new(frame);
-    // These are the correlation id and the throttle time.
+    // Skip the correlation id and the throttle time.
     reader.skip(8).ok()?;
     if reader.i16().ok()? != 0 {
         return None;

@@ -50,8 +50,9 @@ pub fn encode_subscription(protocol: EmbeddedProtocol, subscription: &Subscripti
     out.count(subscription.topics.len());
     subscription.topics.iter().for_each(|topic| out.string(topic));
     let generation = subscription.generation.map_or(-1, |generation| generation.0);
-    // An eager member has released its partitions by now. It lists them in the user data for a
-    // sticky assignor.
+    // Under eager rebalancing, a member has already released its partitions when it rejoins. It
+    // lists the ones that it had in the subscription's user data, so that a sticky assignor can
+    // give them back.
     if protocol.is_eager() && generation >= 0 {
         let mut data = Writer::new(false, 64, 0);
         write_partitions(&mut data, Some(&subscription.owned));

@@ -96,8 +96,8 @@ pub enum WireError {
     /// No such API, or not on this listener.
     #[error("api key {0} is not served here")]
     UnknownApi(i16),
-    /// A version outside the range. Never made for ApiVersions requests: see
-    /// [`super::Request::UnsupportedApiVersions`].
+    /// The message's version is outside the API's supported range. This error is never returned for
+    /// ApiVersions requests: see [`super::Request::UnsupportedApiVersions`].
     #[error("{api} version {version}: {} to {} are supported", range.min, range.max)]
     UnsupportedVersion {
         /// The API.

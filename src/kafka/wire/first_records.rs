@@ -1,7 +1,8 @@
-//! Finds where the first records lie in a frame of which only the first bytes have arrived.
+//! Finds where the first record batches lie in a Produce request or Fetch response of which only
+//! the first bytes have arrived.
 //!
-//! The result only decides where in memory the frame is placed. The frame is later decoded in full
-//! like any other.
+//! The result only decides into which memory the frame is received. The frame is later decoded in
+//! full like any other.
 
 use std::ops::Range;
 
@@ -43,8 +44,8 @@ fn skip_to_produced(reader: &mut Reader<'_>) -> Result<Range<usize>, Problem> {
     Ok(reader.position()..reader.position() + length)
 }
 
-/// Returns the byte range of the first records, if `head` is the beginning of a Fetch response with
-/// topic ids.
+/// Returns the byte range of the records of the first partition that has any, if `head` is the
+/// beginning of a Fetch response with topic ids.
 pub(crate) fn fetched_records_at(head: &Bytes) -> Option<Range<usize>> {
     skip_to_fetched(&mut Reader::new(head)).ok()
 }

@@ -1,5 +1,6 @@
-//! Produce and Fetch without allocation. The codecs are those of the owned messages,
-//! but topics and partitions go into reused lists, and frames are cut from a reused buffer.
+//! Encodes and decodes Produce and Fetch messages without allocating. The codecs are the same as
+//! for `ProduceRequest`, `FetchRequest` and their responses, but topics and partitions go into
+//! reused lists, and frames are cut from a reused buffer.
 
 use bytes::Bytes;
 
@@ -18,7 +19,8 @@ pub(crate) struct RequestDecoder {
     fetch: FlatFetch,
 }
 
-/// A request, in its decoder's memory if it is Produce or Fetch.
+/// A decoded request. A Produce or Fetch request is borrowed from the decoder's reused lists, and
+/// any other is owned.
 #[derive(Debug)]
 pub(crate) enum Decoded<'a> {
     Produce(&'a mut FlatProduce),
@@ -57,7 +59,7 @@ impl RequestDecoder {
         Ok((RequestHead { client_id: None, ..head }, decoded))
     }
 
-    /// Drops what is left of the last frame.
+    /// Empties the reused lists, so that they no longer keep the last request's frame in memory.
     pub(crate) fn clear(&mut self) {
         self.produce.topics.clear();
         self.fetch.topics.clear();
@@ -80,7 +82,7 @@ impl FrameEncoder {
         &mut self.0
     }
 
-    /// Lends the pieces of the frame just encoded to `send`, the head first, and drops them.
+    /// Passes the pieces of the frame just encoded to `send`, in order, and then drops them.
     pub(crate) fn finish(&mut self, send: impl FnOnce(&mut [Bytes])) {
         self.0.drain_pieces(send);
     }

@@ -30,7 +30,7 @@ pub fn parse_request(
     Ok((head, request))
 }
 
-/// Encodes a request frame. Produce has a way that does not copy the records:
+/// Encodes a request frame. To encode a Produce request without copying its records, use
 /// [`super::encode_produce_request`].
 ///
 /// Errors: [`WireError::Unencodable`] if a field is set that `version` lacks.
@@ -72,13 +72,13 @@ pub fn parse_response(
     Ok((correlation_id, response))
 }
 
-/// Encodes a response frame to the request with this head. Fetch has a way that does not copy the
-/// records: [`super::encode_fetch_response`].
+/// Encodes the response frame for the request whose header is `head`. To encode a Fetch response
+/// without copying its records, use [`super::encode_fetch_response`].
 ///
 /// Errors: [`WireError::Unencodable`] if a field is set that the version lacks.
 ///
 /// # Panics
-/// If the response is not one to this request's API.
+/// If the response belongs to another API than the request.
 pub fn encode_response(head: &RequestHead, response: &Response) -> Result<Bytes, WireError> {
     let (api, version) = (response.api(), head.version);
     assert!(api == head.api, "{api} response to a {} request", head.api);

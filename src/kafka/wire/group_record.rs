@@ -153,7 +153,8 @@ fn write_reconciled(value: &mut Writer, group: &reconcile::StoredGroup, annotati
         value.bool(one.is_revoked);
     }
     if let Annotation::Subscriptions(subscriptions) = annotation {
-        // Compact strings hold any length that a request can carry.
+        // Subscriptions are written as compact strings, because a request can carry strings that
+        // are too long for a 16-bit length.
         value.set_flexible(true);
         value.count(subscriptions.len());
         for one in subscriptions {

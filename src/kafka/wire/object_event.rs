@@ -1,5 +1,7 @@
-//! Encodes the records of the remote WAL's metadata topic (spec/remote-wal.md 10). A value has a
-//! version (int16), a kind (int8) and its fields, and is not flexible. The records have no key.
+//! Encodes the records of the topic that announces objects to all brokers when replication goes
+//! through an object store (spec/remote-wal.md 10). A record's value has a version (int16), an
+//! event kind (int8) and that kind's fields, without compact lengths or tagged fields. The records
+//! have no key.
 
 use bytes::Bytes;
 
@@ -20,8 +22,9 @@ const DELETE_RANGE: i8 = 1;
 const RELEASED: i8 = 2;
 const TIER_ADD: i8 = 4;
 /// The smallest encoded size, in bytes, of a slice: the description of one partition's batches in
-/// an object. `EPOCH_BYTES` is that of one of its leader epochs, and `RANGE_BYTES_MIN` that of one
-/// partition's entry in the other kinds of event.
+/// an object. `EPOCH_BYTES` is the size of one leader epoch entry in a slice. `RANGE_BYTES_MIN` is
+/// the smallest size of one partition's entry in an event that lists offset ranges instead of
+/// slices.
 const SLICE_BYTES_MIN: usize = 56;
 const EPOCH_BYTES: usize = 12;
 const RANGE_BYTES_MIN: usize = 32;

@@ -221,9 +221,9 @@ impl<'a> Reader<'a> {
         self.skip(length.unwrap_or(0))
     }
 
-    /// Reads the tagged fields at the end of a struct, if the version has them. `field` gets each
-    /// tag with a reader of exactly its bytes, and says whether it knew the tag: a known one must
-    /// have been read to its end, any other is skipped by its size.
+    /// Reads the tagged fields at the end of a struct, if the version has them. The callback
+    /// `field` gets each tag with a reader of exactly that field's bytes, and returns whether it
+    /// knows the tag. It must read a known field to its end, and unknown fields are skipped.
     #[inline(always)]
     pub(super) fn tags(
         &mut self,

@@ -20,8 +20,8 @@ pub(super) const FOLLOWER_STAMPS: u32 = 10_002;
 pub(super) const TRACE_HIGH_WATERMARK: u32 = 10_003;
 /// The tag of the [`HighWatermarkTrace`] in a partition of a Fetch response.
 pub(super) const HIGH_WATERMARK_TRACE: u32 = 10_004;
-/// The tag of the durable offset (int64), in a partition of a Fetch request, of a follower that
-/// fetches without waiting for its syncs.
+/// The tag, in a partition of a Fetch request, of the offset up to which the follower's log is
+/// durable (int64). A follower sends it if it fetches again without waiting for its syncs.
 ///
 /// The fetch offset then only says what to send next, and acknowledges nothing. With
 /// `partition_max_bytes` 0, no records are to be sent.
@@ -39,9 +39,9 @@ const STEP_BYTES: usize = 16;
 /// How the leader's high watermark moved, for consumers that asked for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HighWatermarkTrace {
-    /// The clock on which the steps' times were taken.
+    /// The clock on which the times of the high watermark's advances were taken.
     pub clock: ClockId,
-    /// The steps, oldest first.
+    /// The advances of the high watermark, oldest first.
     pub steps: Vec<HighWatermarkStep>,
 }
 
@@ -116,7 +116,8 @@ pub(super) fn write_trace(writer: &mut Writer, trace: &HighWatermarkTrace) {
     }
 }
 
-/// Reads to the end of the tagged field: the number of steps follows from its size.
+/// Reads a high watermark trace that fills the remainder of its tagged field. The number of steps
+/// follows from the field's size.
 pub(super) fn read_trace(reader: &mut Reader<'_>) -> Result<HighWatermarkTrace, Problem> {
     let clock = ClockId(reader.u64()?);
     let count = reader.left() / STEP_BYTES;

@@ -5,8 +5,8 @@ use bytes::{Bytes, BytesMut};
 
 use crate::kafka::record::varint;
 
-/// The smallest buffer size, in bytes, of a writer that is reused for many frames. The next
-/// constant is the largest.
+/// The smallest buffer size, in bytes, of a writer that is reused for many frames.
+/// `REUSED_BYTES_MAX` is the largest.
 const REUSED_BYTES_MIN: usize = 1 << 10;
 const REUSED_BYTES_MAX: usize = 128 << 10;
 
@@ -17,7 +17,8 @@ const COPIED_BYTES_MAX: usize = 2 << 10;
 /// A message under construction.
 #[derive(Debug)]
 pub(super) struct Writer {
-    /// What was written since the last payload.
+    /// The encoded bytes that follow the last payload (a large byte array that became a piece of
+    /// the frame without being copied).
     buffer: BytesMut,
     /// Finished pieces of the frame, in order.
     pieces: Vec<Bytes>,
@@ -56,7 +57,7 @@ impl Writer {
         }
     }
 
-    /// Ends the frame, lends its pieces to `send` and drops them.
+    /// Ends the frame, passes its pieces in order to `send`, and then drops them.
     pub(super) fn drain_pieces(&mut self, send: impl FnOnce(&mut [Bytes])) {
         self.cut();
         send(&mut self.pieces);

@@ -7,7 +7,8 @@ use std::sync::{LazyLock, OnceLock};
 
 use crate::kafka::types::cpu_list;
 
-/// The CPUs for all threads other than the pinned shards. Unset if shards are not pinned.
+/// The CPUs for all threads other than the shards (the event-loop threads), when those are pinned
+/// to CPUs. Unset if they are not pinned.
 static HELPER_CPUS: OnceLock<libc::cpu_set_t> = OnceLock::new();
 
 fn check(result: i32) -> io::Result<()> {
@@ -69,9 +70,9 @@ pub(crate) fn first_sibling(sysfs: &Path, cpu: usize) -> usize {
     list.trim().split([',', '-']).next().and_then(|first| first.parse().ok()).unwrap_or(cpu)
 }
 
-/// Chooses one of the `allowed` CPUs for each of the `shards` of broker `node_id`, and moves the
-/// calling thread, and every thread started later, to the CPUs that remain. If fewer remain than
-/// there are shards, those threads may use all allowed CPUs.
+/// Chooses one of the `allowed` CPUs for each of the `shards` (event-loop threads) of broker
+/// `node_id`, and moves the calling thread, and every thread started later, to the CPUs that
+/// remain. If fewer remain than there are shards, those other threads may use all allowed CPUs.
 pub(crate) fn reserve(allowed: &[usize], node_id: i32, shards: usize) -> io::Result<Vec<usize>> {
     let core_of = |cpu| first_sibling(Path::new("/sys/devices/system/cpu"), cpu);
     let (reserved, rest) = split(allowed, core_of, node_id.unsigned_abs() as usize, shards);
@@ -80,7 +81,8 @@ pub(crate) fn reserve(allowed: &[usize], node_id: i32, shards: usize) -> io::Res
     Ok(reserved)
 }
 
-/// Divides the `allowed` CPUs, and returns those for the shards and those for all other threads.
+/// Divides the `allowed` CPUs, and returns those for the shards (a broker's event-loop threads) and
+/// those for all other threads.
 ///
 /// As far as there are enough cores, shards avoid SMT siblings, and brokers with consecutive ids
 /// that were given the same CPUs choose different ones. A sync does its write-back on the calling
@@ -101,16 +103,18 @@ pub(crate) fn split(
     (cpus, if rest.len() < shards { allowed.to_vec() } else { rest })
 }
 
-/// Returns the CPUs for the helper threads of pinned shards, or `None` if shards are not pinned.
+/// Returns the CPUs for threads other than the event loops, or `None` if the event loops are not
+/// pinned to CPUs.
 pub(super) fn helper_cpus() -> Option<&'static libc::cpu_set_t> {
     HELPER_CPUS.get()
 }
 
-/// Moves the calling thread, which a pinned shard has started, from the shard's CPU to the helpers'
-/// CPUs.
+/// Moves the calling thread off the CPU that it inherited from the pinned event loop that started
+/// it, to the CPUs reserved for all other threads.
 pub(super) fn leave_shard_cpu() {
     if let Some(set) = helper_cpus() {
-        // The set was accepted at start; this fails only if its CPUs were taken away since.
+        // The error is ignored. The kernel accepted this CPU set at startup, so the call fails only
+        // if those CPUs have been taken from the process since.
         let _ = apply(set);
         spread_if_isolated();
     }

@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::io;
 
-/// An error that ends a shard. The process reports it once and exits.
+/// An error that ends an event loop. The process reports it once and exits.
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {
     /// io_uring_setup(2) is forbidden or not implemented.
@@ -36,7 +36,7 @@ pub enum EngineError {
         #[source]
         source: io::Error,
     },
-    /// The app that ran on the shard panicked.
+    /// The app that the event loop was running panicked.
     #[error("{engine} engine: the shard's program panicked: {message}")]
     Panicked {
         /// The engine's name.

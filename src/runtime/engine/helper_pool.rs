@@ -1,5 +1,6 @@
-//! A shard's helper threads, which make its blocking writes and syncs. Writes to one file run in
-//! order; syncs of different files can overlap, so the device can serve them with one flush.
+//! The helper threads of a shard (an event-loop thread), which make its blocking writes and syncs.
+//! Writes to one file run in order; syncs of different files can overlap, so the device can serve
+//! them with one flush.
 
 use std::collections::VecDeque;
 use std::io;
@@ -10,10 +11,11 @@ use bytes::Bytes;
 use super::helper::{Completion, Helper};
 use super::{FileId, Waker, Write};
 
-/// The most helper threads of one shard. Threads are started only as they are needed.
+/// The most helper threads of one event loop. Threads are started only as they are needed.
 const THREADS_MAX: usize = 16;
 
-/// The helper threads of one shard. Dropping the pool waits for all writes submitted so far.
+/// The threads that make blocking writes and syncs for one event loop. Dropping the pool waits for
+/// all writes submitted so far.
 #[derive(Debug)]
 pub(super) struct HelperPool {
     waker: Waker,

@@ -1,5 +1,5 @@
-//! The event loops (engines). Each shard runs one, which delivers socket, disk, wake-up and timer
-//! events to one [`App`].
+//! The event loops (engines). Each shard (one thread of a broker) runs one, which delivers socket,
+//! disk, wake-up and timer events to one [`App`].
 //!
 //! An engine only moves bytes. It knows no protocol rule, log format or Kafka message beyond a
 //! frame's four-byte length, and an [`App`] does not know its engine. The same broker, load
@@ -102,12 +102,13 @@ pub struct OperationId(pub u64);
 /// Where the blocking system calls of a [`Write`] are made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Route {
-    /// The engine's asynchronous I/O; on `epoll`, which has none, a helper thread.
+    /// The write goes through the engine's asynchronous I/O. The `epoll` engine has none, and uses
+    /// a helper thread instead.
     Async,
-    /// One of the shard's helper threads, which make blocking calls on its behalf and are started
-    /// at first use. Writes to one file keep their order.
+    /// The write is made by one of the event loop's helper threads, which make blocking calls on
+    /// its behalf and are started at first use. Writes to one file keep their order.
     Helper,
-    /// The shard's own thread, before `submit_write` returns.
+    /// The write is made on the event loop's own thread, before `submit_write` returns.
     Inline,
 }
 
@@ -151,8 +152,8 @@ impl Write {
         self.pieces_with(more).map(Bytes::len).sum()
     }
 
-    /// Returns whether this write makes the shard's thread wait for the device. `is_direct` says
-    /// whether the file was opened with O_DIRECT.
+    /// Returns whether this write makes the event loop's own thread wait for the device.
+    /// `is_direct` says whether the file was opened with O_DIRECT.
     fn blocks(&self, is_direct: bool) -> bool {
         self.route == Route::Inline && (is_direct || self.sync != Sync::None)
     }
@@ -247,11 +248,12 @@ pub struct LoopOptions {
 #[doc(hidden)]
 pub use self::LoopOptions as Manner;
 
-/// A program that an engine runs on one shard's thread.
+/// A program that an engine runs on one event-loop thread (a shard), such as a part of a broker or
+/// of the load generator.
 ///
 /// An app's methods are on the hot path: an app must not block, and must not allocate per record.
 pub trait App {
-    /// Called once, on the shard's thread, before any event.
+    /// Called once, on the event loop's thread, before any event.
     fn start(&mut self, io: &mut dyn Io);
     /// Handles one event.
     fn on_event(&mut self, io: &mut dyn Io, event: Event);
@@ -289,7 +291,8 @@ pub trait Io {
     /// Reads the host's monotonic clock.
     fn now(&self) -> MonotonicTime;
     /// Listens on `address` and returns the bound address; port 0 picks a free port. SO_REUSEPORT
-    /// is set, so that the kernel spreads connections over the shards of a process.
+    /// is set, so that several event loops of one process can listen on the address and share its
+    /// connections.
     fn listen(&mut self, address: SocketAddr) -> io::Result<SocketAddr>;
     /// Starts connecting to `address`. [`Event::Connected`] or [`Event::Closed`] reports the
     /// outcome.

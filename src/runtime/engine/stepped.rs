@@ -130,7 +130,8 @@ impl SteppedLoop {
             self.counts.iterations += u64::from(self.is_counted);
             self.counts.wake_ups += u64::from(self.is_counted && is_woken);
         }
-        // A wake that came meanwhile stays pending for the next step.
+        // If the waker was called during this iteration, that wake-up stays pending for the next
+        // one.
         self.waker.prepare_sleep();
         if let Some(what) = self.unsupported {
             return Err(io::Error::other(format!("{what}, which is not simulated")));
@@ -189,7 +190,8 @@ impl SteppedLoop {
         Ok(has_read)
     }
 
-    /// Delivers the waiting events. A write that starts meanwhile completes in the next step.
+    /// Delivers the queued events to `app`. A write that the app starts while handling them
+    /// completes in the next iteration.
     fn deliver(&mut self, app: &mut dyn App) {
         for _ in 0..self.events.len() {
             match self.events.pop_front() {

@@ -1,4 +1,5 @@
-//! Lets another thread wake a sleeping shard, by making a file descriptor readable.
+//! Lets another thread wake a sleeping shard (an event-loop thread), by making a file descriptor
+//! readable.
 //!
 //! An engine's waker also has an atomic state, so that only the first wake of a sleeping shard
 //! makes a system call. No wake is lost, because every access to the state is an acquire-release
@@ -20,13 +21,15 @@ const AWAKE: u8 = 0;
 const SLEEPING: u8 = 1;
 const NOTIFIED: u8 = 2;
 
-/// Wakes a sleeping shard from any thread. Cloning it gives another handle to the same shard.
+/// Wakes a sleeping event loop from any thread. Cloning it gives another handle to the same event
+/// loop.
 #[derive(Clone, Debug)]
 pub struct Waker {
     signal: Arc<OwnedFd>,
     /// Keeps the read side of a socket open, so that a late wake never meets a closed peer.
     _peer: Option<Arc<OwnedFd>>,
-    /// `AWAKE`, `SLEEPING` or `NOTIFIED`. If there is no state, every wake writes to `signal`.
+    /// Whether the event loop is `AWAKE`, `SLEEPING`, or has been `NOTIFIED` of a wake. If this is
+    /// `None`, every wake writes to the descriptor `signal`.
     state: Option<Arc<AtomicU8>>,
 }
 

@@ -6,13 +6,13 @@ use super::histogram::LatencyHistogram;
 use super::isr::{IsrEvent, IsrEventKind, StallReason};
 use crate::kafka::types::MonotonicTime;
 
-/// When a batch's records were due to be sent, and when they reached an endpoint: the
-/// acknowledgement or the commit.
+/// When a batch's records were due to be sent, and when their latency ended: at the acknowledgement
+/// or at the commit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Span {
     /// The intended send times.
     pub dues: Dues,
-    /// When the records reached the endpoint.
+    /// When the records were acknowledged or committed, depending on which latency is measured.
     pub until: MonotonicTime,
 }
 
@@ -59,8 +59,9 @@ impl Split {
     }
 }
 
-/// The sorted, merged periods in which an ISR stalled any partition's high watermark. The wait for
-/// a new leader's first commit does not count.
+/// Returns the periods in which any partition's high watermark could not advance because of the
+/// state of its ISR, as sorted and merged pairs of start and end in nanoseconds. The wait for a new
+/// leader's first commit does not count.
 pub fn stalls<'a>(events: impl IntoIterator<Item = &'a IsrEvent>) -> Vec<(u64, u64)> {
     let stall = |event: &IsrEvent| match event.kind {
         IsrEventKind::Stall { reason, since_ns, until_ns, .. } => {

@@ -22,7 +22,8 @@ pub(crate) fn replace_via(
     let mut file = File::create(temporary)?;
     let written = file.write_all(bytes).and_then(|()| sync(&file));
     written.and_then(|()| fs::rename(temporary, path)).inspect_err(|_| {
-        // The first error is the one to report.
+        // A failure to remove the temporary file is ignored, because the error of the replacement
+        // itself is the one to report.
         let _ = fs::remove_file(temporary);
     })
 }

@@ -22,13 +22,15 @@ pub(crate) struct Written {
 }
 
 impl Written {
-    /// Attributes the bytes written between the readings `then` and `now`. `credit` is what our
-    /// processes have dirtied, and `witnessed` is what other processes are known to have written to
-    /// these disks.
+    /// Splits the bytes that the disks wrote between the counter readings `then` and `now` into
+    /// those of ackmark's processes and those of others. `credit` is the bytes that ackmark's
+    /// processes have dirtied, and `witnessed` is the bytes that other processes are known to have
+    /// written to these disks.
     ///
-    /// The number of file system commits is estimated from the fact that each takes one of our
-    /// pages and one write. Flushes cannot be used to count them, because a disk without a volatile
-    /// cache is sent none.
+    /// An allowance for file system metadata is made per journal commit. The number of commits is
+    /// estimated from the fact that each takes at least one of ackmark's pages and one write
+    /// request. Flushes cannot be used to count them, because a disk without a volatile cache is
+    /// sent none.
     pub(crate) fn between(then: &Drives, now: &Drives, credit: u64, witnessed: u64) -> Written {
         let bytes = now.volume_bytes.saturating_sub(then.volume_bytes);
         let own = bytes.min(credit);

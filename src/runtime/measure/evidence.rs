@@ -68,7 +68,8 @@ pub(crate) struct ThreadEvidence {
     pub(crate) producers: usize,
     /// The number of threads that only consumed.
     pub(crate) consumers: usize,
-    /// The number of CPUs that all these threads together kept busy.
+    /// The number of CPUs that the load generator's producer and consumer threads together kept
+    /// busy.
     pub(crate) cpus: f64,
     /// The utilisation of the busiest thread, or of the CPUs that all threads share if that is
     /// higher, from 0 to 1.
@@ -176,7 +177,9 @@ pub(crate) struct ConsumerEvidence {
     /// The acknowledged records in partitions that other load generators (`--share`) read, so that
     /// no consumer of this one waits for them.
     pub(crate) records_for_other_readers: u64,
-    /// Whether a fetched record was recognised as one that this cell sent.
+    /// Whether the consumer fetched a record that it recognised as sent by the current benchmark
+    /// cell (one combination of workload settings), rather than by an earlier one or another
+    /// client.
     pub(crate) has_own_records: bool,
     /// The size in bytes of the value of the first record that was read back.
     pub(crate) value_bytes: Option<usize>,

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use crate::kafka::types::{BrokerId, MonotonicTime};
 
-/// The new leader's status when the previous leader was lost.
+/// Whether the new leader was in the ISR, an eligible leader replica, or neither, when the previous
+/// leader was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Successor {
     /// The new leader was in the ISR.
@@ -79,16 +80,16 @@ pub struct Mark {
 pub struct Marks {
     /// The metadata responses that named a different leader than the previous one.
     pub learned: Vec<Mark>,
-    /// The first acknowledgement on each connection that followed acknowledgements on another
-    /// connection.
+    /// The first acknowledgement after each change of the connection on which the partition's
+    /// acknowledgements arrive, and the very first one.
     pub answered: Vec<Mark>,
     /// The first fetch response on a connection that reported a higher high watermark than any
     /// before.
     pub advanced: Vec<Mark>,
 }
 
-/// The timestamps of one leader's loss and of the recovery. From `decided` to `answered`, a later
-/// step's timestamp is clamped so that it is not before an earlier step's.
+/// The timestamps of one leader's loss and of the recovery. From `decided` to `answered` they are
+/// in order, because an earlier step's timestamp is clamped so that it is not after a later step's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Failover {
     /// The leader that was lost.
@@ -103,8 +104,8 @@ pub struct Failover {
     /// When the election of the next leader was committed and observed. This ends the interval that
     /// spec/kip966.md 5.2 calls E1.
     pub elected: Option<MonotonicTime>,
-    /// When the lost broker no longer led any partition of the cluster: the last such change was
-    /// committed and observed.
+    /// When an observer of the metadata log read the committed record after which the lost broker
+    /// led no partition of the cluster.
     pub relieved: Option<MonotonicTime>,
     /// When the next leader's own metadata showed it as the leader.
     pub known: Option<MonotonicTime>,
@@ -119,9 +120,10 @@ pub struct Failover {
 }
 
 impl Failover {
-    /// Traces the failover after `lost` failed at `injected`. Events from `until` on belong to the
-    /// next failover. Without `decisions`, the next broker to serve is the successor, and its
-    /// earlier status is unknown.
+    /// Collects the timestamps of the failover after the leader `lost` failed at `injected`. Events
+    /// from `until` on belong to the next failover. If there are no controller `decisions`, the
+    /// first other broker that the client saw as the leader is taken to be the next leader, and
+    /// `successor` stays `None`.
     pub fn trace(
         lost: BrokerId,
         injected: MonotonicTime,
@@ -210,7 +212,8 @@ pub enum Interval {
 
 impl Interval {
     /// All intervals: first the consecutive parts of [`Interval::Acknowledged`], then the totals
-    /// since the loss, and last the one that covers the broker's other partitions too.
+    /// since the loss of the leader, and last `AllElected`, which covers all partitions that the
+    /// lost broker led.
     pub const ALL: [Interval; 9] = [
         Interval::Detection,
         Interval::Election,

@@ -18,8 +18,8 @@ pub(crate) const UNKNOWN: &str = "unknown";
 pub(crate) const FORMERLY_UNKNOWN: [&str; 5] =
     ["cpu.hypervisor", "cpu.model", "device.driver", "device.model", "device.firmware"];
 
-/// The tables of the recorded environment that describe the machine, each with the keys that count.
-/// An empty list means all keys.
+/// The sections of a result's recorded environment that describe the machine, each with the keys
+/// that are part of the machine's identity. An empty list means all of the section's keys.
 const TABLES: [(&str, &[&str]); 5] = [
     ("cpu", &[]),
     (
@@ -43,7 +43,8 @@ const TABLES: [(&str, &[&str]); 5] = [
 const PER_MOUNT_OPTIONS: &str = "lowerdir lowerdir+ upperdir workdir subvol subvolid size \
     nr_inodes addr clientaddr mountaddr mountport context logdev rtdev journal_dev journal_path";
 
-/// The facts of `environment` that describe the machine, as recorded.
+/// Extracts the facts that describe the machine from a result's recorded `environment`, with their
+/// values unchanged.
 pub(crate) fn recorded(environment: &Value) -> Facts {
     let shown = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let mut facts = Facts::new();

@@ -11,8 +11,9 @@ use std::ops::Range;
 /// Smaller mappings are stacks and buffers.
 const ARENA_BYTES_MIN: usize = 32 << 20;
 
-/// Advises the kernel to use only small pages from now on in the arenas that are mapped so far.
-/// Failures are ignored, since any resulting stall shows as schedule lag.
+/// Advises the kernel to use only small pages from now on in the allocator's arenas that are mapped
+/// so far. Failures are ignored, since any resulting stall is reported as lateness of the load
+/// generator (schedule lag).
 pub(crate) fn avoid_huge_pages() {
     let maps = std::fs::read_to_string("/proc/self/maps").unwrap_or_default();
     for range in maps.lines().filter_map(arena) {

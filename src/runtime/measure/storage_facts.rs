@@ -1,5 +1,5 @@
-//! Reads from a stored environment the settings that change what fsync and the page cache cost or
-//! promise.
+//! Reads, from the environment that a result recorded, the kernel and mount settings that change
+//! the cost or the guarantees of fsync and of the page cache.
 
 use serde_json::Value;
 
@@ -28,7 +28,8 @@ pub(crate) fn dirty_s_max(environment: &Value) -> f64 {
     }
 }
 
-/// Returns the fewest dirty bytes at which these settings or the defaults may start write-back.
+/// Returns the fewest dirty bytes at which the kernel may start write-back, under either the
+/// `vm.dirty_*` settings in `environment` or Linux's defaults.
 fn dirty_bytes_min(environment: &Value) -> f64 {
     let sizes =
         [&environment["kernel"]["memory_bytes"], &environment["limits"]["cgroup_memory_bytes"]];
@@ -128,8 +129,8 @@ fn has_option(directory: &Value, names: &[&str]) -> bool {
     options.split(',').any(|option| names.contains(&option))
 }
 
-/// Yields the facts of each data directory, and last `environment` itself, which holds the facts of
-/// the first directory.
+/// Yields the recorded description of each data directory in `environment`, and last `environment`
+/// itself, whose top-level fields describe the first data directory.
 pub(crate) fn directories(environment: &Value) -> impl Iterator<Item = &Value> {
     environment["data_directories"].as_array().into_iter().flatten().chain([environment])
 }

@@ -3,9 +3,9 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-/// The key under which a broker's status reports its failed object store requests. The two keys
-/// below are for the last error and for the bytes that were sent to followers directly instead of
-/// through the store.
+/// The key under which a broker's status reports its failed object store requests. `LAST_ERROR` is
+/// the key of the last error, and `FALLBACK_BYTES` that of the bytes that were sent to followers
+/// directly instead of through the store.
 pub(crate) const FAILURES: &str = "store.failures";
 pub(crate) const LAST_ERROR: &str = "store.last_error";
 pub(crate) const FALLBACK_BYTES: &str = "store.fallback_bytes";

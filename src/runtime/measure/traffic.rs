@@ -47,7 +47,7 @@ impl WithZone {
     }
 }
 
-/// A broker's traffic since it started, shared by all its shards.
+/// A broker's traffic counters since it started, shared by all its event-loop threads.
 #[derive(Debug, Default)]
 pub struct Traffic {
     zones: Mutex<BTreeMap<Option<String>, Arc<WithZone>>>,

@@ -1,5 +1,5 @@
-//! A warning about a measurement. The code that raises it chooses its severity, and a survey's summary
-//! selects warnings by that alone.
+//! A warning about a measurement. The code that raises it chooses its severity, which alone decides
+//! whether the summary of `ackmark survey` shows it.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -55,7 +55,8 @@ impl Warning {
         Warning { brief: Some(brief.into()), ..self }
     }
 
-    /// Prefixes the text with `subject`, the cell or cluster that the warning concerns.
+    /// Prefixes the warning's text with `subject`: the benchmark cell (one combination of workload
+    /// settings) or the cluster that it concerns.
     pub(crate) fn about(self, subject: &str) -> Warning {
         Warning { text: format!("{subject}: {}", self.text), ..self }
     }

@@ -1,4 +1,5 @@
-//! Records what happened to the bytes that a load left dirty in the page cache.
+//! Result types for the bytes of the brokers' logs that a load left dirty in the page cache: how
+//! many there were, and how long the final sync of each disk took.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

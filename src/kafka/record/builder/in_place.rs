@@ -5,8 +5,8 @@ use bytes::BufMut;
 use super::BatchBuilder;
 use crate::kafka::record::{HEADER_BYTES, varint};
 
-/// The number of a record's bytes that are always zero here: the attributes, the timestamp delta
-/// and the header count.
+/// The number of bytes that are always zero in a record built by `push_in_place`: one each for the
+/// attributes, the timestamp delta and the header count.
 const FIXED_BYTES: usize = 3;
 
 impl BatchBuilder {

@@ -18,8 +18,9 @@ use crate::kafka::types::{ProducerEpoch, ProducerId, crc};
 /// The producer id, epoch and base sequence of a non-idempotent batch.
 const NOT_IDEMPOTENT: (ProducerId, ProducerEpoch, i32) = (ProducerId(-1), ProducerEpoch(-1), -1);
 
-/// A partly used buffer stays in use while its free space exceeds this many times the size of the
-/// last batch.
+/// When earlier batches still occupy part of the buffer, the next batch is built in the remaining
+/// space if that exceeds this many times the size of the last batch. Otherwise a new buffer is
+/// allocated.
 const ROOM_FACTOR: usize = 4;
 
 /// Builds one batch after the other.

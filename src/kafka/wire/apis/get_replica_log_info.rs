@@ -7,8 +7,8 @@ use crate::kafka::types::{BrokerEpoch, ErrorCode, LeaderEpoch, Offset, Partition
 pub(super) type Request = ReplicaLogInfoRequest;
 pub(super) type Response = ReplicaLogInfoResponse;
 
-/// Kafka uses key 93 for another request, so this API is not listed in ApiVersions. ackmark's
-/// controllers of every release send it without checking there.
+/// Kafka uses key 93 for another request, so this API is not listed in ApiVersions. That is safe,
+/// because no release of ackmark's controller consults ApiVersions before it sends this request.
 pub(super) const SPEC: Spec = Spec::new(93, versions(0, 0), 0, Served::Broker).unlisted();
 
 /// A GetReplicaLogInfo request.

@@ -297,7 +297,7 @@ apis! {
     DescribeQuorum in describe_quorum, forwarded Request;
     /// Proposes ISR changes to the controller.
     AlterPartition in alter_partition;
-    /// Finalizes features at levels.
+    /// Sets the cluster-wide version levels of features.
     UpdateFeatures in update_features, forwarded Request;
     /// Lists the brokers and the cluster id.
     DescribeCluster in describe_cluster;

@@ -65,7 +65,8 @@ pub struct ProducePartition {
     pub records: Bytes,
 }
 
-/// A decoded [`ProduceRequest`] in reused lists; see `wire::flat`.
+/// A decoded [`ProduceRequest`] whose topics and partitions are kept in lists that the next request
+/// reuses, so that decoding does not allocate. See `wire::flat`.
 #[derive(Debug, Default)]
 pub(crate) struct FlatProduce {
     pub(crate) acks: i16,
@@ -105,11 +106,13 @@ pub struct ProducePartitionResponse {
     pub error_message: Option<StrBytes>,
     /// The current leader, if it is another broker (from version 10).
     pub current_leader: Option<CurrentLeader>,
-    /// The batch's stage timestamps (flexible versions, ackmark only).
+    /// The times at which the batch passed each step of its append and replication on the brokers
+    /// (flexible versions, ackmark only).
     pub stamps: Option<BrokerStamps>,
 }
 
-/// Encodes a request; the pieces together are the frame, the first one is its head.
+/// Encodes a Produce request. Returns the frame as pieces to be sent in order, of which the first
+/// begins with the request header.
 ///
 /// # Panics
 /// If `version` is not one of Produce's, or a string does not fit its type.

@@ -1,4 +1,4 @@
-//! UpdateFeatures (57): finalizes features at levels.
+//! UpdateFeatures (57): sets the cluster-wide version levels of features.
 
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 

@@ -56,7 +56,7 @@ pub enum MetadataRecordError {
     },
 }
 
-/// Api key and versions of each record.
+/// A type of metadata record, which determines its api key and its versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Api {
     RegisterBroker,
@@ -111,9 +111,9 @@ impl Api {
         }
     }
 
-    /// Returns the newest record version that can be read. The next version of Kafka's registration
-    /// records only adds a tagged field, for directories that take no new partitions, and that
-    /// field is skipped.
+    /// Returns the newest version of this record type that can be read. For broker registrations
+    /// and their changes, that is one above the version written, since it only adds a tagged field
+    /// (directories that take no new partitions), which is skipped.
     fn read(self) -> u32 {
         match self {
             Api::RegisterBroker | Api::BrokerRegistrationChange => self.written() + 1,
@@ -155,8 +155,8 @@ pub fn encode_metadata_batch(
 
 /// Encodes `record` as the value of a record of the metadata log.
 ///
-/// A change of log directories to an empty list reads back as no change: the schema has no
-/// difference.
+/// A change that sets a broker's log directories to an empty list is decoded as no change, because
+/// the schema encodes the two alike.
 pub fn encode_metadata_record(record: &Record) -> Bytes {
     let api = Api::of(record);
     let mut writer = Writer::new(true, 128, 0);
@@ -236,7 +236,8 @@ fn read_preamble(reader: &mut Reader<'_>) -> Result<(u32, u32, u32), Problem> {
 
 fn read_body(reader: &mut Reader<'_>, api: Api, version: u32) -> Result<Record, Problem> {
     let record = match api {
-        // These readers consume their own tagged fields.
+        // The decoders of these record types read the trailing tagged fields themselves, so they
+        // return early.
         Api::RegisterBroker => {
             return registration::read(reader, version).map(Record::RegisterBroker);
         }

@@ -105,7 +105,8 @@ fn api_versions_of_an_unknown_version_is_answered_in_version_0() {
         assert_eq!(entries.len(), count * 6);
         assert!(entries.chunks(6).any(|entry| entry == [0, 18, 0, 0, 0, 4]));
 
-        // A client that sent a newer version can decode this response.
+        // A client that expects a newer version (here 4) can still decode this version 0 error
+        // response.
         let (_, response) = parse_response(ApiKey::ApiVersions, 4, frame).unwrap();
         let Response::ApiVersions(response) = response else { panic!("another API") };
         assert_eq!(response.error_code, 35);
@@ -181,7 +182,7 @@ fn trailing_bytes_of_a_request_are_ignored_as_by_kafka() {
 
 #[test]
 fn a_tagged_field_beyond_the_end_or_of_the_wrong_size_is_refused() {
-    // The empty Metadata v12 request, then its section of tagged fields.
+    // Builds an empty Metadata v12 request that ends with the given tagged fields.
     let metadata = |tags: &[u8]| frame(ApiKey::Metadata, 12, &[&[1, 0, 0], tags].concat());
     assert!(broker(metadata(&[1, 77, 2, 1, 2])).is_ok());
     assert_eq!(
@@ -195,7 +196,9 @@ fn a_tagged_field_beyond_the_end_or_of_the_wrong_size_is_refused() {
         refusal(in_header),
         "request header, byte 16: 65535 bytes are needed, but only 4 are left"
     );
-    // A known tag whose value is shorter than its size: the schema crate would read on from there.
+    // The value of a known tagged field is shorter than the field's declared size. The
+    // `kafka_protocol` crate would misread the leftover bytes as the next field, so the frame must
+    // be rejected.
     let heartbeat = [&[0; 22][..], &[1, 0, 3, 1, 0, 0]].concat();
     let heartbeat = frame(ApiKey::BrokerHeartbeat, 1, &heartbeat);
     assert_eq!(

@@ -33,7 +33,9 @@ fn named(partitions: &[GroupPartition]) -> Value {
     topics.collect()
 }
 
-/// Compares what was read with the fields of `value`, all of which must be known.
+/// Asserts that each field of the test vector `value` equals the decoded field that `read` returns
+/// for its name. Panics on a field that `read` does not know. The version and the opaque data
+/// fields are not compared.
 fn check(id: &Value, value: &Value, mut read: impl FnMut(&str) -> Option<Value>) {
     for (field, expected) in value.as_object().expect("fields") {
         if !matches!(field.as_str(), "version" | "assignor_data" | "user_data") {

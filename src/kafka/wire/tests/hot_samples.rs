@@ -13,7 +13,8 @@ use crate::kafka::wire::*;
 
 use super::samples::text;
 
-/// Returns a topic reference as decoding gives it.
+/// Returns a topic reference as it looks after decoding a Fetch of `version`: only an id from
+/// version 13 on, and only a name before.
 pub(super) fn topic_ref(version: i16) -> TopicRef {
     if version >= 13 {
         TopicRef { name: StrBytes::new(), id: TopicId([9; 16]) }
@@ -146,7 +147,7 @@ pub(in crate::kafka::wire) fn fetch_request(version: i16) -> FetchRequest {
     }
 }
 
-/// Returns the location of a stored slice.
+/// Returns a sample location of a partition's batches in the object store.
 fn location() -> Location {
     Location {
         zone: Some("a".to_owned()),

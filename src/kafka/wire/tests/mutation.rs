@@ -123,8 +123,8 @@ proptest! {
         let _ = parse_response(api, version, frame);
     }
 
-    /// A valid header followed by arbitrary bytes gives the body decoders input that no encoder
-    /// would produce.
+    /// Checks that a valid header followed by arbitrary bytes causes no panic. This gives the body
+    /// decoders input that no encoder would produce.
     #[test]
     fn arbitrary_bodies_never_panic(
         which in any::<prop::sample::Index>(),

@@ -1,5 +1,5 @@
-//! Tests the events about stored objects against the bytes in `fixtures/vectors/remote-wal.json`,
-//! and with damaged input.
+//! Tests the encoding of the events that announce objects in the object store, against the bytes in
+//! `fixtures/vectors/remote-wal.json` and with damaged input.
 
 use bytes::Bytes;
 use serde_json::{Value, json};

@@ -1,5 +1,5 @@
-//! Values that the APIs' samples are made of, and the samples by API. Those of Produce and Fetch
-//! are in `hot_samples`.
+//! Sample requests and responses for each API, and the field values that they share. The samples of
+//! Produce and Fetch are in `hot_samples`.
 
 use kafka_protocol::messages::{BrokerId, TopicName};
 use kafka_protocol::protocol::StrBytes;

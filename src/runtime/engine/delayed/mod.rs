@@ -60,7 +60,7 @@ struct Delayed<A> {
 
 #[derive(Default)]
 struct Network {
-    /// One path for each peer that has a delay.
+    /// The held-back frames and events of each peer that has an emulated delay.
     paths: Vec<Path>,
     /// The connections that have a delay. Others are not tracked.
     connections: BTreeMap<ConnectionId, Connection>,

@@ -16,7 +16,7 @@ const DELAY: Delay = Delay {
 };
 const FRAMES: u8 = 50;
 
-/// Sends numbered frames, and a last one as it finishes.
+/// A test app that sends numbered frames to an echo server, and one last frame just as it finishes.
 struct Caller {
     address: SocketAddr,
     sent: MonotonicTime,

@@ -156,7 +156,9 @@ impl Epoll {
                 Token(id) => {
                     let id = ConnectionId(id as u64);
                     let socket = &mut self.sockets[slot_of(id)];
-                    // A forked child keeps a closed socket registered until it calls exec.
+                    // Ignore events of an earlier connection in this slot. They can still arrive,
+                    // because a forked child keeps a closed socket registered with epoll until it
+                    // calls exec.
                     if socket.connection != Some(id) {
                         continue;
                     }
@@ -241,7 +243,8 @@ impl Backend for Epoll {
     }
 
     fn reap(reactor: &mut Reactor<Epoll>, now: MonotonicTime) {
-        // Operations that become ready meanwhile belong to the next batch.
+        // Perform only the operations that are ready now. Those that become ready while these run
+        // wait for the next batch of events.
         for _ in 0..reactor.backend.ready.len() {
             if let Some(operation) = reactor.backend.ready.pop_front() {
                 reactor.perform(operation, now);

@@ -1,5 +1,6 @@
-//! A shard's threads for disk reads. They are separate from the threads that write, so that a
-//! consumer of old data never delays a commit. Reads need no order and share one queue.
+//! The threads that make the disk reads of one shard (an event-loop thread). They are separate from
+//! the threads that write, so that a consumer of old data never delays a commit. Reads need no
+//! order and share one queue.
 
 use std::io;
 use std::thread::{self, JoinHandle};
@@ -11,12 +12,13 @@ use crate::runtime::engine::reactor::Read;
 use crate::runtime::engine::{Waker, affinity};
 use crate::runtime::measure::threads;
 
-/// The most reader threads of one shard. Threads are started only as they are needed.
+/// The most reader threads of one event loop. Threads are started only as they are needed.
 const THREADS_MAX: usize = 8;
 
 type Done = (Read, io::Result<usize>);
 
-/// The reader threads of one shard. Dropping them waits for all reads submitted so far.
+/// The threads that make disk reads for one event loop. Dropping them waits for all reads submitted
+/// so far.
 pub(super) struct Readers {
     jobs: Option<Sender<Read>>,
     queue: Receiver<Read>,

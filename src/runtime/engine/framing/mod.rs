@@ -24,11 +24,11 @@ const CHUNK_BYTES_MAX: usize = 1024 * 1024;
 const ROOM_BYTES_MIN: usize = 4 * 1024;
 /// The size in bytes up to which a read buffer doubles when reads keep filling it.
 const CHUNK_BYTES_GROWN: usize = 512 * 1024;
-/// The size in bytes up to which a piece is copied when it is queued. For small pieces, a copy
-/// costs less than an iovec entry.
+/// The size in bytes up to which a piece of an outgoing frame is copied into a shared buffer when
+/// it is queued. For small pieces, a copy costs less than an iovec entry.
 const COPY_BYTES_MAX: usize = 2 * 1024;
-/// The initial size in bytes of the buffer that small pieces are copied into. It doubles up to
-/// `STAGING_BYTES_MAX`.
+/// The initial size in bytes of the buffer into which small pieces of outgoing frames are copied.
+/// It doubles up to `STAGING_BYTES_MAX`.
 const STAGING_BYTES_MIN: usize = 2 * COPY_BYTES_MAX;
 const STAGING_BYTES_MAX: usize = 2 * super::DEFERRED_BYTES_MAX;
 
@@ -252,7 +252,8 @@ impl SendQueue {
     /// Queues a copy of at most [`COPY_BYTES_MAX`] bytes.
     fn stage(&mut self, piece: &[u8]) {
         if self.staged.capacity() - self.staged.len() < piece.len() {
-            // Growing in place would move queued bytes.
+            // Start a new buffer instead of growing this one, because growing could move bytes that
+            // are already queued for sending.
             self.seal();
             self.staging_bytes =
                 (2 * self.staging_bytes).clamp(STAGING_BYTES_MIN, STAGING_BYTES_MAX);
@@ -262,7 +263,8 @@ impl SendQueue {
         self.bytes += piece.len();
     }
 
-    /// Moves the staged bytes to the end of `pieces`, so that another piece can follow them.
+    /// Moves the bytes in the copy buffer `staged` to the end of the `pieces` queue, so that an
+    /// uncopied piece can be queued after them.
     fn seal(&mut self) {
         if !self.staged.is_empty() {
             self.pieces.push_back(self.staged.split().freeze());

@@ -12,14 +12,16 @@ use bytes::{Bytes, BytesMut};
 use super::{FrameReader, LENGTH_BYTES};
 
 /// The size in bytes of the smallest frame that the app is offered to receive directly into its own
-/// memory. Smaller frames gain little, because a log copies up to two blocks of a frame anyway. The
-/// value stays below 64 KiB so that the requests of a producer with that limit still qualify.
+/// memory. Smaller frames gain little, because appending to a log copies up to two disk blocks of a
+/// frame anyway. The value stays below 64 KiB so that a producer whose requests are limited to 64
+/// KiB still qualifies.
 pub(crate) const PLACED_BYTES_MIN: usize = 48 << 10;
 /// The number of bytes at the start of a frame (its head) that the app sees before it chooses
 /// memory for the frame. They hold the longest topic name and a client id of similar length.
 const HEAD_BYTES: usize = 768;
-/// The length in bytes of the short reads that follow a frame received into the app's memory. One
-/// has space for a small frame followed by the first `HEAD_BYTES` of a large one.
+/// The length in bytes of the short socket reads that follow a frame that was received directly
+/// into the app's memory. Such a read has space for a small frame followed by the first
+/// `HEAD_BYTES` of a large one.
 const LOOKAHEAD_BYTES: usize = 1024;
 /// The number of short reads (of `LOOKAHEAD_BYTES`) after which a connection returns to full-size
 /// reads, if no further frame has gone into the app's memory.
@@ -82,7 +84,8 @@ pub(in crate::runtime::engine) struct PlacingReader {
     placer: Option<FramePlacer>,
     is_outgoing: bool,
     arriving: Option<Arriving>,
-    /// Whether the frame at the front of `plain` has already been offered to the placer.
+    /// Whether the app has already been asked for memory for the frame at the front of the `plain`
+    /// reader.
     is_offered: bool,
     short_reads: u8,
 }
@@ -200,7 +203,8 @@ mod tests {
 
     use super::*;
 
-    /// Returns a reader that places the frames whose first byte is not zero.
+    /// Returns a reader that receives a large frame directly into separate memory if the frame's
+    /// first byte is not zero.
     fn reader() -> PlacingReader {
         let placer = FramePlacer::new(|head, _, length| {
             (head[0] > 0).then(|| Box::new(vec![0xdd_u8; length]) as _)
@@ -212,7 +216,8 @@ mod tests {
         [&(frame.len() as i32).to_be_bytes(), frame].concat()
     }
 
-    /// Returns each frame, and whether it was placed.
+    /// Feeds `stream` to `reader`. Returns each frame, and whether it was received directly into
+    /// the app's memory.
     fn feed(
         reader: &mut PlacingReader,
         mut stream: &[u8],

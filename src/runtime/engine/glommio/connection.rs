@@ -30,7 +30,7 @@ use crate::runtime::measure::clock;
 /// its framing, because after a read that fills its buffer, the task pauses to let glommio poll its
 /// io_uring rings.
 const READ_BYTES_MAX: usize = 256 * 1024;
-/// The most pieces passed to one `sendmsg`. Further pieces take another call.
+/// The most buffers passed to one `sendmsg`. Any further queued buffers take another call.
 const SEND_PIECES_MAX: usize = 64;
 /// The duration of a timer that is awaited only to make glommio poll its rings. glommio checks
 /// timers after each such pass, and by then this one has expired.
@@ -58,8 +58,8 @@ pub(super) struct Connection {
     is_gone: Cell<bool>,
     /// Whether the socket's send buffer is full, so that the writing task waits for room.
     is_blocked: Cell<bool>,
-    /// Whether the queued bytes are waiting for the end of the batch of events, rather than for the
-    /// socket.
+    /// Whether sending the queued bytes is postponed until the event loop has handled its current
+    /// batch of events, as opposed to waiting for room in the socket.
     is_deferred: Cell<bool>,
     has_writing_task: Cell<bool>,
     reading_task: Cell<Option<Waker>>,
@@ -147,7 +147,8 @@ impl Connection {
         wake(&self.writing_task);
     }
 
-    /// Ends both directions and both tasks. Called by the shard, which tells the app.
+    /// Shuts the socket down, drops the unsent bytes, and ends the connection's reading and writing
+    /// tasks. Telling the app is left to the caller.
     pub(super) fn retire(&self) {
         self.is_gone.set(true);
         self.queue.borrow_mut().clear();

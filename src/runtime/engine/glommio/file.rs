@@ -1,8 +1,8 @@
-//! One registered file: its asynchronous writes and reads through glommio.
+//! The asynchronous writes and reads of one registered file on glommio.
 //!
 //! glommio opens its own files, so a file handed over by descriptor is opened again through
 //! /proc/self/fd: once for writes without RWF_DSYNC and for reads, once with O_DSYNC, each when
-//! first needed. Buffered files are only read here; the shard writes them.
+//! first needed. Files without O_DIRECT are only read here, and are written in shard.rs.
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
@@ -27,7 +27,8 @@ const READ_BYTES_MAX: usize = 1 << 20;
 /// The size in bytes of the scratch file for probing a device: at least one block of any device.
 const SCRATCH_BYTES: usize = 4096;
 
-/// The devices (st_dev) glommio has probed for polled I/O in this shard, see [`File::probe_device`].
+/// The devices (`st_dev`) that glommio has already probed for polled I/O on this event loop. See
+/// [`File::probe_device`].
 pub(super) type ProbedDevices = Rc<RefCell<BTreeSet<u64>>>;
 
 pub(super) struct File {
@@ -65,7 +66,7 @@ impl File {
                 return helper::perform(&rest, self.fd.as_raw_fd());
             }
         }
-        // A write of no bytes syncs nothing, with O_DSYNC or without.
+        // An empty write syncs nothing even on an O_DSYNC file, so it needs an explicit fdatasync.
         let must_sync = match write.sync {
             Sync::None => false,
             Sync::Dsync => write.data.is_empty(),

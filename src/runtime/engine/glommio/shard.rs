@@ -1,5 +1,5 @@
-//! The state that the tasks of one glommio shard share (the event queue, the connections and the
-//! files), and its implementation of [`Io`].
+//! The state that the tasks of one shard (an event-loop thread on glommio) share, and its
+//! implementation of [`Io`]. The state consists of the event queue, the connections and the files.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -41,7 +41,8 @@ pub(super) struct Shard {
     sleeper: Cell<Option<task::Waker>>,
     connections: RefCell<BTreeMap<ConnectionId, Rc<Connection>>>,
     connections_opened: Cell<u64>,
-    /// Connections with frames that wait for the end of the batch.
+    /// The connections with outgoing frames that are sent once the current batch of events has been
+    /// handled.
     deferred_sends: RefCell<Vec<Rc<Connection>>>,
     /// The TLS settings for the connections that this side opens, if they are encrypted.
     tls: RefCell<Option<Tls>>,
@@ -50,7 +51,8 @@ pub(super) struct Shard {
     files: RefCell<BTreeMap<FileId, Rc<File>>>,
     files_opened: Cell<u64>,
     probed_devices: ProbedDevices,
-    /// Second descriptors of the listening sockets.
+    /// Duplicates of the listening sockets' descriptors, kept to shut the sockets down when the
+    /// event loop ends.
     listeners: RefCell<Vec<OwnedFd>>,
     /// The number of running tasks that end by themselves once their connection or operation is
     /// done.
@@ -175,7 +177,8 @@ impl Shard {
         self.deferred_sends.borrow_mut().push(connection);
     }
 
-    /// Flushes the connections in the order of their first deferred frames.
+    /// Sends the frames that were held back until the end of the batch of events. Connections are
+    /// served in the order in which each first queued such a frame.
     pub(super) fn flush_deferred(self: &Rc<Self>) {
         self.deferred_sends.borrow_mut().drain(..).for_each(|connection| connection.flush(self));
     }
@@ -253,7 +256,8 @@ impl Shard {
     /// Ends every connection and task; waits for the disk operations in flight, whose buffers
     /// belong to the kernel.
     pub(super) async fn shut_down(self: &Rc<Self>) {
-        // An accept in the ring would keep the port open after close(2).
+        // Shut the listening sockets down explicitly, because an accept that is pending in io_uring
+        // would keep the port open after close(2).
         self.listeners.borrow().iter().for_each(socket::shut_down);
         let services = std::mem::take(&mut *self.services.borrow_mut());
         for service in services {

@@ -1,5 +1,5 @@
-//! The blocking system calls that write and sync files, and a helper thread that makes them on a
-//! shard's behalf.
+//! The blocking system calls that write and sync files, and a helper thread that makes them on
+//! behalf of an event loop.
 
 use std::fs::File;
 use std::io::{self, IoSlice};
@@ -13,7 +13,7 @@ use super::{FileId, OperationId, Waker, Write};
 use crate::kafka::types::{MonotonicTime, Sync};
 use crate::runtime::measure::{clock, threads};
 
-/// The most pieces that one system call takes (IOV_MAX).
+/// The most buffers that one vectored write takes (IOV_MAX).
 pub(super) const PIECES_MAX: usize = 1024;
 
 /// The outcome of a [`Write`] that a helper thread has finished.
@@ -95,9 +95,9 @@ impl Drop for Helper {
     }
 }
 
-/// Returns the next job, parking the thread until the shard unparks it. The channel's blocking
-/// receive is avoided because it first yields the CPU, and a thread that has yielded waits for its
-/// next time slice even if a job arrives.
+/// Returns the helper thread's next job, parking the thread until the event loop unparks it. The
+/// channel's blocking receive is avoided because it first yields the CPU, and a thread that has
+/// yielded waits for its next time slice even if a job arrives.
 fn next_job<Job>(jobs: &Receiver<Job>) -> Option<Job> {
     loop {
         match jobs.try_recv() {

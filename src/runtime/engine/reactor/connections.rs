@@ -18,7 +18,7 @@ use crate::runtime::measure::clock;
 
 /// The pause after an accept that failed for lack of descriptors or memory.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(10);
-/// The most pieces passed to one `sendmsg`. Further pieces take another call.
+/// The most buffers passed to one `sendmsg`. Any further queued buffers take another call.
 const SEND_PIECES_MAX: usize = 64;
 /// The size of the small iovec array that most sends use. It holds one frame with its payload, with
 /// room to spare.
@@ -57,8 +57,8 @@ pub(in crate::runtime::engine) struct Connection {
     /// Whether the last read did not fill its buffer, which means that the socket had no more data.
     pub(in crate::runtime::engine) is_drained: bool,
     pub(super) poll_in_flight: bool,
-    /// Whether the queued bytes are waiting for the end of the batch of events, rather than for the
-    /// socket.
+    /// Whether sending the queued bytes is postponed until the event loop has handled its current
+    /// batch of events, as opposed to waiting for room in the socket.
     pub(super) is_deferred: bool,
     /// Whether the app has called `close`. The connection then ends as soon as its queue is empty.
     pub(super) closes_when_sent: bool,
@@ -195,14 +195,14 @@ impl<B: Backend> Reactor<B> {
         id
     }
 
-    /// Starts to connect.
+    /// Starts connecting to `address`, and returns the id of the new connection.
     pub(super) fn open_to(&mut self, address: SocketAddr, now: MonotonicTime) -> ConnectionId {
         let stream = match socket::stream(address) {
             Ok(stream) => stream,
             Err(error) => {
                 self.connections_opened += 1;
-                // The id uses a slot that no connection has, since only the event below refers to
-                // it.
+                // No socket was created, so the id gets a slot number that no connection has. Only
+                // the `Closed` event refers to this id.
                 let id =
                     ConnectionId(self.connections_opened << CONNECTION_SLOT_BITS | NO_SLOT as u64);
                 self.tell(Event::Closed { connection: id, reason: CloseReason::Error(error) });
@@ -332,8 +332,8 @@ impl<B: Backend> Reactor<B> {
             self.finish_connection(id, CloseReason::Orderly);
             return;
         }
-        // For a closing connection, received bytes do not count as progress. Only the peer's
-        // reading does.
+        // While a connection is closing, received bytes do not reset its idle timeout. Only the
+        // peer's reading of the queued bytes does.
         if !connection.closes_when_sent {
             connection.last_progress = now;
         }
@@ -387,7 +387,8 @@ impl<B: Backend> Reactor<B> {
         }
     }
 
-    /// Flushes the connections in the order of their first deferred frames.
+    /// Sends the frames that were held back until the end of the batch of events. Connections are
+    /// served in the order in which each first queued such a frame.
     pub(super) fn flush_deferred(&mut self) {
         for index in 0..self.deferred_sends.len() {
             self.flush(self.deferred_sends[index]);

@@ -1,7 +1,7 @@
 //! Distributes accepted connections round robin among the event loops that listen on one address.
 //!
-//! The kernel picks a listener by a hash, which with few connections leaves some shards several and
-//! others none. The lock here is taken only to accept a connection, never to serve one.
+//! The kernel picks a listener by a hash, which with few connections gives some event loops several
+//! and others none. The lock here is taken only to accept a connection, never to serve one.
 
 use std::net::SocketAddr;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
@@ -24,7 +24,8 @@ fn queue() -> MutexGuard<'static, Vec<Member>> {
     QUEUE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A listening socket that has a place in the queue until it is dropped.
+/// An event loop's listening socket, which takes part in the round-robin distribution of accepted
+/// connections until it is dropped.
 pub(super) struct Listener {
     socket: OwnedFd,
     dealt: mpsc::Receiver<OwnedFd>,

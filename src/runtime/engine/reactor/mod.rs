@@ -97,10 +97,11 @@ pub(super) struct Reactor<B> {
     listeners: Vec<Listener>,
     connections: Vec<Option<Connection>>,
     connections_opened: u64,
-    /// Connections with frames that wait for the end of the batch.
+    /// The connections with outgoing frames that are sent once the current batch of events has been
+    /// handled.
     deferred_sends: Vec<ConnectionId>,
-    /// Connections whose next receive starts after the batch, when its frames have been dropped and
-    /// the read buffer can be reused.
+    /// The connections whose next receive starts only after the current batch of events. By then
+    /// the app has dropped their received frames, so the read buffer can be reused.
     deferred_receives: Vec<ConnectionId>,
     tls: Option<Tls>,
     placer: Option<FramePlacer>,

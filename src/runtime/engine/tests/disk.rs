@@ -1,4 +1,5 @@
-//! Tests of file I/O: every kind of sync on every route, reads, and their failures.
+//! Tests of file I/O: writes with every kind of sync on every route (asynchronous, on a helper
+//! thread, or inline), reads, and their failures.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -64,8 +65,8 @@ fn aligned(byte: u8, blocks: usize) -> Bytes {
     memory.slice(pad..pad + blocks * BLOCK_BYTES)
 }
 
-/// Submits `write` and returns its result, which arrives as an event or at once, depending on the
-/// route.
+/// Submits `write` and returns its result. An inline write returns it at once, and any other write
+/// delivers it as an event.
 fn write(host: &mut Host, write: Write) -> io::Result<()> {
     let (operation, route) = (write.operation, write.route);
     let at_once = host.call(move |_, io| io.submit_write(write));
@@ -236,8 +237,8 @@ pub(super) fn refuses_a_file_it_does_not_know(engine: Run) {
     assert!(host.finish().is_empty());
 }
 
-/// Submits one large write on each asynchronous route. The test expects to find both in the file
-/// afterwards.
+/// Submits one large write asynchronously and one through a helper thread. The test expects to find
+/// both in the file afterwards.
 fn submit_lasting_writes(io: &mut dyn crate::runtime::engine::Io, file: FileId) {
     for (number, route) in [(0, Route::Async), (1, Route::Helper)] {
         let data = aligned(number as u8 + 1, 64);

@@ -20,8 +20,8 @@ use super::{EngineError, Limits, LoopOptions};
 /// The signature of an engine's `run` function.
 type Run = fn(Remote, Limits, LoopOptions) -> Result<Remote, EngineError>;
 
-/// The limits for most tests. The idle limit is so high that only the tests of idling, which lower
-/// it, ever reach it.
+/// The connection limits for most tests. The timeout for a half-received frame is so long that it
+/// expires only in the tests that lower it.
 pub(super) const LIMITS: Limits =
     Limits { frame_bytes_max: 8 << 20, half_frame_idle_max: Duration::from_secs(600) };
 

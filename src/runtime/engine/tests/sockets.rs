@@ -406,7 +406,8 @@ pub(super) fn leaves_a_connection_idle_between_frames_alone(engine: Run) {
     assert!(host.finish().is_empty());
 }
 
-/// Without the limit, the kernel would grow the send buffer and accept the whole frame.
+/// Checks that the engine queues what a limited socket send buffer does not take. Without the
+/// limit, the kernel would grow the buffer and accept the whole frame.
 pub(super) fn queues_what_exceeds_a_limited_send_buffer(engine: Run) {
     let mut host = Host::start(engine);
     let (mut peer, connection) = host.peer();

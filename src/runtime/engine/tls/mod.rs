@@ -118,8 +118,9 @@ impl Tls {
     pub fn found_by(&self, host: &str, address: SocketAddr) {
         if let Ok(name @ ServerName::DnsName(_)) = ServerName::try_from(host.to_owned()) {
             let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
-            // Settings for one particular broker must not overwrite a known name, which the
-            // bootstrap connections to the same address rely on.
+            // If these settings are tied to one broker's host name (`server_name`), they must not
+            // overwrite the name already recorded for the address, because the bootstrap
+            // connections to that address are verified against it.
             if self.server_name.is_none() || !names.contains_key(&address) {
                 names.insert(address, name);
             }
@@ -150,7 +151,8 @@ impl Tls {
         match why {
             rustls::Error::InvalidMessage(_) => TlsError::None { address },
             rustls::Error::InvalidCertificate(why) => match why {
-                // A bad signature suggests another issuer with the name of a trusted one.
+                // A bad signature counts as untrusted, because it suggests that the issuer merely
+                // has the same name as a trusted authority.
                 CertificateError::UnknownIssuer | CertificateError::BadSignature => {
                     TlsError::Untrusted { address }
                 }

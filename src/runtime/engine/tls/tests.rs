@@ -51,8 +51,9 @@ impl Pki {
         files.split(' ').map(|file| read(file).unwrap()).collect()
     }
 
-    /// Performs handshakes, with TLS 1.2 and 1.3, with a server that has `chain` and the key of
-    /// `key`. Returns the error message, which is empty on success.
+    /// Connects with the client settings `tls` to a server that presents the certificates `chain`
+    /// and holds the private key of the certificate named `key`, once with TLS 1.2 and once with
+    /// 1.3. Returns the handshake's error message, which is empty on success.
     fn refusal_with(&self, chain: &str, key: &str, tls: &Tls) -> String {
         let [old, new] = [&version::TLS12, &version::TLS13].map(|version| {
             #[expect(deprecated, reason = "as the client does")]

@@ -7,8 +7,8 @@
 //! - an X.509 v1 certificate, or one marked as a CA's, that a trusted authority signed;
 //! - the host in the common name, if the certificate has no DNS subjectAltName.
 //!
-//! The last two need a chain without name constraints. Signatures and validity periods are always
-//! checked.
+//! The last two cases need a chain without name constraints. Signatures and validity periods are
+//! always checked.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! The `uring` engine: one io_uring per shard handles disk and socket operations, wake-ups and the
-//! deadline.
+//! The `uring` engine: each shard (an event-loop thread) has one io_uring, which handles its disk
+//! and socket operations, wake-ups and timeouts.
 //!
 //! The hot path takes no lock and allocates nothing. It makes one `io_uring_enter` per batch of
 //! events, which both submits and waits, and one send per connection. The loop sleeps in the kernel
@@ -106,8 +106,8 @@ impl Backend for Uring {
 
     #[inline]
     fn receive(&mut self, connection: &mut Connection) {
-        // `POLL_FIRST` needs Linux 5.19, as `coop_taskrun` does, so that flag shows that it is
-        // supported.
+        // `POLL_FIRST` needs Linux 5.19. So does `coop_taskrun`, so a kernel that granted
+        // `coop_taskrun` also supports `POLL_FIRST`.
         let polls_first = self.ring.flags().coop_taskrun && connection.is_drained;
         let (spare, spare_bytes) = connection.spare();
         let length = u32::try_from(spare_bytes).unwrap_or(u32::MAX);

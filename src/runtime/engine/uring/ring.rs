@@ -22,9 +22,9 @@ const NO_OPERATION: u64 = u64::MAX;
 const WATCH: u64 = u64::MAX - 1;
 /// The key from which timers are numbered. The keys of operations are far below it.
 const FIRST_TIMER: u64 = 1 << 62;
-/// The shortest wait that uses a separate timer, which later waits can reuse, instead of a timeout
-/// of its own. A timeout per wait would start and cancel a kernel timer each time, which can cost
-/// two exits from a virtual machine.
+/// The shortest wait for which a separate io_uring timer is set, which later waits can reuse,
+/// instead of passing a timeout to `io_uring_enter`. A timeout per wait would start and cancel a
+/// kernel timer each time, which can cost two exits from a virtual machine.
 const TIMER_MIN: Duration = Duration::from_millis(5);
 /// The longest duration of a timer. When an earlier deadline needs a new timer, the old one is not
 /// cancelled but left to expire, so this bounds how long it lingers.
@@ -359,7 +359,9 @@ mod tests {
             ring.push(poll(), operations.start(Operation::Accept { listener: 0 }));
         }
         ring.cancel_all(&mut operations).unwrap();
-        // Cancel-any, which old kernels reject, would have ended the foreign poll too.
+        // Check that the poll `FOREIGN`, which is not among `operations`, is still there to be
+        // cancelled. It would not be if `cancel_all` had used `IORING_ASYNC_CANCEL_ANY`, which old
+        // kernels reject.
         ring.push(opcode::AsyncCancel::new(FOREIGN).build(), FOREIGN + 1);
         let mut found = None;
         while !operations.is_idle() || found.is_none() {
@@ -384,7 +386,7 @@ mod tests {
         }
         assert_eq!(ring.timer_key, FIRST_TIMER + 1);
         let mut completions = Vec::new();
-        // An earlier deadline still ends the wait.
+        // A deadline that is earlier than the running timer must still end the wait.
         let near = clock::now().plus(2 * TIMER_MIN);
         while clock::now() < near {
             ring.wait_until(Some(near)).unwrap();

@@ -22,8 +22,9 @@ fn write_to(uring: &mut Reactor<Uring>, file: OwnedFd, data: Bytes, sync: Sync) 
     Write { operation: OPERATION, file, position: 1, data, sync, route: Route::Async }
 }
 
-/// Simulates the kernel's completion of a write of `abcdef` into a file of dots, with the results
-/// `wrote` and `synced`. Returns what the engine itself then wrote, or the errno that it reported.
+/// Simulates the completion of a write of `abcdef` into a file of dots, for which the kernel
+/// returned `wrote`, and `synced` for the linked sync. Returns the file's contents, which show only
+/// what the engine wrote afterwards to finish the write, or the errno that the engine reported.
 fn after_completion(wrote: i32, synced: Option<i32>) -> Result<String, Option<i32>> {
     let whole = after_completion_of("abcdef", Vec::new(), wrote, synced);
     assert_eq!(after_completion_of("ab", vec!["c".into(), "def".into()], wrote, synced), whole);
@@ -41,7 +42,8 @@ fn after_completion_of(
     let sync = if synced.is_some() { Sync::Fdatasync } else { Sync::Dsync };
     let write = write_to(&mut uring, file.reopen().unwrap().into(), data.into(), sync);
     assert!(uring.submit_vectored(write, more).is_none());
-    // The entries are dropped with their ring, before the kernel has seen them.
+    // Replace the ring, so that the queued write is dropped before the kernel sees it and the test
+    // can supply its results.
     uring.backend.ring = Ring::new(Idle::Sleep).unwrap();
     let keys = uring.backend.operations.keys().into_iter().rev();
     for (key, result) in keys.zip([wrote].into_iter().chain(synced)) {

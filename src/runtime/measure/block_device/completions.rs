@@ -55,7 +55,8 @@ fn completions(device: &Path) -> Option<u64> {
     counted.map(|(_, field)| field.parse::<u64>().ok()).sum()
 }
 
-/// Finds the device by its number. btrfs has an anonymous number, but its mount names a device.
+/// Returns the sysfs directory of the device that holds `directory`, found by its device number. On
+/// btrfs that number is anonymous, so the device that the mount names is used instead.
 fn device_of(sysfs: Sysfs<'_>, mounts: &str, directory: &Path) -> Option<PathBuf> {
     let number = fs::metadata(directory).ok()?.dev();
     sysfs
@@ -63,7 +64,8 @@ fn device_of(sysfs: Sysfs<'_>, mounts: &str, directory: &Path) -> Option<PathBuf
         .or_else(|| sysfs.by_source(&mount_of(mounts, &directory.canonicalize().ok()?)?.source))
 }
 
-/// Returns the directory that takes the writes of an overlay. A container cannot usually see it.
+/// Returns the upper directory of the overlayfs that `directory` is on, which takes its writes. A
+/// container cannot usually see that directory.
 fn upper_directory(mounts: &str, directory: &Path) -> Option<PathBuf> {
     let mount = mount_of(mounts, &directory.canonicalize().ok()?)?;
     let upper = mount.options.split(',').find_map(|option| option.strip_prefix("upperdir="));
@@ -100,7 +102,8 @@ mod tests {
         tree
     }
 
-    /// Reads the counters of the tree's own directory, as if `mount` described it.
+    /// Returns the count of completed requests below the fake sysfs `tree`, as if its directory
+    /// were mounted with the type, source and options in `mount`.
     fn count(tree: &TempDir, mount: &str) -> Option<u64> {
         let root = tree.path().canonicalize().unwrap();
         let mounts = format!(

@@ -40,7 +40,9 @@ impl Redundancy {
         Some(Redundancy { data, stored })
     }
 
-    /// Converts the devices' writes or written bytes to what an md array above them would count.
+    /// Scales a `count` of writes or written bytes, summed over the devices, down to the share that
+    /// is payload rather than mirror copies or parity. That is what an md array above the devices
+    /// would count.
     pub(crate) fn without_copies(self, count: u64) -> u64 {
         count.saturating_mul(self.data) / self.stored
     }
@@ -76,8 +78,9 @@ impl Sysfs<'_> {
         })
     }
 
-    /// The devices that queue and count the requests of `whole`: itself or, for an NVMe multipath
-    /// namespace `nvmeSnN`, its hidden paths `nvmeScCnN`.
+    /// Returns the devices that queue and count the requests of the unpartitioned device `whole`.
+    /// That is `whole` itself or, for an NVMe multipath namespace `nvmeSnN`, its hidden paths
+    /// `nvmeScCnN`.
     pub(crate) fn paths(self, whole: &Path) -> Vec<PathBuf> {
         let name = file_name(whole);
         let numbers = name.strip_prefix("nvme").and_then(|rest| rest.split_once('n'));
@@ -117,8 +120,8 @@ impl Sysfs<'_> {
         let whole = |name: &String| Some(whole_device(&self.by_name(name)?).0);
         let devices: BTreeSet<PathBuf> = names.iter().map(whole).collect::<Option<_>>()?;
         let profiles = entries(&own.join("allocation/data"));
-        // Redundancy is discounted only across several disks. Copies on two partitions of one disk
-        // all use that disk's bandwidth.
+        // Mirror copies and parity are subtracted from the write counts only if the file system
+        // spans several disks. Copies on two partitions of one disk all use that disk's bandwidth.
         let redundancy = profiles
             .iter()
             .find_map(|profile| Redundancy::of_btrfs(profile, names.len() as u64))
@@ -177,7 +180,8 @@ impl Sysfs<'_> {
     }
 }
 
-/// Returns whether each byte written to `whole` reaches exactly one member.
+/// Returns whether each byte written to the md or device-mapper device `whole` reaches exactly one
+/// of the devices below it.
 ///
 /// Only root can read a mapped device's table, so the answer is inferred. LVM builds its mirrors,
 /// pools and caches from several mapped devices, so a volume whose members are not mapped devices

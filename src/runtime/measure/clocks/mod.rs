@@ -1,7 +1,7 @@
-//! Offsets of other hosts' clocks from this one's, so that their timestamps can be compared.
+//! Offsets of other hosts' clocks from this host's clock, so that their timestamps can be compared.
 //!
 //! A remote clock is read between two readings of the local one, so the offset is known to within
-//! half the round trip. Clocks drift apart, so offsets are renewed while a cell runs.
+//! half the round trip. Clocks drift apart, so offsets are measured again while a benchmark runs.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use crate::kafka::types::{BrokerStamps, ClockId, MonotonicTime};
 
-/// The nanoseconds in which a clock is assumed to drift by one nanosecond. That is 100 ppm, the
-/// tolerance of a common oscillator.
+/// The elapsed time, in nanoseconds, over which a clock is assumed to drift by one nanosecond. That
+/// is 100 ppm, the tolerance of a common oscillator.
 const NS_PER_DRIFTED_NS: u128 = 10_000;
 /// The tolerance when two clocks measure the same duration: even while being slewed, they agree to
 /// one part in 1,000.
@@ -113,11 +113,12 @@ impl Clocks {
         self.aligned(own, stamps, (MonotonicTime::ZERO, MonotonicTime(u64::MAX)))
     }
 
-    /// Converts `stamps` like [`Clocks::told`], for a request that was `sent` and `acked` at these
-    /// local times.
+    /// Converts the brokers' timestamps of a produce request to this host's clock like
+    /// [`Clocks::told`], given the local times at which the request was `sent` and `acked`.
     ///
-    /// Where an offset would put an effect before its cause, all timestamps of that host move by
-    /// the least amount that restores the order. Stages on one clock keep their lengths.
+    /// Where a clock offset would put an effect before its cause, all timestamps of that host move
+    /// by the least amount that restores the order. Intervals between timestamps of one clock keep
+    /// their lengths.
     pub(crate) fn aligned(
         &self,
         own: ClockId,
@@ -182,8 +183,8 @@ pub(crate) fn set_back(at: MonotonicTime, ahead_ns: i64) -> MonotonicTime {
 #[derive(Clone, Copy)]
 struct Conversion {
     ahead_ns: i64,
-    /// The latest local time that a converted timestamp may have. It cuts off the excess of a
-    /// remote clock that runs faster.
+    /// The latest local time that a converted timestamp may have. Later ones, which a remote clock
+    /// that runs fast can produce, are clamped to it.
     latest: MonotonicTime,
 }
 
@@ -192,9 +193,9 @@ impl Conversion {
         Conversion { ahead_ns, latest: MonotonicTime(u64::MAX) }
     }
 
-    /// Returns the conversion closest to `ahead_ns` that puts the remote span `first` to `last`
-    /// within the local bounds `earliest` to `latest`. Returns `None` if the span is incomplete or
-    /// too long to fit.
+    /// Returns the conversion whose clock offset is closest to `ahead_ns` and that puts the remote
+    /// times `first` to `last` within the local bounds `earliest` to `latest`. Returns `None` if a
+    /// remote time is missing, or the span is too long to fit.
     fn within(
         ahead_ns: i64,
         (first, last): (MonotonicTime, MonotonicTime),
@@ -244,7 +245,8 @@ impl ClockHistory {
         entries.range(first..=last).map(|(_, sighting)| *sighting).collect()
     }
 
-    /// The offset when `clock` showed `at`; `None` for this host's clock and unknown ones.
+    /// Returns how many nanoseconds `clock` was ahead of this host's clock when it showed `at`.
+    /// Returns `None` for this host's own clock and for unknown clocks.
     pub(crate) fn ahead_ns(&self, clock: ClockId, at: MonotonicTime) -> Option<i64> {
         self.during(clock, at, Duration::ZERO).first().map(|sighting| sighting.ahead_ns)
     }

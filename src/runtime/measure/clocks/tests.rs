@@ -12,7 +12,8 @@ fn sighting(clock: ClockId, ahead_ns: i64, round_trip_ns: u64) -> Sighting {
     Sighting { clock, ahead_ns, round_trip_ns }
 }
 
-/// Clocks whose offsets have the given errors.
+/// Returns the offsets of the leader's and the follower's clocks, wrong by the given numbers of
+/// nanoseconds.
 fn clocks(leader_error_ns: i64, follower_error_ns: i64) -> Clocks {
     Clocks::new([
         sighting(LEADERS, 7_000, 90),

@@ -1,4 +1,5 @@
-//! Histograms of how long frames were held back, with a precision of 0.4 %.
+//! Histograms of how long frames were really held back to emulate network delay, with a precision
+//! of 0.4 %.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -26,8 +27,8 @@ fn middle_ns(bucket: usize) -> u64 {
     (((bucket - (shift << FRACTION_BITS)) as u64) << shift) + (1 << shift) / 2
 }
 
-/// The number of one link's frames in each histogram bucket of the time for which they were
-/// delayed.
+/// A histogram of how long one emulated network link held its frames back, as a count of frames per
+/// bucket.
 #[derive(Debug)]
 pub(super) struct Counters(Box<[AtomicU64]>);
 
@@ -43,8 +44,8 @@ impl Counters {
     }
 }
 
-/// The number of frames for each configured round trip and histogram bucket of the time for which
-/// they were really delayed. The text form is a list of words, each
+/// Histograms of how long frames were really held back to emulate network delay, one for each
+/// configured round trip. The text form is a list of words, each
 /// `ROUND_TRIP_NS:BUCKET:FRAMES[/controller]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Holds(BTreeMap<(Asked, usize), u64>);
@@ -76,8 +77,8 @@ impl Holds {
         }
     }
 
-    /// Returns the frames counted since the snapshot `earlier`, or all of them if their process has
-    /// restarted since.
+    /// Returns the frame counts added since the snapshot `earlier`. If a count has fallen, the
+    /// process has restarted since, and all its counts are returned.
     pub(crate) fn since(mut self, earlier: &Holds) -> Holds {
         if earlier.0.iter().all(|(key, frames)| self.0.get(key) >= Some(frames)) {
             self.0.iter_mut().for_each(|(key, frames)| *frames -= earlier.0.get(key).unwrap_or(&0));

@@ -42,8 +42,8 @@ const STEP_LAST_NS: u64 = 250;
 
 static LINKS: Mutex<BTreeMap<SocketAddr, Arc<Link>>> = Mutex::new(BTreeMap::new());
 
-/// The workload key that sets a link's round trip. The achieved delay is checked separately for
-/// each key, on its own links.
+/// The workload setting that gives a link its added round trip: the one between zones, or the one
+/// to the controller. The delay that was achieved is checked separately for each setting's links.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Setting {
     #[default]
@@ -52,8 +52,8 @@ pub(crate) enum Setting {
 }
 
 impl Setting {
-    /// Returns the suffix that marks this setting in the text form of a route or of a count of
-    /// frames.
+    /// Returns the suffix (`/controller` or none) that names this setting wherever a peer's delay,
+    /// or a count of delayed frames, is written as text.
     fn suffix(self) -> &'static str {
         match self {
             Setting::ZoneRtt => "",
@@ -67,7 +67,7 @@ impl Setting {
     }
 }
 
-/// The round trip that is added to a path.
+/// The round-trip time that is added to the network path between two peers, with its jitter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Delay {
     pub(crate) round_trip: Duration,
@@ -129,7 +129,8 @@ pub(crate) struct Hold {
 #[derive(Debug, Default)]
 pub(crate) struct Link {
     delay: Delay,
-    /// The seed of the jitter, which is renewed whenever a frame finds the link empty.
+    /// The seed of the jitter, which is renewed whenever a frame is sent while the link holds no
+    /// other frame back.
     seed: AtomicU64,
     /// When the last frame that is being held back is due, in nanoseconds of the monotonic clock.
     busy_until_ns: AtomicU64,
@@ -173,8 +174,8 @@ impl Link {
         let Some(period) = now.0.checked_div(span) else { return 0 };
         let mut seed = self.seed.load(Relaxed);
         if now.0 >= self.busy_until_ns.load(Relaxed) {
-            // Reseed when the link is empty. Otherwise a peer that waits for each response would
-            // send most of its frames while the delay is low.
+            // Reseed the jitter when the link holds no frame back. Otherwise a peer that waits for
+            // each response would send most of its frames while the delay is low.
             seed = mix(seed ^ now.0);
             self.seed.store(seed, Relaxed);
         }
@@ -219,13 +220,14 @@ fn mix(seed: u64) -> u64 {
     mixed ^ (mixed >> 31)
 }
 
-/// A guard for routes in this process's table, which are removed when it is dropped.
+/// A guard for the network delays that were added to this process's table of peers. Dropping it
+/// removes them.
 #[derive(Debug, Default)]
 pub(crate) struct Installed(Vec<(SocketAddr, Arc<Link>)>);
 
 impl Installed {
-    /// Installs the routes for event loops that start from now on. Routes without a delay are left
-    /// out.
+    /// Adds the network delay of each of `routes` to this process's table of peers, for event loops
+    /// that start from now on. Routes without a delay are left out.
     pub(crate) fn new(routes: &[Route]) -> Installed {
         let delayed = routes.iter().filter(|route| !route.delay.round_trip.is_zero());
         let own: Vec<_> =

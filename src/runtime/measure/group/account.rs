@@ -1,5 +1,5 @@
-//! Summarises the rebalances of a whole repeat: each event's cost, whether the delivery guarantees
-//! held, and the cost of the rebalance rounds.
+//! Summarises a consumer group's rebalances over one repeat of a benchmark: what each injected
+//! event cost, whether records were duplicated or skipped, and the cost of the rebalance rounds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,12 +24,13 @@ pub struct Happening {
     pub away: Vec<(u32, u64)>,
 }
 
-/// What one event cost.
+/// What one injected event, such as a member's leaving, cost the consumer group in pauses,
+/// rebalance rounds and traffic.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Cost {
     /// The kind of event.
     pub kind: String,
-    /// The period in which its effects are measured.
+    /// The period in which the event's effects are measured.
     pub window: Window,
     /// Each partition's pause, by partition index.
     pub felt: Vec<PartitionPause>,
@@ -39,7 +40,8 @@ pub struct Cost {
     pub quiet_ns: Vec<u64>,
     /// The number of generations whose assignments were applied.
     pub rounds: u64,
-    /// The number of members that applied the assignment of the last of those generations.
+    /// The number of members that applied the assignment of the last group generation in the
+    /// event's window.
     pub members: u64,
     /// The number of times that a partition moved from a member that stayed in the group to another
     /// member.

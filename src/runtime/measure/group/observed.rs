@@ -29,8 +29,9 @@ pub enum Sight {
     Stopped {
         /// The partition index.
         partition: u32,
-        /// Whether the partition was revoked or released for a rejoin. False if the member is
-        /// leaving the group or has lost its place in it.
+        /// Whether the member stopped because the partition was revoked, or because it released the
+        /// partition to rejoin the group. False if the member is leaving the group or has lost its
+        /// membership.
         is_revoked: bool,
     },
     /// The member applied an assignment.

@@ -1,5 +1,5 @@
-//! One partition over a repeat: its owners, and the gaps in which records were available but not
-//! read.
+//! How a consumer group read one partition during one repeat of a benchmark: which members owned
+//! it, and the gaps in which records were available but not read.
 
 use super::observed::{Observed, Sight};
 
@@ -14,7 +14,8 @@ pub struct Tenure {
     pub from_ns: u64,
     /// When the member stopped reading; `u64::MAX` if it never did.
     pub until_ns: u64,
-    /// Whether the partition was revoked or released for a rejoin.
+    /// Whether the ownership ended because the partition was revoked, or because the member
+    /// released it to rejoin the group.
     pub is_revoked: bool,
 }
 
@@ -53,8 +54,8 @@ pub struct Reading {
     /// The number of repeated processings of records. A record that was processed three times
     /// counts twice.
     pub duplicates: u64,
-    /// Records that a member processed after another had begun the partition under a later
-    /// generation.
+    /// The number of records that a member processed after another member had started reading the
+    /// partition under a later group generation.
     pub double_processed: u64,
     /// The highest offset that was acknowledged as committed.
     pub committed: i64,
@@ -123,8 +124,8 @@ impl Reading {
                     self.double_processed += (batch.to - batch.from).unsigned_abs();
                 }
                 if new {
-                    // If the time of the commit is unknown, the intended send time is its lower
-                    // bound.
+                    // If the time at which the batch became readable is unknown, its intended send
+                    // time serves as a lower bound.
                     let visible_ns = batch.visible_ns.unwrap_or(batch.due_ns);
                     let from_ns = visible_ns.max(self.last_read_ns);
                     if at_ns > from_ns {

@@ -1,9 +1,10 @@
-//! The time window of one group event, and the pauses of each partition in it.
+//! The time window of one event in a consumer group, such as a member's leaving, and how long the
+//! reading of each partition paused in it.
 
 use super::PAUSE_NOTED_NS;
 use super::reading::{Gap, Reading};
 
-/// How a partition's ownership changed in a window.
+/// How a partition's ownership changed during the rebalance that followed a group event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Class {
     /// The partition's owner never stopped reading it.
@@ -70,7 +71,8 @@ impl Window {
         }
     }
 
-    /// How often the partition was revoked.
+    /// Returns how often, within this window, the partition that `reading` describes was revoked
+    /// from its owner.
     pub fn revocations(&self, reading: &Reading) -> u64 {
         let ends_here = |until_ns| (self.from_ns..self.until_ns).contains(&until_ns);
         let revoked = reading.tenures.iter().filter(|one| one.is_revoked);
@@ -110,7 +112,8 @@ impl Window {
     }
 }
 
-/// How long within `window` every partition was in a pause above [`PAUSE_NOTED_NS`].
+/// Returns the nanoseconds within `window` in which the reading of all partitions was paused at
+/// once. Only pauses longer than [`PAUSE_NOTED_NS`] count.
 pub fn stopped_world_ns(window: &Window, readings: &[Reading]) -> u64 {
     let is_noted = |gap: &&Gap| gap.length_ns() > PAUSE_NOTED_NS;
     let noted = readings.iter().flat_map(|reading| reading.gaps.iter().filter(is_noted));

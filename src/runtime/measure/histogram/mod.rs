@@ -42,7 +42,8 @@ const HEADER_BYTES: usize = 40;
 /// decompression.
 const COUNTS_BYTES_MAX: u64 = 1 << 20;
 
-/// Ticks per halving of the distance to 100 % in an `.hgrm`, as HdrHistogram's own tools use.
+/// The number of rows that an `.hgrm` file has for each halving of the distance to the 100th
+/// percentile, as in HdrHistogram's own tools.
 const HGRM_TICKS_PER_HALF_DISTANCE: u32 = 5;
 
 /// A reportable percentile, and the number of samples that it requires.
@@ -52,8 +53,8 @@ pub struct Percentile {
     pub name: &'static str,
     /// The percentile as a fraction, such as 0.999.
     pub quantile: f64,
-    /// The fewest independent events for which this percentile is reported, chosen so that ten of
-    /// them lie above it (spec/measurement.md M15).
+    /// The fewest independent events (all records of one batch count as one) for which this
+    /// percentile is reported, chosen so that ten of them lie above it (spec/measurement.md M15).
     pub samples_min: u64,
 }
 
@@ -162,9 +163,9 @@ impl LatencyHistogram {
         self.event_count += u64::from(count > 0);
     }
 
-    /// Counts the time from when each record of a batch was due until `to`, as one event. A record
-    /// that was due after `to` yields no sample, and is counted as a clock anomaly instead
-    /// (spec/measurement.md M7).
+    /// Records the latency of each record of a batch, from its intended send time in `dues` until
+    /// `to`. The batch counts as one independent event. A record that was due after `to` yields no
+    /// sample, and is counted as a clock anomaly instead (spec/measurement.md M7).
     pub fn record_batch(
         &mut self,
         dues: impl Iterator<Item = (MonotonicTime, u64)>,

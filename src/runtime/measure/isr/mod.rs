@@ -237,7 +237,8 @@ intervals! {
 }
 
 impl IsrEvent {
-    /// Returns the event's earliest timestamp, not counting the detection that led to a change.
+    /// Returns when the event began, in nanoseconds. An ISR change begins when the leader submitted
+    /// its proposal, not when it detected the need for it.
     pub fn began_ns(&self) -> u64 {
         match self.kind {
             IsrEventKind::Led { known_ns, .. } => known_ns,
@@ -248,8 +249,8 @@ impl IsrEvent {
         }
     }
 
-    /// Returns the event's latest timestamp, not counting the advance of the high watermark that
-    /// follows a change.
+    /// Returns the event's latest timestamp, in nanoseconds. An ISR change ends when its proposal
+    /// was settled, not when the high watermark advanced afterwards.
     pub fn ended_ns(&self) -> u64 {
         let instants = match self.kind {
             IsrEventKind::Led { known_ns, first_append_ns, first_commit_ns } => {

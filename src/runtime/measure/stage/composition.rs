@@ -48,7 +48,8 @@ pub struct Band {
     pub to_ns: u64,
     /// The number of records in the band, at least 1.
     pub count: u64,
-    /// Mean of each stage that took any time, in path order; they add up to the mean latency.
+    /// The mean nanoseconds that the records spent in each stage that took any time, in the order
+    /// in which a request passes the stages. The means add up to the mean latency.
     pub mean_ns: Vec<(Stage, f64)>,
 }
 
@@ -58,8 +59,9 @@ impl Composition {
         Composition { buckets: vec![Bucket::default(); BUCKET_COUNT] }
     }
 
-    /// Counts the records of one batch: `lags` are their own [`Stage::ScheduleLag`]s and how many
-    /// records have each, `gaps` has the stages they share.
+    /// Counts the records of one batch. `lags` yields pairs of a [`Stage::ScheduleLag`] (the wait
+    /// to be sent, in nanoseconds) and the number of records that had it. `gaps` has the lengths of
+    /// the later stages, which all of the records share.
     pub fn record(&mut self, gaps: &Gaps, lags: impl Iterator<Item = (u64, u64)>) {
         self.record_lingered(gaps, lags, u64::MAX);
     }
@@ -101,7 +103,8 @@ impl Composition {
         }
     }
 
-    /// Moves `total_ns`, already recorded for records of `latency_ns`, to another stage.
+    /// Moves `total_ns` of already recorded time from the stage `from` to the stage `to`, in the
+    /// bucket of the records whose latency was `latency_ns`.
     pub(super) fn reassign(&mut self, latency_ns: u64, from: Stage, to: Stage, total_ns: u64) {
         let stage_ns = &mut self.buckets[index_of(latency_ns)].stage_ns;
         stage_ns[from as usize] -= total_ns;

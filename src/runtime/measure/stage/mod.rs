@@ -23,8 +23,9 @@ macro_rules! stages {
         }
 
         impl Stage {
-            /// All stages: first those of a [`Gaps::path`], in its order, and then the two that are
-            /// split off those afterwards: the event loop stall and the linger.
+            /// All stages. First come those of a [`Gaps::path`], in the order in which a batch
+            /// passes them. Last come `EventLoopStall` and `Linger`, whose time is taken out of
+            /// other stages afterwards.
             pub const ALL: [Stage; Stage::COUNT] = [$(Stage::$variant,)*];
             /// The number of stages.
             pub const COUNT: usize = [$($name,)*].len();
@@ -72,9 +73,10 @@ stages! {
     /// From when the batch was durable on the follower until the leader read its acknowledgement.
     AcknowledgeTransfer = "acknowledge_transfer",
         "the follower's next fetch, its acknowledgement, crossed to the leader";
-    /// From when the leader sent the batch to the follower until it read the acknowledgement. This
-    /// replaces the four stages above if the follower's own timestamps are unknown, as when it has
-    /// another host's clock.
+    /// From when the leader sent the batch to the follower until it read the follower's
+    /// acknowledgement. This replaces `FetchTransfer`, `FollowerAppend`, `FollowerSync` and
+    /// `AcknowledgeTransfer` if the follower's own timestamps are unknown, as when it has another
+    /// host's clock.
     FollowerRound = "follower_round", "the follower had the batch and acknowledged it";
     /// From the follower's acknowledgement, or without followers from the leader's sync, until the
     /// high watermark passed the batch.
@@ -89,8 +91,9 @@ stages! {
     /// broker's event loop was stalled.
     EventLoopStall = "event_loop_stall",
         "a request or response waited unread while a broker's event loop was stalled";
-    /// From the record's intended send time until its batch was closed, if the load lingers. The
-    /// schedule lag then begins when the batch is closed.
+    /// From the record's intended send time until its batch was closed to further records, if the
+    /// load generator waits for batches to fill (`linger.ms`). The `ScheduleLag` stage then begins
+    /// when the batch is closed.
     Linger = "linger", "the record waited for its batch to fill (linger.ms)";
 }
 
@@ -254,7 +257,7 @@ pub struct StageHistograms {
     /// The sum of each record's stages. It must agree with the acknowledgement latency of the same
     /// records, which is computed without the broker's timestamps.
     pub sum: LatencyHistogram,
-    /// What records of about the same latency spent in each stage.
+    /// The records grouped by total latency, with the time that each group spent in each stage.
     pub composition: Composition,
     /// The number of batches whose timestamps were out of order.
     pub anomaly_count: u64,
@@ -282,8 +285,9 @@ impl StageHistograms {
         self.stages.iter_mut().chain([&mut self.sum]).for_each(LatencyHistogram::pack);
     }
 
-    /// Counts the records of one batch that were due at `dues` and sent at `sent`: each has a
-    /// [`Stage::ScheduleLag`] of its own, and shares the other stages of `gaps`.
+    /// Counts the stages of the records of one batch, whose intended send times are `dues` and
+    /// which was sent at `sent`. Each record has its own [`Stage::ScheduleLag`] (the wait to be
+    /// sent), and all share the later stages in `gaps`.
     pub fn record(&mut self, gaps: Result<Gaps, NoGaps>, dues: &Dues, sent: MonotonicTime) {
         self.record_batch(gaps, dues, None, sent);
     }

@@ -1,8 +1,8 @@
 //! Splits [`Stage::EventLoopStall`] off the stages in which a frame travels to a broker (the
 //! *transfers*).
 //!
-//! Brokers report their event loop stalls only after the cell, so the batches with a slow transfer
-//! are kept until then.
+//! Brokers report their event loop stalls only after the load has ended, so the batches with a slow
+//! transfer are kept until then.
 
 use std::iter::once;
 
@@ -26,8 +26,8 @@ const KEPT_BYTES_PER_DOUBLING: usize = 8 << 20;
 /// stalls are known.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Transfers {
-    /// One histogram for each of [`TRANSFERS`] and one for the stall, over the batches that are not
-    /// kept. Empty once stalls have been split off.
+    /// The histograms of the batches that were too fast to be kept individually: one for each stage
+    /// in [`TRANSFERS`], and one for the event loop stall. Empty once `split_off_stalls` has run.
     histograms: Vec<LatencyHistogram>,
     slow: Chunked<SlowBatch>,
     kept_bytes: usize,
@@ -51,7 +51,8 @@ impl Transfers {
     pub(super) fn merge(&mut self, other: Transfers) {
         self.histograms.iter_mut().zip(&other.histograms).for_each(|(own, other)| own.merge(other));
         self.slow.append(other.slow);
-        // Use the higher of the two thresholds, since only above it have both sides kept every
+        // `kept_bytes` determines the threshold from which a transfer counts as slow. Use the
+        // higher of the two merged thresholds, since only above it have both threads kept every
         // batch.
         self.kept_bytes = self.kept_bytes.max(other.kept_bytes);
     }
@@ -97,10 +98,12 @@ impl Transfers {
 }
 
 impl StageHistograms {
-    /// Moves the time that transfers spent in event loop stalls to [`Stage::EventLoopStall`]. Call
-    /// it once, after the last batch, with `reads` converted to the load generator's clock.
+    /// Moves the time that frames on their way to a broker spent in stalls of its event loop to
+    /// [`Stage::EventLoopStall`]. Call it once, after the last batch, with `reads` converted to the
+    /// load generator's clock.
     ///
-    /// Returns the length in nanoseconds from which all transfers were examined.
+    /// Returns a length in nanoseconds. Every transfer at least that long was compared with the
+    /// stalls, and shorter ones may not have been.
     pub(crate) fn split_off_stalls(&mut self, mut reads: Vec<StalledRead>) -> u64 {
         reads.sort_unstable();
         reads.dedup();

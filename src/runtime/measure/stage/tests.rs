@@ -183,7 +183,8 @@ fn only_a_stall_of_the_reading_loop_is_split_off_a_transfer() {
         stall(trace.broker.follower_received.0, 4),
         // This stall began before the request was sent.
         stall(trace.broker.received.0, 15),
-        // This stall belongs to another event loop, since its read time matches no frame.
+        // No timestamp of the batch equals the time of this stalled read, so it stands for another
+        // event loop's stall and must be ignored.
         stall(trace.broker.follower_acknowledged.0 + 1, 5),
     ]);
     let band = histograms.composition.band(0.0, 1.0).unwrap();

@@ -67,7 +67,8 @@ causes! {
 }
 
 impl Cause {
-    /// Whether a broker is stopped or waits in the kernel, so that more CPUs would not help it.
+    /// Whether this cause means that a broker is stopped or waits in the kernel, so that more CPUs
+    /// would not help it.
     pub(crate) fn blocks_broker(self) -> bool {
         matches!(
             self,

@@ -19,15 +19,15 @@ use crate::kafka::types::{BrokerId, MonotonicTime};
 use crate::runtime::measure::dues::Dues;
 use crate::runtime::measure::stage::{Gaps, Stage};
 
-/// The number of worst stalls of a repeat that are kept to find their causes. Of the other stalls,
-/// a sample of at most the same size is kept.
+/// The number of worst stalls of one repeat of a benchmark that are kept to find their causes. Of
+/// the remaining stalls, a sample of at most this many is kept too.
 const KEPT: usize = 2_000;
 /// The shortest delay, in nanoseconds, for which the state of the brokers' threads and disks is
 /// sampled. Shorter delays end before a sample can be taken.
 pub(crate) const SAMPLED_MIN_NS: u64 = 10_000_000;
-/// The delay beyond the median, in nanoseconds, from which a batch is late if the load has no
-/// latency limit. A batch that takes `NOTABLE_MEDIANS` times the median is late too, and one below
-/// `MEDIANS_MIN` times the median never is. The two values here are conventions.
+/// The delay beyond the median latency, in nanoseconds, from which a batch is late if the load has
+/// no latency limit. A batch that takes `NOTABLE_MEDIANS` times the median is late too, and one
+/// below `MEDIANS_MIN` times the median never is. This value and `NOTABLE_MEDIANS` are conventions.
 const NOTABLE_DELAY_NS: u64 = 1_000_000;
 const NOTABLE_MEDIANS: u64 = 10;
 /// The lowest threshold for a late batch, as a multiple of the median. A batch may have to wait for
@@ -47,7 +47,8 @@ fn threshold_ns(median_ns: u64, limit_ns: Option<u64>) -> u64 {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Episode {
     pub(crate) span_ns: Range<u64>,
-    /// The wait of the stall's slowest record, not counting its linger.
+    /// The period in which the stall's slowest record waited for its acknowledgement, without the
+    /// time that it lingered for its batch to fill.
     pub(crate) worst_ns: Range<u64>,
     pub(crate) records: u64,
     pub(crate) hold: Hold,
@@ -56,7 +57,8 @@ pub(crate) struct Episode {
     pub(crate) driver_ns: u64,
 }
 
-/// The longest time that a batch spent in one stage after it was sent.
+/// The stage of a request (such as the leader's sync) in which a batch spent the longest time after
+/// it was sent, and that time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Hold {
     /// The stage, or `None` if the batch has no stage timestamps. The length is then that of the
@@ -98,20 +100,22 @@ impl Episode {
     }
 }
 
-/// The stalls of one thread, or of all.
+/// The stalls that one thread of the load generator found, or those of all its threads merged.
 #[derive(Debug, Default)]
 pub(crate) struct Episodes {
     /// The worst stalls, in order of time.
     pub(crate) kept: Vec<Episode>,
     pub(crate) dropped: u64,
     dropped_records: u64,
-    /// An evenly spaced sample of the stalls that were dropped from `kept`. Once the thread has
-    /// finished, each one's record count is scaled up to the records that it stands for.
+    /// An evenly spaced sample of the stalls that were not bad enough for `kept`. Once the load
+    /// generator's thread has finished, their record counts are scaled up so that they add up to
+    /// the records of all dropped stalls.
     pub(crate) lesser: Vec<Episode>,
     thinning: Thinning,
     pub(crate) median_ns: u64,
     pub(crate) threshold_ns: u64,
-    /// A sample of all records, late or not, from each finished thread.
+    /// From each finished thread of the load generator, a sample of the wait times of all its
+    /// records, late or not.
     pub(crate) records: Vec<RecordSample>,
 }
 
@@ -162,18 +166,20 @@ struct Signal {
     had_late_batch: AtomicBool,
 }
 
-/// The stall finders of one benchmark cell, one for each thread of the load generator. Each takes
-/// the locks only when it starts and when it finishes.
+/// The stall finders of one benchmark cell (one combination of workload settings), one for each
+/// thread of the load generator. Each takes the locks only when it starts and when it finishes.
 #[derive(Debug, Default)]
 pub(crate) struct Finders {
-    /// Each finder's signal, with the id of its thread.
+    /// For each thread of the load generator, its thread id and the flags through which it signals
+    /// a stall.
     signals: Mutex<Vec<(Option<u32>, Arc<Signal>)>>,
     finished: Mutex<Vec<Episodes>>,
     limit_ns: Option<u64>,
 }
 
 impl Finders {
-    /// Creates the set for one cell. `limit` is the highest latency that the user accepts, if any.
+    /// Creates an empty set of stall finders. `limit` is the highest latency that the user accepts,
+    /// if any.
     pub(crate) fn new(limit: Option<Duration>) -> Finders {
         Finders { limit_ns: limit.map(|limit| limit.as_nanos() as u64), ..Finders::default() }
     }
@@ -301,8 +307,8 @@ impl Finder {
     /// Records that the wait of a measured batch has ended, and adds it to the stalls if it was
     /// late.
     ///
-    /// The batch lingered until `closed`. `request` runs from its first attempt to its
-    /// acknowledgement, its failure or the end of the cell.
+    /// The batch waited for more records until `closed`. `request` runs from its first send to its
+    /// acknowledgement, its failure or the end of the measurement.
     pub(crate) fn ended(
         &mut self,
         dues: &Dues,
@@ -367,8 +373,8 @@ mod tests {
         MonotonicTime(ms * MS)
     }
 
-    /// Returns a finder that has seen many batches of `median_ms`, and then one batch of two
-    /// records for each of `waits`.
+    /// Returns a stall finder that has seen many batches with a latency of `median_ms`, and then
+    /// one batch of two records for each (start, end) pair in `waits`.
     fn finder(all: &Arc<Finders>, median_ms: u64, waits: &[(u64, u64)]) -> Finder {
         let mut finder = all.register();
         (0..1000).for_each(|_| finder.served(at(0), at(median_ms)));

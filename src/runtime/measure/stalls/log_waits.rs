@@ -17,9 +17,9 @@ use crate::runtime::measure::storage::{Awaited, LogWait};
 /// space, converted to the load generator's clock.
 pub(crate) type LogWaits = BTreeMap<BrokerId, Vec<LogWait>>;
 
-/// Returns the cause and the broker, if that broker's logs were waiting for a segment, or for
-/// journal space, during at least half of the wait of the stall's slowest record. Followers count
-/// only under `acks=all`.
+/// Blames a stall on a broker whose logs were waiting for a segment, or for journal space, during
+/// at least half of the wait of the stall's slowest record. Returns that cause and the broker, or
+/// `None` if no broker qualifies. Followers are considered only under `acks=all`.
 pub(crate) fn explain(
     episode: &Episode,
     acks: Acks,

@@ -3,9 +3,9 @@
 //!
 //! Each thread of the load generator has a [`finder`], which groups its late batches and signals
 //! when a response is overdue. Meanwhile `machine::stall_sampler` takes [`sample`]s of the brokers'
-//! threads and devices, and notes when the whole machine pauses. After the cell, [`attribution`]
-//! names each stall's [`cause`] from those samples and from the [`log_waits`] that the brokers
-//! report.
+//! threads and devices, and notes when the whole machine pauses. After the load has ended,
+//! [`attribution`] names each stall's [`cause`] from those samples and from the [`log_waits`] that
+//! the brokers report.
 
 pub(crate) mod attribution;
 pub(crate) mod cause;

@@ -17,7 +17,8 @@ pub(crate) struct Sample {
     pub(crate) dirty_bytes: Option<u64>,
     /// Whether the machine has hardly any memory available.
     pub(crate) is_memory_low: bool,
-    /// The sampled processes, which are the same and in the same order in all samples of a cell.
+    /// The sampled processes. All samples of one benchmark measurement list the same processes in
+    /// the same order.
     pub(crate) processes: Vec<Process>,
 }
 

@@ -7,8 +7,8 @@ pub(crate) struct Thinning {
 }
 
 impl Thinning {
-    /// Adds `item` to `kept` if it falls on the current sampling step. Once `kept` holds `most`
-    /// items, every other one is dropped and the step doubles.
+    /// Adds every n-th offered `item` to `kept`, where n starts at 1. Once `kept` holds `most`
+    /// items, every second one is dropped and n doubles.
     pub(crate) fn offer<T>(&mut self, item: T, kept: &mut Vec<T>, most: usize) {
         if self.offered.trailing_zeros() >= self.halvings {
             kept.push(item);

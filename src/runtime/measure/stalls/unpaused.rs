@@ -21,8 +21,8 @@ const SIGNIFICANT_BITS: u32 = 8;
 /// 2^64 divided by the golden ratio. Its multiples are spread evenly over the range of `u64`.
 const GOLDEN: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// A sample of one record in `stride`, on average. Each entry runs from the record's intended send
-/// time to the end of its wait.
+/// A sample of the latencies of one record in every `stride`, on average. Each entry is the period
+/// from the record's intended send time until it was acknowledged or given up.
 #[derive(Debug)]
 pub(crate) struct RecordSample {
     waits_ns: Vec<Range<u64>>,

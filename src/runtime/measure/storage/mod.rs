@@ -12,11 +12,12 @@ use self::stalls::StalledRead;
 use super::clock;
 use crate::kafka::types::{LogLayout, MonotonicTime, Preparation};
 
-/// The most marks (timed rolls, checkpoints and deletions), waits and flushes that are kept, of
-/// each kind. Older ones are dropped, but stay in the counters.
+/// The most entries in each of three lists: the times of segment rolls, checkpoints and deletions;
+/// the logs' waits for a segment or for journal space; and background flushes. Older entries are
+/// dropped, but stay in the counters.
 const MARKS_MAX: usize = 1 << 14;
-/// The most recorded socket reads that closely followed a stall of their event loop. Older ones are
-/// dropped.
+/// The most entries in the list of socket reads that closely followed a stall of their event loop.
+/// Older entries are dropped.
 const STALLED_READS_MAX: usize = 1 << 16;
 /// The shortest background job, in nanoseconds, that is recorded as a flush. Even a disk of 13 GB/s
 /// takes this long to flush a segment of 64 MiB.
@@ -178,7 +179,8 @@ impl StorageCounters {
         push_bounded(&self.marks, (clock::now(), counter), MARKS_MAX);
     }
 
-    /// Notes a wait that ends now.
+    /// Records that a log waited for `awaited` (a segment, or journal space) from `since` until
+    /// now.
     pub(crate) fn waited(&self, awaited: Awaited, since: MonotonicTime) {
         let wait = LogWait { awaited, from_ns: since.0, until_ns: clock::now().0 };
         push_bounded(&self.waits, wait, MARKS_MAX);
@@ -202,7 +204,8 @@ impl StorageCounters {
         push_bounded(&self.stalled_reads, read, STALLED_READS_MAX);
     }
 
-    /// All counters, and the events from `since` on.
+    /// Returns a report of all storage counters, and of the timed events (such as segment rolls,
+    /// waits and flushes) from `since` on.
     pub(crate) fn report(
         &self,
         since: MonotonicTime,

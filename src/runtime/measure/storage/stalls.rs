@@ -1,8 +1,9 @@
 //! Detects stalls of an event loop: iterations so long that frames waited unread.
 //!
-//! A frame's trace holds the time at which it was read, to the nanosecond. Recording the same times
-//! for the first reads after a stall identifies the frames that this loop delayed, without any
-//! additional bytes per request.
+//! The stage timestamps of a batch include the time at which each of its frames was read, to the
+//! nanosecond. The times of the first socket reads after a stall are recorded here, so that
+//! matching the two identifies the batches that this loop delayed, without any additional bytes per
+//! request.
 //!
 //! Hot path: two clock readings per iteration; a lock only for the first reads after a stall.
 
@@ -19,7 +20,8 @@ const STALL_MIN: Duration = Duration::from_millis(1);
 /// The number of reads after a stall that are recorded, since it may take that many to work off
 /// what arrived during it.
 const READS_AFTER_STALL: u8 = 8;
-/// The most recent stalls that are remembered, and so the most that one read can be attributed to.
+/// The number of an event loop's latest stalls that are remembered. One socket read can be
+/// attributed to at most this many.
 const RECENT_STALLS: usize = 4;
 
 /// A read at `read_ns` that followed a stall of the same event loop, which lasted from `from_ns` to

@@ -1,4 +1,5 @@
-//! Fetch requests and responses in reused lists; see `wire::flat`.
+//! Fetch requests and responses whose topics and partitions are kept in reused lists, so that
+//! encoding and decoding do not allocate. See `wire::flat`.
 
 use bytes::Bytes;
 
@@ -15,8 +16,8 @@ use crate::kafka::wire::{ApiKey, ByTopic, FrameEncoder};
 pub(crate) type FetchTopics = ByTopic<TopicRef, FetchPartition>;
 /// The partitions of a fetch response to be sent.
 pub(crate) type FetchResponseTopics = ByTopic<TopicRef, FetchPartitionResponse>;
-/// The partitions of a received fetch response. Each is paired with its records, and its own
-/// `records` list stays empty.
+/// The partitions of a received fetch response. Each partition's record bytes are the second
+/// element of its pair, and the `records` list of its `FetchPartitionResponse` stays empty.
 pub(crate) type FetchedTopics = ByTopic<TopicRef, (FetchPartitionResponse, Option<Bytes>)>;
 
 /// The fields of a [`FetchRequest`] that apply to all its partitions.
@@ -29,9 +30,9 @@ pub(crate) struct FetchParams {
     pub(crate) session_id: i32,
     pub(crate) session_epoch: i32,
     pub(crate) trace_high_watermark: bool,
-    /// The total bytes of responses that the leader may have sent since the stream began, if the
-    /// request belongs to a follower's fetch stream, in which the leader sends without waiting for
-    /// requests.
+    /// Set if the request belongs to a follower's fetch stream, in which the leader sends responses
+    /// without waiting for requests. The value is the follower's flow-control limit: the total
+    /// bytes of responses that it allows the leader to have sent since the stream began.
     pub(crate) stream_credit: Option<u64>,
 }
 

@@ -54,8 +54,8 @@ pub struct FetchRequest {
     pub forgotten: Vec<ForgottenTopic>,
     /// What to read, by topic.
     pub topics: Vec<FetchTopic>,
-    /// Whether the consumer wants the high watermark's steps in the response (flexible versions,
-    /// ackmark only).
+    /// Whether the consumer wants the response to list when the high watermark advanced, and to
+    /// which offsets (flexible versions, ackmark only).
     pub trace_high_watermark: bool,
 }
 
@@ -114,7 +114,9 @@ pub struct FetchPartition {
     /// The times at which the follower received, appended and synced the batches that it
     /// acknowledges (flexible versions, ackmark only).
     pub stamps: Option<FollowerStamps>,
-    /// The durable offset of a follower that fetches past it (flexible versions, ackmark only).
+    /// The offset up to which the follower's log is durable. It is sent by a follower that fetches
+    /// again without waiting for its syncs, whose fetch offset then acknowledges nothing (flexible
+    /// versions, ackmark only).
     pub durable_offset: Option<Offset>,
     /// Whether the response may carry the batches' object locations instead of the batches
     /// (flexible versions, ackmark only).

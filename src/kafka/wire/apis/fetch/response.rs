@@ -75,8 +75,9 @@ pub struct FetchPartitionResponse {
     pub diverging: Option<(LeaderEpoch, Offset)>,
     /// The current leader, if it is another broker (flexible versions).
     pub current_leader: Option<CurrentLeader>,
-    /// Record batches in order, in as many chunks as the log read gave; never null on the wire.
-    /// One chunk, or none, after decoding, sharing the frame's memory.
+    /// The record batches in order, in as many chunks as the read from the log returned. After
+    /// decoding there is at most one chunk, which shares the frame's memory. The field is never
+    /// null on the wire.
     pub records: Vec<Bytes>,
     /// The recent steps of the high watermark, if the consumer asked for them (flexible versions,
     /// ackmark only).
@@ -113,8 +114,8 @@ impl FetchPartitionResponse {
     }
 }
 
-/// Encodes a response; the pieces together are the frame, the first one is its head. Fields that
-/// the request's version lacks are left out.
+/// Encodes a Fetch response. Returns the frame as pieces to be sent in order, of which the first
+/// begins with the response header. Fields that the request's version lacks are left out.
 ///
 /// # Panics
 /// If the head's version is not one of Fetch's, or a string does not fit its type.
@@ -138,7 +139,8 @@ fn write_response(writer: &mut Writer, version: i16, response: &FetchResponse) {
     write_topics(writer, version, topics);
 }
 
-/// Writes what precedes the topics.
+/// Writes the fields that precede the topics in a Fetch response: the throttle time and, if
+/// `version` has them, the error and the session id.
 pub(super) fn write_status(writer: &mut Writer, version: i16, error: ErrorCode, session_id: i32) {
     writer.i32(0); // throttle time: clients really sleep for it
     if version >= 7 {

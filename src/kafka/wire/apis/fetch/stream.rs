@@ -18,8 +18,8 @@ pub(super) const STREAM_VERSION: i16 = 17;
 /// The value is the credit: the total bytes of responses that the leader may have sent since the
 /// stream began (uint64).
 pub(super) const STREAM_CREDIT: u32 = 10_010;
-/// The tag, in a streamed response's header, of the number of the stream's requests that the leader
-/// had applied (uint64).
+/// The tag of the header field, in a response of a fetch stream, that says how many of the
+/// follower's requests in that stream the leader had processed when it sent the response (uint64).
 const REQUESTS_APPLIED: u32 = 10_011;
 /// The correlation id of streamed responses, which distinguishes them from the responses to a
 /// follower's other requests.

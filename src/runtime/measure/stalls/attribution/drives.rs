@@ -12,16 +12,16 @@ use crate::runtime::measure::stalls::spans::Spans;
 /// take long were themselves waiting for a slow disk. The value is fitted to stalls with known
 /// causes.
 pub(super) const DISCARD_BYTES_MIN: u64 = 32 << 20;
-/// The fewest bytes beyond the usual that count as a burst of writes. A disk of 800 MB/s writes
-/// about this amount during the shortest stall that is sampled.
+/// The fewest bytes beyond a disk's usual write rate that count as a burst of writes. A disk of 800
+/// MB/s writes about this amount during the shortest stall that is sampled.
 const BURST_BYTES_MIN: u64 = 8 << 20;
 /// The fraction of its best observed speed from which a disk counts as working hard rather than
 /// slow, so that a stall is blamed on whoever gave it the work. The value is fitted to stalls with
 /// known causes.
 const WORKING_HARD_FRACTION: f64 = 1.0 / 3.0;
-/// The fewest bytes that count as work for a disk. Less is trivial for any disk, and may be the
-/// file system's own metadata. The value is fitted to stalls with known causes, as is the number of
-/// requests below.
+/// The fewest bytes that count as real work for a disk when a stall's cause is sought. Less is
+/// trivial for any disk, and may be the file system's own metadata. This value and
+/// `WORK_REQUESTS_MIN`, the fewest requests that count, are fitted to stalls with known causes.
 pub(super) const WORK_BYTES_MIN: u64 = 1 << 20;
 const WORK_REQUESTS_MIN: u64 = 32;
 /// The mean size in bytes of a disk's requests from which their duration is explained by their
@@ -54,10 +54,12 @@ pub(super) struct Work {
     pub(super) read_bytes: u64,
     pub(super) own_bytes: u64,
     pub(super) other_bytes: u64,
-    /// The written bytes that no volume accounts for, such as another process's writes beside a
-    /// mirror, or the mirror's resync.
+    /// The bytes that the disks wrote beyond `COPIES_MAX` times what was written to the volumes
+    /// (such as RAID arrays) on them. They come, for example, from another process that writes to a
+    /// mirror's disk outside the mirror, or from the mirror's resync.
     pub(super) stray_bytes: u64,
-    /// The bytes that the brokers dirtied or wrote directly in that time.
+    /// The bytes that the brokers dirtied in the page cache or wrote with O_DIRECT between the two
+    /// samples.
     charged_bytes: u64,
 }
 
@@ -75,7 +77,8 @@ impl Suspect<'_> {
         let increase = |of: fn(Drives) -> u64| self.increase(&|process| process.drives.map(of));
         let (first, last) = window.core()?;
         let (during, cell) = (self.work(first, last)?, self.work(0, window.all.len() - 1)?);
-        // Before Linux 6.10 a flush is not in flight, but its time is counted when it ends.
+        // Before Linux 6.10 the kernel does not count a flush among the requests in flight, but it
+        // adds the flush's time when it ends.
         let flush_ns = increase(|drives| drives.flush_ns).0.min(window.length_ns);
         let is_flushing = window.is_most(flush_ns);
         let own_per_ns = during.per_ns(during.own_bytes).max(cell.per_ns(cell.own_bytes));
@@ -87,8 +90,8 @@ impl Suspect<'_> {
         if !window.is_most(busy_ns) {
             return None;
         }
-        // Only the usual discard time is deducted, not the usual bytes, because discards of free
-        // space are huge and take no time.
+        // The run's usual discard time is deducted from the time, but its usual discarded bytes are
+        // not deducted from the bytes, because discards of free space are huge and take no time.
         let (discard_ns, usual_ns) = increase(|drives| drives.discard_ns);
         if window.is_most(discard_ns.saturating_sub(usual_ns))
             && increase(|drives| drives.discarded_bytes).0 >= DISCARD_BYTES_MIN
@@ -102,8 +105,9 @@ impl Suspect<'_> {
         let usual_bytes = cell.per_ns(cell.bytes) * (lead.time_ns + window.length_ns) as f64;
         let after = (window.last_before(window.wait.end) + 1).min(window.all.len() - 1);
         let around = self.work(window.last_before(window.wait.start), after)?;
-        // A volume with a throughput cap serves a light load in no time, which overstates its best
-        // speed. So a disk that writes more than usual also counts as working hard.
+        // A volume with a throughput cap serves a light load almost instantly, which overstates its
+        // best speed. So a disk also counts as working hard, rather than as slow, if it wrote at
+        // least at the run's average rate during the wait.
         let writes_more = during.per_ns(during.bytes) >= cell.per_ns(cell.bytes)
             && self.owner(&during) != Cause::Unknown;
         Some(if self.is_hard(&during) || writes_more {
@@ -148,9 +152,10 @@ impl Suspect<'_> {
             || reaches(work.requests, WORK_REQUESTS_MIN, best.requests_per_ns)
     }
 
-    /// Returns whether the wait is too short to judge the disks: even at their best speed, little
-    /// would have completed `during` it. Bytes are counted only when a request ends, and the
-    /// requests `around` the wait were large.
+    /// Returns whether a late record's wait is too short to judge the disks' speed, because even at
+    /// their best they would have completed only a few requests in it. That happens when requests
+    /// are large, since bytes are counted only when a request ends. `during` is the disks' I/O
+    /// within the wait, and `around` their I/O from just before it to just after it.
     fn is_too_short(&self, during: &Work, around: &Work) -> bool {
         let request_bytes = around.bytes / around.requests.max(1);
         let most_bytes = self.rules.ledgers[self.index].bytes_per_ns * during.time_ns as f64;

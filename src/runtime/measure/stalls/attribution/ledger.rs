@@ -1,4 +1,5 @@
-//! Tracks whose bytes a broker's disks wrote, and the highest speed that those disks have shown.
+//! Splits the bytes that a broker's disks wrote into those of the brokers and those of other
+//! processes, and tracks the highest speed that those disks have shown.
 
 use crate::runtime::measure::authorship::Written;
 use crate::runtime::measure::stalls::sample::{Drives, Sample};
@@ -9,10 +10,11 @@ const SPEED_OVER_NS: u64 = 250_000_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
-    /// For each sample, the total bytes written for the brokers and for others up to then.
+    /// For each sample of the disks' counters, the total bytes written up to then for the brokers
+    /// and for other processes.
     pub(super) written: Vec<Written>,
-    /// The highest throughput of the cell, in bytes per nanosecond of busy time. `requests_per_ns`
-    /// is the same for requests.
+    /// The highest throughput that the disks showed in any of the samples, in bytes per nanosecond
+    /// of busy time. `requests_per_ns` is their highest rate of requests.
     pub(super) bytes_per_ns: f64,
     pub(super) requests_per_ns: f64,
 }

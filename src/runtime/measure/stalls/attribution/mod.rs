@@ -58,10 +58,12 @@ const PAGE_WAITS: &[&str] = &["folio_wait", "wait_on_page"];
 const OTHER_IO_WAITS: &[&str] =
     &["rq_qos", "iomap", "wb_wait_for", "bio", "blk", "buffer", "io_schedule"];
 
-/// What was observed during one repeat of a cell, on the load generator's clock.
+/// The observations from which the causes of stalls are named, for one repeat of a benchmark. All
+/// times are on the load generator's clock.
 #[derive(Debug, Default)]
 pub(crate) struct Evidence {
-    /// The samples, in order of time.
+    /// The samples of the states and counters of the brokers and the load generator, in order of
+    /// time.
     pub(crate) samples: Vec<Sample>,
     /// For each sampled process, the brokers that write to its disks.
     pub(crate) drive_sharers: Vec<Vec<BrokerId>>,
@@ -96,8 +98,8 @@ pub(crate) struct Rules<'a> {
     evidence: &'a Evidence,
     acks: Acks,
     median_ns: u64,
-    /// For each sampled process, whose bytes its disks wrote and the highest speed that they have
-    /// shown.
+    /// For each sampled process, how many bytes its disks wrote for the brokers and for other
+    /// processes, and the highest speed that those disks have shown.
     ledgers: Vec<Ledger>,
     pattern: Pattern,
 }
@@ -152,7 +154,8 @@ impl<'a> Rules<'a> {
         let processes = window.all.iter().take(1).flat_map(|sample| &sample.processes);
         let suspect = |(index, &Process { broker, .. }): (usize, &Process)| {
             let is_follower = broker.zip(hold.leader).is_some_and(|(own, leader)| own != leader);
-            // A follower fetches again only once it has synced what it fetched before.
+            // Waiting for a follower's fetch counts as waiting for its sync, because it fetches
+            // again only once it has synced what it fetched before.
             let is_syncing = hold.is_sync() || hold.stage == Some(Stage::FetchWait) && is_follower;
             (self.acks == Acks::All || !is_follower).then_some(Suspect {
                 rules: self,
@@ -170,8 +173,9 @@ impl<'a> Rules<'a> {
 /// its slowest record can have waited for.
 fn sampled(episode: &Episode, window: &Window<'_>, suspects: &[Suspect<'_>]) -> Attribution {
     let hold = episode.hold;
-    // The stage counts only if one request spent a quarter of the wait in it. Otherwise a backlog
-    // built up in the load generator, over many requests or without any.
+    // The stall is put down to a request's longest stage only if that stage lasted at least a
+    // quarter of the record's wait. Otherwise the record waited in a backlog of the load generator,
+    // which built up over many requests or without any.
     let is_one_hold = hold.length_ns >= window.length_ns / 4;
     let stage = if is_one_hold { hold.stage } else { Some(Stage::ScheduleLag) };
     let place = Place::of(stage);
@@ -207,7 +211,7 @@ fn sampled(episode: &Episode, window: &Window<'_>, suspects: &[Suspect<'_>]) -> 
     Attribution { cause, broker, stage, kernel_wait }
 }
 
-/// The brokers that can prolong a stage.
+/// Which brokers can prolong a stage of a request: the leader, a follower, or any of them.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Place {
     Leader,
@@ -228,8 +232,8 @@ impl Place {
 
 struct Finding {
     cause: Cause,
-    /// The nanoseconds of the wait for which a thread was seen in the state that indicates the
-    /// cause.
+    /// The nanoseconds of the late record's wait for which samples showed a thread in the state
+    /// that indicates this finding's cause.
     seen_ns: u64,
     broker: Option<BrokerId>,
     kernel_wait: Option<String>,
@@ -241,7 +245,8 @@ struct Suspect<'a> {
     window: &'a Window<'a>,
     index: usize,
     broker: Option<BrokerId>,
-    /// Whether the record waited for a sync, and so for the writer threads too.
+    /// Whether the record waited for a disk sync. If so, the process's writer threads are examined
+    /// as well as its event loops.
     is_syncing: bool,
 }
 
@@ -275,8 +280,9 @@ impl Suspect<'_> {
         Finding { cause, seen_ns, broker: self.broker, kernel_wait: None }
     }
 
-    /// Returns whether a thread satisfied `holds` both before and after the record's wait. The
-    /// record was then acknowledged without this broker, which therefore is not in the ISR.
+    /// Returns whether one of this broker's threads satisfied the predicate `holds` (such as being
+    /// stopped) both before and after the record's wait. The record was then acknowledged without
+    /// this broker, which therefore is not in the ISR and did not cause the wait.
     fn is_bystander(&self, holds: &dyn Fn(&Thread) -> bool) -> bool {
         let shows = |sample: &Sample| self.threads(&sample.processes[self.index]).any(holds);
         self.window.before.is_some_and(shows) && self.window.after.is_some_and(shows)
@@ -378,11 +384,12 @@ impl Suspect<'_> {
         is(wait, MEMORY_WAITS) || self.is_memory_full() && (reclaims || lacks_allowance)
     }
 
-    /// Returns whether a CPU quota throttled the process during the wait.
+    /// Returns whether a cgroup's CPU quota throttled the process for most of the late record's
+    /// wait.
     ///
-    /// No usual rate of throttling is deducted, because all throttling causes stalls. A sampler
-    /// under the same quota reads the counter too late, so lasting throttling is also judged over
-    /// one more sample on each side.
+    /// The usual rate of throttling is not deducted, because all throttling causes stalls. If the
+    /// sampling thread is under the same quota, it reads the counter too late. So throttling also
+    /// counts if it filled most of a period that extends one sample further on each side.
     fn was_throttled(&self) -> bool {
         let Window { all, wait, base, after, .. } = self.window;
         let total_ns = |sample: &Sample| sample.processes[self.index].throttled_ns;
@@ -397,10 +404,11 @@ impl Suspect<'_> {
             || between(earlier, later).is_some_and(|ns| ns as f64 > lasting_ns)
     }
 
-    /// Returns the finding if the process lacked CPU time or was busy on the CPU.
+    /// Returns a cause for the stall if the process lacked CPU time or was busy on the CPU during
+    /// the late record's wait.
     ///
-    /// A lack of CPU time often stops the sampler too. Time without samples therefore counts as
-    /// possibly runnable, and the counters must confirm it.
+    /// A lack of CPU time often stops the sampling thread too. So a thread counts as possibly
+    /// runnable during time without samples, and the scheduler's counters must confirm it.
     fn cpu(&self) -> Option<Finding> {
         let window = self.window;
         let seen_ns = self.thread_time(&|thread| thread.state == State::Runnable);
@@ -421,13 +429,14 @@ impl Suspect<'_> {
         let (ran_ns, queued_ns) = threads.map(times).max_by_key(|(ran, queued)| ran + queued)?;
         let (stolen_ns, usual_ns) = window.increase(&|sample| sample.stolen_ns).unwrap_or((0, 0));
         let was_held = window.is_most(seen_ns + window.late_ns) && !window.is_most(ran_ns);
-        // Run queue time keeps counting during a pause of the machine, so pauses are deducted from
-        // both sides of the comparison.
+        // Run queue time keeps counting during a pause of the whole machine, so pauses are deducted
+        // both from the queued time and from the length of the wait.
         let is_accounted_for = ran_ns + queued_ns.saturating_sub(window.paused_ns)
             >= (window.length_ns - window.paused_ns) / 2;
         let ignored_ns =
             STEAL_ROUNDING_NS + if is_accounted_for { usual_ns.max(window.paused_ns) } else { 0 };
-        // A throttled thread counts as queued.
+        // The kernel counts the time for which a CPU quota throttles a thread as run queue time, so
+        // a long queued time may mean either throttling or contention.
         let was_queued = is_accounted_for && queued_ns > ran_ns;
         let cause = Cause::first(&[
             (Cause::CpuQuota, (was_held || was_queued) && self.was_throttled()),

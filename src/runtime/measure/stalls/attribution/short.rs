@@ -1,10 +1,11 @@
-//! Names the causes of stalls that end before a sample can show what the threads wait for.
+//! Names the causes of latency stalls that end before a sample can show what the brokers' threads
+//! wait for.
 //!
-//! A record's stages are exact, and say whether it waited for a sync. That alone does not show that
-//! the disk is at fault, since a sync needs CPU time too. But a lack of CPU time delays every
-//! stage, so the run's other stalls of similar length serve as a control. In addition, a counter is
-//! blamed only if its increase between the samples before and after the wait accounts for the
-//! stalls between those samples.
+//! A record's stage timestamps are exact, and say whether it waited for a sync. That alone does not
+//! show that the disk is at fault, since a sync needs CPU time too. But a lack of CPU time delays
+//! every stage, so the run's other stalls of similar length serve as a control. In addition, a
+//! kernel counter (such as the time throttled) is blamed only if its increase between the samples
+//! before and after the wait accounts for the stalls between those samples.
 
 use super::drives::{DISCARD_BYTES_MIN, LIMIT_REACHED_FRACTION, WELL_SAMPLED_NS, WORK_BYTES_MIN};
 use super::{Evidence, Suspect};
@@ -15,8 +16,8 @@ use crate::runtime::measure::stalls::finder::{Episode, Episodes, SAMPLED_MIN_NS}
 use crate::runtime::measure::stalls::sample::{Drives, Sample};
 use crate::runtime::measure::stalls::spans::Spans;
 
-/// The factor by which stalls in syncs must outnumber those in all other stages to count as
-/// specific to syncs. The value is a convention.
+/// The factor by which the stalls spent in a disk sync must outnumber the stalls in all other
+/// stages of a request, for the syncs themselves to be suspected. The value is a convention.
 const SYNC_STALLS_RATIO_MIN: usize = 3;
 /// The number that is added to the count of stalls outside syncs before the stalls in syncs are
 /// compared with it, to guard against chance. At least six stalls in syncs are then needed, which
@@ -24,7 +25,8 @@ const SYNC_STALLS_RATIO_MIN: usize = 3;
 const CHANCE_STALLS: usize = 2;
 
 /// Returns whether a stall is too short for the samples of the brokers' threads to decide its
-/// cause: it has room for at most two, or for only a few that showed no cause.
+/// cause. That is so if it is under twice `SAMPLED_MIN_NS`, or if it is under `WELL_SAMPLED_NS` and
+/// the cause that the samples gave, `sampled`, is unknown.
 pub(super) fn is_short(episode: &Episode, sampled: Cause) -> bool {
     episode.latency_ns()
         < if sampled == Cause::Unknown { WELL_SAMPLED_NS } else { 2 * SAMPLED_MIN_NS }
@@ -36,10 +38,12 @@ fn is_in_sync(episode: &Episode) -> bool {
     episode.hold.is_sync() && episode.hold.length_ns >= half_ns && episode.driver_ns < half_ns / 2
 }
 
-/// The recorded stalls of a repeat that did not overlap a pause of the whole machine.
+/// The times and lengths of the stalls in one repeat of a benchmark, with which a short stall is
+/// compared. Stalls that overlapped a pause of the whole machine are left out.
 pub(super) struct Pattern {
     waits: Spans,
-    /// The sorted lengths of the stalls that were in a sync, and those of the other stalls.
+    /// The sorted lengths of the stalls: first of those that were spent mostly in a disk sync, then
+    /// of all others.
     lengths_ns: [Vec<u64>; 2],
 }
 
@@ -67,8 +71,9 @@ impl Pattern {
 }
 
 impl Suspect<'_> {
-    /// Returns the cause of a short stall, and the broker if the stage identifies it. Only the
-    /// leader can be identified, since followers cannot be told apart.
+    /// Returns the cause of a stall that was too short to be sampled, as far as this process
+    /// explains it. The broker is returned too if the leader's own sync was the cause. A follower
+    /// is never named, since the timestamps do not say which follower was slow.
     pub(super) fn short(&self, episode: &Episode, delay_ns: u64) -> (Cause, Option<BrokerId>) {
         let is_leader = self.broker == episode.hold.leader;
         let is_own_sync =

@@ -7,7 +7,8 @@ const DRIVER: usize = 0;
 const LEADER: usize = 1;
 const FOLLOWER: usize = 2;
 
-/// A condition that holds during a wait from 1,000 to 1,100 ms.
+/// A simulated condition of the machine or of a process, which holds while a record waits from
+/// 1,000 to 1,100 ms.
 #[derive(Clone, Copy, Debug)]
 enum Fact {
     Stopped(usize),
@@ -17,7 +18,8 @@ enum Fact {
     Blocked(usize, Role, &'static str),
     Running(usize),
     Queued(usize),
-    /// Runnable, but neither on a CPU nor on a run queue.
+    /// A thread of the given process is runnable, but accrues time neither on a CPU nor on a run
+    /// queue.
     Preempted(usize),
     Throttled,
     Stolen,
@@ -36,7 +38,8 @@ enum Fact {
     Reader,
     /// A flush takes the whole time, and is not counted as in flight.
     SlowFlush,
-    /// The brokers' own bytes are not known.
+    /// The number of bytes that the brokers themselves dirtied is unknown, as after a broker's
+    /// restart.
     Restarted,
     Seals(usize),
     /// The machine is paused for the given number of milliseconds at the start of the wait.
@@ -108,7 +111,8 @@ fn sample(at_ms: u64, facts: &[Fact]) -> Option<Sample> {
             Fact::Discards(mebibytes) => {
                 drives.discard_ns = passed_ms * MS;
                 drives.discarded_bytes = (mebibytes << 20) * passed_ms / 100;
-                // Free space is trimmed later, in no time.
+                // Later in the run, 32 GiB of free space are discarded without taking any disk
+                // time.
                 drives.discarded_bytes += u64::from(at_ms > 2000) << 35;
             }
             Fact::SamplerLate if is_inside => return None,
@@ -380,7 +384,7 @@ fn a_page_cache_that_fills_its_limit_does_not_hide_why_writers_are_throttled() {
 struct ShortStalls {
     stalls: Vec<Episode>,
     evidence: Evidence,
-    /// The counters of every process at the end.
+    /// The counters that each process shows in the run's last sample.
     process: Process,
     drives: Drives,
 }

@@ -1,4 +1,5 @@
-//! The samples around the wait of one record, and what their counters say about it.
+//! The samples of threads and kernel counters around the wait of one late record, and how much
+//! those counters grew during it.
 
 use std::ops::Range;
 
@@ -14,7 +15,8 @@ pub(super) struct Window<'a> {
     /// The samples taken during the wait, each with the nanoseconds of the wait that it stands for.
     pub(super) inside: Vec<(&'a Sample, u64)>,
     pub(super) after: Option<&'a Sample>,
-    /// The sample whose counters are subtracted from those of `after`.
+    /// The sample whose counters are the starting values for an increase during the wait: one from
+    /// early in the wait, or else the last before it. `after` gives the end values.
     pub(super) base: Option<&'a Sample>,
     /// The nanoseconds of the wait in which the thread that takes the samples was itself late.
     pub(super) late_ns: u64,
@@ -42,9 +44,9 @@ impl<'a> Window<'a> {
         }
         let length_ns = wait.end - wait.start;
         let early = all.get(first).filter(|sample| sample.at_ns < wait.start + length_ns / 3);
-        // If the next sample is very late, the sampling thread may have been held up in the middle
-        // of this one and read its counters much later, so they cannot serve as the starting
-        // values.
+        // Use the wait's first sample for the counters' starting values only if the next sample was
+        // not very late. Otherwise the sampling thread may have been held up in the middle of the
+        // first one, and have read its counters much later.
         let is_whole = all.get(first + 1).is_none_or(|next| next.late_ns < length_ns / 4);
         let base = early.filter(|_| is_whole).or(before);
         Window {
@@ -69,8 +71,9 @@ impl<'a> Window<'a> {
         self.all.partition_point(|sample| sample.at_ns < at_ns).saturating_sub(1)
     }
 
-    /// Returns the indexes of two samples whose counters show what happened during the wait. If
-    /// possible both lie within it, because a backlog is worked off right afterwards.
+    /// Returns the indexes of two samples whose counters show what happened during the late
+    /// record's wait. If possible both lie within the wait, because the counters right after it
+    /// also include working off the backlog.
     pub(super) fn core(&self) -> Option<(usize, usize)> {
         let [(first, _), (last, _)] = [self.inside.first()?, self.inside.last()?];
         let [from, to] = [first, last].map(|sample| self.last_before(sample.at_ns + 1));
