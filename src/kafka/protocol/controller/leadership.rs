@@ -123,8 +123,8 @@ impl Controller {
     /// that are being added.
     ///
     /// # Errors
-    /// No reassignment is in progress, or the partition cannot do without a replica that is being
-    /// added.
+    /// No reassignment is in progress, or cancelling could lose records because no original replica
+    /// is in the ISR, and no unclean election is allowed or possible.
     fn cancelled(
         &self,
         id: TopicPartition,

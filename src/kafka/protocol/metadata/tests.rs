@@ -208,8 +208,8 @@ fn a_broker_goes_by_its_present_epoch_only() {
     assert!(metadata.broker(BrokerId(1)).is_none());
 }
 
-/// Returns the test cluster of `cluster`, extended by a second topic named `other` with one
-/// partition and by a broker registration.
+/// Returns metadata with one registered broker and two topics, `bench` and `other`, of one
+/// partition each.
 fn two_topics() -> ClusterMetadata {
     let other = TopicId([8; 16]);
     let id = TopicPartition { topic: other, partition: PartitionId(0) };

@@ -236,7 +236,7 @@ impl Coordinator {
 
     // --- requests --------------------------------------------------------------------------------
 
-    /// Handles a request like [`Input::Ask`]. `details` adds what [`Request`] has no field for,
+    /// Handles a request like [`Input::Ask`]. `details` adds what `body` has no field for,
     /// such as a KIP-848 member's subscription.
     pub(crate) fn ask(
         &mut self,

@@ -34,8 +34,9 @@ struct History {
     unowned_ms_max: i64,
 }
 
-/// Returns whether the test vector is simple enough to replay here. Its only events must be joins,
-/// leaves and session timeouts.
+/// Returns whether the test vector is simple enough to replay here: it has an initial group leader,
+/// no lost assignments and no `offers` field, and its only events are joins, leaves and session
+/// timeouts.
 fn is_plain(vector: &Value) -> bool {
     let plain = |event: &Value| {
         let known = ["t_ms", "type", "members", "force_leader"];
