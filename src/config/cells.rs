@@ -11,7 +11,7 @@ use crate::kafka::types::{DurabilityMode, EngineKind, SystemKind};
 
 use super::workload::{GroupExperiment, Workload};
 
-/// Cells that run one after the other on one cluster.
+/// Cells (combinations of the matrix's values) that run one after the other on one cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Block {
     /// The system under test: ackmark or Apache Kafka.
@@ -21,7 +21,8 @@ pub struct Block {
     /// The cluster's durability mode. For Kafka it is that of the first cell, because Kafka sets
     /// durability per topic.
     pub durability: DurabilityMode,
-    /// The other settings with which the cluster is started.
+    /// The values of the matrix keys that the nodes are started with, such as `fetch_pipeline`,
+    /// apart from the system, the engine and the durability mode.
     pub cluster: ClusterVariant,
     /// The cells, in the order in which they run.
     pub cells: Vec<Cell>,
@@ -32,7 +33,7 @@ pub struct Block {
 pub struct Round {
     /// The index of the repeat, counted from 0.
     pub repeat: usize,
-    /// The blocks, in the order in which they run.
+    /// The blocks (groups of cells that share one cluster), in the order in which they run.
     pub blocks: Vec<Block>,
 }
 
@@ -56,7 +57,8 @@ impl Workload {
         self.with_presets(numbered.collect())
     }
 
-    /// Returns one round per repeat, with its blocks and cells in the order in which they run.
+    /// Returns one pass over the matrix for each repeat. Each pass has its blocks (cells that share
+    /// one cluster) and their cells in the order in which they run.
     pub fn rounds(&self) -> Vec<Round> {
         let blocks = self.blocks();
         let round = |repeat: usize| {

@@ -8,7 +8,8 @@ use super::units::{self, Scalar};
 use crate::config::keys::table::Read;
 use crate::kafka::types::Compat;
 
-/// Reads the table, with the default and the limit of `elr_level` that `compat` implies.
+/// Reads the `[election]` table. Under `compat = "kafka-4.2"`, the default and the maximum of
+/// `elr_level` are lowered to that release's level.
 ///
 /// # Errors
 /// [`ConfigError`] for a value that is not allowed, by itself or under `compat`.

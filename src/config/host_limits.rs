@@ -1,4 +1,5 @@
-//! Reads this process's cgroups and its memory limit, by which defaults and surveys are sized.
+//! Reads this process's cgroups and its memory limit, from which default sizes and the workloads of
+//! `ackmark survey` are derived.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -59,8 +59,9 @@ impl InLogDir {
         Some(InLogDir { log_dir: log_dir.to_owned(), below })
     }
 
-    /// Returns the log directory's parent if folders can be created there, on the same file system.
-    /// Otherwise returns the reason why not.
+    /// Returns the Kafka log directory's parent, as another place for ackmark's folders. Fails with
+    /// the reason if the parent is not writable, or is on another file system than the requested
+    /// path.
     pub(crate) fn parent(&self) -> Result<&Path, String> {
         let device = |path: &Path| {
             Some(path.ancestors().find_map(|ancestor| ancestor.metadata().ok())?.dev())

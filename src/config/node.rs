@@ -90,8 +90,8 @@ keys! {
         engine: EngineKind = Cluster::engine();
         /// The number of shards, each an event loop on its own thread; at least 1.
         shards: usize = Cluster::shards();
-        /// Whether shard *i* is pinned to the *i*-th CPU of the process's set. It is an error if
-        /// shards outnumber CPUs.
+        /// Whether shard (event-loop thread) *i* is pinned to the *i*-th CPU of the process's set.
+        /// It is an error if shards outnumber CPUs.
         pin: bool = Cluster::pin();
         /// Whether an idle event loop sleeps at once or spins first.
         idle: Idle = Cluster::idle();
@@ -113,10 +113,11 @@ keys! {
         /// The number of unanswered requests on a connection at which the broker stops reading from
         /// it.
         in_flight_requests_max: usize = key(1_024, count(1..=1 << 20));
-        /// The bytes of appends per shard that may wait to become durable before the shard stops
-        /// reading from producers.
+        /// The bytes of appends that may wait to become durable in one shard (event-loop thread)
+        /// before that shard stops reading from producers.
         undurable_bytes_max: usize = Cluster::undurable_bytes_max();
-        /// The most bytes of recent batches kept in memory per shard.
+        /// The most bytes of recent batches that one shard (event-loop thread) keeps in memory,
+        /// over all its partitions.
         memory_bytes_max: usize = Cluster::memory_bytes_max();
         /// How long a follower may lag before it is removed from the ISR
         /// (`replica.lag.time.max.ms`).
@@ -140,7 +141,8 @@ keys! {
         /// How records get from this broker to its followers. All brokers of a cluster should have
         /// the same value.
         replication: Replication = Cluster::replication();
-        /// How long a remote WAL object collects batches before it is uploaded.
+        /// How long a broker collects batches for one object of the remote WAL (a write-ahead log
+        /// in object storage) before it uploads the object.
         upload_interval as "remote_wal.upload_interval": Duration = Cluster::upload_interval();
         /// The largest remote WAL object, in bytes.
         upload_bytes_max as "remote_wal.upload_max_bytes": usize = Cluster::upload_bytes_max();
@@ -226,8 +228,9 @@ impl BrokerConfig {
     pub fn offsets_log(&self) -> LogConfig {
         match self.offsets_topic.durability {
             Some(durability) if durability != self.log.durability => {
-                // Keep the commit route `inline`, which every mode supports. Any other is replaced
-                // by the default route of the offsets topic's mode.
+                // Keep the commit route (the kind of I/O that writes and syncs) if it is `inline`,
+                // which every durability mode supports. Any other route is replaced by the default
+                // of the offsets topic's durability mode.
                 let commit_route = match self.log.commit_route {
                     CommitRoute::Inline => CommitRoute::Inline,
                     _ => defaults::commit_route(durability),

@@ -8,8 +8,8 @@ use crate::kafka::types::{LogLayout, Preparation, SystemKind};
 
 /// The bytes of batch header and framing per record, assuming that every record is its own batch.
 const RECORD_OVERHEAD_BYTES: u64 = 80;
-/// The file system block size in bytes, to which commit groups are padded. It is the default of
-/// ext4, XFS and btrfs.
+/// The file system block size in bytes, to a multiple of which a log's writes may be padded. It is
+/// the default of ext4, XFS and btrfs.
 const BLOCK_BYTES: u64 = 4096;
 /// The bytes that a replica's directory and small files take.
 const REPLICA_BYTES: u64 = 16 << 10;
@@ -81,7 +81,7 @@ impl Workload {
     }
 
     /// Returns the bytes of padding per second that one replica of each partition writes, assuming
-    /// that every batch is its own commit group.
+    /// that every batch is written and synced on its own.
     fn padding_per_s(&self, cell: &Cell, rate_per_s: u64) -> u64 {
         let (layout, preparation) = self.storage_method(cell);
         let is_direct = cell.durability.is_direct() && cell.system != SystemKind::Kafka;
@@ -173,7 +173,8 @@ mod tests {
 
     use super::*;
 
-    /// The bytes that a default cell writes.
+    /// The bytes that a workload with default settings writes: 1,000 records a second of 1 KiB plus
+    /// overhead, on three replicas, for 5.5 s.
     const WRITTEN: u64 = 1_000 * (1_024 + 80) * 3 * 55 / 10;
     const ZERO_FILLED: u64 = 2 * (64 << 20) * 3;
 

@@ -20,7 +20,7 @@ pub struct StorageConfig {
     pub preparation: Option<Preparation>,
     /// The directory for the journals; `None` keeps them in the data directory.
     pub journal_directory: Option<PathBuf>,
-    /// The size of each shard's journal, in bytes.
+    /// The size in bytes of the journal of each shard (a broker's event-loop thread).
     pub journal_bytes: u64,
     pub(crate) group_commit: GroupCommit,
     pub(crate) write_back: WriteBack,
@@ -28,9 +28,9 @@ pub struct StorageConfig {
     /// because adding one to the released `BrokerConfig` would break its users; use that type's
     /// methods.
     pub(crate) named_engine: Option<Engine>,
-    /// The cluster size that the assignment of partitions to shards assumes, so that the logs that
-    /// one broker leads are spread evenly. It is not taken from the metadata, because an open log
-    /// cannot change its shard.
+    /// The cluster size that a broker assumes when it assigns partitions to its shards (event-loop
+    /// threads), so that the logs that it leads are spread evenly. It is not taken from the
+    /// metadata, because an open log cannot change its shard.
     pub(crate) stripe_brokers: usize,
     /// The setting `replica.fetch_depth`. The field is here because adding one to the released
     /// `BrokerConfig` would break its users.
@@ -65,8 +65,8 @@ impl StorageConfig {
         "stripe_brokers",
     ];
 
-    /// Returns the settings that a workload's `cluster` implies. Its journal directory is the
-    /// parent of each broker's own.
+    /// Returns the storage settings of a workload's `[cluster]` table, with `layout`. The journal
+    /// directory in the result is common to all brokers, and each broker's own is a folder in it.
     pub(crate) fn of(cluster: &Cluster, layout: LogLayout) -> StorageConfig {
         StorageConfig {
             layout,

@@ -183,7 +183,8 @@ impl<T: Known> Reader<'_, T> {
     }
 }
 
-/// A table whose keys `[matrix]` may also list.
+/// A workload table, such as `[cluster]`, that supplies a single value for a key that `[matrix]`
+/// could vary but does not list.
 pub(super) trait Elsewhere {
     /// Returns this table's value for `name`, or `None` if it has no such key. It is an error if
     /// the key is set here and the matrix has a `list` for it too.
@@ -238,8 +239,8 @@ impl<T: Known> Read for Reader<'_, T> {
     }
 }
 
-/// Reads the lists of `[matrix]`. A key that it does not list takes its single value from the other
-/// table that has that key.
+/// Reads the lists of `[matrix]`. A key that the matrix does not list takes its single value from
+/// `[cluster]`, `[load]` or `[group]`, whichever has that key.
 pub(super) struct MatrixReader<'a, M, E> {
     /// The file, for errors.
     pub(super) source: &'a Source<'a>,

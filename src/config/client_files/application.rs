@@ -1,5 +1,5 @@
-//! Describes an application's producers, and builds their settings from the layers of a framework's
-//! keys.
+//! Describes an application's producers, and builds their settings from a framework's keys, of
+//! which the more specific override the more general.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,8 +27,8 @@ pub(crate) struct Application {
     /// Settings that are named like a producer's key, but that the framework does not pass to its
     /// producers.
     pub(crate) ignored: Vec<Setting>,
-    /// Notes on which profiles and files were read. Unlike `notes`, these also matter when the file
-    /// is used only for the connection.
+    /// Notes for the user on which profiles and files were read. These are relevant even if the
+    /// file supplies only the connection settings, which the field `notes` is not.
     pub(crate) source_notes: Vec<String>,
     pub(crate) notes: Vec<String>,
     pub(super) logged: Vec<super::logged_block::Block>,
@@ -75,7 +75,7 @@ impl Producer {
 }
 
 /// Returns the union of the settings of all `producers`. A setting whose value differs between them
-/// gets a `doubt`, so that it is not applied.
+/// is marked as uncertain (`doubt`), and ackmark does not use it.
 pub(super) fn merged(producers: &[&Producer]) -> BTreeMap<String, Setting> {
     let mut all = BTreeMap::new();
     for (name, setting) in producers.iter().flat_map(|producer| &producer.settings) {

@@ -39,8 +39,9 @@ pub(super) fn require_known_key(
     }
     let assigned = text.lines().filter_map(|line| Some(line.split_once('=')?.0.trim())).collect();
     let is_known = |key: &str, setting: &Setting| is_known(key, setting, &assigned, affects_load);
-    // Search both the parsed settings and the text. Only the former have a framework's defaults and
-    // the keys of other files, and only the latter has the keys of inactive profiles.
+    // Search both the parsed settings and the file's text. Only the parsed settings have a
+    // framework's defaults and the keys from profile files, and only the text has the keys of
+    // inactive profiles.
     let has_known_key = read.settings.iter().any(|(key, setting)| is_known(key, setting))
         || documents(file, text)?.iter().flatten().any(|(key, setting)| is_known(key, setting));
     if has_known_key || !has_content(text) {

@@ -151,7 +151,8 @@ pub(super) fn read(file: &str, text: &str) -> Result<ClientFile, String> {
 fn blocks(file: &str, text: &str) -> Result<Vec<Block>, String> {
     let is_bare = is_bare_block(text);
     let mut all = if is_bare { vec![Block::new(file, 1)] } else { Vec::new() };
-    // Keys are added to the most recent block up to this line number.
+    // The last line number at which a key is still added to the most recent `ProducerConfig
+    // values:` block.
     let mut open_until = if is_bare { GAP_LINES_MAX } else { 0 };
     for (line, number) in text.lines().zip(1..) {
         if line.len() > LINE_BYTES_MAX {
@@ -253,8 +254,8 @@ pub(super) fn choose(
     let (place, missing) = (format!("{file}:{}", block.line), block.missing().join(", "));
     block.check()?;
     let mut settings = block.producer.settings.clone();
-    // Drop a client id such as `producer-1`, which Kafka or a framework generated, and one that the
-    // user has just selected.
+    // Drop the connection settings. Also drop the client id if Kafka or a framework seems to have
+    // generated it, such as `producer-1`, or if the user named it in order to select this producer.
     settings.retain(|name, setting| match name.as_str() {
         CLIENT_ID => wanted.is_none() && !setting.value.contains("producer"),
         _ => Client::Java.key(name).is_some_and(|key| key.role != Role::Connection),

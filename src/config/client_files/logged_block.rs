@@ -1,8 +1,8 @@
 //! The settings that one Java producer logged, corrected to those that it really ran with.
 //!
-//! The two differ in old clients. Before Kafka 0.11 a logged block has no `enable.idempotence`. Up
-//! to Kafka 2.4 a client logs its block first, and only then overrides the defaults that conflict
-//! with idempotence.
+//! Logged and real settings differ in old clients. Before Kafka 0.11 the logged settings have no
+//! `enable.idempotence`. Up to Kafka 2.4 a client logs its settings first, and only then overrides
+//! the defaults that conflict with idempotence.
 
 use super::Setting;
 use super::application::Producer;
@@ -28,9 +28,9 @@ pub(super) struct Override {
     effective: &'static str,
 }
 
-/// The defaults that every old idempotent producer replaces after logging its settings. One of
-/// these logged values must be the default, because the client refuses to start if a user sets that
-/// value together with idempotence.
+/// The defaults that every old idempotent producer replaces after logging its settings. If such a
+/// producer logs `acks = 1` or `retries = 0`, the value can only be the default, because the client
+/// refuses to start if a user sets it together with idempotence.
 const REQUIRED_OVERRIDES: [Override; 2] = [
     Override { key: ACKS, logged: "1", effective: "all" },
     Override { key: "retries", logged: "0", effective: "2147483647" },
@@ -58,9 +58,11 @@ pub(super) struct Block {
     /// The logged settings: every key that ackmark applies to its own producers, and the other
     /// relevant keys unless they have their default value.
     pub(super) producer: Producer,
-    /// Whether the block has a key of [`VERBATIM_BLOCK_KEYS`].
+    /// Whether the logged settings have a key of [`VERBATIM_BLOCK_KEYS`], which shows that they
+    /// were copied whole and not shortened by hand.
     is_verbatim: bool,
-    /// Whether the block has a key of [`KEYS_SINCE_0_11`].
+    /// Whether the logged settings have a key of [`KEYS_SINCE_0_11`], which shows that the client
+    /// is recent enough to support idempotence.
     pub(super) knows_idempotence: bool,
     pub(super) has_last_key: bool,
     /// Whether the block has two different values for one key, as when the lines of two producers

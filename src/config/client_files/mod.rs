@@ -2,9 +2,9 @@
 //! properties, YAML or JSON file.
 //!
 //! `log`, `spring` and `connect` each find the producers of an [`Application`]. This module handles
-//! the remaining keys and plain client files: it strips the frameworks' prefixes, and decides which
-//! of several values for one key applies. `properties` parses Java properties, including a broker's
-//! `server.properties`.
+//! plain client files, and the keys that those three modules leave unused: it strips the
+//! frameworks' prefixes, and decides which of several values for one key applies. `properties`
+//! parses Java properties, including a broker's `server.properties`.
 
 mod application;
 mod binder;

@@ -102,7 +102,8 @@ pub(super) fn active_entries(
 }
 
 /// Returns the entries of the documents that apply under `profiles`. If it is unknown whether a
-/// document applies, each value that it would change gets a `doubt`, so that it is not applied.
+/// document applies, each value that it would change is marked as uncertain (`doubt`), and ackmark
+/// does not use that value.
 fn applying(documents: Vec<Entries>, profiles: &Result<Vec<String>, String>) -> Entries {
     let mut entries = Entries::new();
     let mut values = BTreeMap::new();

@@ -169,8 +169,8 @@ fn resolve_placeholders(name: String, settings: &mut BTreeMap<String, Setting>) 
         ..Properties::default()
     });
     for setting in settings.values_mut() {
-        // The error is ignored here. The code that uses the setting reports any placeholder that
-        // remains.
+        // A placeholder that cannot be resolved is no error here. The code that uses the setting
+        // reports any placeholder that remains.
         let _ = providers.fill(setting);
     }
 }

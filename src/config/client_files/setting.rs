@@ -15,8 +15,8 @@ pub(crate) struct Setting {
     /// Whether a part of the value came from continuation lines, a placeholder or the environment.
     /// Such a value may contain a secret, so it is never shown.
     pub(super) is_assembled: bool,
-    /// The reason why the application's real value may differ from this one. A setting with a doubt
-    /// is never applied.
+    /// The reason why the application's real value may differ from this one, if there is one.
+    /// ackmark then does not apply the setting to its own clients.
     pub(crate) doubt: Option<String>,
     /// The name of the framework, if this value is the framework's default and not from the file.
     pub(crate) default_of: Option<&'static str>,

@@ -249,8 +249,9 @@ fn every_file_of_connect_gives_the_producer_of_a_task() {
     assert!(read(&connector("Sink", "")).contains("a sink connector"));
 }
 
-/// Returns the block that a `client` logs with this `client_id` and `linger_ms`, and otherwise a
-/// producer's defaults.
+/// Returns the `...Config values:` text that a Java client of the kind `client`, such as
+/// `Producer`, logs at its start. It has this `client_id` and `linger_ms`, and mostly a producer's
+/// defaults for the other keys.
 fn block(client: &str, client_id: &str, linger_ms: &str) -> String {
     let mut values: BTreeMap<_, _> = Client::Java
         .keys()
@@ -348,7 +349,8 @@ fn a_log_without_a_whole_block_is_refused() {
     }
 }
 
-/// Returns a producer's block in which each key of `changes` has that value, or is left out for `None`.
+/// Returns a producer's logged settings (`ProducerConfig values:`), in which each key of `changes`
+/// has the given value, or is left out for `None`.
 fn changed_block(changes: &[(&str, Option<&str>)]) -> String {
     let changed_line = |line: &str| match changes
         .iter()
@@ -426,7 +428,8 @@ fn an_old_client_runs_with_what_its_idempotence_needs() {
     assert_chosen(&(old("true", "null") + in_flight), None, &["max.in.flight=1"]);
     assert_chosen(&old("true", "null"), None, &["acks=?"]);
     assert_chosen(&old("false", "null"), None, &plain);
-    // Another thread creates a producer before the first one announces its overrides.
+    // Another thread logs a second producer's settings before the first producer logs its
+    // `Overriding the default` lines.
     let other = old("false", "null").replace("client.id = a", "client.id = b");
     let both = old("true", "null") + &other + overrides;
     assert_chosen(&both, Some("a"), &idempotent);
@@ -444,7 +447,8 @@ fn a_block_with_text_after_its_values_is_refused() {
     assert_chosen(&changed_block(&changes), None, &["acks=ALL", "send.buffer.bytes=-1"]);
 }
 
-/// Reads `text` as `--producer-config` does, where only `lingr.ms` resembles a producer's key.
+/// Reads `text` as `--producer-config` does, and fails if it has no known key. The only misspelt
+/// key that counts as known is `lingr.ms`.
 fn as_producer_config(file: &str, text: &str) -> Result<(), String> {
     let mut read = parse(&[], file, text)?;
     require_known_key(file, text, &read, |key| key == "lingr.ms")?;

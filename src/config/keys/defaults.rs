@@ -6,7 +6,8 @@ use std::time::Duration;
 use super::replication::election::ElectionConfig;
 use crate::kafka::types::{CommitRoute, Compat, DurabilityMode, IsrExpand};
 
-/// The most shards per broker, since the messages between shards identify a shard in one byte.
+/// The most shards (event-loop threads) per broker, since the messages between shards identify a
+/// shard in one byte.
 pub const SHARDS_MAX: u64 = 256;
 /// The highest `eligible.leader.replicas.version` under `compat = "kafka-4.2"`, which is also its
 /// default there.
@@ -15,9 +16,9 @@ pub const ELR_LEVEL_KAFKA_42: i16 = 1;
 pub const CONTROLLER_NODE_ID: i32 = 100;
 /// The most occurrences of a repeated fault under `--quick`.
 pub const QUICK_FAULTS: u32 = 3;
-/// The measured time per cell under `--quick`.
+/// The measured time for each cell of the workload's matrix under `--quick`.
 pub const QUICK_DURATION: Duration = Duration::from_millis(700);
-/// The warm-up per cell under `--quick`.
+/// The warm-up for each cell of the workload's matrix under `--quick`.
 pub const QUICK_WARMUP: Duration = Duration::from_millis(200);
 /// The warm-up and the measured time under `--quick`, if rates are percentages of the saturation
 /// rate.
@@ -55,7 +56,8 @@ pub fn isr_expand(election: &ElectionConfig) -> IsrExpand {
     }
 }
 
-/// Returns the default commit route of a durability mode.
+/// Returns the default commit route (the kind of I/O that writes and syncs appends) of a durability
+/// mode.
 pub fn commit_route(durability: DurabilityMode) -> CommitRoute {
     commit_routes(durability)[0]
 }

@@ -67,7 +67,8 @@ impl<F> Factor<F> {
     }
 }
 
-/// Builds a factor that appears as `name=value` in both cell names and sentences.
+/// Builds a factor (a setting that distinguishes cells) that is shown as `name=value`, in the names
+/// of cells as well as in the sentences of reports.
 pub const fn setting<F>(
     key: &'static str,
     level: Level,
@@ -79,7 +80,8 @@ pub const fn setting<F>(
     Factor { key, level, heading: Some(heading), value, in_name, in_words }
 }
 
-/// Returns the factors that have a table column, from left to right.
+/// Returns those of `factors` (the varied settings) that have a column in a report's table, in the
+/// columns' order from left to right.
 pub fn columns<'a, F: 'a>(factors: impl Iterator<Item = &'a Factor<F>>) -> Vec<&'a Factor<F>> {
     let with_column = factors.filter(|factor| factor.heading.is_some());
     let mut columns: Vec<&Factor<F>> = with_column.collect();

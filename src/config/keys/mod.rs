@@ -27,16 +27,19 @@ use table::Row;
 
 /// A kind of experiment: its workload keys and the factors that distinguish its cells.
 pub trait Kind {
-    /// A cell's factors, as stored in a result.
+    /// The type in which a result stores the settings (factors) that distinguish one cell of the
+    /// workload's matrix.
     type Factors: 'static;
-    /// The factors, in the order in which they appear in a cell's name.
+    /// The settings that distinguish the cells of a matrix (factors), in the order in which they
+    /// appear in a cell's name.
     const FACTORS: &'static [Factor<Self::Factors>];
 
     /// Returns the workload tables that this kind of experiment adds.
     fn tables() -> Vec<TableRows>;
 }
 
-/// Returns the factors of all kinds, in the order in which a cell's name has them.
+/// Returns the settings that distinguish cells (factors) for all kinds of experiment, in the order
+/// in which they appear in a cell's name.
 pub fn factors() -> impl Iterator<Item = &'static Factor<Factors>> {
     Replication::FACTORS.iter().chain(replication::later_factors::FACTORS).chain(Rebalance::FACTORS)
 }

@@ -44,8 +44,8 @@ fn markdown(rows: &[Row]) -> String {
     [head.to_owned()].into_iter().chain(lines.map(line)).collect()
 }
 
-/// Returns the table whose key of the same name `row` varies, if its description only refers to
-/// that key.
+/// Returns the name of `TABLE` if the description of the matrix key in `row` is only "Values of
+/// TABLE.KEY to compare.", with `KEY` as the row's own name.
 fn varied_table(row: &Row) -> Option<&'static str> {
     let key = row.meaning.trim().strip_prefix("Values of ")?.strip_suffix(" to compare.")?;
     key.strip_suffix(row.name)?.strip_suffix('.')

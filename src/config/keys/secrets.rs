@@ -1,7 +1,8 @@
 //! Decides which parts of a user's file may be shown in a message or stored in a result.
 //!
 //! A value is shown only if its key is known and is not a secret. A malformed line can put a secret
-//! into such a value or in the place of a key, so both must also have the expected shape.
+//! into a known key's value or in the place of a key, so a value must also look like a single word,
+//! and a key like a name.
 
 use std::sync::LazyLock;
 

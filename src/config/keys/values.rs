@@ -25,7 +25,7 @@ pub trait Values {
     /// Returns the JSON Schema of the values, without a default.
     fn schema(&self) -> Value;
 
-    /// Describes the allowed values for the reference.
+    /// Describes the allowed values for the manual's reference of keys.
     fn allowed(&self) -> String;
 
     /// Converts `value` to its form in a result.
@@ -205,7 +205,7 @@ pub fn one_of<'a>(names: impl Iterator<Item = &'a str>) -> Value {
     json!({ "type": "string", "enum": names.collect::<Vec<_>>() })
 }
 
-/// Formats `names` as a comma-separated list of code spans, for the reference.
+/// Formats `names` as a comma-separated list of code spans, for the manual's reference of keys.
 pub fn listed<'a>(names: impl Iterator<Item = &'a str>) -> String {
     names.map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")
 }
@@ -234,7 +234,7 @@ impl<T: Copy + PartialEq> Values for Choice<T> {
 /// Free text, with a description of what it should contain.
 pub struct Words(&'static str);
 
-/// Free text that `allowed` describes.
+/// Allows any text. `allowed` describes the expected text in the manual's reference of keys.
 pub const fn words(allowed: &'static str) -> Words {
     Words(allowed)
 }

@@ -134,7 +134,8 @@ impl<'a> Source<'a> {
             .map_err(|error| self.text_error(&error))
     }
 
-    /// Parses `field` with `meaning`, or returns `default` if the key was left out.
+    /// Parses the value in `field` with the function `meaning`, or returns `default` if the key was
+    /// left out.
     pub(super) fn or<T>(
         &self,
         key: &str,
@@ -148,7 +149,8 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// Parses `field` with `meaning`. It is an error if the key was left out.
+    /// Parses the value in `field` with the function `meaning`. It is an error if the key was left
+    /// out.
     pub(super) fn needed<T>(
         &self,
         key: &str,
@@ -174,8 +176,8 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// Parses each value of `list` with `meaning`, or returns `default` if the key was left out. An
-    /// empty list and a repeated value are errors.
+    /// Parses each value of `list` with the function `meaning`, or returns `default` if the key was
+    /// left out. An empty list and a repeated value are errors.
     pub(super) fn list_or<T: PartialEq>(
         &self,
         key: &str,
@@ -221,8 +223,9 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// Returns an error for a value of `key` that conflicts with `other_key`. It points at `field`
-    /// if that was written. Otherwise it points at `other`, and says that `value` is the default.
+    /// Returns an error for a value of `key` that conflicts with `other_key`. If the file sets
+    /// `key`, the error points at that value (`field`). Otherwise it points at the value of
+    /// `other_key` (`other`), and says that `key` has the default `value`.
     pub(super) fn clash(
         &self,
         (key, field): (&str, &Field),

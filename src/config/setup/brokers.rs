@@ -24,7 +24,7 @@ pub(crate) const SHARED: [(&str, &str, &str); 8] = [
     ("broker.heartbeat.interval.ms", "heartbeat_interval", "ms"),
 ];
 /// One day in milliseconds, which caps the timeouts that ackmark's brokers take over from Kafka's
-/// properties. No verdict runs that long.
+/// properties. No run with `--need` lasts that long.
 pub(crate) const DAY_MS: u64 = 86_400_000;
 /// The most bytes by which a batch of one record is larger than its value.
 const BATCH_OVERHEAD_BYTES: u64 = 128;
@@ -42,8 +42,8 @@ pub(crate) fn property<'a>(list: &'a str, property: &str) -> Option<&'a str> {
     list.split(',').find_map(|pair| pair.strip_prefix(property)?.strip_prefix('='))
 }
 
-/// Clamps a workload's `keys` to the ranges that ackmark's brokers accept. Each original value that
-/// this changes is passed to Kafka as a property, which overrides the key there.
+/// Clamps a workload's `keys` to the ranges that ackmark's brokers accept. The original value of
+/// each clamped key is added to `kafka_properties`, so that Kafka's brokers still run with it.
 pub(crate) fn fit_control(keys: &mut BTreeMap<&str, String>, record_bytes: u32) {
     let plain = Cluster::plain();
     for (property, key, unit) in SHARED {

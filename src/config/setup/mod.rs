@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use self::brokers::Flushing;
 use self::producers::Producers;
 
-/// The message that follows the name of a `--producer-config` file that sets no key that ackmark
-/// applies to its producers (see [`Setup::uses_defaults`]).
+/// The message that follows the name of a `--producer-config` file if none of the file's keys is
+/// one that ackmark applies to its producers (see [`Setup::uses_defaults`]).
 pub(crate) const USES_DEFAULTS: &str = "sets nothing that a verdict applies, so the producers' defaults \
     are used wherever no flag or --command-config gives a value";
 

@@ -24,8 +24,9 @@ pub(crate) const LIBRDKAFKA_UNANSWERED_MAX: u64 = 5;
 /// default of a million.
 pub(crate) const IN_FLIGHT_MAX: u32 = 65_536;
 /// The most requests in flight per connection for load generator threads that divide the partitions
-/// among themselves. Above it, such threads would shrink their requests to bound their memory, so a
-/// configuration file with a higher value gets independent producers.
+/// among themselves. Above it, those threads would shrink their requests to bound their memory. A
+/// producer configuration file with a higher value is therefore run with `load.producers`, where
+/// each producer batches like a Kafka client.
 const SHARED_IN_FLIGHT_MAX: u32 = 256;
 /// The bytes that a batch takes besides its records. `FRAMING_BYTES` is roughly what a record takes
 /// besides its value.
@@ -84,7 +85,8 @@ impl Producers {
             && self.distinct_payload_bytes.is_some_and(|bytes| bytes < 10 * plain_bytes)
     }
 
-    /// Returns whether these settings need independent producers (`load.producers`).
+    /// Returns whether these settings can be imitated only by producers that each batch like a
+    /// separate Kafka client (`load.producers`).
     pub(crate) fn are_independent(&self) -> bool {
         self.count.is_some()
             || self.compresses()
@@ -96,7 +98,8 @@ impl Producers {
             || (self.has_file && self.in_flight > Some(SHARED_IN_FLIGHT_MAX))
     }
 
-    /// Returns the keys of `[load]` that the user set, except for the count.
+    /// Returns the user's producer settings as keys and values of a workload's `[load]` table.
+    /// Unset settings and the number of producers are left out.
     pub(crate) fn keys(&self) -> Vec<(&'static str, String)> {
         let keys = [
             ("batch_bytes", self.batch_bytes.map(|bytes| format!("{bytes}B"))),

@@ -15,7 +15,7 @@ use crate::kafka::types::BrokerId;
 const ROUND_TRIPS_PER_ELECTION_TIMEOUT: u32 = 3;
 
 impl Workload {
-    /// Returns whether any cell has an emulated round trip.
+    /// Returns whether the workload adds an emulated network round trip for any cell of its matrix.
     pub(crate) fn has_distance(&self) -> bool {
         self.shortest_distance().is_some()
     }

@@ -18,7 +18,8 @@ impl Workload {
         self.cluster.set_engines(engines);
     }
 
-    /// Returns whether the engine was chosen, as opposed to left to what the brokers' hosts allow.
+    /// Returns whether the workload or a flag names the I/O engine. If not, each broker uses
+    /// `uring`, or `epoll` where its host denies io_uring.
     pub(crate) fn names_engine(&self) -> bool {
         !self.cluster.later_settings().engines.is_empty()
             || self.matrix.engines != [EngineKind::Uring]
@@ -35,8 +36,8 @@ impl Workload {
             .as_ref()
             .map_or(1, |experiment| experiment.varied.groups(experiment.group).len());
         let (systems, engines) = (self.matrix.systems.len(), self.matrix.engines.len());
-        // Count the consecutive cells with one engine. Within a preset, only the system varies more
-        // slowly than the engine.
+        // Count how many cells with consecutive indexes share an engine. Within one preset, only
+        // the system (ackmark or Kafka) changes less often with the index than the engine does.
         let cells_each = groups * self.matrix.cell_count() / (systems * engines);
         self.cluster.engine_at(cell.index / cells_each % engines, cell.engine)
     }

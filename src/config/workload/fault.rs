@@ -14,7 +14,7 @@ use crate::config::units::{self, Scalar};
 use super::target::{Role, Target, link, role};
 use super::{Cluster, Load};
 
-/// A fault that is injected during each cell's measured period.
+/// A fault that is injected during the measured period of each cell of the workload's matrix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault {
     /// The kind of fault.
@@ -62,8 +62,8 @@ pub enum FaultKind {
     BucketErrors,
     /// `cut`: nothing passes over a network link.
     Cut,
-    /// `cut-heartbeats`: a broker's registration, heartbeats and other requests on that connection
-    /// do not reach a controller. The broker still receives the metadata log.
+    /// `cut-heartbeats`: the connection that carries a broker's registration and heartbeats to a
+    /// controller is cut, for all requests on it. The broker still receives the metadata log.
     CutHeartbeats,
     /// `delay`: everything on a network link is delayed by this duration (`by`).
     Delay(Duration),

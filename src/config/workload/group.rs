@@ -25,7 +25,7 @@ pub struct GroupExperiment {
     pub group: Group,
     /// The group's settings that the matrix varies.
     pub varied: Varied,
-    /// The membership changes, which happen in every cell.
+    /// The membership changes, which are repeated for each cell of the workload's matrix.
     pub events: Vec<GroupEvent>,
 }
 
@@ -119,7 +119,8 @@ pub(super) fn read(
     Ok(GroupExperiment { group, varied, events })
 }
 
-/// Reads `[offsets_topic]`, with the default and the limit of `min_isr` that `cluster` implies.
+/// Reads `[offsets_topic]`. Its `min_isr` defaults to `cluster.min_isr`, and must not exceed
+/// `cluster.replication_factor`.
 pub(super) fn offsets_topic(
     source: &Source<'_>,
     raw: &Raw<OffsetsTopic>,

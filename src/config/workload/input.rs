@@ -76,9 +76,9 @@ impl Input {
         Ok((workload, text))
     }
 
-    /// Returns the workload, followed by the versions that earlier releases had of it if it is
-    /// built in, each with `overrides`. If those set the rate, only the current version is
-    /// returned, because the rate is what tells the versions' cells apart.
+    /// Returns the workload and, if it is built in, the versions that earlier releases had of it,
+    /// each with `overrides` applied. If the overrides set the rate, only the current version is
+    /// returned, because results of the versions differ only in their rate.
     pub(crate) fn editions(self, overrides: &[Override]) -> Result<Vec<Workload>, InputError> {
         let mut editions = vec![self.clone().read(overrides)?.0];
         for mut keys in self.shipped.into_iter().flat_map(Shipped::earlier_editions) {
@@ -96,8 +96,8 @@ impl Input {
         Ok(editions)
     }
 
-    /// Parses the workload with `overrides`. If the file's `own_error` persists, that is returned,
-    /// because it has a line and a column.
+    /// Parses the workload with `overrides`. `own_error` is the error that the file has without
+    /// them. If that error persists, `own_error` is returned, because it has a line and a column.
     fn overridden(
         &self,
         overrides: &[Override],

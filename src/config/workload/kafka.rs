@@ -80,8 +80,8 @@ impl Workload {
     }
 }
 
-/// Returns whether `factor` is a setting that only ackmark's brokers have, so that Kafka's cells
-/// would differ only in their names.
+/// Returns whether `factor` is a setting that only ackmark's brokers have, so that varying it would
+/// measure Kafka several times with the same configuration.
 fn is_own(factor: &Factor<Factors>) -> bool {
     let is_setting = matches!(factor.level, Level::Topic | Level::Cluster);
     (is_setting && factor.key != "zone_rtt") || ["engine", PRESET].contains(&factor.key)

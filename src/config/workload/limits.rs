@@ -7,7 +7,8 @@ use saphyr_parser::{Event, Marker, Parser};
 use crate::config::units::show_duration;
 
 const CELLS_MAX: usize = 10_000;
-/// The most measurements in a run, which is its cells times its repeats.
+/// The most measurements in a run, counted as the combinations of the matrix's values times the
+/// repeats.
 const MEASUREMENTS_MAX: usize = 100_000;
 /// The most injections of one fault in one cell.
 const REPETITIONS_MAX: u32 = 100_000;

@@ -56,13 +56,14 @@ pub struct Workload {
     /// The name of the workload and its result folder. It has letters, digits, `-`, `_` and `.`,
     /// and does not start with `.`.
     pub name: String,
-    /// The cluster each cell runs on.
+    /// The settings of the cluster on which the load runs.
     pub cluster: Cluster,
     /// The load that is put on the cluster.
     pub load: Load,
-    /// The settings that are varied between cells.
+    /// The settings that are varied. Each combination of their values (a cell) is measured
+    /// separately.
     pub matrix: Matrix,
-    /// The faults that are injected in every cell.
+    /// The faults, which are injected anew for each cell of the matrix.
     pub faults: Vec<Fault>,
     /// The consumer group that reads the topic, in an experiment that has one.
     pub group: Option<GroupExperiment>,

@@ -83,8 +83,9 @@ impl Override {
         }
     }
 
-    /// Sets `key` in the table `name`, and returns whether it was set before. A key that may be in
-    /// either the matrix or another table is first removed from both.
+    /// Sets `key` in the table `name`, and returns whether it was set before. A key that may stand
+    /// in `[matrix]` as well as in `[cluster]`, `[load]` or `[group]` is first removed from each of
+    /// those tables, so that it is not set twice.
     fn put_in_table(&self, document: &mut Table, name: &str, key: &str) -> Result<bool, String> {
         let mut was_set = false;
         let sharing = tables_sharing(key);
@@ -101,7 +102,8 @@ impl Override {
     }
 }
 
-/// Returns the tables in which `key` means the same as in the matrix.
+/// Returns `[matrix]` and the tables that may set `key` in its place, or nothing if the matrix
+/// cannot vary `key`.
 fn tables_sharing(key: &str) -> &'static [&'static str] {
     if Matrix::KEYS.contains(&key) || key == PRESET {
         &["matrix", "cluster", "load"]

@@ -1,5 +1,6 @@
-//! Applies presets to a workload's cells. `Matrix` and `Cell` cannot gain a field, so the whole
-//! matrix is repeated for each preset, and a cell's index tells which preset it has.
+//! Applies presets (named sets of `[cluster]` defaults) to the cells of a workload's matrix.
+//! `Matrix` and `Cell` cannot gain a field, so the whole matrix is repeated for each preset, and a
+//! cell's index tells which preset it has.
 
 use super::{Cluster, Preset, Workload};
 use crate::config::cells::Cell;

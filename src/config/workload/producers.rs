@@ -1,4 +1,5 @@
-//! Reads the keys of independent producers, and checks them against the rest of their workload.
+//! Reads the keys of `[load]` for independent producers (`load.producers`, each like a separate
+//! Kafka client), and checks them against the workload's remaining keys.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};

@@ -80,7 +80,8 @@ impl Known for Varying {
     }
 }
 
-/// Returns the reader's own error for `text`, which lists the keys in place of an unknown one.
+/// Returns the error that deserialising the workload `text` gives. For an unknown key, this error
+/// lists the accepted keys instead of suggesting one.
 #[cfg(test)]
 pub(super) fn error_without_suggestion(text: &str) -> Option<String> {
     let raw = Source::new(Path::new("w.toml"), text).raw::<RawWorkload>();
@@ -332,7 +333,8 @@ fn cluster(
 ///
 /// With faults, failures are expected, so batches that were certainly not appended are retried. An
 /// idempotent producer that gave a batch up would leave a gap after which nothing is appended, so
-/// it retries every batch. So do the plain producers that a matrix compares it with.
+/// it retries every batch. If `matrix.idempotent` compares both kinds, the non-idempotent producers
+/// retry every batch too.
 fn load(
     source: &Source<'_>,
     workload: &RawWorkload,

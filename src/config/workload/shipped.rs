@@ -8,8 +8,9 @@ use super::overrides::Override;
 const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/workloads.rs"));
 
 /// The overrides that turn a built-in workload into the version (edition) that an earlier release
-/// had. A built-in workload's cells are a released interface, since baselines and histories refer
-/// to them. Each edition has a different rate, which tells its cells apart.
+/// had. Stored baselines and histories refer to a built-in workload's cells (combinations of
+/// settings), so those must stay reproducible. Each edition has a different rate, which tells its
+/// cells from those of the other editions.
 const EARLIER_EDITIONS: [(&str, &[(&str, &str)]); 1] = [(
     "ci-replication",
     &[
@@ -39,7 +40,8 @@ impl Shipped {
         })
     }
 
-    /// Returns the workloads that `name` stands for, if it is [`EVENTS`] and no file has that name.
+    /// Returns the built-in workloads whose names begin with [`EVENTS`], if `name` is exactly that
+    /// prefix and no file has that name.
     pub(crate) fn set_named(name: &Path) -> Option<Vec<Shipped>> {
         let members = Shipped::all().filter(|shipped| shipped.name.starts_with(EVENTS));
         (name == Path::new(EVENTS) && !name.is_file()).then(|| members.collect())

@@ -7,8 +7,9 @@ use crate::config::read::ConfigError;
 use crate::config::typed::Reader;
 use crate::config::units::show_duration;
 
-/// Replaces "steady" by `duration_max`, and sets `until_steady`. It is an error if the workload is
-/// `timed`, which means that it has faults or a group, whose events need a fixed duration.
+/// If `load.duration` is "steady", sets the duration to `load.duration_max`, and sets
+/// `until_steady`. That is an error if the workload is `timed`, which means that it has faults or a
+/// consumer group, whose events need a fixed duration.
 pub(super) fn resolve(
     reader: &Reader<'_, Load>,
     load: &mut Load,

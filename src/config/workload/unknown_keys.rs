@@ -141,7 +141,8 @@ impl KnownKeys {
 
     fn suggestion(&self, table: &str, key: &str) -> Option<String> {
         let written = normalised(key);
-        // The key's own table comes first: `session_timeout_ms` in `[cluster]` is not the group's.
+        // Look for a suggestion first in the table where the key was written: `session_timeout_ms`
+        // in `[cluster]` means `cluster.session_timeout`, not `group.session_timeout`.
         let without_unit = written.strip_suffix("_ms").unwrap_or(written.as_str());
         for candidate in [written.as_str(), without_unit] {
             if self.has(table, candidate) {

@@ -53,7 +53,8 @@ pub(crate) fn first_divergence_from<E>(
         }
         match expected {
             Some(batch) => next = batch.end_offset,
-            // All replicas end here, so they agree. The verdict reports any missing records.
+            // All replicas end at this offset, so they do not differ. Records that all of them lack
+            // are reported by `verdict::judge` instead.
             None => break,
         }
     }

@@ -11,7 +11,8 @@ use super::replica::Replica;
 use crate::kafka::types::Offset;
 
 /// Adds the records that retention deleted below `log_start` to `replica`, at the offsets at which
-/// `history` has them. Returns how many of the added records were acknowledged.
+/// the clients saw them acknowledged or fetched (`history`). Returns how many of the added records
+/// were acknowledged.
 pub(crate) fn restore(replica: &mut Replica, history: &PartitionHistory, log_start: Offset) -> u64 {
     let stored_from = replica.found.iter().next().map_or(log_start, |first| first.offset);
     let position = |offset: Offset| u64::try_from(offset.0).unwrap_or(0);

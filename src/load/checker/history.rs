@@ -5,7 +5,8 @@ use crate::kafka::types::{Offset, PartitionId};
 use super::extents::Extents;
 use super::numbers::Numbers;
 
-/// What clients observed in one cell.
+/// The sends, acknowledgements and fetches that the clients observed during one run of the load,
+/// for each partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
     /// The histories, indexed by partition.

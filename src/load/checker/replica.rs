@@ -7,11 +7,11 @@ use super::extents::Extents;
 /// The contents of a replica's log. Records are added in offset order as the log is read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Replica {
-    /// The intact records that this cell sent to this partition, with their offsets.
+    /// The intact records that the checked load sent to this partition, with their offsets.
     pub found: Extents,
     /// The records whose bytes differ from those that were sent, or whose batch has a wrong CRC.
     pub damaged: Tally,
-    /// The records that no producer of this cell sent to this partition.
+    /// The records that no producer of the checked load sent to this partition.
     pub phantom: Tally,
     /// The offset after the last record that was read.
     pub end: Offset,
@@ -39,12 +39,12 @@ impl Tally {
 /// The classification of a record read from a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Found {
-    /// An intact record of this cell and partition.
+    /// An intact record that the checked load sent to this partition.
     Record {
         /// The record's number within its partition.
         number: u64,
     },
-    /// A record that does not belong to this cell and partition.
+    /// A record of another load, or one that was meant for another partition.
     Foreign,
     /// A record whose bytes differ from those sent.
     Damaged,

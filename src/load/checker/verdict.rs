@@ -9,11 +9,11 @@ use super::history::{History, PartitionHistory};
 use super::numbers::{Numbers, total};
 use super::replica::{Replica, Tally};
 
-/// The guarantees that depend on a cell's mode. An anomaly that they allow is counted, but is not a
-/// violation.
+/// The guarantees that hold only under some settings, such as `acks` and the durability mode. An
+/// anomaly that they allow is counted, but is not a violation.
 ///
-/// Every mode forbids damaged and phantom records, divergence below the high watermark, duplicates
-/// without a retry, and a decrease of one broker's high watermark.
+/// All settings forbid damaged records, records that were never sent, divergence below the high
+/// watermark, duplicates without a retry, and a decrease of one broker's high watermark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Promise {
     /// Whether acknowledged records must stay at their acknowledged offsets.

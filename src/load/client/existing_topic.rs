@@ -94,9 +94,9 @@ pub(crate) struct LogFacts {
     pub(crate) end: i64,
     /// The size of the log in bytes, or `None` if the broker does not report it.
     pub(crate) bytes: Option<u64>,
-    /// The offset and the author of a batch which shows that others use the topic. Only the log's
-    /// oldest batch, its newest batch, and the batches that an earlier load left unread are
-    /// checked.
+    /// The offset and the author of a batch which shows that producers other than ackmark use the
+    /// topic. Only the log's oldest batch, its newest batch, and the batches that an earlier load
+    /// left unread are checked.
     pub(crate) foreign_batch: Option<(i64, Author)>,
     /// Whether the time limit passed before all records that an earlier load left unread had been
     /// checked.
@@ -153,8 +153,8 @@ impl TopicClient<'_> {
     pub(crate) fn read(&self, author_of: AuthorOf) -> Result<TopicFacts, ClientError> {
         let with = |permissions| retried(|| self.read_once(permissions, author_of));
         match with(self.found.permissions) {
-            // Not every cluster reports the user's permissions, so try again on the assumption that
-            // Read is missing.
+            // The request was refused as unauthorized. Not every cluster reports the user's
+            // permissions, so inspect the topic again on the assumption that the user lacks Read.
             Err(ClientError::Refused { error, .. }) if errors::is_unauthorized(error) => {
                 with(self.found.permissions.without(Operation::Read))
             }
@@ -329,12 +329,12 @@ impl TopicClient<'_> {
         Ok(logs)
     }
 
-    /// Scans the offsets in `pending` for a batch which shows that others use the topic, and
-    /// returns its partition, offset and author.
+    /// Scans the offsets in `pending` for a batch which shows that producers other than ackmark use
+    /// the topic, and returns its partition, offset and author.
     ///
-    /// An application's batch is preferred, because it tells the user more, to a batch that another
-    /// ackmark run flagged as written among other producers' records. The offsets that could not be
-    /// scanned within `time` remain in `pending`.
+    /// Such a batch is either an application's, or one that an ackmark run flagged as written among
+    /// other producers' records. An application's is preferred, because it tells the user more. The
+    /// offsets that could not be scanned within `time` remain in `pending`.
     fn find_foreign(
         &self,
         client: &mut Client,
@@ -435,8 +435,9 @@ impl TopicClient<'_> {
     }
 }
 
-/// Advances the start of `span` to the first batch which shows that others use the topic, and
-/// returns that batch's author. Returns `None` if `chunks` has no such batch within `span`.
+/// Advances the start of `span` to the first batch which shows that producers other than ackmark
+/// use the topic, and returns that batch's author. Returns `None` if `chunks` has no such batch
+/// within `span`.
 fn first_foreign(chunks: &[Bytes], span: &mut Range<i64>, author_of: AuthorOf) -> Option<Author> {
     for chunk in chunks {
         for (header, range) in record::batches(chunk).map_while(Result::ok) {

@@ -38,8 +38,8 @@ pub(crate) struct LoadGauges {
     pub(crate) room: Option<Arc<RetentionRoom>>,
     /// The partition in which the consumers first found a record that ackmark did not write.
     foreign_partition: OnceLock<i32>,
-    /// Whether the consumers have read a batch that another ackmark run had marked as written to a
-    /// topic with other producers' records.
+    /// Whether the consumers have read a batch whose payload says that the ackmark run that wrote
+    /// it had found other producers' records in the topic.
     has_met_mark: AtomicBool,
     /// The id that the topic had when the load first looked it up.
     topic_id: OnceLock<Uuid>,
@@ -65,21 +65,22 @@ struct PartitionGauges {
 /// The counts of what a fetch response held for one partition.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Intake {
-    /// The number of records that any ackmark load wrote, including the consumer's own cell.
+    /// The number of records that any ackmark load wrote, including the load that this consumer
+    /// belongs to.
     pub(crate) load_records: u64,
-    /// The number of records in the batches that the consumer's cell did not write. `skipped_bytes`
-    /// is the size of those batches.
+    /// The number of records in the batches that this consumer's own load did not write.
+    /// `skipped_bytes` is the size of those batches.
     pub(crate) skipped_records: u64,
     pub(crate) skipped_bytes: u64,
     /// The part of `skipped_bytes` that applications other than ackmark wrote.
     pub(crate) foreign_bytes: u64,
-    /// Whether an ackmark run had marked one of the skipped batches as written to a topic with
-    /// other producers' records.
+    /// Whether the payload of a skipped batch says that the ackmark run that wrote it had found
+    /// other producers' records in the topic.
     pub(crate) has_mark: bool,
 }
 
 impl Intake {
-    /// Counts a batch that the consumer's cell did not write.
+    /// Counts a batch that this consumer's own load did not write.
     pub(crate) fn skip(&mut self, author: Author, records: u64, bytes: u64) {
         self.skipped_records += records;
         self.skipped_bytes += bytes;
@@ -193,9 +194,10 @@ impl LoadGauges {
         self.partitions.iter().skip(index).step_by(count).map(unread).sum()
     }
 
-    /// Counts what a consumer has fetched from `partition`. If the fetch shows that others use the
-    /// topic, the load is stopped if `is_exclusive` is set. Otherwise the byte limits in `room`,
-    /// which keep `retention.bytes` from deleting their records, are enforced from now on.
+    /// Counts what a consumer has fetched from `partition`. If the fetch shows that other producers
+    /// use the topic, the load is stopped if `is_exclusive` is set. Otherwise the byte limits in
+    /// `room`, which keep `retention.bytes` from deleting those producers' records, are enforced
+    /// from now on.
     pub(crate) fn fetched(&self, partition: usize, intake: Intake) {
         if let Some(gauges) = self.partitions.get(partition) {
             gauges.consumed_records.fetch_add(intake.load_records, Relaxed);

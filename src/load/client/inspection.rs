@@ -78,8 +78,8 @@ pub(crate) struct Topics {
     pub(crate) under_replicated_partitions: usize,
     pub(crate) listing_time: Duration,
     replicas: BTreeSet<i32>,
-    /// A few topics that are chosen so that every broker that leads any partition leads a partition
-    /// of one of them.
+    /// A few topics, chosen so that each broker that leads anything in the cluster leads a
+    /// partition of at least one of these topics.
     of_all_leaders: Vec<TopicName>,
 }
 

@@ -116,7 +116,8 @@ fn follow(
     Ok(())
 }
 
-/// The state built from the records read so far.
+/// The watched partition's state and the leaders of all partitions, built from the metadata records
+/// read so far.
 #[derive(Default)]
 struct Observed {
     partition: Partition,

@@ -35,10 +35,12 @@ pub(crate) enum Route {
     Unknown,
     ToBroker(i32),
     ToCluster(String),
-    /// The broker at the address does not lead the partitions that the advertising broker leads.
+    /// The broker that answers at the address does not lead the partitions that the address's
+    /// supposed owner leads, so it is another broker.
     WithoutLeadership,
-    /// The broker at the address does not know the topics that the advertising broker leads. It may
-    /// belong to another cluster with the same id, as clusters from one container image can have.
+    /// The broker that answers at the address does not know the topics that the address's supposed
+    /// owner leads. It may belong to another cluster with the same id, as clusters from one
+    /// container image can have.
     WithoutTopic,
 }
 

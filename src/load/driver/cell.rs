@@ -1,5 +1,5 @@
-//! Runs one thread's part of a measured cell as an [`App`], which connects to the brokers and takes
-//! the load through its phases.
+//! Runs one thread's part of a cell (a measured run of the load) as an [`App`], which connects to
+//! the brokers and takes the load through its phases.
 //!
 //! Phases: describing → connecting → running (warm-up, then the measured period) → draining →
 //! finished. All connections are up before the load begins, so that every partition enters each
@@ -43,8 +43,8 @@ const POLL: Duration = Duration::from_millis(1);
 const START_LEAD: Duration = Duration::from_millis(250);
 
 /// With `--share`, how long this load generator goes on reading after its load has ended and the
-/// last record of any load generator has arrived. It is the most by which their clocks may differ.
-/// The drain timeout ends the reading in any case.
+/// last record of any load generator has arrived. The time allows for the difference between the
+/// load generators' clocks. `drain_timeout` ends the reading in any case.
 const SHARE_READING_TAIL: Duration = Duration::from_millis(500);
 
 /// The interval at which a thread checks the stop flag, reports progress and retries connections.
@@ -325,7 +325,8 @@ impl<'a> CellRun<'a> {
         }
     }
 
-    /// Advances the producers and consumers while the load runs or drains.
+    /// Advances the producers and consumers while the load runs, and while outstanding responses
+    /// are awaited after it.
     fn run(&mut self, io: &mut dyn Io, now: MonotonicTime, times: Times) {
         if let Some(error) = self.producers.take_denied() {
             return self.fail(error);
@@ -414,7 +415,8 @@ impl<'a> CellRun<'a> {
 
     fn on_tick(&mut self, now: MonotonicTime) {
         let began = self.times.map_or(now, |times| times.began);
-        // All threads tick at the same instants, so that their counts add up.
+        // All threads report their progress at the same instants, so that the sum of their counts
+        // refers to one moment.
         let ticks = now.since(began).as_nanos() / TICK.as_nanos() + 1;
         self.tick_at = began.plus(TICK * u32::try_from(ticks).unwrap_or(u32::MAX));
         self.recorder.publish(now);

@@ -68,8 +68,9 @@ pub(super) fn take_in(
             if found.is_some_and(mark::is_of_load) {
                 intake.load_records += records;
             }
-            // A duplicate carries this cell's seed, but its first copy has already consumed the
-            // entry in `tracker.labels`. It does not count as another producer's batch.
+            // A duplicate of one of this load's batches has no entry left in `tracker.labels`,
+            // because its first copy took it. Its payload still carries this load's seed, so it is
+            // not counted as another producer's batch.
             if own_sequence().is_none() {
                 intake.skip(mark::author(*found), records, batch.len() as u64);
             }

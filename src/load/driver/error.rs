@@ -1,5 +1,5 @@
-//! Errors that prevent a cell from running. Failures of single records are not errors: they are
-//! part of the cell's outcome.
+//! Errors that prevent a cell (one run of the load) from running. Failures of single records are
+//! not errors: they are part of the cell's outcome.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::load::driver::spec::SpecError;
 use crate::runtime::engine::EngineError;
 use crate::runtime::engine::tls::TlsError;
 
-/// Why a cell could not be run.
+/// Why a cell (one run of the load) could not be run.
 #[derive(Debug, thiserror::Error)]
 pub enum DriverError {
     /// The cell's specification is invalid.
@@ -108,8 +108,8 @@ pub enum DriverError {
     Stopped,
 }
 
-/// The start of the reason of a [`DriverError::TopicRefused`] if the topic exists, and a request
-/// other than its creation was refused.
+/// The text with which the `reason` of a [`DriverError::TopicRefused`] begins if the refused
+/// request was not the topic's creation, which means that the topic exists.
 const IN_RESPONSE: &str = " in the response to ";
 
 impl DriverError {

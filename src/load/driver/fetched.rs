@@ -19,7 +19,7 @@ use crate::runtime::measure::evidence::ConsumerEvidence;
 const PROBLEMS_MAX: usize = 4;
 
 pub(super) struct Fetched {
-    /// The offset at which the cell's records begin in each partition.
+    /// The offset at which this load's records begin in each partition.
     start_offsets: Vec<i64>,
     /// Each partition's high watermark minus its entry in `start_offsets`, or `None` until a
     /// response reports one.
@@ -78,8 +78,9 @@ impl Fetched {
         }
     }
 
-    /// Subtracts `records` of other producers, fetched at `at`, from the count behind the cell's
-    /// commit rate. Does nothing outside the measured period, or on a topic that the run created.
+    /// Subtracts `records` of other producers, fetched at `at`, from `committed_in_time`, from
+    /// which this load's rate of committed records is computed. Does nothing outside the measured
+    /// period, or on a topic that the run created.
     pub(super) fn skip(&mut self, records: u64, at: MonotonicTime) {
         if self.own_seed.is_some() && self.measured.contains(&at) {
             self.committed_in_time = self.committed_in_time.saturating_sub(records);
@@ -105,7 +106,8 @@ impl Fetched {
         }
     }
 
-    /// Returns the consumer's evidence for a cell that ended at `end`.
+    /// Returns what the fetch responses showed, such as the rate of committed records and any
+    /// unreadable data, for a load that ended at `end`.
     pub(super) fn evidence(&self, end: MonotonicTime) -> ConsumerEvidence {
         let elapsed = end.min(self.measured.end).since(self.measured.start);
         let known = self.high_watermarks.iter().flatten().copied();

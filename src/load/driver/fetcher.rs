@@ -58,7 +58,7 @@ struct Fetcher {
     send_at: MonotonicTime,
 }
 
-/// All fetcher connections of a cell.
+/// The consumer's connections to the leaders of one topic, each with at most one fetch in flight.
 #[derive(Debug)]
 pub struct Fetchers {
     topic: TopicRef,
@@ -194,8 +194,8 @@ impl Fetchers {
         }
     }
 
-    /// Sends a fetch from `next_offset` on every idle connection, and closes connections whose
-    /// request has timed out.
+    /// Sends a fetch on every idle connection, for each partition from the offset that
+    /// `next_offset` returns. Also closes the connections whose request has timed out.
     pub fn pump(
         &mut self,
         io: &mut dyn Io,

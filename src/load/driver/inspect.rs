@@ -9,7 +9,8 @@ use crate::load::checker::replica::{Found, Replica};
 use super::payload::Payload;
 use super::spec::CellSpec;
 
-/// Recognises the records that a cell sent to one partition.
+/// Recognises and verifies, in a replica's log, the records that one run of the load sent to one
+/// partition.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Inspector {
     payload: Payload,

@@ -104,8 +104,8 @@ mod tests {
         let batch = batch_with(&marked_value(1, 5), 0, Compression::Zstd);
         let mut known = KnownMarks::default();
         known.mark_of(&batch).unwrap();
-        // With its header zeroed, the batch names no codec, so the mark can only come from the
-        // cache.
+        // With its batch header zeroed, the batch names no codec and cannot be decompressed, so its
+        // first record's payload header can only come from the cache.
         let mut unreadable = batch.to_vec();
         unreadable[..HEADER_BYTES].fill(0);
         assert!(mark::of(&unreadable).is_none());

@@ -23,8 +23,8 @@ const AWAITED_MAX: usize = 1 << 20;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BodyId {
-    /// The sequence number in the payload header of the body's first record, which no other body of
-    /// the cell has.
+    /// The identifier of this compressed batch body among all that the load sends. It is the
+    /// sequence number in the payload header of the body's first record.
     number: u64,
     checksum: u64,
 }
@@ -60,7 +60,8 @@ enum Key {
     Number(u64),
 }
 
-/// The labels of the batches that a consumer has yet to receive from one partition.
+/// The descriptions (labels) of the sent batches that a consumer has yet to receive from one
+/// partition.
 #[derive(Debug, Default)]
 pub(super) struct Labels {
     /// The labels by the sequence number of their batch's first record, each with the batch's end
@@ -73,15 +74,17 @@ pub(super) struct Labels {
 }
 
 impl Labels {
-    /// Returns whether a producer has announced any label. The cell then reuses batch bodies, so a
-    /// payload header alone does not identify a batch.
+    /// Returns whether a producer has passed the consumer any description of a sent batch (a
+    /// label). The load then sends the same compressed bodies repeatedly, so a payload header alone
+    /// does not identify a batch.
     pub(super) fn is_used(&self) -> bool {
         self.is_used
     }
 
     pub(super) fn add(&mut self, label: Label) {
         self.is_used = true;
-        // If a batch was split, its first half has the same first sequence and replaces its label.
+        // If a batch was split for being too large, its first half begins with the same sequence
+        // number, and the half's label replaces that of the whole batch.
         self.remove(label.first_sequence);
         if self.awaited.len() == AWAITED_MAX
             && let Some(&oldest) = self.awaited.keys().next()
@@ -104,8 +107,9 @@ impl Labels {
         self.by_body.retain(|(_, first_sequence)| self.awaited.contains_key(first_sequence));
     }
 
-    /// Removes and returns the label of a fetched `batch`. Returns `None` if the batch is a
-    /// duplicate, or does not have the cell's `seed`.
+    /// Removes and returns the description (label) of the sent batch that the fetched `batch`
+    /// matches. Returns `None` if `batch` is a duplicate, or if its payload header does not have
+    /// this load's `seed`.
     pub(super) fn take(&mut self, header: &BatchHeader, batch: &[u8], seed: u64) -> Option<Label> {
         let body_number = || Some(mark::of(batch).filter(|mark| mark.seed == seed)?.sequence);
         self.take_by(header, batch, body_number)
@@ -126,8 +130,9 @@ impl Labels {
         let by_bytes = self.best_match(Key::Checksum(checksum(&batch[HEADER_BYTES..])), header);
         let first_sequence = by_bytes.or_else(by_mark)?;
         let label = self.remove(first_sequence)?;
-        // A broker that overwrites both timestamps with its append time often does so in the
-        // millisecond of the send. Equal timestamps then do not prove that it preserves them.
+        // A broker that overwrites a batch's base and maximum timestamps with its append time often
+        // does so in the millisecond of the send. A fetched timestamp that equals the sent one then
+        // does not prove that the broker preserves timestamps.
         let may_be_rewritten =
             header.has_log_append_time() && header.base_timestamp_ms == header.max_timestamp_ms;
         let matches = label.timestamp_ms == header.base_timestamp_ms;
@@ -135,9 +140,10 @@ impl Labels {
         Some(label)
     }
 
-    /// Returns the first sequence of the label that best matches a fetched batch with the body
-    /// `key` and `header`. Of equally good labels the newest wins, since an older batch that was
-    /// not acknowledged may have been lost.
+    /// Finds the description (label) of the sent batch that best matches a fetched batch with the
+    /// body `key` and `header`, and returns the sequence number of its first record. Of equally
+    /// good labels the newest wins, since an older batch that was not acknowledged may have been
+    /// lost.
     fn best_match(&self, key: Key, header: &BatchHeader) -> Option<u64> {
         let mut best = None;
         for &(_, first_sequence) in self.by_body.range((key, 0)..=(key, u64::MAX)) {

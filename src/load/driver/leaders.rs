@@ -6,7 +6,7 @@
 use crate::kafka::types::{BrokerId, MonotonicTime, Offset};
 use crate::runtime::measure::failover::{Mark, Marks};
 
-/// Collects the [`Marks`] of one partition.
+/// Collects the times ([`Marks`]) at which the clients noticed a new leader of one partition.
 #[derive(Clone, Debug, Default)]
 pub struct LeaderWatch {
     marks: Marks,

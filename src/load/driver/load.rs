@@ -60,8 +60,8 @@ pub struct Batching {
 /// One record to be put into a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Due {
-    /// The record's number within the cell. A partition's record `n` has the number `partition +
-    /// n * partitions`.
+    /// The record's number among the records of all partitions. A partition's record `n` has the
+    /// number `partition + n * partitions`.
     pub sequence: u64,
     /// The record's intended send time, in nanoseconds after the load began.
     pub intended_ns: u64,
@@ -170,8 +170,8 @@ impl PartitionLoad {
         }
     }
 
-    /// Works like [`PartitionLoad::take_batch`], but also passes each record's key, and also takes
-    /// a batch that is still open.
+    /// Works like [`PartitionLoad::take_batch`], except that it passes each record's key to `put`,
+    /// and takes the next batch even if that is still open.
     pub(super) fn take_keyed_batch(
         &mut self,
         now_ns: u64,

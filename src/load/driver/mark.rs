@@ -12,7 +12,8 @@ use crate::kafka::types::MonotonicTime;
 use crate::load::client::existing_topic::Author;
 use crate::runtime::measure::clock;
 
-/// The lower half of a seed, which identifies the cell even when the upper half is `AMONG_OTHERS`.
+/// The mask for the lower half of a seed. That half identifies one run of the load (a cell), even
+/// when the upper half is replaced by `AMONG_OTHERS`.
 const CELL_BITS: u64 = u32::MAX as u64;
 /// The upper half of the seed of a cell that writes to a topic with other producers' records. Other
 /// seeds are random, so one in 2^32 has this value by chance.
@@ -44,8 +45,9 @@ pub(crate) fn among_others(seed: u64) -> u64 {
     AMONG_OTHERS | (seed & CELL_BITS)
 }
 
-/// Returns a seed for another cell of the same run. It differs from `seed` only in the lower half,
-/// so both cells' batches have the same `Author`.
+/// Returns a seed for another load of the same ackmark run. It differs from `seed` only in the
+/// lower half, so the batches of the two loads say alike whether the topic had other producers'
+/// records.
 pub(crate) fn sibling_seed(seed: u64) -> u64 {
     seed ^ CELL_BITS
 }

@@ -1,4 +1,5 @@
-//! Combines the measurements of a cell's threads into one outcome.
+//! Combines the measurements of the load generator's threads into the outcome of one cell (one run
+//! of the load).
 
 use crate::kafka::types::Acks;
 use crate::load::checker::history::History;
@@ -13,8 +14,8 @@ pub(super) struct Part {
     pub(super) evidence: LoadEvidence,
 }
 
-/// Merges `parts`, which has one entry for each of `roles`. The timeline of per-second intervals is
-/// not merged here.
+/// Merges the threads' measurements in `parts`, which has one entry for each thread in `roles`. The
+/// per-second latencies are not merged here.
 pub(super) fn all(spec: &CellSpec, roles: &[Role], parts: Vec<Part>) -> Option<Part> {
     let mut parts = roles.iter().zip(parts);
     let (_, mut whole) = parts.next()?;
@@ -63,8 +64,9 @@ fn add_outcome(whole: &mut CellOutcome, part: CellOutcome, role: &Role) {
     }
     whole.spans.acknowledged.extend(part.spans.acknowledged);
     whole.spans.committed.extend(part.spans.committed);
-    // Of the leader changes, merge only the high watermark's advances, which a consumer sees. The
-    // others come from the first partition's producer, which runs on the first thread.
+    // Of the times at which leader changes were noticed, merge only `advanced`, which a consumer
+    // records. `learned` and `answered` come from the first partition's producer, which runs on the
+    // first thread.
     whole.leaders.advanced.extend(part.leaders.advanced);
 }
 

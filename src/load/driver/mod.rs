@@ -1,4 +1,5 @@
-//! The load generator: runs one cell against a running cluster.
+//! The load generator: runs one cell (a measurement with one combination of settings) against a
+//! running cluster.
 //!
 //! Reading order: `spec` (the cell's parameters), `schedule` and `load` (send times and batching),
 //! `payload` and `batcher` (record contents), `messages` and `metadata` (requests, over the links

@@ -40,9 +40,9 @@ pub(crate) struct Options {
     /// The seed from which the producers of `load.producers` draw their keys, if several processes
     /// must use the same keys.
     pub(crate) key_seed: Option<u64>,
-    /// The length of the warm-up in nanoseconds, if it is longer than the specified one. Raising it
-    /// while the cell runs drops the measurements so far, and the load continues. The new warm-up
-    /// must end in the future.
+    /// The length of the warm-up in nanoseconds, which applies if it is longer than
+    /// `CellSpec::warmup`. Raising it while the load runs drops the measurements so far, and the
+    /// load continues. The new warm-up must end in the future.
     pub(crate) warmup_ns: Arc<AtomicU64>,
     pub(crate) tap: Arc<Tap>,
     pub(crate) topic: Arc<StandingTopic>,
@@ -129,9 +129,9 @@ impl Options {
         }
     }
 
-    /// Returns the number of producer threads that would have work. With independent producers,
-    /// each thread needs at least one of them. Otherwise each needs a partition and, in a closed
-    /// loop, one of the batches in flight.
+    /// Returns the number of producer threads that would have work. With `load.producers`, each
+    /// thread needs at least one of those producers. Otherwise each thread needs a partition and,
+    /// in a closed loop, one of the batches in flight.
     pub(super) fn producer_threads(&self, spec: &CellSpec) -> usize {
         if let producers @ 1.. = self.producers(spec) {
             return self.threads.min(producers);

@@ -1,4 +1,5 @@
-//! Defines the latencies and the counts that one cell measures.
+//! Defines the latencies and the counts that one cell (a run of the load with one combination of
+//! settings) measures.
 //!
 //! Every record is one latency sample, measured from its own intended send time. For statistics,
 //! the records of one batch count as a single independent event.
@@ -73,7 +74,8 @@ pub struct FailureCount {
 /// `records_sent = records_acknowledged + records_failed + records_unanswered`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Records that were scheduled. Without a schedule, this equals `records_sent`.
+    /// Records whose intended send time lies in the measured period. A closed-loop or
+    /// maximum-throughput load has no schedule, so there this equals `records_sent`.
     pub records_due: u64,
     /// Records sent at least once.
     pub records_sent: u64,
@@ -104,8 +106,8 @@ pub struct Counts {
 /// The acknowledgements that arrived during one second of a cell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Interval {
-    /// The second's index, counted from the start of the measured period and continuing through the
-    /// drain.
+    /// The second's index, counted from the start of the measured period. The count continues
+    /// through the wait for responses after the load.
     pub second: u64,
     /// Batches acknowledged.
     pub batches: u64,
@@ -119,7 +121,8 @@ pub struct Interval {
     pub max_ns: Option<u64>,
 }
 
-/// What one cell measured.
+/// The latencies, rates and counts that one cell (a run of the load with one combination of
+/// settings) measured.
 #[derive(Clone, Debug)]
 pub struct CellOutcome {
     /// The requested rate in records per second, or `None` if the load mode has no fixed rate.
@@ -141,7 +144,8 @@ pub struct CellOutcome {
     /// The delay from the intended send time to the first actual send, not counting the time for
     /// which the batch lingered.
     pub schedule_lag: LatencyHistogram,
-    /// The acknowledgement latency, broken down by stage.
+    /// The acknowledgement latency, broken down by the stages of a produce request that the
+    /// leader's timestamps delimit.
     pub stages: StageHistograms,
     /// The failed attempts of measured batches, by kind of failure.
     pub failures: Vec<FailureCount>,
@@ -157,7 +161,8 @@ pub struct CellOutcome {
     pub intervals: Vec<Interval>,
     /// The start of the measured period.
     pub measured_from: MonotonicTime,
-    /// The time from the start of the measured period to the end of the drain.
+    /// The time from the start of the measured period to the end of the wait for responses after
+    /// the load.
     pub wall: Duration,
     /// Whether the cell was stopped early.
     pub interrupted: bool,
@@ -165,9 +170,10 @@ pub struct CellOutcome {
     /// the cell's specification sets `keep_history`.
     pub history: Option<History>,
     /// The times at which each measured batch was due, acknowledged and committed. They are kept
-    /// only if `history` is.
+    /// only if the cell's specification sets `keep_history`.
     pub spans: Spans,
-    /// The first partition's leader changes. They are kept only if `history` is.
+    /// The times at which the clients noticed leader changes of the topic's first partition. They
+    /// are kept only if the cell's specification sets `keep_history`.
     pub leaders: Marks,
 }
 

@@ -33,13 +33,14 @@ pub(super) struct Slots {
     /// Ascending positions in the cycle, each with its key.
     own: Vec<(u32, Option<Key>)>,
     cycle_length: u64,
-    /// The number of consecutive records that each position stands for. It exceeds 1 only for the
-    /// sticky partitioner.
+    /// The number of consecutive records that go to the partition for each of its positions in the
+    /// cycle of partition choices. It exceeds 1 only for the sticky partitioner.
     run: u64,
 }
 
 impl Slots {
-    /// Returns the index in the cell's schedule of this partition's record `number`.
+    /// Returns the index, among the records of all partitions in the order in which they are due,
+    /// of this partition's record `number`.
     #[inline]
     pub(super) fn index(&self, number: u64) -> u64 {
         let (choice, own) = (number / self.run, self.own.len() as u64);
@@ -78,7 +79,8 @@ impl Partitioning {
     pub(super) fn new(spec: &CellSpec, options: &Options) -> Partitioning {
         let linger_scope = options.linger_scope;
         let mut random = ChaCha8Rng::seed_from_u64(spec.seed);
-        // The low stream numbers are used for the partitions' arrival times.
+        // Use the random generator's last stream, since its low stream numbers are used for the
+        // partitions' arrival times.
         random.set_stream(u64::MAX);
         let keyed = |_| {
             let key = random_key(&mut random);

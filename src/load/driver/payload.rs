@@ -50,9 +50,10 @@ static PATTERN: [u64; BLOCK_BYTES / 8] = {
 /// The decoded header of a record's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PayloadHeader {
-    /// The record's number within its cell.
+    /// The record's number among all records of its cell (one run of the load).
     pub sequence: u64,
-    /// The seed, which identifies the cell.
+    /// The random seed of the cell (one run of the load) that wrote the record, which identifies
+    /// that cell.
     pub seed: u64,
     /// The intended send time.
     pub intended: MonotonicTime,
@@ -70,7 +71,7 @@ pub enum PayloadError {
     Body,
 }
 
-/// Makes and checks the values of one cell.
+/// Generates and checks the record values of one cell (one run of the load).
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Payload {
     seed: u64,

@@ -1,10 +1,10 @@
-//! The progress reports of a running cell.
+//! The progress reports of a running cell (one run of the load).
 
 use std::time::Duration;
 
 use crate::runtime::measure::histogram::LatencyHistogram;
 
-/// The phase of a cell.
+/// The phase of a cell (one run of the load), from the creation of its topic to its end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// The cell creates the topic and waits for its leaders.

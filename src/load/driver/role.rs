@@ -1,4 +1,5 @@
-//! Divides a cell's work among its threads, and lets the threads start the load together.
+//! Divides the work of a cell (one run of the load) among the load generator's threads, and lets
+//! them start the load together.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -73,10 +74,11 @@ impl Shared {
     }
 }
 
-/// The work of one thread, which is number `rank` of `ranks` threads of its kind.
+/// The work of one load generator thread. It is number `rank` among the `ranks` producer threads,
+/// or among as many separate consumer threads.
 ///
-/// Each thread serves an equal part of every broker's partitions. Independent producers write to
-/// all partitions, so their threads divide the producers among themselves instead.
+/// Each thread serves an equal part of every broker's partitions. The producers of `load.producers`
+/// write to all partitions, so their threads divide the producers among themselves instead.
 #[derive(Clone, Debug)]
 pub(super) struct Role {
     pub(super) rank: usize,
@@ -147,7 +149,8 @@ impl Role {
         thread_of(partition / self.shared.topic.read_partitions.count, self.ranks, self.brokers)
     }
 
-    /// Returns the cell-wide numbers of the producers that this thread runs.
+    /// Returns the numbers of the producers that this thread runs. Producers are numbered across
+    /// all threads.
     pub(super) fn producers(&self) -> impl ExactSizeIterator<Item = usize> {
         let count = match &self.shared.recipe {
             Some(recipe) if self.produces => recipe.producers,
@@ -156,7 +159,8 @@ impl Role {
         (self.rank..count).step_by(self.ranks)
     }
 
-    /// Returns this thread's part of `total`. The parts of all ranks add up to `total`.
+    /// Returns this thread's part of `total`, which is divided as evenly as possible among the
+    /// `ranks` threads.
     pub(super) fn part_of(&self, total: usize) -> usize {
         Stripe { index: self.rank, count: self.ranks }.part_of(total)
     }

@@ -1,4 +1,4 @@
-//! Runs a cell on the `uring` engine, or on `epoll` where io_uring is denied.
+//! Runs a cell (one run of the load) on the `uring` engine, or on `epoll` where io_uring is denied.
 
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
@@ -125,8 +125,8 @@ pub(crate) struct CpuMeter {
 
 impl CpuMeter {
     /// Returns the fraction of the time since the first sample in which the thread was running or
-    /// waiting for a CPU. The drain is included, because the kernel's counter is too slow to read
-    /// at every sample.
+    /// waiting for a CPU. The wait for responses after the load is included, because the kernel's
+    /// counter is too slow to read at every sample.
     fn runnable_fraction(&self) -> Option<f64> {
         let (began, before) = self.first_runnable?;
         Some(own_runnable_time()?.saturating_sub(before).div_duration_f64(began.elapsed()))

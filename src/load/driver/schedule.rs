@@ -25,7 +25,7 @@ const MICRO: u128 = 1_000_000;
 /// Nanoseconds per second.
 const SECOND_NS: u128 = 1_000_000_000;
 
-/// A rate in records per second over the whole cell, from 0.000001 to 1e12.
+/// A rate in records per second, summed over all partitions, from 0.000001 to 1e12.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rate {
     micro_records_per_s: u64,
@@ -106,7 +106,8 @@ impl Arrivals {
     }
 }
 
-/// Identifies one partition's part of the cell's records.
+/// Identifies which part of a load's records belongs to one partition, by the partition's index and
+/// the number of partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Share {
     /// The partition's index, which is less than `of`.

@@ -1,4 +1,5 @@
-//! The complete parameters of one cell, without defaults.
+//! The complete parameters of one cell (a run of the load with one combination of settings),
+//! without defaults.
 
 use std::time::Duration;
 
@@ -23,7 +24,7 @@ pub enum Retry {
     UntilAcknowledged,
 }
 
-/// The parameters of one measured cell.
+/// The parameters of one cell: a measured run of the load, with its topic, producers and consumer.
 #[derive(Clone, Debug)]
 pub struct CellSpec {
     /// The name of the topic, which the cell creates.
@@ -63,7 +64,9 @@ pub struct CellSpec {
     pub drain_timeout: Duration,
     /// Whether a consumer reads the topic during the load.
     pub consume: bool,
-    /// Whether to keep [`crate::load::driver::outcome::CellOutcome::history`] for the checker.
+    /// Whether to record every send, acknowledgement and fetch in
+    /// [`crate::load::driver::outcome::CellOutcome::history`], so that the logs can be checked for
+    /// lost records.
     pub keep_history: bool,
     /// What to do with failed batches.
     pub retry: Retry,
@@ -78,7 +81,7 @@ pub struct CellSpec {
     /// The offsets of the clocks of brokers on other hosts, as far as they are known.
     pub clocks: Clocks,
     /// The fraction of each acknowledgement's latency for which the load generator blocks, in order
-    /// to test the regression gate. It is normally 0.
+    /// to test that a regression is detected. It is normally 0.
     pub injected_slowdown: f64,
 }
 

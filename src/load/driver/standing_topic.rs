@@ -1,5 +1,5 @@
-//! Lets several cells write to the same topic one after another, so that only the first has to
-//! create it.
+//! Lets several cells (runs of the load) write to the same topic one after another, so that only
+//! the first has to create it.
 
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 
@@ -7,7 +7,8 @@ use crate::kafka::types::Offset;
 use crate::kafka::types::striping::Stripe;
 use crate::load::driver::metadata::View;
 
-/// The state that a cell passes to the next one on the same topic.
+/// Whether a topic exists and where its partitions end, which one run of the load (a cell) passes
+/// to the next on that topic.
 #[derive(Debug, Default)]
 pub(crate) struct StandingTopic {
     exists: AtomicBool,
@@ -16,8 +17,8 @@ pub(crate) struct StandingTopic {
     /// Each partition's end offset before the first cell. The list is empty if the topic did not
     /// exist then.
     first_offsets: Vec<i64>,
-    /// The partitions that this process's cells consume. The cells write to all partitions, and
-    /// other processes consume the remaining ones.
+    /// The partitions that this process consumes. It writes to all partitions, and under `--share`
+    /// the other load generators consume the remaining ones.
     pub(super) read_partitions: Stripe,
 }
 

@@ -33,7 +33,8 @@ use crate::runtime::measure::periods::{PERIOD, PeriodSamples};
 /// The interval at which an idle subscriber polls [`Shared`].
 const TICK: Duration = Duration::from_millis(10);
 
-/// The state that all subscribers of a cell share.
+/// The state that a load's additional subscribers (consumers of the whole topic, each on its own
+/// thread) share.
 pub(crate) struct Shared<'a> {
     pub(crate) bootstrap: SocketAddr,
     pub(crate) spec: &'a CellSpec,
@@ -54,9 +55,11 @@ pub(crate) struct Shared<'a> {
 pub(crate) struct Received {
     /// The time from intended send to receipt, for measured records.
     pub(crate) latency: LatencyHistogram,
-    /// The bytes of the batches that were received while the backlog was drained.
+    /// The bytes of the batches that the subscriber received while it was catching up with its
+    /// backlog.
     pub(crate) drained_bytes: u64,
-    /// The part of `drained_bytes` that was committed before the drain began.
+    /// The part of `drained_bytes` that was already committed when the subscriber began to catch
+    /// up.
     pub(crate) backlog_bytes: u64,
     /// The number of records that retention deleted before they were read.
     pub(crate) expired_records: u64,

@@ -1,5 +1,5 @@
-//! State shared between a cell's recorders and its subscribers: the progress of the load, and the
-//! times at which a backlog was drained.
+//! State that the load generator's threads share with the additional subscribers (consumers of the
+//! whole topic): the progress of the load, and the times at which a backlog was read.
 //!
 //! Hot path: a few atomic operations per batch, and only in a cell with a backlog. The lock is
 //! taken once, at the end.
@@ -40,7 +40,8 @@ pub(crate) struct Tap {
     pub(crate) consumed_seconds: Option<Mutex<Vec<Interval>>>,
 }
 
-/// The samples of all recorders and subscribers, merged.
+/// The latencies of each ten-second reporting interval, and the effect of reading a backlog on the
+/// producers, merged over all threads.
 #[derive(Debug, Default)]
 pub(crate) struct Collected {
     pub(crate) periods: Vec<PeriodSamples>,
@@ -52,8 +53,8 @@ impl Tap {
         Tap { has_backlog, ..Tap::default() }
     }
 
-    /// Creates the inboxes of `count` subscribers. Call this before the load and the subscribers
-    /// start.
+    /// Creates a queue for each of `count` subscribers, through which the producers describe their
+    /// batches. Call this before the load and the subscribers start.
     pub(crate) fn expect_subscribers(&self, count: usize) {
         self.inboxes.get_or_init(|| (0..count).map(|_| Inbox::new()).collect());
     }
@@ -117,12 +118,14 @@ impl Tap {
     }
 }
 
-/// Collects one recorder's samples, and adds them to the shared [`Tap`] at the end.
+/// Collects one thread's latency samples for the reporting intervals and for the reading of a
+/// backlog, and adds them to the shared [`Tap`] at the end.
 pub(super) struct TapWriter {
     tap: Arc<Tap>,
     own: Collected,
     period_ends: MonotonicTime,
-    /// The cumulative samples at the end of the previous period.
+    /// The samples from the start of the measurement to the end of the previous ten-second
+    /// reporting interval.
     earlier: PeriodSamples,
     reads: Option<Slicer>,
 }

@@ -1,5 +1,5 @@
-//! Runs a cell on several threads. The calling thread generates no load, and only merges their
-//! progress.
+//! Runs a cell (one run of the load) on several threads. The calling thread generates no load, and
+//! only merges their progress.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -117,7 +117,7 @@ struct Monitor<'a> {
     shared: &'a Shared,
     warmup: Duration,
     statuses: Vec<Status>,
-    /// The last tick that all threads have reached.
+    /// The number of the latest progress interval (tick) for which all threads have reported.
     tick: Option<u128>,
     filled: Receiver<(MonotonicTime, Slice)>,
     empty: Sender<Slice>,
@@ -198,7 +198,8 @@ impl<'a> Monitor<'a> {
                     .merge(&slice);
             }
             slice.clear();
-            // This fails only after all threads have exited.
+            // The send fails only after all load threads have exited, when the empty histogram is
+            // no longer needed.
             let _ = self.empty.send(slice);
         }
         while let Some(entry) = self.open.first_entry().filter(|entry| *entry.key() < end) {

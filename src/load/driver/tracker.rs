@@ -53,7 +53,8 @@ pub struct Tracker {
 /// What is known about a batch at the moment when the consumer receives it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Received {
-    /// The matching sent batch; `None` for a duplicate, another cell's batch or an evicted entry.
+    /// The matching sent batch. It is `None` for a duplicate, for a batch of another load, and for
+    /// one that was forgotten because the consumer fell too far behind.
     pub sent: Option<Sent>,
     /// When the high watermark passed the batch, if the leader reported it.
     pub committed: Option<MonotonicTime>,
@@ -84,13 +85,13 @@ impl Tracker {
         if self.sent.len() == SENT_MAX {
             self.sent.pop_front();
         }
-        // Announcements from several threads may arrive out of order, so the entry is inserted by
-        // its sequence.
+        // Several producer threads may report their batches out of order, so the entry is inserted
+        // by the sequence number of its first record.
         let later = self.sent.iter().rev().take_while(|sent| sent.first_sequence > first_sequence);
         let place = self.sent.len() - later.count();
         match place.checked_sub(1).map(|before| &mut self.sent[before]) {
-            // If a batch was split, its first half has the same first sequence and replaces its
-            // entry.
+            // If a batch was split for being too large, its first half begins with the same
+            // sequence number, and the half's entry replaces that of the whole batch.
             Some(whole) if whole.first_sequence == first_sequence => whole.dues = dues,
             _ => self.sent.insert(place, Sent { first_sequence, dues, at }),
         }
@@ -112,8 +113,8 @@ impl Tracker {
         self.next_offset >= self.acknowledged_end
     }
 
-    /// Returns whether the consumer has received every batch that was sent. The drain waits for
-    /// this under `acks=0`, where nothing is acknowledged.
+    /// Returns whether the consumer has received every batch that was sent. Under `acks=0`, where
+    /// nothing is acknowledged, this is what the load generator waits for after the load.
     pub fn has_all_sent(&self) -> bool {
         self.sent.is_empty()
     }
@@ -178,7 +179,7 @@ impl Tracker {
         self.skip_to(log_start);
     }
 
-    /// Advances the fetch offset to `end`, past records that do not belong to this cell.
+    /// Advances the fetch offset to `end`, past records that this load did not write.
     pub fn skip_to(&mut self, end: Offset) {
         self.next_offset = self.next_offset.max(end);
     }

@@ -15,7 +15,7 @@ use crate::load::driver::role::Role;
 use crate::load::driver::tracker::Tracker;
 use crate::runtime::measure::dues::Dues;
 
-/// A producer's announcement about a batch.
+/// A producer's message to the consumer about one batch, such as that it was sent or acknowledged.
 #[derive(Clone, Debug)]
 pub(super) enum Produced {
     Labelled(Label),
@@ -23,14 +23,15 @@ pub(super) enum Produced {
     Acknowledged { first_sequence: u64, end: Offset },
 }
 
-/// A queue of announcements, each with the index of its partition.
+/// A queue of the producers' messages about their batches, each with the index of the batch's
+/// partition.
 pub(super) type Inbox = SegQueue<(usize, Produced)>;
 
 /// A queue from producer threads to one consumer thread.
 #[derive(Debug)]
 pub(super) struct Handover {
     queue: Inbox,
-    /// The number of producer threads that may still announce something.
+    /// The number of producer threads that may still add a message about a batch to `queue`.
     writers: AtomicUsize,
 }
 
@@ -100,7 +101,8 @@ impl Trackers {
         }
     }
 
-    /// Applies the announcements that other threads have queued for this thread's consumer.
+    /// Passes the messages about batches that producer threads have queued for this thread to its
+    /// consumer's trackers.
     pub(super) fn catch_up(&mut self) {
         while let Some((partition, produced)) =
             self.inbox().and_then(|handover| handover.queue.pop())
@@ -109,7 +111,8 @@ impl Trackers {
         }
     }
 
-    /// Tells the consumer threads that this thread will announce nothing more.
+    /// Tells the consumer threads that this thread's producers will send them no more messages
+    /// about batches.
     pub(super) fn close(&mut self) {
         if std::mem::replace(&mut self.is_closed, true) {
             return;

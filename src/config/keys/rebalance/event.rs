@@ -118,8 +118,8 @@ pub enum Act {
     End,
 }
 
-/// Returns all steps of `events` in order of time. `members` is the group size, which a rolling
-/// event goes through.
+/// Returns the single actions on members (steps) of which `events` consist, in order of time.
+/// `members` is the group's size: a rolling event acts on each member in turn.
 pub fn steps(events: &[GroupEvent], members: usize) -> Vec<Step> {
     let mut steps = Vec::new();
     for (index, event) in events.iter().enumerate() {

@@ -6,8 +6,8 @@ use crate::config::keys::table::{key, keys};
 use crate::config::keys::values::{Flag, choice, count, time, time_above_zero};
 use crate::kafka::types::DurabilityMode;
 
-/// The choices for the offsets topic's durability: `by-cell`, and the modes that need no flush
-/// thresholds.
+/// The choices for the offsets topic's durability mode: `by-cell` (the mode of the measured topic),
+/// and the modes that need no flush thresholds.
 const OFFSETS_DURABILITIES: [(&str, Option<DurabilityMode>); 6] = [
     ("by-cell", None),
     ("page-cache", Some(DurabilityMode::PageCache)),
@@ -27,7 +27,8 @@ keys! {
         policy: Policy = key(Policy::CoopImmediate, choice(&Policy::ALL));
         /// The time without a heartbeat after which a member is removed from the group
         /// (session.timeout.ms). It must exceed heartbeat_interval.
-        // Kafka's 45 s would make a killed member's cell a minute long.
+        // With Kafka's default of 45 s, each measurement in which a member is killed would last a
+        // minute.
         session_timeout: Duration = key(Duration::from_secs(1), time_above_zero());
         /// The interval between a member's heartbeats (heartbeat.interval.ms).
         heartbeat_interval: Duration = key(Duration::from_millis(100), time_above_zero());

@@ -99,7 +99,8 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// Returns an upgrade bounce at second `at`, which takes three seconds with two members.
+    /// Returns an upgrade event (a rolling restart of the members) that begins at second `at`, and
+    /// takes three seconds in a group of two.
     fn bounce(at: u32) -> GroupEvent {
         GroupEvent {
             kind: GroupEventKind::Upgrade,

@@ -72,7 +72,8 @@ macro_rules! varied {
             }
         }
 
-        /// The factors, in the order in which they appear in a cell's name.
+        /// The group settings that distinguish the cells of a matrix (factors), in the order in
+        /// which they appear in a cell's name.
         pub(super) const FACTORS: &[Factor<Factors>] = &[$(
             Factor {
                 $( in_name: Said::$said, in_words: Said::$said, )?
@@ -95,7 +96,8 @@ varied! {
     policy: Policy = "policy" said Plain;
 }
 
-/// Returns the values that distinguish `group` within its matrix, as stored in results.
+/// Returns the value in `group` of each key that `[matrix]` may vary, as text by key, which is how
+/// results store them.
 pub fn factors(group: &Group) -> std::collections::BTreeMap<String, String> {
     let written = group.written().into_iter().filter(|(key, _)| Varied::KEYS.contains(key));
     written.map(|(key, value)| (key.to_owned(), plain(&value))).collect()

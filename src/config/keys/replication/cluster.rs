@@ -1,5 +1,5 @@
-//! The `[cluster]` table. Node files reuse the default and the bounds of each key that nodes take
-//! over unchanged.
+//! The `[cluster]` table of a workload. Where a broker's or a controller's own file has the same
+//! key, it uses the default and the bounds that are declared here.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -53,7 +53,8 @@ keys! {
         /// denied, epoll is used.
         engine: EngineKind = key(EngineKind::Uring, choice(&ENGINE_KINDS));
         /// The number of event loops per broker, each on its own thread.
-        // The default is one, because several brokers share a host.
+        // The default is one shard (event-loop thread) per broker, because several brokers share a
+        // host.
         shards: usize = key(1, count(1..=defaults::SHARDS_MAX));
         /// Whether an idle event loop sleeps at once or first spins for up to 0.1 ms. Spinning
         /// needs spare CPUs.
@@ -84,7 +85,8 @@ keys! {
             key(CommitRouteChoice::ByMode, choice(&COMMIT_ROUTES));
         /// The most commit groups (appends that share a sync) that a partition has in flight at
         /// once.
-        // The default is one, so that all appends that arrive during a sync form the next group.
+        // The default is one write and sync in flight per partition, so that all appends that
+        // arrive during a sync are committed together by the next.
         commit_pipeline_depth: usize = key(1, count(1..=64));
         /// How long a follower may lag before the leader removes it from the ISR
         /// (replica.lag.time.max.ms).
@@ -109,8 +111,8 @@ keys! {
         controller_election_timeout: Duration = key(Duration::from_secs(1), time_above_zero());
         /// The longest time that the controller waits to batch metadata records before it appends
         /// them.
-        // The default is zero (Kafka waits 25 ms), so that the other parts of an ISR change are
-        // visible.
+        // The default is zero (Kafka waits 25 ms), so that this wait does not hide the remaining
+        // steps in the latency of an ISR change.
         metadata_append_linger: Duration = key(Duration::ZERO, time());
         /// Whether a broker has at most one AlterPartition request in flight.
         alter_partition_single_flight: bool =
@@ -233,7 +235,8 @@ const COMMIT_ROUTES: [(&str, CommitRouteChoice); 6] = [
 ];
 
 impl CommitRouteChoice {
-    /// Returns the commit route that applies under `durability`.
+    /// Returns the commit route (the kind of I/O that writes and syncs appends): the fixed one, or
+    /// else the default of `durability`.
     pub fn under(self, durability: DurabilityMode) -> CommitRoute {
         match self {
             CommitRouteChoice::ByMode => defaults::commit_route(durability),

@@ -1,4 +1,5 @@
-//! A cell's factors as stored in a result, whether varied or not.
+//! The settings (factors) that identify a cell of the workload's matrix in a result, whether the
+//! matrix varies them or not.
 
 use std::collections::BTreeMap;
 
@@ -104,7 +105,8 @@ pub struct Factors {
     pub zone_rtt: String,
 }
 
-/// The values that a factor gets in results that were written before it could be varied.
+/// The values that are assumed for a setting when a result was written before that setting could be
+/// varied, and so lacks it.
 mod unvaried {
     pub(super) fn system() -> String {
         "ackmark".to_owned()
@@ -168,7 +170,8 @@ mod unvaried {
 }
 
 impl Factors {
-    /// Returns the factors of `cell`, whose cluster uses the commit route `route`.
+    /// Returns the settings that identify `cell` in a result. `route` is its cluster's
+    /// `commit_route`: the kind of I/O that writes and syncs appends.
     pub fn of(cell: &Cell, route: CommitRouteChoice) -> Factors {
         Factors {
             acks: cell.acks.to_string(),
@@ -204,7 +207,8 @@ impl Factors {
     }
 }
 
-/// The factors, in the order in which they appear in a cell's name.
+/// The factors (settings that distinguish the cells of a matrix), in the order in which they appear
+/// in a cell's name.
 pub const FACTORS: [Factor<Factors>; 26] = [
     Factor {
         key: "acks",
@@ -341,7 +345,8 @@ pub const FACTORS: [Factor<Factors>; 26] = [
     },
 ];
 
-/// Returns whether a journal is configured where none is used.
+/// Returns whether `log_layout` is not the default although it has no effect, because the system is
+/// Kafka or the durability mode is a `page-cache` one.
 fn ignores_journal(factors: &Factors) -> bool {
     let has_none = factors.durability.starts_with("page-cache") || factors.system == "kafka";
     has_none && !unvaried::is_log_layout(&factors.log_layout)

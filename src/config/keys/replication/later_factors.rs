@@ -1,8 +1,9 @@
-//! The factors that were added after the fields of [`Factors`] were released.
+//! The factors (settings that distinguish cells) that were added after the fields of [`Factors`]
+//! were released.
 //!
 //! That struct cannot gain a field without breaking its users, so they are kept in its only
-//! extensible member, the map `group`. In a result they are fields like the others. They are absent
-//! at their defaults, so that new results still match earlier ones in a history.
+//! extensible member, the map `group`. In a result's JSON they are fields like those of the struct.
+//! They are absent at their defaults, so that new results still match earlier ones in a history.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,8 @@ use crate::config::keys::factor::{Factor, Level, setting};
 
 const OVERRIDES: &str = "preset_overrides";
 
-/// The factors that are not fields of [`Factors`]. They follow the others in a cell's name.
+/// The factors (settings that distinguish cells) that are not fields of [`Factors`]. In a cell's
+/// name they follow those that are fields.
 pub(crate) const FACTORS: &[Factor<Factors>] =
     &[setting(PRESET, Level::Block, PRESET, PRESET, |factors| {
         factors.preset().unwrap_or(Preset::Default.name()).to_owned()
@@ -28,8 +30,8 @@ impl Factors {
         self.group.get(PRESET).map(String::as_str)
     }
 
-    /// Records `preset` in the factors. `overrides` are those of its keys that the workload sets
-    /// itself.
+    /// Returns these factors with `preset` added, unless it is the default. `overrides` are the
+    /// keys of the preset for which the workload's file sets its own value.
     pub(crate) fn with_preset(mut self, preset: Preset, overrides: &[&str]) -> Factors {
         if preset != Preset::Default {
             self.group.insert(PRESET.to_owned(), preset.name().to_owned());
@@ -40,8 +42,9 @@ impl Factors {
         self
     }
 
-    /// Returns the factors with defaults in place of the preset's choices, which depend on the
-    /// durability mode and the system.
+    /// Returns these factors with the settings that the cell's preset chose, such as
+    /// `fetch_pipeline`, reset to their defaults. A preset's choices depend on the durability mode
+    /// and on whether ackmark or Kafka runs.
     pub(crate) fn without_preset_choices(&self) -> Factors {
         let mut factors = self.clone();
         if self.preset().is_none() {

@@ -1,7 +1,8 @@
-//! The keys of `[load]` that describe independent producers.
+//! The keys of `[load]` for independent producers (`load.producers`), each of which batches like a
+//! separate Kafka client.
 //!
-//! They came after the fields of [`Load`](super::load::Load) were released, so they are stored with
-//! the cluster's [later settings](super::later_settings).
+//! These keys came after the fields of [`Load`](super::load::Load) were released, so they are
+//! stored with the cluster's [later settings](super::later_settings).
 
 #![allow(dead_code, reason = "`keys!` also declares what only node files need")]
 

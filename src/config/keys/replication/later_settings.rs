@@ -102,8 +102,8 @@ impl Holder {
 }
 
 impl Cluster {
-    /// Returns the keys of `[cluster]` that are not fields of this struct. A cell's own `zone_rtt`
-    /// may differ.
+    /// Returns the keys of `[cluster]` that are not fields of this struct. `matrix.zone_rtt` may
+    /// give a cell another `zone_rtt` than the one returned here.
     pub(crate) fn later_settings(&self) -> &LaterSettings {
         self.zones.later.get()
     }
@@ -117,7 +117,8 @@ impl Cluster {
         self.set_later_settings(LaterSettings { engines, ..self.later_settings().clone() });
     }
 
-    /// Returns the engine at index `position` of `Matrix::engines`, where the matrix has `kind`.
+    /// Returns the exact I/O engine for entry `position` of `Matrix::engines`. `kind` is that
+    /// entry, which does not tell `uring` from `epoll`.
     pub(crate) fn engine_at(&self, position: usize, kind: EngineKind) -> Engine {
         Engine::of(kind, self.later_settings().engines.get(position).copied())
     }

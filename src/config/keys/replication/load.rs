@@ -95,7 +95,7 @@ keys! {
         steady_round: Duration = key(Duration::from_secs(60), time_up_to(DURATION_MAX));
         /// The bytes that must be written to each disk before a cell can count as steady, so that
         /// the disk's write cache is exhausted. It is capped at a third of the disk's capacity.
-        // The default is above the SLC caches of common SSDs.
+        // The default of 320 GiB is larger than the fast write caches (SLC caches) of common SSDs.
         device_cache_bytes: u64 = key(320 << 30, bytes(0..=1 << 50));
         /// The number of independent consumers, each of which reads every record. A workload with
         /// faults always gets at least one.
@@ -120,7 +120,8 @@ keys! {
 }
 
 impl Load {
-    /// The number of rounds in the window of the steady-state test.
+    /// The number of consecutive periods of `load.steady_round` over which the test for a steady
+    /// state is made.
     pub(crate) const STEADY_ROUNDS: u32 = 5;
 }
 
@@ -158,8 +159,8 @@ keys! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct FlushTable in "flush" {
         /// The number of unsynced records at which a partition is synced (flush.messages).
-        // With the default, 2000 records/s cause a sync every 50 ms, so that p50 shows the page
-        // cache and p99 the sync.
+        // With the default of 100 messages, 2000 records/s cause a sync every 50 ms, so that the
+        // p50 latency shows the page cache and the p99 shows the sync.
         messages: u64 = key(100, count(1..=UNBOUNDED));
         /// The longest time that a record stays unsynced before a sync starts (flush.ms).
         interval: Duration = key(Duration::from_secs(1), time_above_zero());

@@ -1,4 +1,5 @@
-//! The `[matrix]` table: the varied keys, and the cells that they produce.
+//! The `[matrix]` table: the keys that a workload varies, and the combinations of their values
+//! (cells), each of which is measured separately.
 
 use std::time::Duration;
 
@@ -160,8 +161,9 @@ macro_rules! matrix {
         )*
     ) => {
         impl Matrix {
-            /// Returns each key that a cluster is started with, and its number of values. More than
-            /// one value needs several clusters.
+            /// Returns each matrix key that is fixed when a cluster starts, with the number of
+            /// values that the matrix lists for it. A key with several values needs a cluster for
+            /// each.
             pub fn started_with(&self) -> Vec<(&'static str, usize)> {
                 vec![$( (stringify!($field), self.$list.len()) ),*]
             }

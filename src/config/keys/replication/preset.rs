@@ -64,8 +64,8 @@ impl Cluster {
         if presets.is_empty() { std::slice::from_ref(preset) } else { presets }
     }
 
-    /// Sets the workload's `presets`, which must not be empty. `is_set` tells whether the workload
-    /// sets a key itself.
+    /// Stores the workload's `presets`, which must not be empty, and notes which of their keys the
+    /// workload overrides. `is_set` returns whether the workload's file sets a key.
     pub(crate) fn set_presets(&mut self, presets: &[Preset], is_set: impl Fn(&str) -> bool) {
         let keys = presets.iter().flat_map(|preset| preset.keys());
         self.set_later_settings(LaterSettings {
@@ -76,7 +76,8 @@ impl Cluster {
         });
     }
 
-    /// Returns the settings that nodes run with under `preset` in `mode`.
+    /// Returns a copy of these `[cluster]` settings with `preset` applied for the durability mode
+    /// `mode`.
     pub(crate) fn with_preset(&self, preset: Preset, mode: DurabilityMode) -> Cluster {
         let mut cluster = self.clone();
         cluster.apply_preset(preset, mode);
@@ -133,7 +134,8 @@ mod tests {
             assert!(defaults::commit_routes(mode).contains(&cluster.commit_route.under(mode)));
             assert_eq!(Cluster::plain().with_preset(Preset::Default, mode), Cluster::plain());
         }
-        // A cell can take only these matrix keys from its preset.
+        // These are the only keys of `[matrix]` for which a preset's value is copied into a `Cell`,
+        // so the preset must set no other matrix key.
         let of_cells = ["fetch_pipeline", "commit_pipeline_depth", "idle", "log_layout"];
         for key in Preset::Fast.keys() {
             assert!(!Matrix::KEYS.contains(&key) || of_cells.contains(&key), "{key}");

@@ -45,8 +45,8 @@ impl Zones {
         Zones { names, load: Some(load), later: Holder::EMPTY }
     }
 
-    /// Returns the round-trip time that is added between brokers and controllers, or zero if that
-    /// of their zones applies.
+    /// Returns the emulated round-trip time between brokers and controllers. Zero means that the
+    /// round trip between their zones (`zone_rtt`) applies instead.
     pub(crate) fn controller_rtt(&self) -> Duration {
         self.later.get().controller_rtt
     }
@@ -83,8 +83,8 @@ impl Zones {
         self.name(one) != self.name(other)
     }
 
-    /// Returns whether `controller_rtt` sets the distance between two processes, instead of their
-    /// zones.
+    /// Returns whether the emulated round trip between the processes `one` and `other` is
+    /// `controller_rtt`, and not the round trip between their zones.
     pub(crate) fn has_controller_rtt(&self, one: Site, other: Site) -> bool {
         let is_controller = |site| matches!(site, Site::Controller(_));
         is_controller(one) != is_controller(other) && !self.controller_rtt().is_zero()

@@ -10,8 +10,8 @@ use crate::config::workload::Client;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
     Applied,
-    /// The load generator does not imitate the key, and any value but the default can change the
-    /// verdict.
+    /// The load generator does not imitate the key, and any value but the default can change
+    /// whether the requirement in `--need` is met.
     Unmodelled,
     /// The key is a timeout that the load generator does not imitate. Only a short one makes
     /// records fail.

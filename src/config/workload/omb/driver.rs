@@ -1,5 +1,5 @@
-//! Reads OMB's driver files for Kafka, which hold the replication factor and the producers' and the
-//! topic's properties.
+//! Reads the Kafka driver files of the OpenMessaging Benchmark (OMB), which hold the replication
+//! factor and the producers' and the topic's properties.
 
 use super::yaml::Yaml;
 use crate::config::read::ConfigError;

@@ -71,7 +71,8 @@ pub(super) fn from_file(file: &Path) -> Result<Workload, ConfigError> {
     Ok(Workload { notes, ..Workload::from_text(file, &workload)? })
 }
 
-/// Returns the TOML text that [`from_file`] parses, and the notes on differences.
+/// Returns the OpenMessaging Benchmark workload in `file` as the TOML text that [`from_file`]
+/// parses, with notes on how the translated load differs from the original.
 pub(super) fn as_toml(file: &Path) -> Result<(String, Vec<String>), ConfigError> {
     let pair = file.to_str().and_then(|both| both.rsplit_once(',')).filter(|_| !file.exists());
     let (file, driver) = match pair {
@@ -84,8 +85,8 @@ pub(super) fn as_toml(file: &Path) -> Result<(String, Vec<String>), ConfigError>
     translated(file, &text_of(file)?, &driver)
 }
 
-/// Translates the OMB workload `text`. Returns the TOML text of the equivalent workload, and the
-/// notes on differences.
+/// Translates the OMB workload `text`. Returns the TOML text of the equivalent workload, with notes
+/// on how its load differs from the original.
 fn translated(
     file: &Path,
     text: &str,
@@ -175,7 +176,8 @@ impl Translation<'_> {
         Ok(record_bytes)
     }
 
-    /// Translates the producers' rate, and returns the bytes per second to plan with.
+    /// Translates `producerRate`, and returns the producers' expected bytes per second, from which
+    /// the time to build a backlog is estimated.
     fn rate(&mut self, record_bytes: u64, driver: &Driver) -> Result<u64, ConfigError> {
         match self.yaml.whole("producerRate", Some(0), 0..=INT_MAX)? {
             rate @ 1..UNPACED_RATE => {

@@ -13,7 +13,8 @@ use crate::config::setup::keys;
 use crate::config::units::{self, Scalar};
 use crate::config::workload::limits::check_yaml;
 
-/// The topic properties of a driver file that are read in addition to the producers'.
+/// The topic properties that are read from an OpenMessaging Benchmark driver file, in addition to
+/// the producers' properties.
 const TOPIC_KEYS: [&str; 3] = ["min.insync.replicas", "flush.messages", "flush.ms"];
 
 pub(super) struct Yaml<'a> {

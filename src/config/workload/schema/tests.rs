@@ -88,7 +88,7 @@ fn a_fault_needs_what_the_schema_requires_and_may_be_of_each_kind() {
     assert_eq!(required.len(), 3);
 }
 
-/// Keys of `[load]` that keep their defaults unless there are independent producers.
+/// The keys of `[load]` that may differ from their defaults only if `load.producers` is set.
 const OF_PRODUCERS: [&str; 7] = [
     "buffer_bytes",
     "compression",
@@ -189,14 +189,14 @@ fn the_choices_and_defaults_are_the_reader_s() {
                     assert!(clashes, "{error}");
                 }
             }
-            // Set the key explicitly to its default. If that would conflict with other keys'
-            // defaults, `verdict` changes those.
+            // Set the key explicitly to its default. If that conflicts with the defaults of other
+            // keys, the test's helper `verdict` changes those keys.
             let spelled_out = verdict(table, key, &wrap(&item["default"]))
                 .unwrap_or_else(|error| panic!("{error}"));
             let is_varied = table == "matrix" && Varied::KEYS.contains(&key.as_str());
             let has_group = table == "group" || is_varied;
-            // `verdict` sets a longer session timeout along with `heartbeat_interval`, so that
-            // workload is not the default one.
+            // The test's helper `verdict` sets a longer session timeout along with
+            // `heartbeat_interval`, so the resulting workload differs from the default one.
             let is_beside = (table, key.as_str()) == ("group", "heartbeat_interval");
             if key == "engine" {
                 // Naming the default engine rules out the fallback to epoll.

@@ -1,4 +1,5 @@
-//! Tests both ways of handling unknown record types, with known and unknown records.
+//! Tests reading a metadata log that has records of unknown types, both when the reader fails on
+//! them and when it skips them.
 
 use super::*;
 use crate::kafka::record::BatchBuilder;

@@ -34,7 +34,8 @@ const RECORDS_PER_KEY: usize = 4;
 /// stand in for the other's. With four, the sizes differ by at most an eighth.
 const SIZE_BITS: u32 = 4;
 
-/// The properties that a stored body must share with the records for which it is substituted.
+/// The partition (for keyed records), the record count and the approximate size that a stored
+/// compressed body must share with the records for which it is substituted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Shape {
     /// The partition, if the records have keys.
@@ -64,7 +65,8 @@ pub(super) struct Body {
 }
 
 pub(in crate::load::driver) struct Bodies {
-    /// The bodies of each shape. Each queue begins with the body that was sent longest ago.
+    /// The stored compressed bodies, grouped by their `Shape` (partition, record count and
+    /// approximate size). Each queue begins with the body that was sent longest ago.
     by_shape: BTreeMap<Shape, VecDeque<Body>>,
     sent_bytes: usize,
     /// The minimum number of bytes that this thread sends between two uses of a body. This,
@@ -116,8 +118,8 @@ impl Bodies {
         }
     }
 
-    /// Makes every body available at once. This is called after preparation, when none has really
-    /// been sent yet.
+    /// Lets every stored body be sent immediately. This is called once the bodies have been
+    /// compressed ahead of the load, which counted them as sent although none was.
     pub(super) fn mark_unsent(&mut self) {
         self.by_shape.values_mut().flatten().for_each(|body| body.free_at_bytes = 0);
     }

@@ -39,7 +39,8 @@ type Numbering = Option<(ProducerId, ProducerEpoch, i32)>;
 struct Encoded {
     batch: Bytes,
     plain_bytes: usize,
-    /// The identity of the batch's body, if the cell reuses bodies.
+    /// The identity of the batch's compressed records (its body), if the load sends the same bodies
+    /// repeatedly.
     body: Option<BodyId>,
 }
 
@@ -132,8 +133,8 @@ impl Encoder {
         self.describe(encoded, partition, records, first_sequence, producer, now)
     }
 
-    /// Compresses `records` into a body, adds that to `bodies`, and returns the size of its batch
-    /// in bytes.
+    /// Compresses `records` ahead of the load, stores the result in `bodies` to be sent repeatedly,
+    /// and returns the size in bytes of a batch that holds it.
     pub(super) fn prepare(
         &mut self,
         partition: PartitionId,
@@ -156,8 +157,9 @@ impl Encoder {
         self.compression_ratio = self.compression_ratio.max(1.0);
     }
 
-    /// Encodes `records` with numbers that are already assigned: `first_sequence` within the cell,
-    /// and `producer` for idempotence.
+    /// Encodes `records` as a batch whose numbers are already assigned. `first_sequence` is the
+    /// first record's number among all records of the load, and `producer` has an idempotent
+    /// producer's id, epoch and base sequence.
     pub(in crate::load::driver) fn encode_as(
         &mut self,
         partition: PartitionId,

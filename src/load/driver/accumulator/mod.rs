@@ -79,13 +79,14 @@ pub(super) struct Accumulator {
     /// The keys and samples that were drawn in advance for the records after `next`. Their due
     /// times are not yet set.
     drawn: VecDeque<Record>,
-    /// A counter of the records, from which the round-robin partitioners choose the partition or
-    /// the key.
+    /// The count of this producer's records, from which the round-robin partitioners choose the
+    /// next partition or key.
     turn: usize,
     queues: Vec<VecDeque<Batch>>,
     /// The time at which each partition's oldest batch is ready, with the partition's index.
     heads: BTreeSet<(u64, usize)>,
-    /// The partitions whose entry in `heads` is new or has moved to an earlier time.
+    /// The partitions whose oldest batch is new or has become ready earlier than before, and which
+    /// the producer must therefore reschedule.
     pub(super) changed: Vec<usize>,
     batches: usize,
     is_exhausted: bool,

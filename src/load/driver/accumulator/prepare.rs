@@ -20,8 +20,8 @@ use crate::load::driver::role::Role;
 /// bodies, in nanoseconds. Waits are drawn log-uniformly between this and the `wait_ns_max` of the
 /// current entry of `PARTS`.
 const WAIT_NS_MIN: f64 = 1e4;
-/// Each entry of `PARTS` stops compressing once it has reached the number of records that the
-/// thread will send under load, divided by this.
+/// Each phase of the preparation (an entry of `PARTS`) compresses at most the number of records
+/// that the thread will send under load, divided by this.
 const LENGTH_DIVISOR: f64 = 4.0;
 
 struct Part {
@@ -29,8 +29,8 @@ struct Part {
     /// The compressed bytes after which this part of the preparation ends, as a multiple of the
     /// bytes that must be sent between two uses of a body.
     distances: usize,
-    /// The fraction of the preparation's time limit, or of the bodies' memory, at which the part
-    /// ends at the latest.
+    /// The fraction of the preparation's time limit, or of the memory for compressed bodies, at
+    /// whose use this phase of the preparation ends at the latest.
     budget_fraction_max: f64,
 }
 
@@ -40,8 +40,8 @@ const PARTS: [Part; 3] = [
     Part { wait_ns_max: 5e5, distances: 4, budget_fraction_max: 0.85 },
 ];
 
-/// Prepares the bodies for a load that lasts for `length`. Returns `None` if the thread in `role`
-/// does not reuse bodies.
+/// Compresses, ahead of a load that lasts for `length`, the batch bodies that the thread in `role`
+/// will send repeatedly. Returns `None` if that thread does not reuse bodies.
 pub(in crate::load::driver) fn prepare(role: &Role, length: Duration) -> Option<Bodies> {
     let recipe =
         role.shared.recipe.as_ref().filter(|recipe| recipe.reuses_bodies && role.produces)?;

@@ -1,4 +1,5 @@
-//! Holds what the independent producers of a cell have in common: their settings, keys and values.
+//! Holds the settings, keys and values that a load's independent producers (`load.producers`, each
+//! like a separate Kafka client) have in common.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -17,9 +18,9 @@ use crate::load::driver::payload::Payload;
 use crate::load::driver::schedule::{Arrivals, Rate};
 use crate::load::driver::spec::{CellSpec, RECORD_FIXED_BYTES};
 
-/// The most batches that a librdkafka producer's queue holds. librdkafka reserves no memory per
-/// batch and limits its queue to this many records, which is also the limit if each batch has one
-/// record.
+/// The most batches that an imitated librdkafka producer may queue. librdkafka limits its queue to
+/// 100,000 records and reserves no memory per batch, so with one record in each batch it holds this
+/// many.
 const LIBRDKAFKA_QUEUE_MAX: usize = 100_000;
 /// The distance in bytes between the reads that preload a sample, since a CPU loads 64-byte cache
 /// lines in pairs. `PRELOAD_STEPS_MAX` reads suffice, because the CPU prefetches the remainder of a
@@ -62,12 +63,14 @@ pub(in crate::load::driver) struct Recipe {
     pub(super) sequence: AtomicU64,
     pub(in crate::load::driver) reuses_bodies: bool,
     pub(super) preparation_max: Duration,
-    /// The number for the next body that is compressed, if bodies are reused.
+    /// The number that will identify the next batch body (a batch's compressed records), if the
+    /// load sends the same bodies repeatedly.
     pub(super) next_body: AtomicU64,
 }
 
 impl Recipe {
-    /// Creates the recipe of a cell, or returns `None` if the cell has no independent producers.
+    /// Collects the settings, keys and values that the producers of `load.producers` share. Returns
+    /// `None` if the load has no such producers.
     pub(in crate::load::driver) fn new(spec: &CellSpec, options: &Options) -> Option<Recipe> {
         let (LoadMode::OpenLoop { rate, arrivals }, producers @ 1..) =
             (spec.load, options.producers(spec))

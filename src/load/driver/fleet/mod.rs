@@ -22,8 +22,8 @@ use crate::load::driver::spec::CellSpec;
 use crate::runtime::engine::{ConnectionId, Io};
 use crate::runtime::measure::evidence::ProducerEvidence;
 
-/// The interval at which the producers of a cell connect, one after another, since a Kafka
-/// listener's backlog holds only 50 connections.
+/// The interval at which the load's producers connect, one after another, since a Kafka listener's
+/// queue of unaccepted connections holds only 50.
 const JOIN_INTERVAL: Duration = Duration::from_millis(2);
 
 pub(super) struct Fleet {

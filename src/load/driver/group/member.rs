@@ -74,7 +74,8 @@ pub(super) struct Member {
     pub(super) standing: Standing,
 }
 
-/// The engine and the observation log, borrowed for one call.
+/// The I/O interface and the list of the members' observations, which a member borrows for one
+/// call.
 pub(super) struct Turn<'a> {
     pub(super) io: &'a mut dyn Io,
     pub(super) observed: &'a mut Vec<Observed>,
@@ -317,8 +318,8 @@ impl Member {
     fn step(&mut self, turn: &mut Turn<'_>, input: Input) {
         let mut outputs = Vec::new();
         self.machine.step(turn.io.now(), input, &mut outputs);
-        // Update the generation first, since a partition's start may precede `Applied` in the
-        // outputs.
+        // Update the generation first, since the output that starts reading a partition may precede
+        // the `Output::Applied` that carries the new generation.
         for output in &outputs {
             if let Output::Applied { generation, .. } = output {
                 self.generation = generation.0;

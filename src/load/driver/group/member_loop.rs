@@ -56,7 +56,8 @@ struct Slot {
     /// The queued events, while the member is paused.
     held: Option<VecDeque<Event>>,
     published: Standing,
-    /// If set, the member restarts with these protocols once it has left.
+    /// The rebalance protocols that the member will offer when it restarts, if a restart is waiting
+    /// for it to finish leaving the group.
     restart: Option<Offers>,
 }
 
@@ -205,7 +206,8 @@ impl MemberLoop {
         self.slots.retain(|slot| slot.published != Standing::Gone);
         if let Notes::File(file) = &mut self.notes {
             for one in self.observed.drain(..) {
-                // If a write fails, the reader treats the observation as never having happened.
+                // A failed write is ignored. The process that reads the file then does not learn of
+                // this observation.
                 let _ = serde_json::to_writer(&mut *file, &one).map(|()| file.write_all(b"\n"));
             }
             let _ = file.flush();

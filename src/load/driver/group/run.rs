@@ -95,8 +95,8 @@ fn joined(
     thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-/// Runs a member on the calling thread until `orders` stop it. Its observations are written to
-/// `notes` before their effects are sent to the cluster.
+/// Runs a member on the calling thread until `orders` stop it. What the member observes is written
+/// to `notes` before any request that results from it is sent to the cluster.
 ///
 /// Errors: [`DriverError::Engine`].
 pub fn run_alone(

@@ -118,8 +118,8 @@ fn offer(group: &Group) -> Offer {
     let (protocol, policy) = match group.policy {
         Chosen::Eager | Chosen::Static => (EmbeddedProtocol::Eager, Policy::Eager(Assignor::Range)),
         Chosen::EagerSticky => (EmbeddedProtocol::Eager, Policy::Eager(Assignor::Sticky)),
-        // The group setting `backoff` needs the timers that only version 2 of ackmark's cooperative
-        // protocol has.
+        // The group setting `backoff` needs scheduled rebalances, which only version 2 of ackmark's
+        // cooperative protocol has.
         Chosen::CoopImmediate if group.backoff => {
             (EmbeddedProtocol::Cooperative2, Policy::Immediate)
         }

@@ -104,7 +104,8 @@ pub struct MetadataClient {
     topic: Topic,
     known: KnownBrokers,
     link: Link,
-    /// The index of the controller in `known`, if the link must switch to it.
+    /// The index of the controller in `known`, if the connection must move there because a broker
+    /// answered NOT_CONTROLLER.
     controller: Option<usize>,
     step: Step,
     negotiated: NegotiatedVersions,
@@ -325,7 +326,8 @@ impl MetadataClient {
         send_at.or(self.link.reopen_at())
     }
 
-    /// Handles a response. Returns the new view if it was the topic's metadata.
+    /// Handles a response. If it is a Metadata response for the topic, returns the topic's leaders
+    /// and their addresses.
     pub fn on_frame(
         &mut self,
         frame: BytesMut,

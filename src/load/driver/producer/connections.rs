@@ -93,7 +93,9 @@ impl Producer {
         self.reschedule(index);
     }
 
-    /// Updates partition `index` after one of its batches completed or failed.
+    /// Counts a batch of partition `index` as no longer in flight, after it completed or failed. A
+    /// partition with several connections then moves to the next one: once it has nothing in flight
+    /// if order matters, and otherwise if the current connection is at its in-flight limit.
     pub(super) fn on_batch_ended(&mut self, index: usize) {
         let partition = &mut self.partitions[index];
         partition.in_flight -= 1;

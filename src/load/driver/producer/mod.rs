@@ -53,7 +53,8 @@ const UNSENT_PAUSE: Duration = Duration::from_millis(1);
 /// KiB a batch, that is a few milliseconds of work.
 pub const PUMP_BATCHES_MAX: usize = 32;
 
-/// The state that the producer borrows for one round of work.
+/// The I/O interface, the recorder and the consumers' trackers, which a producer borrows while it
+/// handles one event or sends its batches.
 pub struct Round<'a> {
     /// The engine's I/O interface.
     pub io: &'a mut dyn Io,
@@ -165,7 +166,8 @@ struct Rules {
     /// The most bytes that may be queued for a socket. Under `acks=0`, where nothing is in flight,
     /// this replaces `window` and `window_total`.
     unsent_bytes_max: usize,
-    /// The artificial slowdown that [`CellSpec::injected_slowdown`] describes.
+    /// The fraction of each acknowledgement's latency for which the producer blocks, to test that a
+    /// regression is detected (see [`CellSpec::injected_slowdown`]).
     injected_slowdown: f64,
     late_limit: Option<Duration>,
     write_limit: Option<Arc<WriteLimit>>,
@@ -182,7 +184,8 @@ pub struct Producer {
     /// All of the producer's connections. Those to the same leader are adjacent.
     channels: Vec<Channel>,
     by_connection: BTreeMap<ConnectionId, usize>,
-    /// The connections that were opened since the `Fleet` last collected them.
+    /// The connections that this producer has opened and that its thread's `Fleet`, which routes
+    /// events to the producers, does not know yet.
     pub(super) dialled: Vec<ConnectionId>,
     /// The indexes of the connections that have work, in the order in which they are polled. Idle
     /// connections are left out, and so cost the event loop nothing.
@@ -311,7 +314,8 @@ impl Producer {
         self.began = at;
     }
 
-    /// Extends the load to `until`, and resets the evidence for the new measured period.
+    /// Extends the load to `until`, after the warm-up was lengthened. The producer's statistics
+    /// (`evidence`) start anew, except for throttling and the fastest response.
     pub fn extend_to(&mut self, until: MonotonicTime) {
         self.source.extend_to(self.elapsed_ns(until));
         for index in 0..self.partitions.len() {

@@ -57,8 +57,9 @@ impl Producer {
                 return 0;
             }
         }
-        // A partition is requeued with a higher insertion number once its batch is taken.
-        // Considering only the insertions so far therefore puts it into the request only once.
+        // Each insertion into the connection's queue of partitions is numbered, and a partition is
+        // inserted again once its batch is taken. Considering only the insertions so far therefore
+        // puts each partition into the request at most once.
         let places = self.channels[index].turns.count();
         let is_closed_loop = self.rules.window_total != usize::MAX;
         let (batches_max, size_max) = match self.rules.linger_scope {
@@ -114,9 +115,10 @@ impl Producer {
         })
     }
 
-    /// Takes the next ready batch for connection `index`, from a partition that was queued among
-    /// the first `places` insertions. A partition's retries come before its new batches. Lowers
-    /// `ready` to the time at which the batch became ready.
+    /// Takes the next ready batch for connection `index`. Only the first `places` insertions into
+    /// the connection's queue of partitions are considered, so that no partition is taken twice for
+    /// one request. A partition's retries come before its new batches. Lowers `ready` to the time
+    /// at which the batch became ready.
     fn next_ready(
         &mut self,
         encoders: &mut Encoders,
@@ -227,8 +229,8 @@ impl Producer {
         });
         let mut batches = self.spare_batches.take();
         batches.extend(outstanding);
-        // Only a partition with several connections can move to another one, and it shares none of
-        // them with other partitions, so the first batch identifies it.
+        // Only a partition with several connections can move to another one. Such a partition has
+        // its connections to itself, so it is the partition of the request's first batch.
         let partition = index_of(batches[0].facts.partition);
         if expects_response {
             self.in_flight += batches.len();

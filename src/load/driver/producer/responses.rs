@@ -22,9 +22,9 @@ use super::{InFlight, Producer, Request, Round, index_of};
 /// and restarts take time.
 const RETRY_BACKOFF: Duration = Duration::from_millis(20);
 
-/// The longest time by which `injected_slowdown`, which tests the regression gate, delays one
-/// acknowledgement. Responses arrive in a burst after a stall, and delaying each in proportion to
-/// its latency would make the stall endless.
+/// The longest time by which `injected_slowdown`, which tests that a regression is detected, delays
+/// one acknowledgement. Responses arrive in a burst after a stall, and delaying each in proportion
+/// to its latency would make the stall endless.
 const INJECTED_DELAY_MAX: Duration = Duration::from_micros(150);
 
 impl Producer {
@@ -54,7 +54,8 @@ impl Producer {
             (self.rules.request.version, std::mem::take(&mut self.results));
         let response = wire::decode_produce_response(version, &frame.freeze(), &mut results);
         let channel = &mut self.channels[index];
-        // Responses arrive in request order, so this finds the first entry.
+        // Responses arrive in request order, so the search by correlation id normally ends at the
+        // oldest request in flight.
         let position = response.and_then(|(correlation_id, throttle_time_ms)| {
             self.evidence.throttle.record(throttle_time_ms);
             if let Some(gauges) = &self.rules.gauges {
@@ -181,11 +182,12 @@ impl Producer {
         round.trackers.announce(index_of(facts.partition), produced);
     }
 
-    /// Subtracts the records of `batch` from its partition's unanswered records, which idempotent
-    /// librdkafka limits.
+    /// Subtracts the records of `batch` from its partition's unanswered records, whose number an
+    /// idempotent librdkafka producer limits.
     ///
-    /// Most batches reach that limit on their own, so `window_full`, the count of waits for the
-    /// in-flight limit, is increased only if the next batch really had to wait.
+    /// A single batch usually has enough records to reach that limit. `window_full`, the count of
+    /// waits for the in-flight limit, is therefore increased only if the next batch was ready and
+    /// had to wait.
     fn release_records(&mut self, recorder: &Recorder, batch: &BatchFacts, at: MonotonicTime) {
         let (index, now_ns) = (index_of(batch.partition), self.elapsed_ns(at));
         let partition = &mut self.partitions[index];

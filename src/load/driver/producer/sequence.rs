@@ -28,8 +28,8 @@ pub struct Sequence {
     /// Whether a batch of this epoch has been acknowledged, and none has been rejected as too large
     /// since. Until then only one batch may be in flight.
     is_ready: bool,
-    /// The cell's sequence number of the first record of the earliest batch that failed
-    /// permanently. The broker accepts no later batch of this epoch.
+    /// The earliest batch that failed permanently, identified by the number of its first record
+    /// among all records of the load. The broker accepts no later batch of this epoch.
     gap: Option<u64>,
 }
 

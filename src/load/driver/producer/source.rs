@@ -1,5 +1,5 @@
-//! Supplies a producer with new batches, either from per-partition schedules or from an
-//! accumulator.
+//! Supplies a producer with new batches. They come from a schedule for each partition or, with
+//! `load.producers`, from an accumulator that batches like a Kafka client.
 
 use std::sync::Arc;
 

@@ -44,8 +44,8 @@ impl Turns {
         self.count
     }
 
-    /// Removes and returns the first partition, if it is due at `now` and was among the first
-    /// `count` insertions.
+    /// Removes and returns the partition with the earliest send time, if that time is not after
+    /// `now` and the partition's entry was among the first `count` insertions into the queue.
     pub(super) fn take(&mut self, now: MonotonicTime, count: u64) -> Option<usize> {
         let is_taken = |((at, number), _): &&(Turn, usize)| *at <= now && *number <= count;
         let &(turn, partition) = self.order.first().filter(is_taken)?;

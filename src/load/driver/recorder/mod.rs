@@ -1,4 +1,4 @@
-//! Records the measurements of one cell.
+//! Records the measurements of one cell (one run of the load).
 //!
 //! This module decides which samples are measured: those whose **intended** send time lies in the
 //! measured period, whenever they end (spec/measurement.md M10). Each record is one sample, so a
@@ -34,7 +34,8 @@ use crate::runtime::measure::stalls::finder::Finder;
 pub struct BatchFacts {
     /// The destination partition.
     pub partition: PartitionId,
-    /// The sequence number of the batch's first record within the cell.
+    /// The number of the batch's first record among the load's records in all partitions. It is not
+    /// Kafka's idempotence sequence.
     pub first_sequence: u64,
     /// The size of each record's value, in bytes.
     pub value_bytes_each: u64,
@@ -90,14 +91,14 @@ pub struct Recorder {
     leaders: Option<LeaderWatch>,
     /// The clock offsets of remote brokers.
     clocks: Clocks,
-    /// Whether the consumer recognised a batch as one of this cell.
+    /// Whether the consumer has received at least one batch that this load wrote.
     pub(super) has_seen: bool,
     /// The limits at which a batch closes, if the linger time is not zero.
     pub(super) lingering: Option<Batching>,
     /// The partitions that this process's consumers read.
     pub(super) read_partitions: Stripe,
-    /// The number of measured records that were acknowledged in partitions that other processes
-    /// read.
+    /// The number of measured records that were acknowledged in partitions that the other load
+    /// generators of a `--share` run consume.
     pub(super) records_for_other_readers: u64,
 }
 
@@ -150,7 +151,8 @@ impl Recorder {
         }
     }
 
-    /// Starts recording the history that the checker needs.
+    /// Starts recording every send, acknowledgement and fetch, with which the logs are later
+    /// checked for lost, duplicated and reordered records.
     pub fn keep_history(&mut self, partitions: u32) {
         self.outcome.history = Some(History::new(partitions));
         self.leaders = Some(LeaderWatch::default());
@@ -256,7 +258,8 @@ impl Recorder {
         Some(batch.dues.newest().min(expired))
     }
 
-    /// Records an acknowledgement read at `at`. `broker` holds the response's stage timestamps.
+    /// Records an acknowledgement read at `at`. `broker` holds the times, from the response, at
+    /// which the leader passed each stage of the request.
     pub fn acknowledged(
         &mut self,
         batch: &BatchFacts,
@@ -468,8 +471,8 @@ impl Recorder {
             acked,
         };
         let gaps = stage::gaps(&trace, self.cell.acks);
-        // A retry's stage timestamps are not used to explain a stall, since they do not say where
-        // the earlier attempts waited.
+        // The leader's timestamps for a retried batch are not used to explain a stall, since they
+        // do not say where the earlier attempts waited.
         self.stalls.ended(
             dues,
             closed,

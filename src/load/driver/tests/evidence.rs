@@ -1,4 +1,5 @@
-//! Tests what the load generator observes of its own load.
+//! Tests the `LoadEvidence` that the load generator collects about how its producers and consumers
+//! behaved.
 
 use super::*;
 use crate::runtime::measure::evidence::LoadEvidence;

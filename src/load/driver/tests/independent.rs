@@ -25,7 +25,8 @@ pub(super) fn sticky(producers: u32) -> Options {
     Options { later, partitioner: Partitioner::Sticky, key_count: 999, ..Options::default() }
 }
 
-/// Runs a cell in which every record must be acknowledged and consumed.
+/// Runs the load of `spec` against `fake`, and asserts that every record is acknowledged and
+/// consumed.
 pub(super) fn sustain(fake: &mut Fake, spec: &CellSpec, options: &Options) -> CellOutcome {
     let outcome = run_with(fake, spec, options).unwrap().outcome;
     let due = outcome.asked_records_per_s.unwrap() * spec.duration.as_secs_f64();

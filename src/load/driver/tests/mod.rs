@@ -218,7 +218,8 @@ fn shows_a_lost_second(fake: &mut Fake, spec: &CellSpec) {
     let outcome = run(fake, spec).unwrap();
     let batches = outcome.counts.batches_acknowledged;
     assert!(batches < 45_000, "what was held back left in large batches: {batches}");
-    // A stalled leader's timestamps show commits from before its responses were sent.
+    // Check the commit latency only if the brokers do not stall. A stalled fake broker delays only
+    // its responses, so its commit timestamps do not show the stall.
     let committed = (fake.stall.is_none()).then_some(&outcome.committed_latency.response);
     for latency in [&outcome.acknowledged_latency.response].into_iter().chain(committed) {
         assert_eq!(latency.count(), 50_000);
@@ -455,7 +456,8 @@ fn a_broker_clock_that_is_not_ours_is_not_subtracted_from() {
     assert_eq!(outcome.acknowledged_latency.response.count(), 1_000);
 }
 
-/// Old API versions have no tagged fields, and so no stage timestamps.
+/// Old API versions have no tagged fields, so their responses carry no timestamps of the leader's
+/// stages.
 #[test]
 fn an_older_cluster_is_spoken_to_as_it_understands() {
     let mut fake = Fake::new(3);

@@ -65,8 +65,9 @@ fn a_key_decides_the_partition() {
 
 #[test]
 fn sticky_moves_on_at_the_first_batch_boundary_after_batch_bytes() {
-    // Ten records exceed the batch size, and nine fill a batch. If batches close by overflowing,
-    // one is always open, so the partitioner switches only at twice the batch size, including
+    // The partitioner switches after `run` records. Nine records fill a batch, so without lingering
+    // it switches once ten have exceeded the batch size. With a long linger, the record that
+    // overflows one batch opens the next, so it switches only at twice the batch size, including
     // headers.
     for (linger_ms, run) in [(0, 10), (3, 12), (100, 19)] {
         let records = stored(&batched(linger_ms), Partitioner::Sticky, 1);

@@ -53,7 +53,8 @@ fn spread(fake: &Fake) -> Vec<usize> {
     figures
 }
 
-/// Returns the keys in `log`, and the distance from each repeated body back to its previous use.
+/// Returns the keys in `log` and, for each batch whose compressed records already occurred in it,
+/// the distance in bytes back to their previous occurrence.
 fn keys_and_distances(log: &fake::Log) -> (BTreeSet<Vec<u8>>, Vec<usize>) {
     let (mut keys, mut distances) = (BTreeSet::new(), Vec::new());
     let (mut positions, mut position) = (BTreeMap::new(), 0);
