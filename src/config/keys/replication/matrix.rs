@@ -57,7 +57,7 @@ macro_rules! matrix {
             /// The cell's position in the matrix, from 0, which identifies it in results.
             pub index: usize,
             $( $(#[doc = $bd])+ pub $block: $B, )*
-            /// The other settings of the cell's cluster.
+            /// The cell's cluster settings apart from its system, engine and durability mode.
             pub cluster: ClusterVariant,
             $( $(#[doc = $doc])+ pub $cell: $T, )*
             /// The consumer group that reads the topic, in an experiment that has one.
