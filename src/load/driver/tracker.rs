@@ -16,8 +16,8 @@ use crate::runtime::measure::dues::Dues;
 /// The most batches by which a consumer may be behind. Beyond that the oldest are forgotten, and
 /// count as never consumed.
 ///
-/// A full queue takes 40 MiB per partition, plus the intended send times of the records in larger
-/// batches.
+/// A full queue takes 40 MiB per partition, plus the intended send times of the records in batches
+/// whose records were due at different times.
 const SENT_MAX: usize = 1 << 20;
 
 /// A batch that was sent, and that the consumer has not yet received.

@@ -18,8 +18,9 @@ use crate::survey::workloads::{OUTAGE_MODES, Part};
 pub(in crate::survey) struct Outages {
     /// The delays when one follower is paused, in `page-cache` mode and under KIP-966's rules.
     pub(in crate::survey) one: Held,
-    /// The delays when both followers are paused, for each durability mode, under KIP-966, without
-    /// the min-ISR gate, and without the wait for the controller.
+    /// How long clients were blocked while both followers were paused. Each durability mode has
+    /// three entries: KIP-966, no min-ISR gate, and a leader that does not wait for the controller
+    /// to commit ISR changes.
     pub(in crate::survey) both: Vec<BothStop>,
     pub(in crate::survey) rejoins: [Rejoin; 2],
     /// The rejoin of a follower in `page-cache` mode, with an emulated distance between zones.

@@ -1,5 +1,6 @@
-//! Handles failed disk reads: logs them, notifies the controller, and rebuilds the damaged log from
-//! the leader. The rules are in `protocol::broker::DamagedLogs`.
+//! Logs failed disk reads. If a read found corruption or a media error, the broker notifies the
+//! controller and rebuilds the log from the leader, once the ISR can do without this replica.
+//! The rules are in `protocol::broker::DamagedLogs`.
 
 use std::{fmt, io};
 

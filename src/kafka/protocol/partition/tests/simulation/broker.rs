@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use super::controller::Change;
 use super::*;
 
-/// A record as stored: who wrote it, in which leader epoch, and the batch it came in.
+/// A record as stored: the id of its produce request, its leader epoch, and its batch's offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Record {
     pub(super) leader_epoch: LeaderEpoch,
