@@ -162,7 +162,7 @@ fn counts(cell: &Cell) -> Block {
     ];
     let mut table = Table::new(&[""]).numbers(&[""]);
     let mut add = |label: &str, entry| table.push_at(pointer(cell), vec![label.into(), entry]);
-    add("target rate, records/s", entries::rate(cell.rate.asked_per_s, "rate/asked_per_s"));
+    add("target records/s", entries::rate(cell.rate.asked_per_s, "rate/asked_per_s"));
     for (index, (label, value, key)) in all.into_iter().enumerate() {
         if index < always || value > 0 {
             add(label, entries::count(value, &format!("counts/{key}")));
@@ -172,5 +172,5 @@ fn counts(cell: &Cell) -> Block {
         let batches = entries::count(failed.batches, &format!("errors/{name}/batches"));
         add(&format!("batches failed with {name}"), batches);
     }
-    table.titled("Records in the measured period (counts that are not listed are zero)").into()
+    table.titled("Records in the measured period (unlisted counts are zero)").into()
 }
