@@ -68,8 +68,8 @@ impl Percentile {
         PERCENTILES.iter().find(|percentile| percentile.name == name)
     }
 
-    /// Returns the fewest independent events (a batch counts once) for which a verdict or the check
-    /// for regressions may rely on this percentile, chosen so that a hundred lie above it
+    /// Returns the fewest independent events (a batch counts once) for which a comparison of two
+    /// results may rely on this percentile, chosen so that a hundred lie above it
     /// (spec/measurement.md M15).
     pub const fn samples_min_to_gate(&self) -> u64 {
         self.samples_min * 10
