@@ -68,7 +68,7 @@ impl Injector<'_> {
         };
         let what = match kind {
             FaultKind::Delay(by) => format!("delayed by {by:?}"),
-            FaultKind::CutHeartbeats => "heartbeat connection cut".to_owned(),
+            FaultKind::CutHeartbeats => "heartbeats cut, with their whole connection".to_owned(),
             _ => "cut".to_owned(),
         };
         let sides = match (link.is_both, link.is_reversed) {
