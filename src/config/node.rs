@@ -91,7 +91,7 @@ keys! {
         /// The number of shards, each an event loop on its own thread; at least 1.
         shards: usize = Cluster::shards();
         /// Whether shard (event-loop thread) *i* is pinned to the *i*-th CPU of the process's set.
-        /// It is an error if shards outnumber CPUs.
+        /// Pinning fails if shards outnumber CPUs.
         pin: bool = Cluster::pin();
         /// Whether an idle event loop sleeps at once or spins first.
         idle: Idle = Cluster::idle();

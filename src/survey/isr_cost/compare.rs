@@ -31,7 +31,7 @@ struct Pair {
 /// Returns whether the latency that a rule adds changed between two results, or `None` if either
 /// lacks a confidence interval.
 ///
-/// It has changed if it was found to be a real cost in either result and the intervals do not
+/// A value has changed if it is a real cost in either result and the intervals do not
 /// overlap. The difference must also be large enough to count as a cost, and exceed the fraction
 /// `same_within` of the base value.
 fn has_changed(base: &Added, new: &Cost, same_within: f64) -> Option<bool> {

@@ -21,7 +21,7 @@ fn added(group: &Group<'_>, rule: Rule, client: Client) -> Option<Added> {
 }
 
 /// Returns the table of the delay that the min-ISR gate and the wait for the controller each add.
-/// It is empty unless some cells ran without one of these rules.
+/// The table is empty unless some cells ran without one of these rules.
 pub(super) fn table(groups: &[Group<'_>]) -> Table {
     let note = format!(
         "Each value is KIP-966 minus the same cluster without that rule, timed from the leader's \

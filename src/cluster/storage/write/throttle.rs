@@ -94,8 +94,8 @@ impl Throttle {
         self.is_slowing = headroom < threshold * headroom_max;
         let Some(since) = self.sealing_since.filter(|_| self.is_slowing) else { return };
         let seal = now.since(since).max(self.mean_seal.unwrap_or_default());
-        // The room for further segments is freed one whole segment at a time, so the level at which
-        // it settles cannot be less than one.
+        // The room for further segments is freed one whole segment at a time, so that room cannot
+        // settle at less than one segment.
         let factor = headroom.max(0.0) / (RELEASE_AT_HEADROOM * headroom_max / 2.0).max(1.0);
         let pause = seal.mul_f64((bytes as f64 / segment_bytes as f64 / factor).min(1.0));
         self.resumes_at = (!pause.is_zero()).then(|| now.plus(pause));

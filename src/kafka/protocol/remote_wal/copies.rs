@@ -61,7 +61,7 @@ struct Wanted {
     leader_epoch: LeaderEpoch,
     again: Range<Offset>,
     /// The offsets that must be uploaded again, but whose last upload attempt made no progress.
-    /// They are retried at the next periodic check.
+    /// These offsets are retried at the next periodic check.
     later: Range<Offset>,
     tier: Range<Offset>,
 }

@@ -28,7 +28,7 @@ const CHUNK_BYTES_GROWN: usize = 512 * 1024;
 /// it is queued. For small pieces, a copy costs less than an iovec entry.
 const COPY_BYTES_MAX: usize = 2 * 1024;
 /// The initial size in bytes of the buffer into which small pieces of outgoing frames are copied.
-/// It doubles up to `STAGING_BYTES_MAX`.
+/// The buffer doubles in size up to `STAGING_BYTES_MAX`.
 const STAGING_BYTES_MIN: usize = 2 * COPY_BYTES_MAX;
 const STAGING_BYTES_MAX: usize = 2 * super::DEFERRED_BYTES_MAX;
 
