@@ -270,7 +270,7 @@ pub(super) fn segment_spec(
         keeps_size: preparation == Preparation::Growing || !(mode.is_synced() || mode.is_direct()),
         defers_syncs: false,
         syncs_prepared_name: true,
-        paces_write_back: false,
+        write_back_pace: None,
         trailer_key: None,
         direct: mode.is_direct(),
         block_bytes,

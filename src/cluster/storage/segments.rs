@@ -21,7 +21,7 @@ use super::disk::space::Gauge;
 use super::segment::{Handle, Sealing, Segment};
 use super::write::throttle::Backlog;
 use crate::kafka::types::{MonotonicTime, Offset, Preparation};
-use crate::runtime::engine::{FileId, Io};
+use crate::runtime::engine::{FileId, Io, write_back_pace};
 use crate::runtime::measure::clock;
 use crate::runtime::measure::storage::{Awaited, Counter, StorageCounters};
 
@@ -39,10 +39,6 @@ const SEALS_QUEUED_MIN: usize = 3;
 /// The limit on the rolled segments that wait to be sealed (synced and indexed) while the disk is
 /// running out of space. It is the lowest at which a roll does not wait for its own seal.
 const SEALS_QUEUED_WITHOUT_SPACE: usize = 2;
-
-/// With `write_back = paced`, write-back of dirty pages starts each time that this many more bytes
-/// of a segment have been written.
-const WRITE_BACK_BYTES: u64 = 1 << 20;
 
 #[derive(Debug)]
 pub(super) struct Segments {
@@ -290,10 +286,10 @@ impl Segments {
         let start = std::mem::replace(&mut segment.issued_end, end);
         let overwrites = end <= segment.recycled_bytes || spec.preparation == Preparation::ZeroFill;
         StorageCounters::global().count_write(overwrites);
-        if spec.paces_write_back && start / WRITE_BACK_BYTES < end / WRITE_BACK_BYTES {
+        if spec.write_back_pace.is_some_and(|pace| pace.is_due(start..end)) {
             // Start write-back only up to a point before this write, which could otherwise have to
             // wait for pages under write-back.
-            let bytes = start - start % WRITE_BACK_BYTES;
+            let bytes = start - start % write_back_pace::STEP_BYTES;
             self.background.push(Task::WriteBack { segment: base_offset, bytes });
         }
         if matches!(spec.preparation, Preparation::Fallocate | Preparation::Recycle)

@@ -15,8 +15,8 @@ use crate::config::node::LogConfig;
 use crate::config::storage::StorageConfig;
 use crate::kafka::record::BatchBuilder;
 use crate::kafka::types::{
-    CommitRoute, DurabilityMode, LeaderEpoch, LogLayout, MonotonicTime, PartitionId, TopicId,
-    TopicPartition,
+    BrokerId, CommitRoute, DurabilityMode, LeaderEpoch, LogLayout, MonotonicTime, PartitionId,
+    TopicId, TopicPartition,
 };
 use crate::runtime::engine::{self, App, Event, Io, Limits, LoopOptions};
 
@@ -51,6 +51,7 @@ pub(crate) fn run(
 
 fn measure(directory: &Path, concurrency: u64, duration: Duration) -> Result<f64, Box<dyn Error>> {
     let options = StorageOptions {
+        broker: BrokerId(0),
         data_directory: directory,
         log: &CONFIG,
         storage: &StorageConfig { layout: LogLayout::Journal, ..StorageConfig::default() },

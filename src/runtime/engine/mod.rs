@@ -22,6 +22,7 @@ pub mod tls;
 pub mod uring;
 mod waker;
 pub mod watchdog;
+pub(crate) mod write_back_pace;
 
 #[cfg(test)]
 mod tests;

@@ -239,6 +239,7 @@ fn open_storage(
     preparer: &Preparer,
 ) -> Result<Vec<ShardStorage>, StorageError> {
     let options = StorageOptions {
+        broker: config.node_id,
         data_directory: &config.data_dir,
         log: &config.log,
         storage: &config.storage,

@@ -245,6 +245,7 @@ pub(super) fn open(
     let _mounted = drive.mount();
     let (jobs, preparer) = Jobs::new();
     let options = StorageOptions {
+        broker: config.node_id,
         data_directory: drive.path(),
         log: &config.log,
         storage: &config.storage,

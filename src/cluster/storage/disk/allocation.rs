@@ -16,6 +16,7 @@ use crate::cluster::storage::StorageError;
 use crate::cluster::storage::format::trailer::{Key, TRAILER_BYTES};
 use crate::cluster::storage::memory::aligned::Chunk;
 use crate::kafka::types::Preparation;
+use crate::runtime::engine::write_back_pace::WriteBackPace;
 use crate::runtime::measure::storage::{Counter, StorageCounters};
 
 /// The size in bytes of the pieces in which files are filled and scanned. It is the largest write
@@ -46,9 +47,9 @@ pub(in crate::cluster::storage) struct SegmentSpec {
     /// Whether a prepared file's name is synced before the file takes appends. On a busy disk that
     /// sync takes longer than writing half a segment, so logs with unsynced appends skip it.
     pub(in crate::cluster::storage) syncs_prepared_name: bool,
-    /// Whether write-back follows the appends closely, so that the sync at a roll has little left
-    /// to do.
-    pub(in crate::cluster::storage) paces_write_back: bool,
+    /// When write-back is started, if it follows the appends closely so that the sync at a roll has
+    /// little left to do.
+    pub(in crate::cluster::storage) write_back_pace: Option<WriteBackPace>,
     /// The key of the trailers, which end each commit group and tell it from stale data in a reused
     /// file. It is set if the log recycles expired segments, which only a shard's logs do.
     pub(in crate::cluster::storage) trailer_key: Option<Key>,
@@ -135,7 +136,7 @@ impl SegmentSpec {
         &self,
         file: &File,
     ) -> io::Result<Option<Allowance>> {
-        if (self.keeps_size && !self.paces_write_back) || self.defers_syncs {
+        if (self.keeps_size && self.write_back_pace.is_none()) || self.defers_syncs {
             return Ok(None);
         }
         let bytes = self.capacity_bytes.min(EXTENT_BYTES_MAX);

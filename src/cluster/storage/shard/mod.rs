@@ -34,8 +34,10 @@ use super::{PartitionLog, Preparer, Recovery, StorageError, validate};
 use crate::config::node::LogConfig;
 use crate::config::storage::StorageConfig;
 use crate::kafka::types::{
-    DurabilityMode, MonotonicTime, Offset, Preparation, TopicPartition, WriteBack,
+    BrokerId, DurabilityMode, MonotonicTime, Offset, PartitionId, Preparation, TopicPartition,
+    WriteBack,
 };
+use crate::runtime::engine::write_back_pace::WriteBackPace;
 use crate::runtime::engine::{FrameBuffer, Io, OperationId};
 
 /// The bytes that fallocate reserves for a log's first records.
@@ -47,6 +49,7 @@ const IDLE: Duration = Duration::from_millis(500);
 
 /// The parameters for opening a broker's storage.
 pub(crate) struct StorageOptions<'a> {
+    pub(crate) broker: BrokerId,
     pub(crate) data_directory: &'a Path,
     /// The broker's default log configuration. Logs with another durability mode do not use the
     /// journal.
@@ -69,6 +72,7 @@ impl StorageOptions<'_> {
         let shard = |index: usize| {
             let (notify, notified) = unbounded();
             let mut shard = ShardStorage {
+                broker: self.broker,
                 config: self.storage.clone(),
                 mode: self.log.durability,
                 startup: Some((Arc::clone(&startup), index)),
@@ -96,6 +100,7 @@ impl StorageOptions<'_> {
 
 #[derive(Debug)]
 pub(crate) struct ShardStorage {
+    broker: BrokerId,
     config: StorageConfig,
     mode: DurabilityMode,
     /// The shared start-up state and this shard's index, until the start is complete.
@@ -200,7 +205,7 @@ impl ShardStorage {
             self.shared_syncs = Some(file_system.start(&self.preparer, io.waker()));
             self.checkpoints.logs_per_shared_sync = Some(LOGS_PER_SHARED_SYNC);
         }
-        let spec = self.segment_spec(directory, config)?;
+        let spec = self.segment_spec(id.partition, directory, config)?;
         let options = LogOptions {
             directory,
             topic_id: id.topic,
@@ -238,6 +243,7 @@ impl ShardStorage {
 
     fn segment_spec(
         &mut self,
+        partition: PartitionId,
         directory: &Path,
         config: &LogConfig,
     ) -> Result<SegmentSpec, StorageError> {
@@ -254,6 +260,8 @@ impl ShardStorage {
                 *self.started.direct_block_bytes.insert(checked)
             }
         };
+        let is_paced =
+            mode == DurabilityMode::PageCache && self.config.write_back == WriteBack::Paced;
         Ok(SegmentSpec {
             allocation_bytes_min: FIRST_ALLOCATION_BYTES,
             defers_syncs: mode == DurabilityMode::Direct,
@@ -261,8 +269,9 @@ impl ShardStorage {
                 mode,
                 DurabilityMode::PageCache | DurabilityMode::Direct
             ),
-            paces_write_back: mode == DurabilityMode::PageCache
-                && self.config.write_back == WriteBack::Paced,
+            write_back_pace: is_paced.then(|| {
+                WriteBackPace::of_replica(partition.0.unsigned_abs(), self.broker.0.unsigned_abs())
+            }),
             trailer_key: recycles.then(Key::random),
             ..segment_spec(config, preparation, block_bytes)
         })

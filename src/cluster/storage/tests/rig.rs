@@ -18,8 +18,8 @@ use crate::config::node::LogConfig;
 use crate::config::storage::StorageConfig;
 use crate::kafka::record::{self, BatchBuilder};
 use crate::kafka::types::{
-    DurabilityMode, LeaderEpoch, LogLayout, Offset, PartitionId, ProducerEpoch, ProducerId,
-    TopicId, TopicPartition,
+    BrokerId, DurabilityMode, LeaderEpoch, LogLayout, Offset, PartitionId, ProducerEpoch,
+    ProducerId, TopicId, TopicPartition,
 };
 use crate::runtime::engine::OperationId;
 
@@ -74,6 +74,7 @@ impl Rig {
     pub(super) fn with_pool(root: &Path, settings: &Settings, pool_bytes: usize) -> Rig {
         let (preparer, scheduled) = Preparer::manual();
         let options = StorageOptions {
+            broker: BrokerId(0),
             data_directory: root,
             log: &settings.log,
             storage: &settings.storage,

@@ -30,6 +30,7 @@ use crate::harness::machine::process::cpu_time;
 use crate::kafka::types::crc::crc32c;
 use crate::kafka::types::{DurabilityMode, MonotonicTime};
 use crate::runtime::engine::helper::start_write_back;
+use crate::runtime::engine::write_back_pace::{STEP_BYTES, WriteBackPace};
 use crate::runtime::measure::histogram::LatencyHistogram;
 use crate::runtime::measure::{clock, threads};
 
@@ -40,9 +41,6 @@ const CRC_BYTES: usize = 4;
 const WINDOW_BYTES: usize = 8 << 20;
 const FRAME_BYTES_MAX: usize = 256 << 10;
 const READ_BYTES_MAX: usize = 1 << 20;
-/// The number of appended bytes after which write-back is started, as with the brokers' `write_back
-/// = "paced"`.
-const WRITE_BACK_BYTES: u64 = 1 << 20;
 /// The seconds of load that one frame holds at a fixed rate. A frame thus resembles a producer's
 /// batch with this linger time.
 const FRAME_S: f64 = 1e-3;
@@ -135,12 +133,15 @@ impl Load {
         let allocated = (bytes as u64 / self.partitions as u64)
             .min(space.f_bavail * space.f_frsize / 2 / logs as u64);
         let allocated = self.rolls.map_or(allocated, |rolls| rolls.segment_bytes);
-        let create = |_| -> io::Result<Replica> {
+        let create = |number: usize| -> io::Result<Replica> {
             let (directory, mode) = (directory.to_owned(), self.mode);
             let is_segment = self.rolls.is_some();
             let new_file = move || create_file(&directory, mode, allocated, is_segment);
             let log = new_file()?;
-            let roller = self.rolls.map(|rolls| Roller::start(rolls, new_file)).transpose()?;
+            let pace =
+                WriteBackPace::of_replica((number / REPLICAS) as u32, (number % REPLICAS) as u32);
+            let roller =
+                self.rolls.map(|rolls| Roller::start(rolls, pace, new_file)).transpose()?;
             let mut memory = AlignedBytes::zeroed(WINDOW_BYTES + READ_BYTES_MAX);
             // Touch every page now, so that no page fault occurs during the load.
             memory.as_mut_slice().fill(1);
@@ -330,8 +331,8 @@ impl Load {
                     }
                     log.rewind()?;
                     position = 0;
-                } else if start / WRITE_BACK_BYTES < position / WRITE_BACK_BYTES {
-                    start_write_back(log, position - position % WRITE_BACK_BYTES);
+                } else if start / STEP_BYTES < position / STEP_BYTES {
+                    start_write_back(log, position - position % STEP_BYTES);
                 }
             }
             let commit = Commit { replica, frames: group.len(), at: clock::now() };

@@ -10,8 +10,8 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use std::{mem, panic};
 
-use super::WRITE_BACK_BYTES;
 use crate::runtime::engine::helper::start_write_back;
+use crate::runtime::engine::write_back_pace::{STEP_BYTES, WriteBackPace};
 use crate::runtime::measure::threads;
 
 /// The bytes by which an expired segment is truncated in each step, as in a broker. On a file
@@ -44,6 +44,7 @@ pub(crate) struct Rolls {
 
 pub(super) struct Roller {
     rolls: Rolls,
+    pace: WriteBackPace,
     position: u64,
     prepared: Receiver<io::Result<File>>,
     recycled: Receiver<File>,
@@ -55,6 +56,7 @@ pub(super) struct Roller {
 impl Roller {
     pub(super) fn start(
         rolls: Rolls,
+        pace: WriteBackPace,
         new_file: impl Fn() -> io::Result<File> + Send + 'static,
     ) -> io::Result<Roller> {
         let (offer, prepared) = sync_channel(0);
@@ -63,7 +65,7 @@ impl Roller {
             threads::start("bare preparer", move || while offer.send(new_file()).is_ok() {})?;
         let sealer =
             threads::start("bare sealer", move || seal(&unsealed, rolls.expiry, &recycle))?;
-        Ok(Roller { rolls, position: 0, prepared, recycled, tasks, preparer, sealer })
+        Ok(Roller { rolls, pace, position: 0, prepared, recycled, tasks, preparer, sealer })
     }
 
     /// Records that `bytes` were appended to the `active` segment. Replaces that segment with the
@@ -78,8 +80,8 @@ impl Roller {
             };
             self.tasks.send(Task::Seal(mem::replace(active, next))).map_err(io::Error::other)?;
             self.position = 0;
-        } else if self.rolls.is_paced && start / WRITE_BACK_BYTES < end / WRITE_BACK_BYTES {
-            let task = Task::WriteBack(active.try_clone()?, end - end % WRITE_BACK_BYTES);
+        } else if self.rolls.is_paced && self.pace.is_due(start..end) {
+            let task = Task::WriteBack(active.try_clone()?, end - end % STEP_BYTES);
             self.tasks.send(task).map_err(io::Error::other)?;
         }
         Ok(())
@@ -201,7 +203,9 @@ mod tests {
     #[test]
     fn a_segment_that_cannot_be_made_fails_the_roll() {
         let rolls = Rolls { segment_bytes: 2, expiry: Expiry::Never, is_paced: false };
-        let mut roller = Roller::start(rolls, || Err(io::ErrorKind::StorageFull.into())).unwrap();
+        let pace = WriteBackPace::of_replica(0, 0);
+        let mut roller =
+            Roller::start(rolls, pace, || Err(io::ErrorKind::StorageFull.into())).unwrap();
         let mut active = tempfile::tempfile().unwrap();
         roller.appended(&mut active, 1).unwrap();
         assert_eq!(roller.appended(&mut active, 1).unwrap_err().kind(), io::ErrorKind::StorageFull);
