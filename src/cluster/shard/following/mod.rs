@@ -120,10 +120,19 @@ impl Following {
         if cx.shard.is_stopping || cx.shard.is_halted {
             return;
         }
+        let has_room = replicas.overview.undurable_bytes <= cx.shard.config.undurable_bytes_max;
         let mut index = 0;
-        while let Some(leader) = replicas.followed.leader(index) {
+        while let Some((leader, followers)) = replicas.followed.at(index) {
             index += 1;
             let fetcher = self.by_leader.entry(leader).or_insert_with(Fetcher::new);
+            // Most batches of events leave nothing to send to most leaders.
+            if let Streaming::Open(open) = &fetcher.streaming
+                && !followers.has_requests()
+                && !open.needs_request(cx.shard.now, has_room)
+            {
+                self.deadline = MonotonicTime::earliest([self.deadline, open.renewal()]);
+                continue;
+            }
             let streams = cx.shard.config.fetch_depth() > 1
                 && !matches!(fetcher.streaming, Streaming::Unsupported);
             let backoff_end = match fetcher.link {

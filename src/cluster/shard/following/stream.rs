@@ -44,6 +44,19 @@ pub(super) struct OpenStream {
     due: Vec<(TopicPartition, FollowerFetch)>,
 }
 
+impl OpenStream {
+    /// Returns when the next periodic request is due, or `None` if the stream has no partitions.
+    pub(super) fn renewal(&self) -> Option<MonotonicTime> {
+        (!self.stream.is_empty()).then_some(self.renew_at)
+    }
+
+    /// Returns whether a request is due even if no replica has one to send. `has_room` is false
+    /// while the follower's disk is behind.
+    pub(super) fn needs_request(&self, now: MonotonicTime, has_room: bool) -> bool {
+        self.renewal().is_some_and(|at| at <= now) || self.stream.needs_request(has_room)
+    }
+}
+
 fn window_bytes(config: &BrokerConfig) -> u64 {
     config.fetch_depth() as u64 * config.replica_fetch_bytes_max as u64
 }
@@ -79,9 +92,8 @@ impl Fetcher {
         {
             self.send_lookup(cx, replicas, lookup);
         }
-        let Streaming::Open(OpenStream { stream, renew_at, due }) = &mut self.streaming else {
-            return None;
-        };
+        let Streaming::Open(open) = &mut self.streaming else { return None };
+        let OpenStream { stream, due, .. } = open;
         // In a stream, a follower may always fetch beyond its durable offset, because the stream's
         // credit (the bytes that the leader is allowed to push) bounds the memory.
         let backoff_end = take_due_fetches(now, replicas, leader, true, due);
@@ -105,17 +117,16 @@ impl Fetcher {
                 self.writer.add(cx.shard, replica, &fetch, &acknowledging);
             }
         }
-        // Other requests do not postpone the periodic request that keeps the stream alive, because
-        // that would move the event loop's timer with every request.
-        let renews = *renew_at <= now && !stream.is_empty();
-        if renews {
-            *renew_at = now.plus(wait / 2);
-        }
-        if renews || !self.writer.is_empty() || stream.needs_request(has_room) {
-            let (credit, forgotten) = stream.next_request(has_room);
+        if !self.writer.is_empty() || open.needs_request(now, has_room) {
+            // Other requests do not postpone the periodic request that keeps the stream alive,
+            // because that would move the event loop's timer with every request.
+            if open.renewal().is_some_and(|at| at <= now) {
+                open.renew_at = now.plus(wait / 2);
+            }
+            let (credit, forgotten) = open.stream.next_request(has_room);
             self.writer.send_with(cx, connection, &listing, Some(credit), &forgotten);
         }
-        MonotonicTime::earliest([backoff_end, (!stream.is_empty()).then_some(*renew_at)])
+        MonotonicTime::earliest([backoff_end, open.renewal()])
     }
 }
 

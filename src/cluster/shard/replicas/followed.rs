@@ -23,11 +23,18 @@ pub(in crate::cluster::shard) struct Followers {
     pub(in crate::cluster::shard) asking: Vec<Slot>,
 }
 
+impl Followers {
+    /// Returns whether any replica is listed as having a request to send.
+    pub(in crate::cluster::shard) fn has_requests(&self) -> bool {
+        !self.fetching.is_empty() || !self.acknowledging.is_empty() || !self.asking.is_empty()
+    }
+}
+
 impl Followed {
     /// Returns the broker at `index` in the list of all leaders that this shard's replicas follow
-    /// or have followed, sorted by id.
-    pub(in crate::cluster::shard) fn leader(&self, index: usize) -> Option<BrokerId> {
-        self.by_leader.get(index).map(|(leader, _)| *leader)
+    /// or have followed, sorted by id, with the replicas that follow it.
+    pub(in crate::cluster::shard) fn at(&self, index: usize) -> Option<(BrokerId, &Followers)> {
+        self.by_leader.get(index).map(|(leader, followers)| (*leader, followers))
     }
 
     /// Whether any replica follows `leader`.
@@ -38,7 +45,7 @@ impl Followed {
     /// The replicas that follow `leader`.
     pub(in crate::cluster::shard) fn of(&mut self, leader: BrokerId) -> &mut Followers {
         let index = self.by_leader.partition_point(|(id, _)| *id < leader);
-        if self.leader(index) != Some(leader) {
+        if self.at(index).is_none_or(|(id, _)| id != leader) {
             self.by_leader.insert(index, (leader, Followers::default()));
         }
         &mut self.by_leader[index].1
