@@ -43,11 +43,15 @@ impl<P: ShardEnv> Host<P> {
         match message {
             Message::Answer(part, response) => self.on_partition_response(io, part, response),
             Message::Found(read, fetched) => self.fetches.sessions.complete_read(read, fetched),
+            Message::Ask(
+                part,
+                request @ (PartitionRequest::Produce(_) | PartitionRequest::Fetch(_)),
+            ) => self.replicas.dispatch(cx!(self, io), part, request),
             message => self.deliver_other(io, message),
         }
     }
 
-    /// Delivers any message other than a partition's response. This function is not inlined, to
+    /// Delivers a message that is not on a record's path. This function is not inlined, to
     /// keep the machine code of the request path compact.
     #[inline(never)]
     fn deliver_other(&mut self, io: &mut dyn Io, message: Message) {

@@ -1,11 +1,10 @@
 //! A shard's message channel, with a waker for its event loop.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use crossbeam::channel::{Receiver, Sender, unbounded};
 
-use crate::cluster::shard::Message;
+use crate::cluster::shard::{Message, ShardId};
 use crate::runtime::engine::Waker;
 
 /// The sending side of a shard's channel.
@@ -15,39 +14,17 @@ pub(super) struct Mailbox {
     /// The waker of the receiving shard, set once its engine runs. Messages sent before that are
     /// read when the shard starts.
     waker: Arc<OnceLock<Waker>>,
-    /// Whether messages were sent since the last flush. `None` unless this is a
-    /// [`Mailbox::batching`] handle.
-    needs_wake: Option<Arc<AtomicBool>>,
 }
 
 impl Mailbox {
     pub(super) fn new() -> (Mailbox, Receiver<Message>) {
         let (sender, receiver) = unbounded();
-        (Mailbox { sender, waker: Arc::new(OnceLock::new()), needs_wake: None }, receiver)
+        (Mailbox { sender, waker: Arc::new(OnceLock::new()) }, receiver)
     }
 
-    /// Returns a handle for one sending shard. The handle and its clones wake the receiver only in
-    /// [`Mailbox::flush`], instead of after every message.
-    pub(super) fn batching(&self) -> Mailbox {
-        Mailbox { needs_wake: Some(Arc::default()), ..self.clone() }
-    }
-
-    /// Sends a message and wakes the shard, or, on a batching handle, leaves the wake-up to the
-    /// next `flush`. The message is dropped if the shard has exited.
+    /// Sends a message and wakes the shard. The message is dropped if the shard has exited.
     pub(super) fn send(&self, message: Message) {
-        match (self.sender.send(message), &self.needs_wake) {
-            (Ok(()), Some(needs_wake)) => needs_wake.store(true, Ordering::Relaxed),
-            (Ok(()), None) => self.wake(),
-            (Err(_), _) => {}
-        }
-    }
-
-    /// Wakes the shard if this batching handle has sent to it since the last flush.
-    pub(super) fn flush(&self) {
-        if let Some(needs_wake) = &self.needs_wake
-            && needs_wake.load(Ordering::Relaxed)
-        {
-            needs_wake.store(false, Ordering::Relaxed);
+        if self.sender.send(message).is_ok() {
             self.wake();
         }
     }
@@ -62,5 +39,45 @@ impl Mailbox {
     pub(super) fn open(&self, waker: Waker) {
         // A second call would come from the same shard, so the first waker stays valid.
         let _ = self.waker.set(waker);
+    }
+}
+
+/// The mailboxes of a broker's shards, as one shard uses them. A shard is woken once for all the
+/// messages that it was sent, instead of after each.
+pub(super) struct Peers {
+    /// Each shard's mailbox, and whether that shard is in `to_wake`.
+    mailboxes: Vec<(Mailbox, bool)>,
+    /// The indexes of the shards that were sent a message since they were last woken.
+    to_wake: Vec<usize>,
+}
+
+impl Peers {
+    pub(super) fn new(mailboxes: Vec<Mailbox>) -> Peers {
+        Peers {
+            to_wake: Vec::with_capacity(mailboxes.len()),
+            mailboxes: mailboxes.into_iter().map(|mailbox| (mailbox, false)).collect(),
+        }
+    }
+
+    /// Sends a message, and leaves the wake-up to [`Peers::wake`]. The message is dropped if the
+    /// shard has exited.
+    pub(super) fn send(&mut self, to: ShardId, message: Message) {
+        let index = usize::from(to.0);
+        if let Some((mailbox, is_listed)) = self.mailboxes.get_mut(index)
+            && mailbox.sender.send(message).is_ok()
+            && !std::mem::replace(is_listed, true)
+        {
+            self.to_wake.push(index);
+        }
+    }
+
+    /// Wakes the shards that were sent a message since the last call.
+    #[inline]
+    pub(super) fn wake(&mut self) {
+        while let Some(index) = self.to_wake.pop() {
+            let (mailbox, is_listed) = &mut self.mailboxes[index];
+            *is_listed = false;
+            mailbox.wake();
+        }
     }
 }

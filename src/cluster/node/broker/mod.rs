@@ -196,8 +196,7 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
         };
         let sink = events.as_ref().map_or_else(EventSink::discarding, EventWriter::sink);
         let (config, open) = (config.clone(), open_replicas.clone());
-        let peers: Vec<Mailbox> = mailboxes.iter().map(Mailbox::batching).collect();
-        let mut process = Process::new(config.clone(), peers.clone(), storage, open)
+        let mut process = Process::new(config.clone(), mailboxes.clone(), storage, open)
             .with_metrics(metrics)
             .with_traffic(traffic.clone())
             .with_store(store.clone(), mailboxes[index].clone())
@@ -216,7 +215,6 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
             activity.attach();
             let host = Host::new(id, config.clone(), clock::clock_id(), process, link);
             let mut shard = Shard::new(host, mailbox, inbox);
-            shard.peers = peers;
             shard.publisher = publisher;
             shard.slow_disk = disk_faults.map(SlowDisk::new);
             // The receiver is gone only if another shard has already failed, which ends the

@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 use super::events::EventSink;
 use super::heartbeats::HeartbeatRepeater;
-use super::mailbox::Mailbox;
+use super::mailbox::{Mailbox, Peers};
 use crate::cluster::log_manager::{self, Log, LogManager, OpenReplicas};
 use crate::cluster::node::logging::warn;
 use crate::cluster::node::{announce, clean_shutdown};
@@ -49,7 +49,7 @@ enum Phase {
 
 pub(super) struct Process {
     config: Arc<BrokerConfig>,
-    mailboxes: Vec<Mailbox>,
+    pub(super) peers: Peers,
     pub(super) storage: LogManager,
     /// The metrics address, which is announced with the broker's own.
     metrics: Option<SocketAddr>,
@@ -96,7 +96,7 @@ impl Process {
             phase: Phase::Starting,
             storage: LogManager::new(config.clone(), storage, open, |line| warn(line)),
             config,
-            mailboxes,
+            peers: Peers::new(mailboxes),
             metrics: None,
             events: EventSink::discarding(),
             traffic: Arc::default(),
@@ -151,9 +151,7 @@ impl ShardEnv for Process {
     type Events = EventSink;
 
     fn post(&mut self, to: ShardId, message: Message) {
-        if let Some(mailbox) = self.mailboxes.get(usize::from(to.0)) {
-            mailbox.send(message);
-        }
+        self.peers.send(to, message);
     }
 
     fn open_log(

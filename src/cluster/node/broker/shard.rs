@@ -19,9 +19,6 @@ pub(super) struct Shard {
     pub(super) host: Host<Process>,
     mailbox: Mailbox,
     inbox: Receiver<Message>,
-    /// The mailboxes through which this shard sends to the broker's other shards. They wake their
-    /// receivers only when they are flushed.
-    pub(super) peers: Vec<Mailbox>,
     /// Publishes the shard's gauges. `None` unless the broker serves metrics.
     pub(super) publisher: Option<Publisher>,
     /// Delays write completions. `None` unless fault injection is enabled.
@@ -35,7 +32,6 @@ impl Shard {
             host,
             mailbox,
             inbox,
-            peers: Vec::new(),
             publisher: None,
             slow_disk: None,
             stalls: StallDetector::new(StorageCounters::global()),
@@ -128,11 +124,11 @@ impl App for Shard {
         self.stalls.working(|| io.now());
         // Wake the other shards now, because `on_batch_end` starts disk writes, which may block
         // this thread.
-        self.peers.iter().for_each(Mailbox::flush);
+        self.host.place_mut().peers.wake();
         self.set_writing(true);
         self.host.place_mut().begin_step();
         self.host.on_batch_end(io);
-        self.peers.iter().for_each(Mailbox::flush);
+        self.host.place_mut().peers.wake();
         // Submitting a write can block, so it is submitted here. Inside the engine's wait for
         // events, the blocked time would be mistaken for idle time.
         io.submit_now();

@@ -51,8 +51,7 @@ pub(super) fn start_broker(config: BrokerConfig) -> Result<Vec<ShardThread>, Fai
     let open = OpenReplicas::new(&config);
     let mut shards = Vec::new();
     for (index, (inbox, storage)) in inboxes.into_iter().zip(storages).enumerate() {
-        let peers: Vec<Mailbox> = mailboxes.iter().map(Mailbox::batching).collect();
-        let process = Process::new(config.clone(), peers.clone(), storage, open.clone());
+        let process = Process::new(config.clone(), mailboxes.clone(), storage, open.clone());
         let (config, mailbox, own_inbox) =
             (config.clone(), mailboxes[index].clone(), inbox.clone());
         // No two shards of the cluster, and no producer, use the same connection ids.
@@ -61,8 +60,7 @@ pub(super) fn start_broker(config: BrokerConfig) -> Result<Vec<ShardThread>, Fai
         let start = move || -> io::Result<(Shard, SteppedLoop)> {
             activity.attach();
             let host = Host::new(ShardId(index as u8), config, ClockId(1), process, None);
-            let mut shard = Shard::new(host, mailbox.clone(), own_inbox);
-            shard.peers = peers;
+            let shard = Shard::new(host, mailbox.clone(), own_inbox);
             let event_loop = SteppedLoop::new(&shard, last_id)?;
             mailbox.open(event_loop.waker());
             mailbox.send(Message::Registered(EPOCH));
