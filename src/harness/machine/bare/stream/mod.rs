@@ -113,23 +113,30 @@ impl Load {
         figures
     }
 
-    /// Returns the size of a frame, in bytes. Only direct I/O uses block-aligned frames. Otherwise
-    /// the size is odd, so that appends end within a page that the next sync rewrites, as in a real
-    /// log.
-    fn frame_bytes(&self) -> usize {
+    /// Returns the bytes of the load that one frame carries. Without direct I/O the number is odd,
+    /// so that appends end within a page that the next sync rewrites, as in a real log.
+    fn payload_bytes(&self) -> usize {
         let paced = |rate: f64| (rate * FRAME_S / self.partitions as f64).ceil() as usize;
         let bytes = self.bytes_per_s.map_or(FRAME_BYTES_MAX, paced);
         if self.mode.is_direct() {
-            bytes.next_multiple_of(BLOCK_BYTES).min(FRAME_BYTES_MAX)
+            bytes.clamp(BLOCK_BYTES, FRAME_BYTES_MAX)
         } else {
             bytes.clamp(BLOCK_BYTES, FRAME_BYTES_MAX - 1) | 1
         }
     }
 
+    /// Returns the size of a frame, in bytes. For direct I/O, the payload is padded to whole
+    /// blocks. As with the brokers, that padding does not count towards the rate.
+    fn frame_bytes(&self) -> usize {
+        let alignment = if self.mode.is_direct() { BLOCK_BYTES } else { 1 };
+        self.payload_bytes().next_multiple_of(alignment)
+    }
+
     fn create_replicas(&self, directory: &Path) -> io::Result<Vec<Replica>> {
         let (logs, space) = (REPLICAS * self.partitions, statvfs(directory)?);
         let seconds = (self.warmup + self.duration).as_secs_f64();
-        let bytes = self.bytes_per_s.unwrap_or(UNPACED_BYTES_PER_S) * seconds;
+        let padded = self.frame_bytes() as f64 / self.payload_bytes() as f64;
+        let bytes = self.bytes_per_s.unwrap_or(UNPACED_BYTES_PER_S) * seconds * padded;
         let allocated = (bytes as u64 / self.partitions as u64)
             .min(space.f_bavail * space.f_frsize / 2 / logs as u64);
         let allocated = self.rolls.map_or(allocated, |rolls| rolls.segment_bytes);
@@ -176,7 +183,7 @@ impl Load {
             }
             Ok(cpu)
         })?;
-        let megabytes = (stored_frames * self.frame_bytes()) as f64 / 1e6;
+        let megabytes = (stored_frames * self.payload_bytes()) as f64 / 1e6;
         let [p50_ms, p90_ms, p99_ms] = [0.5, 0.9, 0.99]
             .map(|quantile| latency.value_at_quantile(quantile).map(|ns| ns as f64 / 1e6));
         let mb_per_s = megabytes / self.duration.as_secs_f64();
@@ -231,7 +238,8 @@ impl Load {
         clock::use_finest_timers()?;
         let frame_bytes = self.frame_bytes();
         let mut frame = AlignedBytes::random(frame_bytes, clock::now().0);
-        let period_s = self.bytes_per_s.map(|rate| (frame_bytes * self.partitions) as f64 / rate);
+        let period_s =
+            self.bytes_per_s.map(|rate| (self.payload_bytes() * self.partitions) as f64 / rate);
         let (mut latency, mut stored_frames) = (LatencyHistogram::new(), 0);
         let (mut in_flight, mut ends) = (VecDeque::new(), [0; REPLICAS]);
         let start = clock::now();
@@ -419,6 +427,18 @@ mod tests {
         let logs = paths.map(|path| fs::read(path).unwrap());
         assert!(logs[0] == logs[1] && logs[0] == logs[2]);
         assert!(logs[0].chunks(100_001).map(|frame| frame[CRC_BYTES]).eq(0..103));
+    }
+
+    #[test]
+    fn padding_for_direct_writes_does_not_reduce_the_number_of_frames() {
+        let load = Load { mode: DurabilityMode::DirectDsync, bytes_per_s: Some(17e6), ..LOAD };
+        let folder = tempfile::tempdir().unwrap();
+        // The files are buffered, so that the test also runs where O_DIRECT is not supported.
+        let mut replicas = LOAD.create_replicas(folder.path()).unwrap();
+        assert_eq!(load.replicate(&mut replicas).unwrap().frames, 100);
+        for Replica { log, .. } in replicas {
+            assert_eq!(log.metadata().unwrap().len(), 103 * 5 * BLOCK_BYTES as u64);
+        }
     }
 
     #[test]
