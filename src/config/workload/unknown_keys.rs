@@ -59,6 +59,7 @@ const KAFKA_NAMES: &[(&str, &str)] = &[
     ("replica.fetch.max.bytes", "cluster.replica_fetch_bytes_max"),
     ("replica.fetch.wait.max.ms", "cluster.replica_fetch_wait_max"),
     ("replica.lag.time.max.ms", "cluster.replica_lag_time_max"),
+    ("replicas", "cluster.replication_factor"),
     ("replication.factor", "cluster.replication_factor"),
     ("request.timeout.ms", "load.request_timeout"),
     ("retention.bytes", "cluster.retention_bytes"),
@@ -311,6 +312,11 @@ mod tests {
             ("[cluster]\nmin.insync.replicas = 2", "cluster.min.insync.replicas", min_isr),
             ("[cluster]\n'min.insync.replicas' = 2", "cluster.min.insync.replicas", min_isr),
             ("[matrix]\nmin_insync_replicas = 2", "matrix.min_insync_replicas", min_isr),
+            (
+                "[cluster]\nreplicas = 3",
+                "cluster.replicas",
+                "use cluster.replication_factor for Kafka's replicas",
+            ),
             ("flush.ms = 100", "flush.ms", "use flush.interval for Kafka's flush.ms"),
             ("[load]\nlinger.ms = 5", "load.linger.ms", "did you mean load.linger?"),
             (
