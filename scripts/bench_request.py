@@ -189,9 +189,9 @@ class Bench:
 
         if table == "max":
             sides = self.against_relay(self.options.bytes, None)
-            yield row("flat out: brokers' CPU us per request", "cpu_us", 1.5)
-            yield row("flat out: requests per second", "requests_per_s", 0.5, at_least=True)
-            yield from batching("flat out")
+            yield row("saturated: brokers' CPU us per request", "cpu_us", 1.5)
+            yield row("saturated: requests per second", "requests_per_s", 0.5, at_least=True)
+            yield from batching("saturated")
         elif table == "light":
             sides = self.against_relay(self.options.bytes, self.options.rate)
             yield row(f"{self.options.rate}/s: brokers' CPU us per request", "cpu_us", 1.5)
@@ -199,8 +199,8 @@ class Bench:
             yield from batching(f"{self.options.rate}/s")
         elif table == "large":
             sides = self.against_relay(LARGE_BYTES, None)
-            yield row("64 KiB flat out: brokers' CPU us per request", "cpu_us", 1.15)
-            yield from batching("64 KiB flat out")
+            yield row("64 KiB saturated: brokers' CPU us per request", "cpu_us", 1.15)
+            yield from batching("64 KiB saturated")
         else:
             sides = in_turns(self.options.rounds, [lambda: self.keyed(2), lambda: self.keyed(1)])
             cores = [cost.cores for cost in sides[1]]

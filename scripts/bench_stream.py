@@ -2,22 +2,25 @@
 """Compare the brokers with three bare replicas that only receive, checksum, forward and store.
 
 The load is acks=all on three partitions, without a consumer. The parts are:
-  max     MB/s and CPU seconds per GB flat out, in four modes; 3 rounds of 3 s
+  max     MB/s and CPU seconds per GB at maximum throughput, in four modes; 3 rounds of 3 s
   p50     the median at 60 MB/s less half the linger of 1 ms, in the synced modes; 3 rounds of 6 s
-  memory  the same at 50 MB/s, on XFS on a loop device in memory; 3 rounds of 4 s. It is left out
+  memory  the same at 50 MB/s on a RAM disk (XFS on a loop device); 3 rounds of 4 s. It is left out
           without root, mkfs.xfs or 6 GiB of free memory.
   tail    p90 and p99 at 50 MB/s less the linger, in the page cache and with O_DIRECT; 5 of 60 s
-The sides run in turns, each after a rest. A ratio is the median over the rounds, and is undecided
-if their range spans the target. In the parts p50 and memory, and at a fixed rate in the page cache,
-both sides append. Otherwise the brokers have a retention limit and warm up until they can recycle
-segments. Flat out, the bare replicas overwrite their files. In the part tail, each variant is set
-against bare logs that roll, write back and expire their segments as it does.
-Flat out in the page cache, both sides write every byte to the drive, the brokers warm up until
-their backlog is full, and runs are five times as long. Only the first variant is held to the
-targets, and flat out it must not be slower than another in every round. Each run is also printed
-on standard error.
+The sides run in turns, each once the disk is quiet. A ratio is the median over the rounds, and is
+undecided if their range spans the target. Only the first variant is held to the targets. At maximum
+throughput, it must also not be slower than another variant in every round. Each run is printed on
+standard error.
+In the parts p50 and memory, and at a fixed rate in the page cache, both sides append. Otherwise the
+brokers have a retention limit and warm up until they can recycle segments. At maximum throughput,
+the bare replicas overwrite their files. In the part tail, each variant is compared with bare logs
+that roll, write back and expire their segments as it does.
+At maximum throughput in the page cache, both sides write every byte to the disk, the brokers warm
+up until their backlog is full, and runs are five times as long.
 Where a hypervisor takes free memory back, buffered runs at a fixed rate all get memory that it has
 not taken, because the first write to such a page is slow.
+Two options are controls: --ram-disk removes the real disk from a comparison, and fewer
+--partitions at a proportionally lower --rate leave the CPUs idle for longer.
 Use a release build on an idle machine. ACKMARK and DATA set the defaults of those options.
 Exit status: 0 if the first variant's medians meet every target, 1 if one misses or is not judged,
 2 for bad arguments, 3 if a run fails or every part is left out.
@@ -51,7 +54,7 @@ RECORD_BYTES = 1024
 LINGER_MS = 1.0
 # The median record lingers for half the time, and those in the tail for all of it.
 LINGERED_MS = {"p50": LINGER_MS / 2, "p90": LINGER_MS, "p99": LINGER_MS}
-# With a retention of one segment, a log can recycle once it has filled so many.
+# The number of segments that a log fills before it can recycle one, with a retention of one segment.
 SEGMENTS_BEFORE_RECYCLING = 3
 # The warm-up of a flat-out run assumes at least this rate.
 UNPACED_MB_PER_S = 150
@@ -59,7 +62,7 @@ BARE = "bare"
 CPU = "CPU s/GB"
 # A page-cache log runs at most 32 segments or this far ahead of its seals.
 BACKLOG_MIB = 512
-# Seals come seconds apart on a slow drive, so a sustained run is so many times as long.
+# The factor by which a sustained run is longer, because seals come seconds apart on a slow disk.
 SUSTAINED_FACTOR = 5
 # Below this share of the replicated bytes, a run has not measured the drive.
 WRITTEN_SHARE_MIN = 0.9
@@ -67,7 +70,8 @@ UNWRITTEN = "not all records reached the drive"
 REPLICAS = 3
 # The segments of a log without a retention limit have the brokers' default size.
 KEPT_SEGMENT_MIB = 64
-# The drive in memory has room for so many runs, lest the brokers choose a retention limit.
+# The number of runs that fit on the RAM disk. With less room, the brokers would set a retention
+# limit of their own.
 MEMORY_RUNS = 3
 MEMORY_GIB_MIN = 4
 # The memory that is kept warm for the processes, in addition to that for the page cache.
@@ -86,6 +90,7 @@ class Part:
     may_recycle: bool = True
     is_in_memory: bool = False
     bare_logs_roll: bool = False
+    partitions: int = PARTITIONS
 
 
 PARTS = {
@@ -128,10 +133,10 @@ class Bench:
     def __init__(self, options: argparse.Namespace, part: Part, mode: str) -> None:
         self.options, self.part, self.mode = options, part, mode
         self.data: str = options.data
-        self.load = f"{mode} " + (
-            f"at {part.mb_per_s} MB/s" if part.mb_per_s else "flat out"
-        )
-        self.load += " on a drive in memory" if part.is_in_memory else ""
+        rate = f"{part.mb_per_s} MB/s" if part.mb_per_s else "maximum throughput"
+        self.load = f"{mode} at {rate}"
+        self.load += f" with partitions={part.partitions}" if part.partitions != PARTITIONS else ""
+        self.load += " on a RAM disk" if part.is_in_memory else ""
         self.is_sustained = mode == "page-cache" and not part.mb_per_s
         # The small segments that recycling needs would add syncs to a paced load in the page cache.
         self.has_retention = part.may_recycle and (mode != "page-cache" or self.is_sustained)
@@ -139,7 +144,7 @@ class Bench:
         filled_mib += (
             min(32 * options.segment_mib, BACKLOG_MIB) if self.is_sustained else 0
         )
-        filled = PARTITIONS * (filled_mib << 20)
+        filled = part.partitions * (filled_mib << 20)
         filled_ms = filled // (1_000 * (part.mb_per_s or UNPACED_MB_PER_S))
         self.warmup_ms = options.warmup_ms or 950 + (
             filled_ms if self.has_retention else 0
@@ -159,7 +164,7 @@ class Bench:
             "load.repeats": 1,
             "load.subscriptions": 0,
             "matrix.durability": self.mode,
-            "matrix.partitions": PARTITIONS,
+            "matrix.partitions": self.part.partitions,
             "matrix.record_bytes": RECORD_BYTES,
         }
         if self.has_retention:
@@ -223,7 +228,7 @@ class Bench:
 
     def bare(self, rolls: Sequence[str]) -> Run:
         flags = ["--durability", self.mode, "--milliseconds", self.milliseconds]
-        flags += ["--partitions", PARTITIONS]
+        flags += ["--partitions", self.part.partitions]
         flags += ["--rate", self.part.mb_per_s] if self.part.mb_per_s else []
         warmup_ms = self.warmup_ms // (SUSTAINED_FACTOR if self.is_sustained else 1)
         if rolls:
@@ -266,12 +271,16 @@ class Bench:
             )
         return run
 
+    def replicated_bytes(self) -> int:
+        """Returns the bytes that all replicas store in one run, or 0 at maximum throughput."""
+        return 1_000 * REPLICAS * (self.part.mb_per_s or 0) * (self.warmup_ms + self.milliseconds)
+
     def equal_memory(self) -> AbstractContextManager[object]:
         """Keeps the memory that a buffered run at a fixed rate needs from the hypervisor."""
         if not self.part.mb_per_s or self.mode.startswith("direct") or not reports_free_pages():
             return nullcontext()
-        kilobytes = REPLICAS * self.part.mb_per_s * (self.warmup_ms + self.milliseconds)
-        needed, spare = 1_000 * kilobytes + PROCESSES_BYTES, memory_drive.available_bytes() // 2
+        needed = self.replicated_bytes() + PROCESSES_BYTES
+        spare = memory_drive.available_bytes() // 2
         if needed > spare:
             print(
                 f"{self.load}: a run needs {needed / 1e9:.1f} GB of memory, but only "
@@ -325,15 +334,15 @@ class Bench:
 
 
 def verdicts_in_memory(benches: Sequence[Bench]) -> list[bool]:
-    kilobytes = max((it.part.mb_per_s or 0) * (it.warmup_ms + it.milliseconds) for it in benches)
-    size_gib = max(math.ceil(MEMORY_RUNS * REPLICAS * kilobytes / 1e6), MEMORY_GIB_MIN)
+    run_bytes = max(bench.replicated_bytes() for bench in benches)
+    size_gib = max(math.ceil(MEMORY_RUNS * run_bytes / 1e9), MEMORY_GIB_MIN)
     try:
         with memory_drive.mounted("xfs", size_gib) as mount:
             for bench in benches:
                 bench.data = str(mount)
             return [bench.report(bench.in_turns()) for bench in benches]
     except memory_drive.UnavailableError as reason:
-        print(f"The drive in memory is left out: {reason}", flush=True)
+        print(f"The RAM disk is left out: {reason}", flush=True)
         return []
 
 
@@ -346,6 +355,8 @@ def measure(options: argparse.Namespace) -> Iterator[bool]:
             mb_per_s=part.mb_per_s and (options.rate or part.mb_per_s),
             rounds=options.rounds or part.rounds,
             milliseconds=options.milliseconds or part.milliseconds,
+            is_in_memory=part.is_in_memory or (options.ram_disk and part.mb_per_s is not None),
+            partitions=options.partitions,
         )
         benches = [Bench(options, part, mode) for mode in options.modes or part.modes]
         if part.is_in_memory:
@@ -400,6 +411,8 @@ def main(arguments: Sequence[str]) -> int:
     )
     add("--milliseconds", type=positive, metavar="MS", help="the same in milliseconds")
     add("--rate", type=positive, help="MB/s of the parts p50, memory and tail")
+    add("--partitions", type=positive, default=PARTITIONS, help="number of partitions (default: 3)")
+    add("--ram-disk", action="store_true", help="run the parts p50 and tail on a RAM disk")
     add(
         "--segment-mib",
         type=positive,
@@ -424,7 +437,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 if __name__ == "__main__":
-    # The drive in memory is removed after these signals too.
+    # The RAM disk is removed after these signals too.
     for ending in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(ending, signal.default_int_handler)
     sys.exit(main(sys.argv[1:]))
