@@ -15,7 +15,7 @@ const REPEATS_SHOWN: usize = 4;
 pub(super) struct Lines {
     /// How often each kind of event has occurred.
     events: BTreeMap<String, usize>,
-    /// Whether the run is a step of the `verdict` command, which prints its own progress lines. The
+    /// Whether the run is a step of a verdict (`--need`), which prints its own progress lines. The
     /// lines about finished cells are then omitted.
     is_of_verdict: bool,
 }

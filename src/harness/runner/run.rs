@@ -157,7 +157,7 @@ enum Target<'a> {
 }
 
 /// Runs the workload like [`run`]. `probed` is the external cluster, if the caller has already
-/// probed it. The `verdict` command sets `unbroken` to measure each cell on an external cluster in
+/// probed it. A verdict (`--need`) sets `unbroken` to measure each cell on an external cluster in
 /// one uninterrupted run.
 pub(crate) fn run_on(
     settings: &Settings,
@@ -208,7 +208,7 @@ pub(crate) fn run_on(
         Target::External(external) => {
             subject::check_factors(workload, external)?;
             cluster = Some(identity::of(external.bootstrap(), external.access())?);
-            // Report the topic settings that the cluster rejected. The `verdict` command, which
+            // Report the topic settings that the cluster rejected. A verdict (`--need`), which
             // sets `unbroken`, needs no ackmark-specific setting, so it reports them only if a
             // standard Kafka setting is among them.
             if unbroken.is_none() || external.has_topic_policy() {

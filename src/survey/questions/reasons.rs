@@ -179,7 +179,7 @@ fn lag(evidence: &Evidence, lag: Lag, is_lasting: bool) -> String {
             "the write-back was interrupted, so the drive was not seen to keep up".to_owned()
         }
         Lag::Remainder(found) => remainder(&evidence.account, found),
-        Lag::Unwritten => "retention deleted records before the drive had them".to_owned(),
+        Lag::Unwritten => "the drive wrote less than the brokers appended, probably because retention deleted records first".to_owned(),
         Lag::Slowdown => "the drive slowed down, perhaps too much for this load".to_owned(),
     }
 }

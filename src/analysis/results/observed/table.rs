@@ -101,7 +101,13 @@ pub(super) const RULES: &[Rule] = &[
         Source::Reason("the load generator follows that client's rules"),
         Needs::Nothing,
     ),
-    Rule(RECORD_WINDOW, Source::Reason("a rule of librdkafka with idempotence"), Needs::Nothing),
+    Rule(
+        RECORD_WINDOW,
+        Source::Reason(
+            "it names a rule that the load generator follows for idempotent librdkafka producers",
+        ),
+        Needs::Nothing,
+    ),
     Rule("compression", Source::Reason("`sent_batch_bytes` shows its effect"), Needs::Nothing),
     Rule(REUSED_BODIES, Source::Measured(load::reused_bodies), Needs::Nothing),
     Rule("linger", Source::Measured(load::linger), Needs::Nothing),

@@ -64,7 +64,8 @@ pub struct RunResult {
     /// Why the run is partial, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status_reason: Option<String>,
-    /// The facts about the host, kernel, device and limits, as `ackmark probe --json` prints them.
+    /// The facts about the host, kernel, device and limits: what `ackmark probe --json` prints
+    /// under `environment`, with additions such as the run's `data_directories`.
     pub environment: Value,
     /// The measurements, such as loopback round trips and durable writes, from which the lower
     /// bounds of the cells' latency (`floor`) were computed. There is one entry for each pacing of

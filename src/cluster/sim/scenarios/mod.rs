@@ -49,7 +49,8 @@ pub(super) const LASTING_DELETIONS: &str = "partitions live under constant delet
 pub(super) const FULL_BESIDE_FULL: &str = "full leaders of full followers";
 pub(super) const FULL_BESIDE_SILENT: &str = "full leaders of silent followers";
 pub(super) const CONTROLLERS_RESTORED: &str = "controllers restored from a backup";
-pub(super) const REBUILD_MISSED: &str = "brokers that return after missing a rebuild";
+pub(super) const REBUILD_MISSED: &str =
+    "brokers that return with logs from before a metadata rebuild";
 pub(super) const SUPERSEDED_LOG_ELECTED: &str = "superseded logs that were elected";
 pub(super) const YIELDED_AFTER_ELECTION: &str = "superseded logs that waited for another leader";
 pub(super) const FENCED_ON_STOPPED_DEVICE: &str = "leaders fenced on a stopped device";

@@ -34,8 +34,8 @@ keys! {
         /// The size of each producer socket's send buffer (send.buffer.bytes). With 0, the kernel
         /// chooses it.
         send_buffer_bytes: u64 = key(JAVA_SEND_BUFFER_BYTES, bytes(0..=1 << 31));
-        /// The size of the largest produce request that an independent producer sends
-        /// (max.request.size).
+        /// The size at which an independent producer stops adding batches to a produce request
+        /// (max.request.size). A single batch that is larger is still sent.
         request_bytes_max: u64 = key(1 << 20, bytes(1..=1 << 31));
         /// The most records in one batch (batch.num.messages); only for client = "librdkafka".
         batch_records_max: u32 = key(10_000, count(1..=1_000_000));

@@ -16,8 +16,9 @@ use crate::load::driver::{Phase, Progress};
 /// The value is a convention: a pause of three seconds affects at most four one-second intervals,
 /// and so is not enough.
 const SECONDS_IN_A_ROW: u32 = 5;
-/// The backlog, in seconds of load, above which a load that keeps falling behind is ended. It is
-/// twice the backlog that the `verdict` command still treats as a temporary stall.
+/// The backlog, in seconds of load, above which a load that keeps falling behind is ended,
+/// unless `stall_max` allows more. It is twice the backlog that `survey::judge` still treats as a
+/// temporary stall.
 const BACKLOG_S_MIN: f64 = 1.0;
 /// The fraction of a second's records that must exceed the latency limit for that second to count
 /// as late. The value is a convention.

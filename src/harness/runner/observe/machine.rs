@@ -60,7 +60,7 @@ impl Watch<'_> {
 }
 
 impl MachineUse {
-    /// Adds the time series from which the `verdict` command estimates what the disks can sustain:
+    /// Adds the time series from which a verdict (`--need`) estimates what the disks can sustain:
     /// their writes per second during the `load`, and their bytes and writes during the final
     /// `write_back`.
     pub(crate) fn add_limits(
