@@ -20,10 +20,11 @@ up until their backlog is full, and runs are five times as long.
 Where a hypervisor takes free memory back, buffered runs at a fixed rate all get memory that it has
 not taken, because the first write to such a page is slow.
 Two options are controls: --ram-disk removes the real disk from a comparison, and fewer
---partitions at a proportionally lower --rate leave the CPUs idle for longer.
+--partitions at a proportionally lower --rate leave the CPUs idle for longer. The RAM disk needs
+0.5 GiB for each second of a run at 50 MB/s, so shorten the part tail with --seconds.
 Use a release build on an idle machine. ACKMARK and DATA set the defaults of those options.
 Exit status: 0 if the first variant's medians meet every target, 1 if one misses or is not judged,
-2 for bad arguments, 3 if a run fails or every part is left out.
+2 for bad arguments, 3 if a run fails, every part is left out, or --ram-disk cannot be used.
 """
 
 import argparse
@@ -342,6 +343,8 @@ def verdicts_in_memory(benches: Sequence[Bench]) -> list[bool]:
                 bench.data = str(mount)
             return [bench.report(bench.in_turns()) for bench in benches]
     except memory_drive.UnavailableError as reason:
+        if benches[0].options.ram_disk:
+            sys.exit(f"--ram-disk: {reason}")
         print(f"The RAM disk is left out: {reason}", flush=True)
         return []
 

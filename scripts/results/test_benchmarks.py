@@ -59,6 +59,9 @@ class Benchmarks(unittest.TestCase):
             self.assertEqual(stream["main"]([]), 0)
             self.assertIn("left out: a loop device needs root", printed.getvalue())
             self.assertEqual(stream["main"](["--only", "memory"]), 3)
+            with contextlib.redirect_stderr(io.StringIO()) as error:
+                self.assertEqual(stream["main"](["--only", "max", "tail", "--ram-disk"]), 3)
+            self.assertIn("--ram-disk: a loop device needs root", error.getvalue())
 
     def test_the_bare_logs_of_the_tail_roll_as_each_variant_does(self) -> None:
         stream = script("bench_stream.py")
