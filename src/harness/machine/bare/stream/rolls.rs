@@ -81,7 +81,7 @@ impl Roller {
             self.tasks.send(Task::Seal(mem::replace(active, next))).map_err(io::Error::other)?;
             self.position = 0;
         } else if self.rolls.is_paced && self.pace.is_due(start..end) {
-            let task = Task::WriteBack(active.try_clone()?, end - end % STEP_BYTES);
+            let task = Task::WriteBack(active.try_clone()?, start - start % STEP_BYTES);
             self.tasks.send(task).map_err(io::Error::other)?;
         }
         Ok(())
