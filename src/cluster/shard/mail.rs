@@ -51,7 +51,7 @@ impl<P: ShardEnv> Host<P> {
         }
     }
 
-    /// Delivers a message that is not on a record's path. This function is not inlined, to
+    /// Delivers the less frequent messages. This function is not inlined, to
     /// keep the machine code of the request path compact.
     #[inline(never)]
     fn deliver_other(&mut self, io: &mut dyn Io, message: Message) {

@@ -59,7 +59,6 @@ const KAFKA_NAMES: &[(&str, &str)] = &[
     ("replica.fetch.max.bytes", "cluster.replica_fetch_bytes_max"),
     ("replica.fetch.wait.max.ms", "cluster.replica_fetch_wait_max"),
     ("replica.lag.time.max.ms", "cluster.replica_lag_time_max"),
-    ("replicas", "cluster.replication_factor"),
     ("replication.factor", "cluster.replication_factor"),
     ("request.timeout.ms", "load.request_timeout"),
     ("retention.bytes", "cluster.retention_bytes"),
@@ -153,6 +152,9 @@ impl KnownKeys {
         let kafka = kafka_equivalent(key).or_else(|| kafka_equivalent(&path(table, key)));
         if let Some((kafka_name, own_key)) = kafka {
             return Some(format!("use {own_key} for Kafka's {kafka_name}"));
+        }
+        if written == "replicas" {
+            return Some("did you mean cluster.replication_factor?".to_owned());
         }
         if written == "name" {
             return Some("it belongs at the top of the file, before any table".to_owned());
@@ -315,7 +317,7 @@ mod tests {
             (
                 "[cluster]\nreplicas = 3",
                 "cluster.replicas",
-                "use cluster.replication_factor for Kafka's replicas",
+                "did you mean cluster.replication_factor?",
             ),
             ("flush.ms = 100", "flush.ms", "use flush.interval for Kafka's flush.ms"),
             ("[load]\nlinger.ms = 5", "load.linger.ms", "did you mean load.linger?"),
