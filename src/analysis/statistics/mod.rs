@@ -22,6 +22,16 @@ pub(crate) fn t_95(freedom: f64) -> Option<f64> {
     Some(StudentsT::new(0.0, 1.0, freedom).ok()?.inverse_cdf(0.975))
 }
 
+/// Returns the factor by which each of `count` 95 % intervals must be widened for all of them to
+/// hold together with 95 % confidence. This is Bonferroni's correction under Student's distribution,
+/// because each interval's width is itself estimated, from `samples` values. Returns `None` for
+/// fewer than two.
+pub(crate) fn joint_widening(count: usize, samples: usize) -> Option<f64> {
+    let errors = StudentsT::new(0.0, 1.0, samples as f64 - 1.0).ok()?;
+    let quantile = |intervals: f64| errors.inverse_cdf(1.0 - 0.025 / intervals);
+    Some(quantile(count.max(1) as f64) / quantile(1.0))
+}
+
 /// Returns Student's 95 % interval of the geometric mean of `values`, or of the arithmetic mean if
 /// a value is not positive. Returns `None` for fewer than two values.
 pub(crate) fn mean_interval(values: &[f64]) -> Option<(f64, f64)> {

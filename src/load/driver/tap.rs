@@ -1,11 +1,12 @@
 //! State that the load generator's threads share with the additional subscribers (consumers of the
 //! whole topic): the progress of the load, and the times at which a backlog was read.
 //!
-//! Hot path: a few atomic operations per batch, and only in a cell with a backlog. The lock is
-//! taken once, at the end.
+//! Hot path: a few atomic operations per batch, and only in a cell with a backlog or a long outage.
+//! The lock is taken once, at the end.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
 
 use crate::kafka::types::MonotonicTime;
 use crate::kafka::types::cold::ColdSort;
@@ -38,6 +39,9 @@ pub(crate) struct Tap {
     /// The consumers' latency in each second, if that is to be collected. Each thread appends its
     /// own intervals.
     pub(crate) consumed_seconds: Option<Mutex<Vec<Interval>>>,
+    /// The highest latency, in nanoseconds, of the batches that were consumed since it was last
+    /// taken, if that is to be watched.
+    pub(crate) longest_read_ns: Option<AtomicU64>,
 }
 
 /// The latencies of each ten-second reporting interval, and the effect of reading a backlog on the
@@ -73,6 +77,13 @@ impl Tap {
 
     pub(crate) fn produced_records(&self) -> u64 {
         self.produced_records.load(Ordering::Relaxed)
+    }
+
+    /// Takes the highest latency of the batches that were consumed since the last call. Returns
+    /// `None` if there were none.
+    pub(crate) fn take_longest_read(&self) -> Option<Duration> {
+        let longest_ns = self.longest_read_ns.as_ref()?.swap(0, Ordering::Relaxed);
+        (longest_ns > 0).then(|| Duration::from_nanos(longest_ns))
     }
 
     /// Takes the collected samples, which are complete once the cell has ended.
@@ -170,6 +181,9 @@ impl TapWriter {
     }
 
     pub(super) fn consumed(&mut self, dues: &Dues, at: MonotonicTime) {
+        if let Some(longest_ns) = &self.tap.longest_read_ns {
+            longest_ns.fetch_max(at.0.saturating_sub(dues.oldest().0), Ordering::Relaxed);
+        }
         if let Some(reads) = &mut self.reads {
             let slice = reads.at(at);
             slice.batches += 1;

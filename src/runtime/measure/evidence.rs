@@ -15,12 +15,14 @@ pub(crate) struct LoadEvidence {
     pub(crate) consumer: ConsumerEvidence,
     pub(crate) threads: ThreadEvidence,
     pub(crate) waits: WaitEvidence,
+    /// What the harness observed beside the load, if it followed a long outage.
+    pub(crate) long_outage: Option<LongOutageEvidence>,
 }
 
 impl LoadEvidence {
     /// Adds what another thread saw.
     pub(crate) fn merge(&mut self, other: LoadEvidence) {
-        let LoadEvidence { producer, consumer, threads, waits } = other;
+        let LoadEvidence { producer, consumer, threads, waits, long_outage: _ } = other;
         self.waits.consumed.extend(waits.consumed);
         self.waits.given_up.extend(waits.given_up);
         self.waits.refused.extend(waits.refused);
@@ -60,6 +62,25 @@ pub(crate) struct WaitEvidence {
     /// For each batch whose first attempt got an error response, the time of that response and the
     /// batch's number of records.
     pub(crate) refused: Vec<(u64, u64)>,
+}
+
+/// The observations of the leader and of the light `acks=all` clients during a long outage. Times
+/// are as in [`WaitEvidence`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct LongOutageEvidence {
+    /// The first time at which no ISR had a paused follower.
+    pub(crate) shrunk_ns: Option<u64>,
+    /// The last time at which an ISR lacked a replica.
+    pub(crate) incomplete_ns: Option<u64>,
+    /// Whether the ISRs were full and the readers on time when the load ended.
+    pub(crate) has_recovered: bool,
+    /// The light producer's writes to a topic with the load's min ISR, and their reads.
+    pub(crate) writes: Vec<Range<u64>>,
+    pub(crate) reads: Vec<Range<u64>>,
+    /// The same producer's writes to a topic with min ISR 1.
+    pub(crate) other_writes: Vec<Range<u64>>,
+    /// A second producer's writes to a topic with min ISR 1.
+    pub(crate) separate_writes: Vec<Range<u64>>,
 }
 
 /// The number and CPU use of the load generator's threads.

@@ -20,6 +20,14 @@ fn added(group: &Group<'_>, rule: Rule, client: Client) -> Option<Added> {
     added.added_ms.map(|_| added)
 }
 
+/// Returns the number of differences that `groups` have, all of which are tested together.
+fn tested(groups: &[Group<'_>]) -> usize {
+    let pairs = Rule::ALL.into_iter().flat_map(|rule| Client::ALL.map(|client| (rule, client)));
+    let of_pair =
+        |(rule, client)| groups.iter().filter_map(move |group| added(group, rule, client));
+    pairs.flat_map(of_pair).count()
+}
+
 /// Returns the table of the delay that the min-ISR gate and the wait for the controller each add.
 /// The table is empty unless some cells ran without one of these rules.
 pub(super) fn table(groups: &[Group<'_>]) -> Table {
@@ -31,10 +39,11 @@ pub(super) fn table(groups: &[Group<'_>]) -> Table {
     let mut table = Table::new(&[""])
         .group("added by each rule, ms (95 % interval)", &Client::ALL.map(Client::label))
         .with_note(note);
+    let count = tested(groups);
     for group in groups {
         let mut heading = Some(group.heading());
         for rule in Rule::ALL {
-            let values = Client::ALL.map(|client| added(group, rule, client));
+            let values = Client::ALL.map(|client| Some(added(group, rule, client)?.among(count)));
             if values.iter().all(Option::is_none) {
                 continue;
             }
@@ -57,9 +66,10 @@ pub(super) fn sentences(groups: &[Group<'_>]) -> Vec<String> {
 /// States the largest delay that `rule` was shown to add to an event or, if none was shown, its
 /// largest inconclusive estimate or that it adds nothing.
 fn largest_cost(groups: &[Group<'_>], rule: Rule) -> Option<String> {
+    let count = tested(groups);
     let values = groups.iter().flat_map(|group| {
         Client::ALL.into_iter().filter_map(move |client| {
-            let added = added(group, rule, client)?;
+            let added = added(group, rule, client)?.among(count);
             Some((added, added.added_ms?, client, group))
         })
     });

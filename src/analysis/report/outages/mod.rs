@@ -221,10 +221,25 @@ fn table(groups: &[Group<'_>]) -> Table {
             table.push(entries.into_iter().chain((0..CAUSES.len()).map(part)));
         }
     }
-    match groups.iter().flat_map(Group::cells).any(are_all_paused) {
-        true => table.with_note("* The machine paused during every one of these events."),
-        false => table,
-    }
+    let cells = || groups.iter().flat_map(Group::cells);
+    let notes = [
+        (cells().any(are_all_paused), "* The machine paused during every one of these events."),
+        (
+            cells().any(|outages| are_most_repeated(&unpaused(outages))),
+            "Some clients stalled more than once in an event. The time held up is the total, and \
+             the causes are those of the longest stall.",
+        ),
+    ];
+    let notes = notes.into_iter().filter_map(|(applies, note)| applies.then_some(note));
+    table.with_note(notes.collect::<Vec<_>>().join(" "))
+}
+
+/// Returns whether a client stalled more than once in most of `outages`.
+fn are_most_repeated(outages: &[&Outage]) -> bool {
+    let is_repeated = |outage: &&&Outage| {
+        outage.writes.iter().chain(&outage.reads).any(|held| held.held_again_ns.is_some())
+    };
+    2 * outages.iter().filter(is_repeated).count() > outages.len()
 }
 
 fn are_all_paused(outages: &[&Outage]) -> bool {
@@ -235,7 +250,7 @@ fn are_all_paused(outages: &[&Outage]) -> bool {
 /// delayed, and the worst wait. They are marked as lower bounds (`>=`) unless the cluster recovered
 /// from most of the `outages`.
 fn clients(outages: &[&Outage]) -> [Entry; 3] {
-    let held = |side: Side| time(outages, &|outage| Some(side.of(outage)?.held_ns));
+    let held = |side: Side| time(outages, &|outage| Some(side.of(outage)?.late_ns()));
     let entries = [
         held(Side::Writes),
         held(Side::Reads),
@@ -315,7 +330,23 @@ mod tests {
         }
         let page = page("", &blocks);
         assert!(page.contains("title=\"240 to 900 ms\""));
-        assert_eq!(page.matches("<svg").count(), 2);
+        assert_eq!(page.matches("role=\"img\"").count(), 2);
+    }
+
+    #[test]
+    fn the_time_held_up_includes_a_second_stall() {
+        let mut result = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
+        result.cells = vec![Model::new(200.0, 1.0, 1).outage_cell(Variant::NoGate, "1", 1)];
+        let words = |result: &RunResult| {
+            text(&[section(&[result])], WIDTH).split_whitespace().collect::<Vec<_>>().join(" ")
+        };
+        assert!(!words(&result).contains("more than once"));
+        for outage in &mut result.cells[0].steady_state.as_mut().unwrap().windows[0].outages {
+            let (held_ns, held_again_ns) = (100_000_000, Some(90_000_000));
+            outage.reads = Some(HoldUp { held_ns, held_again_ns, ..HoldUp::default() });
+        }
+        let words = words(&result);
+        assert!(words.contains("no gate 0 190 ") && words.contains("more than once"), "{words}");
     }
 
     #[test]

@@ -6,25 +6,29 @@ use crate::analysis::report::document::{Block, Picture};
 use crate::analysis::report::html::chart::{
     Chart, Line, LinearScale, Mark, Tick, path, stagger, thin_labels,
 };
-use crate::analysis::results::outages::{Outage, Side, TIMELINE_STEPS, unpaused};
+use crate::analysis::results::outages::{HoldUp, Outage, Side, TIMELINE_STEPS, unpaused};
 
 /// The CSS classes of the lines. Variants that behave alike draw the same line, so the later ones
 /// are dashed.
 pub(crate) const CLASSES: [&str; 4] = ["c0", "c1 d1", "c2 d2", "c3 d2"];
 
+/// The length of a timeline, in ms, from which its axes are in seconds.
+const SECONDS_FROM_MS: f64 = 12_000.0;
+
 /// One line of a timeline: the age of the oldest waiting write or read during one outage.
 pub(crate) struct Series<'a> {
     pub(crate) class: &'static str,
     pub(crate) label: String,
-    pub(crate) outage: &'a Outage,
-    pub(crate) side: Side,
+    /// The duration of the outage's fault, in nanoseconds.
+    pub(crate) fault_ns: u64,
+    pub(crate) hold_up: &'a HoldUp,
 }
 
 impl Series<'_> {
     /// Returns the time since the fault and the age of the oldest waiting record, both in ms.
     fn points(&self) -> impl Iterator<Item = (f64, f64)> {
-        let step_ms = (self.outage.fault_ns / TIMELINE_STEPS) as f64 / 1e6;
-        let ages_us = self.side.of(self.outage).into_iter().flat_map(|held| &held.timeline_us);
+        let step_ms = (self.fault_ns / TIMELINE_STEPS) as f64 / 1e6;
+        let ages_us = self.hold_up.timeline_us.iter();
         ages_us.zip(1_u32..).map(move |(us, step)| (f64::from(step) * step_ms, *us as f64 / 1e3))
     }
 }
@@ -34,7 +38,9 @@ pub(super) fn of(group: &Group<'_>) -> Block {
     let picture = |title: &str, side: Side, of: for<'a> fn(&'a Row<'a>) -> &'a [&'a Outage]| {
         let rows = group.rows.iter().zip(CLASSES.into_iter().cycle());
         let series = rows.filter_map(|(row, class)| {
-            Some(Series { class, label: row.rules.clone(), outage: shown(of(row), side)?, side })
+            let outage = shown(of(row), side)?;
+            let (fault_ns, hold_up) = (outage.fault_ns, side.of(outage)?);
+            Some(Series { class, label: row.rules.clone(), fault_ns, hold_up })
         });
         timeline(title, group.event, &series.collect::<Vec<_>>(), &back)
     };
@@ -50,10 +56,10 @@ pub(super) fn of(group: &Group<'_>) -> Block {
 /// the value that the table shows. Results of earlier releases may lack its timeline, and then the
 /// outage with the closest delay that has one is returned.
 fn shown<'a>(outages: &[&'a Outage], side: Side) -> Option<&'a Outage> {
-    let median_ns = side.of(side.median(outages)?)?.held_ns;
+    let median_ns = side.of(side.median(outages)?)?.late_ns();
     let distances = unpaused(outages).into_iter().filter_map(|outage| {
         let held = side.of(outage).filter(|held| !held.timeline_us.is_empty())?;
-        Some((held.held_ns.abs_diff(median_ns), outage))
+        Some((held.late_ns().abs_diff(median_ns), outage))
     });
     distances.min_by_key(|(distance_ns, _)| *distance_ns).map(|(_, outage)| outage)
 }
@@ -71,7 +77,8 @@ pub(crate) fn timeline(
     // The labels of several marks take up to three rows above the lines.
     let headroom = if marks.len() > 1 { 1.35 } else { 1.1 };
     let [x, y] = [last_ms, headroom * oldest_ms].map(|high| LinearScale { high: high.max(6.0) });
-    let ticks = |scale: LinearScale| scale.x_ticks(|ms| format!("{ms:.0}"));
+    let (unit, unit_ms) = if last_ms < SECONDS_FROM_MS { ("ms", 1.0) } else { ("s", 1e3) };
+    let ticks = |scale: LinearScale| scale.x_ticks(|ms| (ms.round() / unit_ms).to_string());
     let lines = series.iter().map(|series| Line {
         class: series.class.to_owned(),
         path: path(series.points().map(|(at, age)| Some((x.share(at), y.share(age))))),
@@ -87,8 +94,8 @@ pub(crate) fn timeline(
     stagger(&mut marks);
     let chart = Chart {
         description: format!("{title} while {event}"),
-        y_title: "age of the oldest waiting record, ms".to_owned(),
-        x_title: "ms since the fault".to_owned(),
+        y_title: format!("age of the oldest waiting record, {unit}"),
+        x_title: format!("{unit} since the fault"),
         y_ticks: ticks(y).into_iter().map(|tick| Tick { at: 1.0 - tick.at, ..tick }).collect(),
         x_ticks: thin_labels(ticks(x)),
         lines: lines.collect(),

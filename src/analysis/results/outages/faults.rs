@@ -11,6 +11,9 @@ pub(super) struct Injected {
     pub(super) first_ns: Range<u64>,
     /// The time at which the last of the faults ended.
     pub(super) over_ns: u64,
+    /// The time at which the controller unfenced the last of the affected nodes, if it had fenced
+    /// any.
+    pub(super) unfenced_ns: Option<u64>,
     /// The time at which the next fault after this group began, if one did.
     pub(super) next_ns: Option<u64>,
 }
@@ -32,7 +35,17 @@ pub(super) fn injected(planned: &[Fault], events: &[Event], length_ns: u64) -> V
         }
         let next_ns = faults.peek().map(|(span, _)| span.start);
         let event = name(&group).filter(|_| over_ns < length_ns);
-        found.extend(event.map(|event| Injected { event, first_ns, over_ns, next_ns }));
+        let own = events
+            .iter()
+            .filter(|event| (first_ns.start..over_ns).contains(&(1_000 * event.at_us)));
+        let unfenced_ns = own.filter_map(|event| Some(1_000 * event.back_us?)).max();
+        found.extend(event.map(|event| Injected {
+            event,
+            first_ns,
+            over_ns,
+            unfenced_ns,
+            next_ns,
+        }));
     }
     found
 }

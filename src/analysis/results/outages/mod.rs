@@ -5,6 +5,7 @@
 
 mod causes;
 mod faults;
+pub(crate) mod long;
 mod repeat;
 #[cfg(test)]
 mod tests;
@@ -17,6 +18,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::faults::followers_stop;
+use self::long::LongOutageDetails;
 use self::timing::Timing;
 use super::measured::Measured;
 use super::observed::evidence::Evidence;
@@ -69,9 +71,13 @@ pub struct Outage {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) timing: Option<Timing>,
     /// Whether the machine or the load generator's process was paused for 10 ms or more during the
-    /// outage or just before it.
+    /// outage or just before it. In the long outage of `isr-cost`, a pause counts only if it exceeds
+    /// a tenth of the time below min ISR.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) machine_paused: bool,
+    /// The additional measurements of the long outage of `isr-cost`; absent in any other outage.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) long: Option<Box<LongOutageDetails>>,
 }
 
 /// How an outage affected producers or consumers.
@@ -81,6 +87,10 @@ pub struct HoldUp {
     /// The length of the longest continuous period in which late records were waiting, in
     /// nanoseconds; 0 if no record was late.
     pub held_ns: u64,
+    /// The total length of the other periods in which late records were waiting, in nanoseconds.
+    /// It is absent if there were none, and in the results of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) held_again_ns: Option<u64>,
     /// The part of `held_ns` that came after the outage's first fault had ended, in nanoseconds.
     pub after_return_ns: u64,
     /// The highest latency of any record during the outage, in nanoseconds.
@@ -92,6 +102,13 @@ pub struct HoldUp {
     /// of each event, within each repeat and over all repeats.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub timeline_us: Vec<u64>,
+}
+
+impl HoldUp {
+    /// Returns the total time in nanoseconds for which late records were waiting.
+    pub(crate) fn late_ns(&self) -> u64 {
+        self.held_ns.saturating_add(self.held_again_ns.unwrap_or(0))
+    }
 }
 
 /// The breakdown of an outage's delay by what the partition that resumed last was waiting for. The
@@ -144,7 +161,7 @@ pub(crate) fn apply(
         let own =
             repeats.iter().zip(evidence).find(|(measured, _)| measured.repeat == window.repeat);
         let Some((measured, evidence)) = own else { continue };
-        window.outages = repeat::outages(faults, acks, measured, &evidence.load.waits, &pauses);
+        window.outages = repeat::outages(faults, acks, measured, &evidence.load, &pauses);
         has_recovered &= window.outages.iter().all(|outage| outage.recovered);
     }
     drop_spare_timelines(cell);
@@ -211,7 +228,7 @@ impl Side {
     pub(crate) fn median<'a>(self, outages: &[&'a Outage]) -> Option<&'a Outage> {
         let mut sorted = unpaused(outages);
         sorted.retain(|outage| self.of(outage).is_some());
-        sorted.cold_sort_by_key(|outage| self.of(outage).map(|hold_up| hold_up.held_ns));
+        sorted.cold_sort_by_key(|outage| self.of(outage).map(HoldUp::late_ns));
         sorted.get(sorted.len().checked_sub(1)? / 2).copied()
     }
 }

@@ -10,7 +10,7 @@ use crate::config::workload::Workload;
 use crate::kafka::types::MonotonicTime;
 use crate::runtime::measure::around::Span;
 use crate::runtime::measure::dues::Dues;
-use crate::runtime::measure::evidence::WaitEvidence;
+use crate::runtime::measure::evidence::{LoadEvidence, LongOutageEvidence, WaitEvidence};
 use crate::runtime::measure::isr::IsrChange::{self, Expand, Shrink};
 use crate::runtime::measure::isr::{IsrEvent, IsrEventKind, IsrOutcome, StallReason};
 
@@ -24,6 +24,9 @@ struct Scene {
     held: Vec<Range<u64>>,
     events: Vec<IsrEventKind>,
     machine_pauses: Vec<Range<u64>>,
+    /// The time at which the controller unfenced the paused nodes.
+    unfenced: Option<u64>,
+    long: Option<LongOutageEvidence>,
 }
 
 impl Scene {
@@ -49,7 +52,7 @@ impl Scene {
             kind: "pause".to_owned(),
             what: format!("node ({role}) paused"),
             until_us: Some(span.end * 1_000),
-            back_us: None,
+            back_us: self.unfenced.map(|at| at * 1_000),
         }));
         measured.isr_events.extend(self.events.iter().map(|kind| IsrEvent {
             topic: "t".to_owned(),
@@ -59,8 +62,9 @@ impl Scene {
             lost_before: 0,
             kind: kind.clone(),
         }));
+        let waits = WaitEvidence { consumed, refused: vec![(356 * MS, 7)], given_up: Vec::new() };
         let evidence =
-            WaitEvidence { consumed, refused: vec![(356 * MS, 7)], given_up: Vec::new() };
+            LoadEvidence { waits, long_outage: self.long.clone(), ..LoadEvidence::default() };
         let mut window = SteadyWindow::default();
         let pauses = self.machine_pauses.iter().map(|pause| pause.start * MS..pause.end * MS);
         window.note_long_pauses(&pauses.collect());
@@ -249,4 +253,61 @@ fn only_a_long_pause_during_an_outage_or_just_before_it_marks_it() {
             scene.outages(Acks::All).iter().map(|outage| outage.machine_paused).collect();
         assert_eq!(marks, expected, "{pause:?}");
     }
+}
+
+/// Builds a scene in which two followers pause from 100 to 1,600 ms, and readers are held once until
+/// the ISR shrinks and again after the followers' return. The leader reports no events.
+fn stalled_twice() -> Scene {
+    let faults = vec![("follower", 100..1_600), ("follower", 101..1_601)];
+    Scene { faults, held: vec![100..700, 1_700..2_100, 3_300..3_800], ..Scene::default() }
+}
+
+#[test]
+fn a_second_stall_counts_and_a_later_unrelated_one_does_not() {
+    let reported = vec![stall(100..700), stall(1_700..2_100), change(Expand, 2_090..2_100)];
+    for scene in [
+        Scene { events: reported, ..stalled_twice() },
+        Scene { unfenced: Some(1_690), ..stalled_twice() },
+    ] {
+        let reads = scene.outages(Acks::Leader).remove(0).reads.unwrap();
+        assert_eq!([reads.held_ns, reads.late_ns()], [600 * MS, 1_000 * MS]);
+    }
+    let reads = one_follower(4_000, 3).outages(Acks::Leader).remove(0).reads.unwrap();
+    assert_eq!(reads.held_again_ns, None);
+}
+
+#[test]
+fn a_long_outage_lasts_until_the_readers_are_on_time_and_tolerates_short_pauses_and_stalls() {
+    let light = |held: Range<u64>| {
+        let arrival = |due: u64| if held.contains(&due) { held.end } else { due + 2 };
+        (0..4_000).map(|due| due * MS..arrival(due) * MS).collect()
+    };
+    let evidence = LongOutageEvidence {
+        shrunk_ns: Some(700 * MS),
+        incomplete_ns: Some(1_800 * MS),
+        has_recovered: true,
+        writes: light(100..1_650),
+        reads: light(100..1_660),
+        other_writes: light(100..1_300),
+        separate_writes: light(100..700),
+    };
+    let outage = |pause_ms: u64| {
+        let mut scene = Scene { long: Some(evidence.clone()), ..stalled_twice() };
+        scene.held.push(1_000..1_200);
+        scene.machine_pauses.push(800..800 + pause_ms);
+        scene.events = vec![change(Expand, 1_750..1_753), change(Expand, 1_751..1_758)];
+        scene.outages(Acks::Leader).remove(0)
+    };
+    assert!(outage(91).machine_paused);
+    let Outage { machine_paused, recovered, reads, long, .. } = outage(90);
+    assert!(recovered && !machine_paused);
+    assert_eq!(reads.unwrap().late_ns(), 1_000 * MS);
+    let long = long.unwrap();
+    assert_eq!((long.detection_ns, long.late_after_return_ns), (Some(600 * MS), 500 * MS));
+    assert_eq!(
+        (long.rejoin_waits_ns, long.healthy_writes_ns),
+        (Some((3 * MS, 7 * MS)), Some(2 * MS))
+    );
+    let worst = [long.writes, long.reads, long.other_writes, long.separate_writes];
+    assert_eq!(worst.map(|held| held.unwrap().worst_ns / MS), [1_550, 1_560, 1_200, 600]);
 }

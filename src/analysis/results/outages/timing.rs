@@ -49,7 +49,9 @@ pub(crate) struct Change {
 }
 
 impl Change {
-    fn of(event: &IsrEvent, zero_ns: u64) -> Option<Change> {
+    /// Returns the change of `event` with its times since `zero_ns`, if the change was proposed
+    /// from then on and committed.
+    pub(super) fn of(event: &IsrEvent, zero_ns: u64) -> Option<Change> {
         let IsrEventKind::Change {
             change,
             submitted_ns,

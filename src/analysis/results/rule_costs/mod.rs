@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::outages::Side;
 use super::schema::{Cell, Factors};
+use crate::analysis::statistics::joint_widening;
 
 /// The minimum number of outages, or of short measurement slices, both with and without a rule,
 /// from which a conclusion about the rule's cost is drawn.
@@ -169,8 +170,8 @@ impl Statistic {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Finding {
-    /// The rule has a cost: the confidence interval excludes zero, and the difference exceeds 0.05
-    /// ms (0.5 ms for an event).
+    /// The rule has a cost: the confidence interval excludes zero even when it is widened for the
+    /// number of values tested, and the difference exceeds 0.05 ms (0.5 ms for an event).
     Cost,
     /// The rule has no cost: none was found, and the confidence interval lies within ±0.1 ms (±2 ms
     /// for an event).
@@ -217,6 +218,19 @@ impl Added {
         let (low_ms, high_ms) = interval_ms.unzip();
         let [added_ms, low_ms, high_ms] = [added_ms, low_ms, high_ms].map(rounded);
         Added { finding, added_ms, low_ms, high_ms, events }
+    }
+
+    /// Returns this value as one of `count` that are tested together. Chance alone takes one
+    /// interval in twenty away from zero, so a cost stays one only if its widened interval excludes
+    /// zero too.
+    pub(crate) fn among(self, count: usize) -> Added {
+        let widening = joint_widening(count, self.events).unwrap_or(f64::INFINITY);
+        let is_clear = |(added, low): (f64, f64)| added > widening * (added - low);
+        match self.finding == Finding::Cost && !self.added_ms.zip(self.low_ms).is_some_and(is_clear)
+        {
+            true => Added { finding: Finding::Undecided, ..self },
+            false => self,
+        }
     }
 
     pub(crate) fn interval_ms(&self) -> Option<(f64, f64)> {

@@ -227,3 +227,41 @@ fn a_paused_slice_is_left_out_with_its_pair() {
     // Thirteen slices have 975 samples, and a p99 needs 1,000.
     assert_eq!(healthy::added_to_p99(Client::Acks1Writes, [&plain, &paused]), None);
 }
+
+#[test]
+fn a_cost_among_many_values_must_be_further_from_zero() {
+    let finding = |low_ms: f64, count| {
+        Added::new(Statistic::Held, Some(1.0), Some((low_ms, 1.5)), 14).among(count).finding
+    };
+    assert_eq!([finding(0.05, 1), finding(0.48, 32)], [Finding::Cost; 2]);
+    assert_eq!([finding(0.05, 2), finding(0.43, 32)], [Finding::Undecided; 2]);
+    assert_eq!(finding(-0.1, 32), Finding::None);
+}
+
+#[test]
+fn runs_without_a_true_cost_rarely_find_one_among_their_values() {
+    let mut model = Model::new(200.0, 1.0, 5);
+    // Each run tests 32 values on a machine whose noise is far above the smallest cost.
+    let mut run = || -> Vec<Added> {
+        let mut value = || {
+            let [with, without] = [(); 2].map(|()| -> Vec<Outage> {
+                let mut outage = || {
+                    let mut outage = model.outage(Variant::Kip966, "1", false);
+                    let resumed_ns = outage.timing.as_mut().unwrap().reads_resumed_ns.as_mut();
+                    *resumed_ns.unwrap() += ns(-8.0 * model.random.random::<f64>().ln());
+                    outage
+                };
+                (0..14).map(|_| outage()).collect()
+            });
+            let [with, without] = [&with, &without].map(|side| side.iter().collect::<Vec<_>>());
+            events::added(Client::Acks1Reads, &with, &without)
+        };
+        (0..32).map(|_| value()).collect()
+    };
+    let runs: Vec<Vec<Added>> = (0..100).map(|_| run()).collect();
+    let with_cost = |count: usize| {
+        let is_cost = |added: &Added| added.among(count).finding == Finding::Cost;
+        runs.iter().filter(|values| values.iter().any(is_cost)).count()
+    };
+    assert!(with_cost(1) >= 25 && with_cost(32) <= 5, "{} and {}", with_cost(1), with_cost(32));
+}

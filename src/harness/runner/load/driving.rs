@@ -6,6 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::assignment::assignment;
+use super::long_outage::{LongOutage, lead_from_one_broker};
 use super::subscribers::Subscribers;
 use super::{BlockRun, Run};
 use crate::config::workload::{Group, Load, Partitioner};
@@ -72,6 +73,9 @@ impl BlockRun<'_, '_> {
             let are_apart = workload.has_distance() || self.run.deployment.hosts().is_some();
             options.assignment = assignment(&workload.cluster, are_apart);
             self.await_unfenced(options.assignment.len());
+            if self.method().follows_long_outage {
+                lead_from_one_broker(&mut options);
+            }
         }
         options
     }
@@ -101,6 +105,7 @@ impl BlockRun<'_, '_> {
         let wait_limit = self.method().p99_limit.map(|limit| limit.saturating_sub(load.linger));
         tap.stalls = Arc::new(Finders::new(wait_limit));
         tap.consumed_seconds = self.method().times_reads.then(Default::default);
+        tap.longest_read_ns = self.method().follows_long_outage.then(Default::default);
         let tap = Arc::new(tap);
         let options = Options { tap: Arc::clone(&tap), ..self.driver_options() };
         let effort = match spec.load {
@@ -157,23 +162,28 @@ impl BlockRun<'_, '_> {
         group: Option<Group>,
     ) -> Result<LoadOutcome, RunError> {
         let workload = &self.run.settings.workload;
-        let fault_jitter = self.method().fault_jitter;
+        let method = self.method();
         if !(workload.faults.is_empty() && group.is_none())
             && let Some(cluster) = self.system.seen_mut()
         {
             let experiment = (workload, group);
-            let Run { deployment, stop, progress, .. } = &*self.run;
+            let Run { deployment, stop, progress, slices, .. } = &mut *self.run;
             if let Deployment::Managed { launch, .. } = deployment {
-                let executable = &launch.executable;
-                return inject::drive(
-                    cluster,
-                    (spec, &options),
-                    experiment,
-                    fault_jitter,
-                    executable,
-                    stop,
-                    progress,
-                );
+                let (leader, options, executable) =
+                    (cluster.bootstrap(), &options, &launch.executable);
+                let mut drive = |stop: &AtomicBool| {
+                    let (load, jitter) = ((spec, options), method.fault_jitter);
+                    inject::drive(cluster, load, experiment, jitter, executable, stop, progress)
+                };
+                let Some(slices) = slices.as_mut().filter(|_| method.follows_long_outage) else {
+                    return drive(stop);
+                };
+                let driven = {
+                    let is_capped = &slices.cap_check();
+                    LongOutage { workload, spec, options, leader, stop, is_capped }.beside(drive)
+                };
+                slices.check_cap();
+                return driven;
             }
         }
         self.drive_with(spec, options).map(LoadOutcome::undisturbed)

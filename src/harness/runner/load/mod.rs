@@ -5,6 +5,7 @@ mod assignment;
 mod driving;
 pub(super) mod group_run;
 mod idle;
+mod long_outage;
 pub mod member_hosts;
 pub(super) mod overload;
 pub(super) mod resting;
@@ -361,9 +362,10 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         evidence.placement = evidence.placement.or_else(|| self.remote_placement(planned));
         self.run.measurements.evidence[planned.index].push(evidence);
         self.run.measurements.readers[planned.index].push(readers);
-        let history = outcome.history.clone();
+        let follows_long_outage = self.method().follows_long_outage;
+        let history = if follows_long_outage { None } else { outcome.history.clone() };
         let mut measured = cell::measured(repeat, spec.duration, outcome, surroundings);
-        if measured.cut_short.is_some() && self.method().cutoff.is_some() {
+        if measured.cut_short.is_some() && (self.method().cutoff.is_some() || follows_long_outage) {
             slices::end_early(&mut measured, planned, self.run.is_stopped());
             if self.run.slices.as_ref().is_some_and(|slices| slices.is_capped) {
                 measured.cut_short = Some(slices::WRITE_CAP_REACHED.to_owned());

@@ -102,6 +102,11 @@ pub(crate) struct Method {
     /// ISR confirmation (KIP-966), whatever its cell specifies. The cells then do not differ, which
     /// makes the comparison a null (A/A) test.
     pub(crate) keeps_all_rules: bool,
+    /// Whether the workload's faults are one long pause of followers, which the harness follows with
+    /// light `acks=all` clients. One broker then leads all partitions, and the load ends as soon as
+    /// the cluster has recovered. The replicas are not read back, since that would take as long as
+    /// the outage.
+    pub(crate) follows_long_outage: bool,
 }
 
 impl Method {
@@ -196,9 +201,14 @@ impl Slices {
     /// Checks whether the disks have written more than `write_bytes_max`. Once true, the result
     /// stays true.
     pub(crate) fn check_cap(&mut self) -> bool {
-        let both = self.meter.as_ref().zip(self.method.write_bytes_max);
-        self.is_capped = self.is_capped || both.is_some_and(|(meter, bytes)| meter.exceeds(bytes));
+        self.is_capped = self.is_capped || self.cap_check()();
         self.is_capped
+    }
+
+    /// Returns a check of `write_bytes_max` that another thread can call.
+    pub(crate) fn cap_check(&self) -> impl Fn() -> bool + Sync {
+        let both = self.meter.as_ref().zip(self.method.write_bytes_max);
+        move || both.is_some_and(|(meter, bytes)| meter.exceeds(bytes))
     }
 }
 
