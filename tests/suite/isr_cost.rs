@@ -85,19 +85,87 @@ fn a_run_that_is_interrupted_keeps_its_rounds_and_every_command_accepts_them() {
 }
 
 #[test]
+fn a_long_outage_holds_readers_and_other_partitions_only_with_the_gate() {
+    let root = tempfile::tempdir().unwrap();
+    let root = root.path();
+    fs::create_dir(root.join("data")).unwrap();
+    let flags = "--long-outage 16s --rate 200KB/s --partitions 3 --durability page-cache";
+    let (status, text, errors) =
+        ackmark(root, &format!("isr-cost data --json --only long-outage {flags}"));
+    assert_eq!(status, Some(0), "{errors}");
+    assert_eq!(fs::read_dir(root.join("data")).unwrap().count(), 0);
+    let answer: Value = serde_json::from_str(&text).unwrap();
+    assert_eq!(crate::schemas::complaints_of("isr-cost", &answer), Vec::<String>::new());
+
+    // Only the order of two instants is checked: whether a client resumed before the followers did.
+    let long = &answer["long_outage"];
+    let waits_for_return = |cost: &Value| {
+        let waits = |key: &str| cost[key].as_f64() > long["outage_ms"].as_f64().map(|ms| 0.9 * ms);
+        (cost["client"].as_str().unwrap().to_owned(), waits("with_ms"), waits("without_ms"))
+    };
+    let found: Vec<_> =
+        long["gate_costs"].as_array().unwrap().iter().map(waits_for_return).collect();
+    let expected = [
+        ("acks-1-writes", false, false),
+        ("acks-1-reads", true, false),
+        ("acks-all-writes", true, true),
+        ("acks-all-reads", true, true),
+        ("acks-all-writes-to-other-partitions", true, false),
+    ];
+    assert_eq!(found, expected.map(|(client, with, without)| (client.to_owned(), with, without)));
+    assert!(
+        long["catch_up_ms"].is_f64() && long["controller_wait_ms"]["longest"].is_f64(),
+        "{long}"
+    );
+
+    let stored =
+        fs::read_dir(root.join("results/isr-cost")).unwrap().next().unwrap().unwrap().path();
+    let stored = stored.strip_prefix(root).unwrap().display();
+    let gate = "--allow debug-build --fail-on-inconclusive";
+    for (arguments, phrase) in [
+        (format!("report {stored}"), "When two followers stop for 16 s at 0.2 MB/s"),
+        (format!("report {stored} --html -"), "ISR shrinks"),
+        (format!("compare {stored} {stored}"), "catching up"),
+        (format!("gate {stored} --baseline {stored} --details {gate}"), "copying rate"),
+        (format!("trend {stored} --allow debug-build --commit abc"), "isr-cost"),
+    ] {
+        let (status, text, errors) = ackmark(root, &arguments);
+        assert_eq!(status, Some(0), "{arguments}: {text}{errors}");
+        assert!(text.contains(phrase), "{arguments}: {text}");
+    }
+}
+
+#[test]
 fn bad_input_is_refused_and_a_dry_run_is_planned_without_writing() {
     let root = tempfile::tempdir().unwrap();
     for (flags, status, phrase) in [
         ("--min-isr 4", 2, "--min-isr 4: must be at most the replication factor, 3"),
         ("--budget 20s", 2, "--budget 20s: must be at least "),
-        ("--outage 5s", 2, "--budget 3m: must be at least "),
+        ("--outage 5s", 2, "--budget 5m: must be at least "),
         ("--set min_isr=1", 2, "use --min-isr"),
         ("--set commit_delay=soon", 2, "commit_delay"),
         ("--set replica_lag_time_max=30s", 2, "must be 20ms to 2s"),
         ("--max-write 1MB", 2, "--max-write"),
         (". . . .", 2, "at most 4 are used"),
         ("absent", 2, "absent"),
-        ("--dry-run", 0, "This measures page cache, then fsync."),
+        ("--set system=kafka", 2, "use --system"),
+        ("--set rate=1MB/s", 2, "use --rate"),
+        ("--set subscriptions=0", 2, "must be at least 1"),
+        ("--set linger=20ms --budget 90s", 2, "with linger=20ms"),
+        ("--long-outage 11s", 2, "must be 12s to 5m"),
+        ("--rate 50", 2, "must be bytes, bits or records per second"),
+        ("--only long-outage --min-isr 1", 2, "the min-ISR gate cannot act"),
+        ("--only long-outage --budget 60s", 2, "needs a --budget of at least "),
+        ("--system kafka --only short-outages", 2, "not supported with --only short-outages"),
+        ("--system kafka --durability O_DIRECT", 2, "must be page-cache or fsync"),
+        (
+            "--dry-run --rate 1MB/s",
+            0,
+            "This measures page cache, then fsync, then the long outage.",
+        ),
+        ("--dry-run --only short-outages", 0, "then fsync. It takes up to 3m"),
+        ("--dry-run --only short-outages --rate 1MB/s", 0, "--rate has no effect"),
+        ("--dry-run --budget 3m", 0, "The long outage was left out: "),
         ("--dry-run --kafka-controller", 0, "This measures page cache"),
         ("--dry-run --budget 90s", 0, "--budget left no room for fsync."),
         ("--dry-run --min-isr 1", 0, "With min ISR 1, the leader alone"),

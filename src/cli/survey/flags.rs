@@ -96,7 +96,7 @@ enum Wanted {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Rate {
+pub(in crate::cli) enum Rate {
     Bytes(u64),
     Bits(u64),
     Records(u64),
@@ -106,9 +106,24 @@ enum Rate {
 }
 
 impl Rate {
+    /// Returns a "did you mean" note if the value of `flag` was written like `50M/s`, which means
+    /// records but looks like bytes.
+    pub(in crate::cli) fn question(self, flag: &str) -> Option<String> {
+        let Rate::Millions(records) = self else { return None };
+        let count = records as f64 / 1e6;
+        Some(format!(
+            "{flag} {count}M/s is {count} million records a second: did you mean {count}MB/s?"
+        ))
+    }
+
     /// Converts the rate into bytes per second for records of `record_bytes`, and checks its range.
     /// `flag` names the rate in messages.
-    fn bytes_per_s(self, flag: &str, record_bytes: f64, system: System) -> Result<f64, Failure> {
+    pub(in crate::cli) fn bytes_per_s(
+        self,
+        flag: &str,
+        record_bytes: f64,
+        system: System,
+    ) -> Result<f64, Failure> {
         let bytes_per_s = match self {
             Rate::Bytes(bytes) => bytes as f64,
             Rate::Bits(bits) => {
@@ -193,14 +208,9 @@ impl NeedFlags {
         Err(Failure::unusable(problem))
     }
 
-    /// Returns a "did you mean" note if `--need` was written like `50M/s`, which means records but
-    /// looks like bytes.
     fn question(&self) -> Option<String> {
-        let Wanted::Load(Rate::Millions(records)) = self.need? else { return None };
-        let count = records as f64 / 1e6;
-        Some(format!(
-            "--need {count}M/s is {count} million records a second: did you mean {count}MB/s?"
-        ))
+        let Wanted::Load(rate) = self.need? else { return None };
+        rate.question("--need")
     }
 
     fn modes(&self, system: System) -> Result<Vec<String>, Failure> {
@@ -329,7 +339,7 @@ fn wanted(text: &str) -> Result<Wanted, String> {
 
 /// Parses a rate in bytes, bits or records per second. A bare number is refused because it could
 /// mean bytes or records, and `mb/s` because it could mean bits or bytes.
-fn rate(text: &str) -> Result<Rate, String> {
+pub(in crate::cli) fn rate(text: &str) -> Result<Rate, String> {
     let text = text.trim().replace("bps", "bit/s").replace("Bps", "B/s");
     let text = ["K", "M", "G"]
         .iter()
@@ -357,7 +367,7 @@ fn p99(text: &str) -> Result<Duration, String> {
     allowed.contains(&limit).then_some(limit).ok_or_else(|| "must be 10us to 4s".to_owned())
 }
 
-fn record_bytes(text: &str) -> Result<u32, String> {
+pub(in crate::cli) fn record_bytes(text: &str) -> Result<u32, String> {
     units::size_in(32..=1 << 20)(&scalar(&text.to_ascii_lowercase())).map(|bytes| bytes as u32)
 }
 

@@ -69,7 +69,7 @@ impl KafkaFlags {
     }
 }
 
-fn require_java() -> Result<(), Failure> {
+pub(in crate::cli) fn require_java() -> Result<(), Failure> {
     let problem = match Command::new("java").arg("-version").output() {
         Err(error) => format!("cannot run java: {error}"),
         Ok(output) => match major_version(&String::from_utf8_lossy(&output.stderr)) {

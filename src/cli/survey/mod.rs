@@ -4,7 +4,7 @@
 mod broker_file;
 mod broker_keys;
 pub(super) mod flags;
-mod kafka;
+pub(super) mod kafka;
 pub(super) mod producer_file;
 pub(super) mod producers;
 

@@ -24,6 +24,8 @@ mod steady;
 mod target;
 mod unknown_keys;
 
+pub(crate) use self::unknown_keys::problem as unknown_key;
+
 pub use crate::config::keys::rebalance::event::{self, GroupEvent, GroupEventKind, MemberRole};
 pub use crate::config::keys::rebalance::group::{
     Drain, Fencing, Group, MemberHost, OffsetsTopic, OnStateLoss, Policy, ReturnMode,

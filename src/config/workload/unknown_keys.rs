@@ -99,7 +99,7 @@ pub(super) fn find(text: &str) -> Option<(usize, String)> {
 
 /// Returns the message for `key`, which the table `table` does not have. An empty `table` means
 /// that the key was given without one.
-pub(super) fn problem(table: &str, key: &str) -> String {
+pub(crate) fn problem(table: &str, key: &str) -> String {
     KnownKeys::new().problem(table, key)
 }
 

@@ -4,8 +4,10 @@ use std::path::Path;
 
 use serde::Serialize;
 
+use super::long_outage;
+use super::long_outage::stored::LongOutage;
+use super::short_summary::row_labels;
 use super::stored::{Cost, Record};
-use super::summary::row_labels;
 use crate::analysis::report::document::{self, Block, Table};
 use crate::analysis::report::rule_costs::with_interval;
 use crate::analysis::results::rule_costs::{Added, Finding};
@@ -17,6 +19,16 @@ pub(crate) struct Comparison {
     /// Each setting that differs, with both of its values.
     different_settings: Vec<String>,
     costs: Vec<Pair>,
+    long_outage: LongOutages,
+    /// The warnings of both results, each with its side.
+    warnings: Vec<String>,
+}
+
+/// The long outage of each result, if it has one.
+#[derive(Debug, Serialize)]
+struct LongOutages {
+    base: Option<LongOutage>,
+    new: Option<LongOutage>,
 }
 
 /// One cost that both results have. The flattened fields are those of the new result.
@@ -45,8 +57,11 @@ fn has_changed(base: &Added, new: &Cost, same_within: f64) -> Option<bool> {
 }
 
 fn different_settings(records: [&Record; 2]) -> Vec<String> {
-    let [base, new] = records.map(|Record { plan, .. }| {
+    let have_long_outages = records.iter().all(|record| record.long_outage.is_some());
+    let [base, new] = records.map(|Record { plan, long_outage, .. }| {
         let mut settings = plan.settings.clone();
+        let long_outage = long_outage.iter().filter(|_| have_long_outages);
+        settings.extend(long_outage.flat_map(LongOutage::settings));
         let chosen = [
             ("replication_factor", plan.replication_factor.to_string()),
             ("min_isr", plan.min_isr.to_string()),
@@ -79,11 +94,19 @@ impl Comparison {
             let changed = has_changed(&base, cost, same_within).unwrap_or(false);
             Some(Pair { new: cost.clone(), base, changed })
         };
+        let warnings = [("BASE", base), ("NEW", new)].into_iter().flat_map(|(side, record)| {
+            record.warnings.iter().map(move |warning| format!("{side}: {warning}"))
+        });
         Comparison {
             base: paths[0].display().to_string(),
             new: paths[1].display().to_string(),
             different_settings: different_settings([base, new]),
             costs: new.findings.costs.iter().filter_map(pair).collect(),
+            long_outage: LongOutages {
+                base: base.long_outage.clone(),
+                new: new.long_outage.clone(),
+            },
+            warnings: warnings.collect(),
         }
     }
 
@@ -97,11 +120,18 @@ impl Comparison {
 
     fn blocks(&self) -> Vec<Block> {
         let changed = self.costs.iter().filter(|pair| pair.changed).count();
-        let conclusion = match (changed, self.costs.len()) {
-            (_, 0) => "The two runs have no durability mode in common.".to_owned(),
-            (0, all) => format!("None of the {all} values differs by more than chance explains."),
-            (_, all) => format!("{changed} of the {all} values changed."),
+        let long = [self.long_outage.base.as_ref(), self.long_outage.new.as_ref()];
+        let of_long = long_outage::compare::headline(long);
+        let whose = if long.iter().any(Option::is_some) { " of the short outages" } else { "" };
+        let of_short = match (changed, self.costs.len()) {
+            (_, 0) if of_long.is_some() => None,
+            (_, 0) => Some("The two runs have no measurement in common.".to_owned()),
+            (0, all) => Some(format!(
+                "None of the {all} values{whose} differs by more than chance explains."
+            )),
+            (_, all) => Some(format!("{changed} of the {all} values{whose} changed.")),
         };
+        let conclusion = of_long.into_iter().chain(of_short).collect::<Vec<_>>().join(" ");
         let mut table = Table::new(&["durability", "situation", "client", "rule"])
             .group("added ms (95 % interval)", &["BASE", "NEW"])
             .words(&[""])
@@ -121,7 +151,9 @@ impl Comparison {
             Block::Headline(conclusion),
             Block::Labelled(sides.map(|(label, path)| (label.to_owned(), path.clone())).into()),
             Block::List(self.different_settings.clone()),
+            long_outage::compare::table(long).into(),
             table.into(),
+            Block::Warnings(self.warnings.clone()),
         ]
     }
 }

@@ -1,11 +1,11 @@
-//! Computes the findings of `isr-cost` from its results: each rule's cost, the clients' total
-//! waits, and the number of measurements that were excluded.
+//! Computes the findings of the short measurement of `isr-cost` from its results: each rule's cost,
+//! the clients' total waits, and the number of measurements that were excluded.
 
 use std::time::Duration;
 
 use super::plan::{Kind, Plan, Situation};
-use super::stored::{Commit, Cost, Findings, LeftOut, Wait};
-use crate::analysis::results::outages::{Outage, followers_stop};
+use super::stored::{Commit, Cost, Findings, Healthy, LeftOut, Wait};
+use crate::analysis::results::outages::{Outage, Side, followers_stop};
 use crate::analysis::results::rule_costs::{
     Added, Client, EVENTS_MIN, Rule, Statistic, Variant, events, healthy,
 };
@@ -124,6 +124,19 @@ impl<'a> ModeResults<'a> {
             .collect()
     }
 
+    fn healthy(&self) -> Vec<Healthy> {
+        let healthy = |client: Client| {
+            let latencies = &client.cell(self.healthy, Variant::Kip966)?.latency;
+            let latency = match client.side() {
+                Side::Writes => &latencies.acknowledged,
+                Side::Reads => &latencies.consumed,
+            };
+            let p50_ms = *latency.percentiles_ns.get("p50")? as f64 / 1e6;
+            Some(Healthy { client, durability: self.mode.to_owned(), p50_ms })
+        };
+        Client::ALL.into_iter().filter_map(healthy).collect()
+    }
+
     /// Returns the median time from the leader's proposal of a shrink until it learns of the commit.
     fn commit_ms(&self) -> Option<f64> {
         let outages = self.outages.iter().flat_map(all_outages);
@@ -176,8 +189,14 @@ pub(in crate::survey) fn of(
     let [linger_ms, delay_ms] = plan.linger_and_delay().map(ms);
     let commit =
         |total_ms| Commit { total_ms, sync_ms: controller_sync.map(ms), linger_ms, delay_ms };
+    // The headline describes one mode, so the values of each mode are tested together.
+    let costs = modes.iter().map(ModeResults::costs).flat_map(|costs| {
+        let count = costs.len();
+        costs.into_iter().map(move |cost| Cost { added: cost.added.among(count), ..cost })
+    });
     Findings {
-        costs: modes.iter().flat_map(ModeResults::costs).collect(),
+        costs: costs.collect(),
+        healthy: modes.iter().flat_map(ModeResults::healthy).collect(),
         waits: modes.iter().flat_map(ModeResults::waits).collect(),
         commit: modes.first().and_then(ModeResults::commit_ms).map(commit),
         left_out,

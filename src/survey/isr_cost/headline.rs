@@ -1,5 +1,5 @@
-//! Writes the opening sentences of the `isr-cost` summary, which give each rule's cost in the first
-//! durability mode.
+//! Writes the opening sentences on the short measurement of `isr-cost`, which give each rule's cost
+//! in the first durability mode.
 
 use super::plan::Situation;
 use super::stored::{Cost, Record};
@@ -10,20 +10,67 @@ use crate::analysis::results::rule_costs::{Client, EVENTS_MIN, Finding, Rule, St
 /// factor of it, as one range.
 const ALIKE_FACTOR: f64 = 3.0;
 
-pub(super) fn of(record: &Record) -> String {
+/// The limit of any claim about `acks=all`, which a measurement with one partition cannot show.
+const OTHER_PARTITIONS: &str = "Under Kafka's released rules, the gate also holds a producer's \
+    acks=all writes to its other partitions.";
+
+/// Returns the values that a headline may mention.
+fn mentionable(record: &Record) -> Vec<&Cost> {
     let costs = record.findings.costs.iter().filter(|cost| cost.durability == record.first_mode());
     // A few slow records decide a p99, so the headline mentions a p99 only if it shows a cost.
-    let costs: Vec<&Cost> = costs
+    costs
         .filter(|cost| cost.statistic != Statistic::P99 || cost.added.finding == Finding::Cost)
-        .collect();
+        .collect()
+}
+
+/// Says what the wait for the controller adds to an ISR change, if that was found to be a cost.
+pub(super) fn controller_wait(record: &Record) -> Option<String> {
+    let is_wait = |cost: &&Cost| {
+        (cost.rule, cost.statistic, cost.added.finding)
+            == (Rule::ControllerWait, Statistic::Held, Finding::Cost)
+    };
+    let waits_ms: Vec<f64> =
+        mentionable(record).into_iter().filter(is_wait).map(added_ms).collect();
+    (!waits_ms.is_empty()).then(|| {
+        let ms = span(waits_ms.into_iter());
+        format!("The wait for the controller adds {ms} ms to each ISR change.")
+    })
+}
+
+/// Says what the two rules cost with all replicas in sync, if that was measured often enough.
+pub(super) fn in_sync(record: &Record) -> Option<String> {
+    let mut costs = mentionable(record);
+    costs.retain(|cost| cost.situation == Situation::Healthy);
+    if costs.is_empty() || are_too_few(&costs) {
+        return None;
+    }
+    let of_rule = |rule: Rule| {
+        let is_own = |cost: &&Cost| cost.rule == rule && cost.added.finding == Finding::Cost;
+        let own: Vec<&Cost> = costs.iter().copied().filter(is_own).collect();
+        (!own.is_empty()).then(|| format!("The {} adds {}.", name(rule), clause(&own)))
+    };
+    Some(match overall(&costs) {
+        Finding::None => "Neither rule costs anything while all replicas are in sync.".to_owned(),
+        Finding::Undecided => "No cost was found while all replicas are in sync.".to_owned(),
+        Finding::Cost => Rule::ALL.into_iter().filter_map(of_rule).collect::<Vec<_>>().join(" "),
+    })
+}
+
+/// Returns the whole headline of the short measurement.
+pub(super) fn of(record: &Record) -> String {
+    let costs = mentionable(record);
     let of_rule = |rule: Rule| {
         let own: Vec<&Cost> = costs.iter().copied().filter(|cost| cost.rule == rule).collect();
         rule_sentence(rule, &own)
     };
     let [gate, wait] = Rule::ALL.map(of_rule);
     let sentences = [
-        record.plan.null_test.then(|| "NULL TEST: both sides kept both rules.".to_owned()),
         Some(gate),
+        record
+            .plan
+            .paused_followers(Situation::BelowMinIsr)
+            .ok()
+            .map(|_| OTHER_PARTITIONS.to_owned()),
         Some(wait),
         unaffected(&costs),
     ];
@@ -43,11 +90,15 @@ fn added_ms(cost: &Cost) -> f64 {
     cost.added.added_ms.unwrap_or(0.0)
 }
 
-fn rule_sentence(rule: Rule, values: &[&Cost]) -> String {
-    let name = match rule {
+fn name(rule: Rule) -> &'static str {
+    match rule {
         Rule::Gate => "min-ISR gate",
         Rule::ControllerWait => "wait for the controller",
-    };
+    }
+}
+
+fn rule_sentence(rule: Rule, values: &[&Cost]) -> String {
+    let name = name(rule);
     let costs = values.iter().copied().filter(|cost| cost.added.finding == Finding::Cost);
     let of_outages = costs.clone().filter(|cost| cost.statistic == Statistic::Held);
     let largest_ms = of_outages.clone().map(added_ms).fold(0.0, f64::max);
@@ -69,8 +120,10 @@ fn rule_sentence(rule: Rule, values: &[&Cost]) -> String {
     let of_acks_all: Vec<&Cost> =
         values.iter().copied().filter(|cost| cost.client.acks() == "all").collect();
     let rest = match overall(&of_acks_all) {
-        Finding::None => ", and nothing to acks=all",
-        Finding::Undecided if !are_too_few(&of_acks_all) => "; no cost was found for acks=all",
+        Finding::None => ", and nothing to acks=all on that partition",
+        Finding::Undecided if !are_too_few(&of_acks_all) => {
+            "; no cost was found for acks=all on that partition"
+        }
         Finding::Undecided | Finding::Cost => "",
     };
     format!("The {name} adds {clauses}{rest}.")
@@ -111,7 +164,7 @@ fn clause(costs: &[&Cost]) -> String {
 
 /// Formats the range of `values_ms`, such as `0.9 to 1.2`, or one number if both ends round to the
 /// same.
-fn span(values_ms: impl Iterator<Item = f64> + Clone) -> String {
+pub(super) fn span(values_ms: impl Iterator<Item = f64> + Clone) -> String {
     let [low, high] =
         [f64::min, f64::max].map(|end| milliseconds(values_ms.clone().reduce(end).unwrap_or(0.0)));
     if low == high { low } else { format!("{low} to {high}") }
@@ -134,7 +187,7 @@ fn unaffected(costs: &[&Cost]) -> Option<String> {
         (!own.is_empty()).then(|| format!("{opening} {own}."))
     };
     let sentences = [
-        sentence(Finding::None, "Neither costs anything"),
+        sentence(Finding::None, "Neither rule costs anything"),
         sentence(Finding::Undecided, "No cost was found"),
     ];
     sentences.into_iter().flatten().reduce(|first, second| format!("{first} {second}"))

@@ -1,10 +1,10 @@
-//! Builds the HTML report of `isr-cost`: the summary, a chart of one outage, and a table of every
+//! Builds the HTML report of `isr-cost`: the summary, charts of the outages, and a table of every
 //! value.
 
 use super::findings::ModeResults;
 use super::plan::Situation;
 use super::stored::IsrCost;
-use super::summary;
+use super::{long_outage, short_summary, summary};
 use crate::analysis::report::document::{self, Block};
 use crate::analysis::report::outages::pictures::{CLASSES, Series, timeline};
 use crate::analysis::results::outages::{Outage, Side};
@@ -13,7 +13,12 @@ use crate::kafka::types::cold::ColdSort;
 use crate::survey::questions::counted;
 
 const TITLE: &str = "What do the min-ISR gate and the wait for the controller cost?";
-const PICTURE_TITLE: &str = "One outage under each variant";
+const PICTURE_TITLE: &str = "One short outage under each variant";
+
+const LONG_METHOD: &str = "The long outage ran once with the min-ISR gate and once without it. Only \
+    the acks=1 load is heavy. A light acks=all producer writes to a topic with the same min ISR and, \
+    in the same requests, to a topic with min ISR 1. A record is late if it waits 250 ms longer than \
+    twice the usual latency. Catching up lasts until the last late record has been read.";
 
 const METHOD: [&str; 4] = [
     "Each value is the difference between KIP-966 and the same cluster without that one rule. The \
@@ -26,9 +31,9 @@ const METHOD: [&str; 4] = [
      for the follower's return even without the rule, they are timed from that return. Refused \
      writes are timed until the leader would accept them. acks=1 writes are rarely late, so \
      their value is the latency of the first write after the ISR shrinks.",
-    "A value is a cost if its interval excludes zero and it exceeds 0.05 ms with all replicas in \
-     sync, or 0.5 ms for an outage. Otherwise it is \"none\" if its interval lies within ±0.1 ms or \
-     ±2 ms, and undecided if not.",
+    "A value is a cost if it exceeds 0.05 ms with all replicas in sync, or 0.5 ms for an outage, and \
+     its interval excludes zero even when it is widened for the number of values. A value is \
+     \"none\" if it is no cost by itself and its interval lies within ±0.1 ms or ±2 ms.",
     "Events (outages) and slices are left out if the machine or the load generator paused for 10 \
      ms or more during them. An event is also left out if the ISR changed unexpectedly, or had \
      not recovered before the next event.",
@@ -40,15 +45,21 @@ pub(crate) fn render(answer: &IsrCost) -> String {
     let mut blocks = vec![Block::note(started_at)];
     blocks.extend(summary::blocks(record));
     // Insert the chart after the start time and the headline.
-    blocks.splice(2..2, picture(answer));
-    blocks.push(Block::section("Every value", vec![summary::every_value(record).into()]));
-    let mut method = vec![Block::note(record.plan.describe())];
-    method.extend(METHOD.map(Block::note));
-    let paused_slices = record.findings.left_out.paused_slices;
-    method.push(Block::note(format!(
-        "Of the measurements with all replicas in sync, {} coincided with pauses of the machine.",
-        counted(paused_slices, "slice")
-    )));
+    let mut pictures = long_outage::picture::of(&answer.results).into_iter().chain(picture(answer));
+    blocks.splice(2..2, pictures.next());
+    blocks.push(summary::short_section(record));
+    blocks.extend(pictures);
+    blocks.push(Block::section("Every value", vec![short_summary::every_value(record).into()]));
+    let mut method: Vec<Block> =
+        record.long_outage.iter().map(|_| Block::note(LONG_METHOD)).collect();
+    if !record.modes.is_empty() {
+        method.push(Block::note(record.plan.describe()));
+        method.extend(METHOD.map(Block::note));
+        method.push(Block::note(format!(
+            "Of the measurements with all replicas in sync, {} coincided with pauses of the machine.",
+            counted(record.findings.left_out.paused_slices, "slice")
+        )));
+    }
     let mut warnings: Vec<String> =
         answer.results.iter().flat_map(|result| result.warnings.iter().cloned()).collect();
     warnings.cold_sort_by(String::cmp);
@@ -100,7 +111,9 @@ fn picture(answer: &IsrCost) -> Option<Block> {
                 _ if client.side() == Side::Reads => (class, format!("reads, {}", variant.label())),
                 _ => (class, format!("writes, {}", variant.label())),
             };
-            Some(Series { class, label, outage: nearest(client, variant)?, side: client.side() })
+            let outage = nearest(client, variant)?;
+            let (fault_ns, hold_up) = (outage.fault_ns, client.side().of(outage)?);
+            Some(Series { class, label, fault_ns, hold_up })
         })
     };
     let panel = |title: &str, clients: &[Client]| {

@@ -14,16 +14,16 @@ use crate::kafka::types::DurabilityMode;
 use crate::survey::outage::{AWAY_MAX, LAG_LIMIT, LEAD_MS, STEP_MAX};
 use crate::survey::settings::{self, is_of_load};
 
-const LAG_LIMIT_KEY: &str = "replica_lag_time_max";
-const LINGER_KEY: &str = "metadata_append_linger";
+pub(super) const LAG_LIMIT_KEY: &str = "replica_lag_time_max";
+pub(super) const LINGER_KEY: &str = "metadata_append_linger";
 const DELAY_KEY: &str = "commit_delay";
 const VOTERS_KEY: &str = "controllers";
 
 /// The controller quorum and the append linger that Kafka usually has.
-const KAFKA_CONTROLLER: [(&str, &str); 2] = [(VOTERS_KEY, "3"), (LINGER_KEY, "25ms")];
+pub(super) const KAFKA_CONTROLLER: [(&str, &str); 2] = [(VOTERS_KEY, "3"), (LINGER_KEY, "25ms")];
 /// The load in records per second. At this rate no request waits for a CPU, even with two CPUs and
 /// fsync.
-const RATE_PER_S: i64 = 500;
+pub(super) const RATE_PER_S: i64 = 500;
 /// The number of follower pauses in one run of one combination of settings. With more, the runs
 /// with and without each replication rule would alternate less often.
 const PAUSES_PER_RUN: u32 = 4;
@@ -33,11 +33,17 @@ const RECOVERY: Duration = Duration::from_millis(60);
 /// The measured length of one short repeat (slice) with all replicas in sync, which holds 75
 /// records.
 const SLICE: Duration = Duration::from_millis(150);
+/// The batches that a slice is planned to hold. A p50 needs 20.
+const SLICE_BATCHES: u32 = 24;
+/// The most requests in flight on a connection, as in Kafka's producer.
+const IN_FLIGHT: u32 = 5;
+/// The largest factor by which slow syncs, distance or a linger lengthen the lag limit.
+const TIME_SCALE_MAX: u32 = 16;
 /// The load before each measurement, in which the connections and the fetch sessions start.
 const WARM_UP: Duration = Duration::from_millis(30);
 
-/// The flags that the user gave to `isr-cost`.
-#[derive(Debug)]
+/// The flags that the user gave to `isr-cost`, except those of the long outage.
+#[derive(Clone, Debug)]
 pub(crate) struct Choices {
     /// The durability modes. If none is named, the page cache is measured, and then fsync if the
     /// budget allows.
@@ -49,6 +55,17 @@ pub(crate) struct Choices {
     pub(crate) is_null_test: bool,
     /// The keys of `[cluster]` and `[load]` that the user set.
     pub(crate) settings: BTreeMap<String, String>,
+}
+
+impl Choices {
+    /// Returns the user's settings, with those that `--kafka-controller` stands for.
+    pub(super) fn settings_with_controller(&self) -> BTreeMap<String, String> {
+        let mut settings = self.settings.clone();
+        for (key, value) in KAFKA_CONTROLLER.iter().filter(|_| self.has_kafka_controller) {
+            settings.entry((*key).to_owned()).or_insert_with(|| (*value).to_owned());
+        }
+        settings
+    }
 }
 
 /// The duration of one small synced append on the brokers' disk and on the controller's, if it was
@@ -142,17 +159,24 @@ impl Plan {
                 "--min-isr {min_isr}: must be at most the replication factor, {replication_factor}"
             ));
         }
-        let mut settings = choices.settings.clone();
-        for (key, value) in KAFKA_CONTROLLER.iter().filter(|_| choices.has_kafka_controller) {
-            settings.entry((*key).to_owned()).or_insert_with(|| (*value).to_owned());
-        }
+        let settings = choices.settings_with_controller();
         let time = |key| settings::duration(&settings, key).unwrap_or_default();
+        // A record that lingers for a quarter of the lag limit still shows when a client resumed.
+        let (linger, linger_max) = (time("linger"), LAG_LIMIT * TIME_SCALE_MAX / 4);
+        if linger > linger_max {
+            return Err(format!(
+                "--set linger={}: must be at most {}, or the short outages cannot be timed",
+                show_duration(linger),
+                show_duration(linger_max)
+            ));
+        }
         // Round up to a power of two, so that two runs on one machine get the same workloads.
         let steps = |time: Option<Duration>| {
             let steps = time.unwrap_or_default().as_micros().div_ceil(STEP_MAX.as_micros());
             (steps as u32).next_power_of_two()
         };
-        let time_scale = steps(syncs.brokers.max(Some(time("zone_rtt")))).min(16);
+        let step = time("zone_rtt").max(linger / 2);
+        let time_scale = steps(syncs.brokers.max(Some(step))).min(TIME_SCALE_MAX);
         let round_trip = time("controller_rtt").max(time("zone_rtt"));
         let slow_sync = STEP_MAX * (steps(syncs.controller) - 1) * 2;
         let commit = time(LINGER_KEY) + time(DELAY_KEY) + 2 * round_trip + slow_sync;
@@ -198,6 +222,32 @@ impl Plan {
             null_test: choices.is_null_test,
             settings,
         })
+    }
+
+    /// Creates the plan of a run without the short measurement, whose limits on the settings
+    /// therefore do not apply.
+    pub(in crate::survey) fn of_cluster(choices: &Choices) -> Result<Plan, String> {
+        let plain = Choices { outage: None, settings: BTreeMap::new(), ..choices.clone() };
+        let settings = choices.settings_with_controller();
+        Ok(Plan { settings, ..Plan::new(&plain, SyncTimes::default())? })
+    }
+
+    /// Returns the measured length of one slice with all replicas in sync. A slice is longer than
+    /// usual if a linger or a small in-flight window would leave it too few batches for a p50.
+    fn slice(&self) -> Duration {
+        let time = |key| settings::duration(&self.settings, key).unwrap_or_default();
+        let in_flight = self.settings.get("in_flight_max").and_then(|count| count.parse().ok());
+        // An `acks=all` request takes two round trips, and a batch opens only when a record is due.
+        let wait = time("linger").max(2 * time("zone_rtt") / in_flight.unwrap_or(IN_FLIGHT).max(1));
+        let spacing = Duration::from_secs(1) / RATE_PER_S as u32;
+        let batch_period = spacing * (wait.div_duration_f64(spacing) as u32 + 1);
+        (SLICE * self.time_scale).max(batch_period * SLICE_BATCHES)
+    }
+
+    /// Names the setting that makes the measurement longer than usual, if it is the linger.
+    pub(in crate::survey) fn long_linger(&self) -> Option<String> {
+        let linger = settings::duration(&self.settings, "linger")?;
+        (linger * SLICE_BATCHES >= SLICE).then(|| format!("linger={}", show_duration(linger)))
     }
 
     /// Returns how many followers are paused to bring `situation` about, or why it is impossible.
@@ -279,7 +329,7 @@ impl Plan {
     pub(in crate::survey) fn workload(&self, kind: Kind, mode: &str, repeats: usize) -> String {
         let ms = |ms: u64| format!("{ms}ms");
         let length_ms = match kind {
-            Kind::Healthy => (SLICE * self.time_scale).as_millis() as u64,
+            Kind::Healthy => self.slice().as_millis() as u64,
             Kind::Outages => u64::from(LEAD_MS) + u64::from(PAUSES_PER_RUN) * self.period_ms,
         };
         let mut keys: BTreeMap<&str, String> = BTreeMap::new();
@@ -295,7 +345,7 @@ impl Plan {
         set("warmup", &show_duration(WARM_UP * self.time_scale));
         set("duration", &ms(length_ms));
         // Use the in-flight window of Kafka's producer and, during outages, its retries.
-        set("in_flight_max", &5);
+        set("in_flight_max", &IN_FLIGHT);
         set("batch_bytes", &"512KiB");
         if kind == Kind::Outages {
             set("retry", &"until-acknowledged");
@@ -309,10 +359,6 @@ impl Plan {
         let chosen = self.settings.iter().filter(|(key, _)| applies(key));
         keys.extend(chosen.map(|(key, value)| (key.as_str(), value.clone())));
 
-        let table = |is_load: bool| -> Table {
-            let own = keys.iter().filter(|(key, _)| is_of_load(key) == is_load);
-            own.map(|(key, value)| ((*key).to_owned(), value.as_str().into())).collect()
-        };
         let matrix = toml::toml! {
             acks = ["1", "all"]
             durability = [mode]
@@ -321,11 +367,7 @@ impl Plan {
             partitions = [1]
             rate = [RATE_PER_S]
         };
-        let mut document = Table::new();
-        document.insert("name".to_owned(), kind.workload_name(mode).into());
-        document.insert("cluster".to_owned(), table(false).into());
-        document.insert("load".to_owned(), table(true).into());
-        document.insert("matrix".to_owned(), matrix.into());
+        let mut document = workload_tables(&kind.workload_name(mode), &keys, matrix);
         if kind == Kind::Outages {
             document.insert("fault".to_owned(), self.faults().into());
         }
@@ -351,4 +393,18 @@ impl Plan {
         };
         (0..outages.iter().map(|(_, followers)| *followers).max().unwrap_or(0)).map(pause).collect()
     }
+}
+
+/// Returns a workload without faults, in which `keys` are divided between `[cluster]` and `[load]`.
+pub(super) fn workload_tables(name: &str, keys: &BTreeMap<&str, String>, matrix: Table) -> Table {
+    let table = |is_load: bool| -> Table {
+        let own = keys.iter().filter(|(key, _)| is_of_load(key) == is_load);
+        own.map(|(key, value)| ((*key).to_owned(), value.as_str().into())).collect()
+    };
+    let mut document = Table::new();
+    document.insert("name".to_owned(), name.into());
+    document.insert("cluster".to_owned(), table(false).into());
+    document.insert("load".to_owned(), table(true).into());
+    document.insert("matrix".to_owned(), matrix.into());
+    document
 }

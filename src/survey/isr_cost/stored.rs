@@ -9,8 +9,9 @@ use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde::{Deserialize, Serialize};
 
-use super::page;
+use super::long_outage::stored::LongOutage;
 use super::plan::{Kind, Plan, Situation};
+use super::{cautions, page};
 use crate::analysis::results::folder::{self, LoadError, WriteError};
 use crate::analysis::results::rule_costs::{Added, Client, Rule, Statistic};
 use crate::analysis::results::schema::RunResult;
@@ -32,11 +33,19 @@ pub(crate) struct Record {
     pub(in crate::survey) isr_cost_version: u32,
     /// The start of the run, in UTC and RFC 3339.
     pub(in crate::survey) started_at: String,
-    /// The durability modes that were measured, in order.
+    /// The durability modes of the short measurement, in order. The list is empty if only the long
+    /// outage was measured.
     pub(in crate::survey) modes: Vec<String>,
     #[serde(flatten)]
     pub(in crate::survey) findings: Findings,
+    /// The findings of the long outage. Null if it was not selected, or was left out for the reason
+    /// that `notes` gives.
+    #[serde(default)]
+    pub(in crate::survey) long_outage: Option<LongOutage>,
     pub(in crate::survey) plan: Plan,
+    /// Warnings that put the values in doubt, such as that syncs do not reach the disk.
+    #[serde(default)]
+    pub(in crate::survey) warnings: Vec<String>,
     /// Notes on anything that limits the result, such as an interruption.
     pub(in crate::survey) notes: Vec<String>,
     /// The folders of the workloads' results, relative to the folder of this file.
@@ -54,6 +63,19 @@ pub(in crate::survey) struct Findings {
     /// usable.
     pub(super) commit: Option<Commit>,
     pub(super) left_out: LeftOut,
+    /// The latency of each client with all replicas in sync and both rules on.
+    #[serde(default)]
+    pub(super) healthy: Vec<Healthy>,
+}
+
+/// The latency of one client with all replicas in sync.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(super) struct Healthy {
+    pub(super) client: Client,
+    /// The brokers' durability mode.
+    pub(super) durability: String,
+    /// The median latency in milliseconds.
+    pub(super) p50_ms: f64,
 }
 
 /// The difference between KIP-966 and the same cluster without one rule (the min-ISR gate or the
@@ -179,9 +201,14 @@ impl Record {
 
 impl IsrCost {
     pub(crate) fn load(path: &Path) -> Result<IsrCost, ReadError> {
-        let record = Record::load(path)?;
+        let mut record = Record::load(path)?;
         let results = record.result_paths(path).into_iter().map(|path| folder::load(&path));
-        Ok(IsrCost { results: results.collect::<Result<_, _>>()?, record })
+        let results: Vec<RunResult> = results.collect::<Result<_, _>>()?;
+        // Release 4a7a1b85 stored the warnings only in the workloads' results.
+        if record.findings.healthy.is_empty() && record.long_outage.is_none() {
+            record.warnings = cautions::of(&results);
+        }
+        Ok(IsrCost { record, results })
     }
 
     /// Stores everything below `out`, and returns the folder of this result.
@@ -207,7 +234,8 @@ impl IsrCost {
         Ok(own)
     }
 
-    /// Returns the name and the text of each workload that has a result.
+    /// Returns the name and the text of each workload of the short measurement that has a result.
+    /// The long outage has no such file, because `ackmark run` lacks its light clients.
     fn workloads(&self) -> impl Iterator<Item = (String, String)> {
         let parts = self.record.modes.iter().flat_map(|mode| Kind::ALL.map(|kind| (kind, mode)));
         parts.filter_map(|(kind, mode)| {

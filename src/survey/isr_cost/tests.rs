@@ -4,18 +4,21 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::compare::Comparison;
+use super::long_outage::tests::simulated;
 use super::plan::{Choices, Kind, Plan, Situation, SyncTimes};
 use super::stored::{Commit, IsrCost, Record, VERSION};
-use super::{findings, page, summary};
+use super::{cautions, findings, page, summary};
 use crate::analysis::results::folder;
 use crate::analysis::results::rule_costs::tests::Model;
 use crate::analysis::results::rule_costs::{Added, Client, Rule, Statistic, Variant};
 use crate::config::workload::Workload;
+use crate::runtime::measure::warning::{Severity, Warning};
+use crate::survey::system::System;
 use crate::survey::workloads::ALL_MODES;
 
 const MS: Duration = Duration::from_millis(1);
 
-fn choices(replication_factor: u32, min_isr: u32, settings: &[(&str, &str)]) -> Choices {
+pub(super) fn choices(replication_factor: u32, min_isr: u32, settings: &[(&str, &str)]) -> Choices {
     Choices {
         modes: Vec::new(),
         outage: None,
@@ -53,11 +56,23 @@ fn answer(choices: &Choices, modes: &[&str], commit_ms: f64, events: usize, seed
         started_at: "2027-01-01T00:00:00Z".to_owned(),
         findings: findings::of(&plan, &modes, &results, Some(MS / 4)),
         modes,
+        long_outage: None,
         plan,
+        warnings: Vec::new(),
         notes: Vec::new(),
         results: Vec::new(),
     };
     IsrCost { record, results }
+}
+
+/// Returns an answer with a long outage in which the followers copy `speed` times as fast as the
+/// load, and with the short measurement in `modes`.
+fn with_long_outage(modes: &[&str], outage_s: u64, speed: f64, system: System) -> IsrCost {
+    let mut answer = answer(&choices(3, 2, &[]), modes, 1.1, 14, 1);
+    let (found, results) = simulated(outage_s, speed, system);
+    answer.record.long_outage = Some(found);
+    answer.results.extend(results);
+    answer
 }
 
 fn words(text: &str) -> String {
@@ -65,7 +80,7 @@ fn words(text: &str) -> String {
 }
 
 fn assert_fits(text: &str) {
-    assert!(text.lines().count() <= 24, "{text}");
+    assert!(text.lines().count() <= 29, "{text}");
     assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
 }
 
@@ -243,7 +258,7 @@ fn an_answer_is_stored_whole_and_its_page_opens_with_the_picture() {
     assert!(folder.join("isr-cost-outages-page-cache.toml").exists());
     let page = page::render(&loaded);
     let [headline, picture, table] =
-        ["The min-ISR gate adds", "<svg", "<table"].map(|text| page.find(text).unwrap());
+        ["The min-ISR gate adds", "role=\"img\"", "<table"].map(|text| page.find(text).unwrap());
     assert!(headline < picture && picture < table);
     for mark in ["pause", "shrink", "commit", "return"] {
         assert!(page.contains(&format!("\">{mark}</span>")), "{mark}");
@@ -268,4 +283,108 @@ fn a_comparison_finds_a_slower_controller_and_no_change_in_a_repeated_run() {
     let slower = text(&record(&[("commit_delay", "2ms")], 3.0, 2));
     assert!(slower.starts_with("6 of the 32 values changed. BASE one NEW other"), "{slower}");
     assert!(slower.contains("commit_delay: default in BASE, 2ms in NEW"), "{slower}");
+}
+
+#[test]
+fn the_long_outage_gives_the_headline_and_the_report_keeps_the_short_outages() {
+    let answer = with_long_outage(&["page-cache", "fsync"], 20, 3.0, System::Ackmark);
+    let text = summary::render(&answer.record);
+    assert_fits(&text);
+    let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/golden/survey/isr-cost-long.txt");
+    expect_test::expect_file![golden].assert_eq(&text);
+
+    let report = summary::with_every_value(&answer.record);
+    for moved in ["One follower out", "A commit took", "Every value"] {
+        assert!(report.contains(moved) && !text.contains(moved), "{moved}\n{report}");
+    }
+    let page = page::render(&answer);
+    let [long, short] = ["The long outage with and without", "One short outage"]
+        .map(|title| page.find(title).unwrap());
+    assert!(long < page.find("<table").unwrap() && long < short);
+    assert!(page.contains("s since the fault"));
+}
+
+#[test]
+fn a_summary_with_a_long_outage_fits_and_keeps_every_warning() {
+    for (modes, outage_s, speed, system, phrase) in [
+        (&["fsync"][..], 60, 3.0, System::Ackmark, "other partitions wait 30 s instead of 8.5 s"),
+        (&["fsync"], 20, 0.5, System::Ackmark, "wait at least 20 s"),
+        (&[], 20, 3.0, System::Ackmark, "Rejoining the ISR waited 1.2 to 2.6 ms"),
+        (&[], 300, 9.0, System::Kafka, "Min ISR 1 stood in"),
+    ] {
+        let mut record = with_long_outage(modes, outage_s, speed, system).record;
+        for count in 0..6 {
+            record.warnings =
+                vec!["a warning that is long enough for two lines; ".repeat(2); count];
+            let text = summary::render(&record);
+            assert_fits(&text);
+            assert_eq!(text.matches("Warning").count(), count);
+            assert!(words(&text).contains(phrase), "{phrase}\n{text}");
+        }
+    }
+}
+
+#[test]
+fn a_comparison_shows_the_long_outages_that_the_runs_have() {
+    let [slow, fast] =
+        [2.0, 5.0].map(|speed| with_long_outage(&[], 20, speed, System::Ackmark).record);
+    let short = answer(&choices(3, 2, &[]), &["fsync"], 1.0, 14, 1).record;
+    let text =
+        |records| words(&Comparison::new(["one", "other"].map(Path::new), records, 0.03).text());
+    let both = text([&slow, &fast]);
+    assert!(both.contains("copy 100 MB/s in BASE and 250 MB/s in NEW"), "{both}");
+    assert!(both.contains("catching up 20 s 5.0 s"), "{both}");
+    let one = text([&short, &fast]);
+    assert!(
+        one.contains("no measurement in common") && one.contains("catching up - 5.0 s"),
+        "{one}"
+    );
+}
+
+#[test]
+fn dropped_flushes_and_a_busy_machine_are_warned_of_and_a_quiet_machine_is_not() {
+    let mut results = answer(&choices(3, 2, &[]), &["fsync"], 1.0, 20, 1).results;
+    let warnings = |results: &[_]| cautions::of(results).join("; ");
+    let mut disturb = |slices: usize| {
+        for cell in &mut results[0].cells {
+            for (index, repeat) in cell.repeats.iter_mut().enumerate() {
+                let percent = if index < slices { 50.0 } else { 1.0 };
+                repeat.contamination = serde_json::json!({ "other_cpu_percent": percent });
+            }
+        }
+        warnings(&results[..1])
+    };
+    assert!(!disturb(2).contains("busy"));
+    assert!(disturb(3).contains("the machine was busy: other processes used the CPUs"));
+
+    assert!(!warnings(&results).contains("nobarrier"));
+    results[1].add_warnings([Warning::new(Severity::LessDurable, "mounted with nobarrier")]);
+    assert_eq!(warnings(&results).matches("nobarrier").count(), 1);
+}
+
+#[test]
+fn a_slice_has_enough_batches_for_a_p50_whatever_delays_them() {
+    let slice_ms = |settings: &[(&str, &str)]| {
+        let plan = Plan::new(&choices(3, 2, settings), SyncTimes::default())?;
+        let text = plan.workload(Kind::Healthy, "fsync", 1);
+        let workload = Workload::from_text(Path::new("isr-cost"), &text).unwrap();
+        Ok::<_, String>(workload.load.duration.as_millis())
+    };
+    assert_eq!([slice_ms(&[]), slice_ms(&[("linger", "5ms")])], [Ok(150), Ok(150)]);
+    assert_eq!(slice_ms(&[("linger", "6ms")]), Ok(24 * 8));
+    assert_eq!(slice_ms(&[("zone_rtt", "10ms")]), Ok(150));
+    assert_eq!(slice_ms(&[("zone_rtt", "10ms"), ("in_flight_max", "1")]), Ok(24 * 22));
+    assert_eq!(slice_ms(&[("linger", "320ms")]), Ok(24 * 322));
+    assert!(slice_ms(&[("linger", "321ms")]).unwrap_err().contains("must be at most 320ms"));
+}
+
+#[test]
+fn a_value_that_no_round_gave_is_not_blamed_on_the_budget() {
+    let advice = |events: usize| {
+        let mut record = answer(&choices(3, 2, &[]), &["page-cache"], 1.0, 14, 1).record;
+        record.findings.costs[0].added.events = events;
+        words(&summary::render(&record))
+    };
+    assert!(advice(1).contains("raise --budget"));
+    assert!(advice(0).contains("whatever the --budget") && !advice(0).contains("raise --budget"));
 }

@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use serde_json::Value;
 
 use super::{counted, mode_label};
-use crate::analysis::results::schema::Cell;
+use crate::analysis::results::schema::{Cell, Repeat, RunResult};
 use crate::runtime::measure::warning::{Severity, Warning};
 use crate::survey::figure::Figure;
 use crate::survey::findings::is_max_throughput;
@@ -68,7 +68,12 @@ pub(in crate::survey) fn decisive(survey: &Survey) -> Vec<String> {
     let mut cautions: Vec<String> =
         briefs(Severity::Failure).chain(briefs(Severity::Distortion)).collect();
     cautions.extend(briefs(Severity::Omission).filter(|_| is_plain));
-    cautions.extend(disturbed(survey, summarised_cells(survey).into_iter()));
+    let place = match &survey.record.cluster {
+        None => "",
+        Some(cluster) if cluster.shares.is_empty() => "on this machine, ",
+        Some(_) => "on a share's machine, ",
+    };
+    cautions.extend(disturbed(summarised_cells(survey).into_iter(), place));
     if is_plain {
         cautions.extend(of_cpu_time(survey).map(|(_, words)| format!("in some runs, {words}")));
     }
@@ -76,27 +81,35 @@ pub(in crate::survey) fn decisive(survey: &Survey) -> Vec<String> {
     cautions
 }
 
-/// Says in a few words what on the host disturbed the measurements in `cells`.
-fn disturbed<'a>(survey: &Survey, cells: impl Iterator<Item = &'a Cell> + Clone) -> Vec<String> {
+/// Returns whether `cause` disturbed more than a few of the repeats of `cells`, or any long
+/// continuous run among them.
+pub(in crate::survey) fn is_common<'a>(
+    cause: &Cause,
+    cells: impl Iterator<Item = &'a Cell> + Clone,
+) -> bool {
+    let is_hit = |repeat: &&Repeat| cause.level(&repeat.contamination) > 1.0;
+    let all = cells.clone().flat_map(|cell| &cell.repeats);
+    let mut unbroken = cells.filter(|cell| cell.is_unbroken_run()).flat_map(|cell| &cell.repeats);
+    all.clone().filter(is_hit).count() as f64 > DISTURBED_FRACTION_NOTED * all.count() as f64
+        || unbroken.any(|repeat| is_hit(&repeat))
+}
+
+/// Says in a few words what on the host disturbed the measurements in `cells`. Each text about
+/// other processes begins with `place`.
+pub(in crate::survey) fn disturbed<'a>(
+    cells: impl Iterator<Item = &'a Cell> + Clone,
+    place: &str,
+) -> Vec<String> {
     let mut cautions = Vec::new();
     let cells = || cells.clone();
     let all: Vec<_> =
         cells().flat_map(|cell| &cell.repeats).map(|repeat| &repeat.contamination).collect();
-    let unbroken = || cells().filter(|cell| cell.is_unbroken_run()).flat_map(|cell| &cell.repeats);
     for cause in &CAUSES {
-        let is_hit = |seen: &Value| cause.level(seen) > 1.0;
-        let is_common = all.iter().filter(|seen| is_hit(seen)).count() as f64
-            > DISTURBED_FRACTION_NOTED * all.len() as f64;
         // Only disturbances by other processes are listed here. The other kinds show in the stalls,
         // or as a lack of CPU time.
         if let Some(brief) = cause.foreign
-            && (is_common || unbroken().any(|repeat| is_hit(&repeat.contamination)))
+            && is_common(cause, cells())
         {
-            let place = match &survey.record.cluster {
-                None => "",
-                Some(cluster) if cluster.shares.is_empty() => "on this machine, ",
-                Some(_) => "on a share's machine, ",
-            };
             cautions.push(format!("{place}{brief}{}", culprit(cause, &all)));
         }
     }
@@ -104,6 +117,22 @@ fn disturbed<'a>(survey: &Survey, cells: impl Iterator<Item = &'a Cell> + Clone)
     let hot = devices.find(|device| device.throttled == Some(true));
     cautions.extend(hot.map(|device| format!("{} throttled or overheated", device.name)));
     cautions
+}
+
+/// Warns if the data directory `is_memory`, or if a cell of `results` saw too few flushes for its
+/// syncs to be durable.
+pub(in crate::survey) fn power_loss_doubt(
+    results: &[RunResult],
+    is_memory: bool,
+) -> Option<Warning> {
+    if is_memory {
+        let text = "the data directory is in memory: no disk was measured";
+        return Some(Warning::new(Severity::OtherMode, text));
+    }
+    let mut cells = results.iter().flat_map(|result| &result.cells);
+    let doubt = cells.find_map(|cell| cell.power_loss_doubt.as_ref())?;
+    let text = format!("syncs are not shown to survive power loss: {doubt}");
+    Some(Warning::new(Severity::LessDurable, text))
 }
 
 /// Returns each warning of the survey and of its runs once.
@@ -124,14 +153,7 @@ fn raised(survey: &Survey) -> Vec<Warning> {
              stalls";
         warnings.push(Warning::new(Severity::Distortion, text));
     }
-    let mut cells = survey.results.iter().flat_map(|result| &result.cells);
-    if record.drive.is_memory {
-        let text = "the data directory is in memory: no disk was measured";
-        warnings.push(Warning::new(Severity::OtherMode, text));
-    } else if let Some(doubt) = cells.find_map(|cell| cell.power_loss_doubt.as_ref()) {
-        let text = format!("syncs are not shown to survive power loss: {doubt}");
-        warnings.push(Warning::new(Severity::LessDurable, text));
-    }
+    warnings.extend(power_loss_doubt(&survey.results, record.drive.is_memory));
     for result in &survey.results {
         let name = &result.workload.name;
         // A verdict already says why its own run ended early, so that is only a minor warning.

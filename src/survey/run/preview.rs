@@ -25,7 +25,7 @@ use crate::survey::summary::number;
 
 /// The disk speed, in bytes per second, that is assumed in place of the probes, unless
 /// `--rates-from` names an earlier survey.
-const ASSUMED_BYTES_PER_S: f64 = 2e9;
+pub(super) const ASSUMED_BYTES_PER_S: f64 = 2e9;
 
 pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
     require_directories(request)?;

@@ -1,33 +1,51 @@
-//! Measures the workloads of `isr-cost` within its budget: for each durability mode, rounds of
-//! outages and then rounds with all replicas in sync.
+//! Runs `isr-cost` within its budget: first the short measurement, and then the long outage.
 
+mod division;
+mod long_outage;
 mod schedule;
+mod short_outages;
+#[cfg(test)]
+mod tests;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
-use self::schedule::{ModeWork, Schedule, Work};
+use self::division::{Division, Room};
+use self::long_outage::{LongRunner, LongWork};
+use self::schedule::Work;
+use self::short_outages::ShortRunner;
 use super::machine::{Machine, Result};
 use super::probes::{ALL_REPLICAS, Probes};
 use super::real::RealMachine;
-use super::{OVERRUN_MAX, Request, SurveyError, preview, progress, write_cap};
+use super::{Request, SurveyError, preview, write_cap};
 use crate::analysis::report::document::{self, Block};
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::time;
 use crate::harness::deployment::layout;
-use crate::harness::runner::session::Repeats;
 use crate::kafka::types::DurabilityMode;
-use crate::survey::isr_cost::findings::{self, ModeResults};
+use crate::survey::isr_cost::long_outage::plan::LongChoices;
+use crate::survey::isr_cost::long_outage::stored::LongOutage;
 use crate::survey::isr_cost::plan::{Choices, Kind, Plan, SyncTimes};
 use crate::survey::isr_cost::stored::{IsrCost, Record, VERSION};
-use crate::survey::questions::mode_label;
+use crate::survey::isr_cost::{cautions, findings};
 use crate::survey::schedule::Cost;
 
-/// The most rounds of a workload. More would hardly narrow an interval, and make the result large.
-const ROUNDS_MAX: usize = 200;
-/// The fraction of each mode's time that is spent with all replicas in sync. Outages get the larger
-/// part, because each gives only one sample.
-const HEALTHY_FRACTION: f64 = 0.25;
+/// One of the two measurements of `isr-cost`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Measurement {
+    LongOutage,
+    ShortOutages,
+}
+
+/// What the user asked `isr-cost` to measure.
+#[derive(Debug)]
+pub(crate) struct Job {
+    pub(crate) choices: Choices,
+    pub(crate) long: LongChoices,
+    pub(crate) only: Option<Measurement>,
+    /// Whether the user set the budget. Otherwise the short measurement does not grow to fill it.
+    pub(crate) has_budget: bool,
+}
 
 /// What was measured, even if the run ended early.
 pub(crate) struct IsrCostRun {
@@ -36,97 +54,170 @@ pub(crate) struct IsrCostRun {
 }
 
 /// Returns the text that `--dry-run` prints, without writing anything.
-pub(crate) fn preview(request: &Request, choices: &Choices) -> Result<String> {
+pub(crate) fn preview(request: &Request, job: &Job) -> Result<String> {
     preview::require_directories(request)?;
-    let machine = preview::writable_machine(request)?;
-    let schedule = checked_schedule(request, choices, &machine)?;
-    let mut blocks = vec![Block::paragraph(schedule.plan.describe())];
-    blocks.extend(schedule.plan.impossible().into_iter().map(Block::paragraph));
-    blocks.extend(schedule.notes.iter().map(Block::paragraph));
-    blocks.push(Block::paragraph(schedule.announcement()));
-    blocks.push(Block::paragraph(
-        "Nothing was written or probed: this assumes that a sync takes less than 10 ms.",
-    ));
+    let division = checked_division(request, job)?;
+    let mut paragraphs = Vec::new();
+    if division.short.is_some() {
+        paragraphs.push(division.plan.describe());
+        paragraphs.extend(division.plan.impossible().into_iter().map(str::to_owned));
+    }
+    paragraphs.extend(division.long.as_ref().map(LongWork::describe));
+    paragraphs.extend(division.notes.iter().cloned());
+    paragraphs.push(division.announcement(request.budget));
+    paragraphs.push(
+        "Nothing was written or probed: this assumes that a sync takes less than 10 ms.".to_owned(),
+    );
+    let blocks: Vec<Block> = paragraphs.into_iter().map(Block::paragraph).collect();
     Ok(document::text(&blocks, 80))
 }
 
 /// Plans on the assumption of fast disks, and refuses what cannot run on this machine before
 /// anything is written.
-fn checked_schedule(
-    request: &Request,
-    choices: &Choices,
-    machine: &RealMachine,
-) -> Result<Schedule> {
+fn checked_division(request: &Request, job: &Job) -> Result<Division> {
+    let machine = &preview::writable_machine(request)?;
     let cap_bytes = write_cap(&request.options, machine.devices()?.len())?;
-    let free_bytes = machine.free_bytes_without_leftovers();
-    let schedule = Schedule::new(request, choices, SyncTimes::default(), cap_bytes, free_bytes)?;
+    let room = Room { cap_bytes, free_bytes: machine.free_bytes_without_leftovers() };
+    let division = divide(request, job, SyncTimes::default(), room, machine)?;
     // Skip the direct modes, because only a trial write can check `O_DIRECT`.
-    for work in
-        schedule.modes.iter().filter(|mode| !mode.mode.is_direct()).flat_map(|mode| mode.works())
-    {
+    let modes = division.short.iter().flat_map(|short| &short.modes);
+    for work in modes.filter(|mode| !mode.mode.is_direct()).flat_map(|mode| mode.works()) {
         machine.check(&work.workload)?;
     }
-    Ok(schedule)
+    Ok(division)
+}
+
+fn divide(
+    request: &Request,
+    job: &Job,
+    syncs: SyncTimes,
+    room: Room,
+    machine: &dyn Machine,
+) -> Result<Division> {
+    Plan::of_cluster(&job.choices).map_err(SurveyError::Unfit)?;
+    Division::new(request, job, syncs, room, LongWork::new(request, job, machine))
 }
 
 /// Runs `isr-cost`, and passes lines of progress to `say`. Call this on the main thread, because
 /// the node processes die with the thread that started them.
 pub(crate) fn run(
     request: &Request,
-    choices: &Choices,
+    job: &Job,
     interrupt: &AtomicBool,
     say: &dyn Fn(&str),
 ) -> Result<IsrCostRun> {
     let started_at = time::rfc3339(SystemTime::now());
     if request.options.hosts.is_none() {
-        checked_schedule(request, choices, &preview::writable_machine(request)?)?;
+        checked_division(request, job)?;
     }
     let machine = &RealMachine::prepare(request)?;
-    let direct = choices.modes.iter().find(|mode| mode.is_direct());
+    let direct = job.choices.modes.iter().find(|mode| mode.is_direct());
     if let Some((mode, why)) = direct.zip(machine.no_direct()) {
         return Err(SurveyError::NoDirect(mode.name().to_owned(), why.to_owned()));
     }
     let cap_bytes = write_cap(&request.options, machine.devices()?.len())?;
     let mut probes = Probes::new(machine, cap_bytes);
-    let syncs = probe(request, choices, &mut probes)?;
-    let schedule = Schedule::new(request, choices, syncs, cap_bytes, machine.free_bytes())?;
-    schedule
-        .modes
-        .iter()
-        .flat_map(|mode| mode.works())
-        .try_for_each(|work| machine.check(&work.workload))?;
-    say(&format!("{} Ctrl-C ends it early.", schedule.announcement()));
-
-    let mut runner = Runner {
-        machine,
-        schedule: &schedule,
-        interrupt,
-        say,
-        free_bytes: machine.free_bytes(),
-        written_bytes: probes.written_bytes,
-        modes: Vec::new(),
-        results: Vec::new(),
-        notes: schedule.notes.clone(),
+    let syncs = match job.only {
+        Some(Measurement::LongOutage) => SyncTimes::default(),
+        _ => probe(request, &job.choices, &mut probes)?,
     };
-    let error = runner.measure_modes().err();
-    let Runner { modes, results, mut notes, .. } = runner;
+    let room = Room { cap_bytes, free_bytes: machine.free_bytes() };
+    let division = divide(request, job, syncs, room, machine)?;
+    let modes = division.short.iter().flat_map(|short| &short.modes);
+    modes.flat_map(|mode| mode.works()).try_for_each(|work| machine.check(&work.workload))?;
+    division.notes.iter().for_each(|note| say(note));
+    say(&format!("{} Ctrl-C ends it early.", division.announcement(request.budget)));
+
+    let mut found = Found {
+        written_bytes: probes.written_bytes,
+        notes: division.notes.clone(),
+        ..Found::default()
+    };
+    let measured = found
+        .measure_short(&division, request.budget, machine, interrupt, say)
+        .and_then(|()| found.measure_long(&division, machine, interrupt, say));
+    let Found { modes, results, long_outage, mut notes, .. } = found;
     // The signal that interrupted the run may have killed its nodes too, which is then no error.
-    let error = error.filter(|_| !interrupt.load(Ordering::Relaxed));
+    let error = measured.err().filter(|_| !interrupt.load(Ordering::Relaxed));
     notes.extend(error.iter().map(|_| "The run ended early with an error.".to_owned()));
     if interrupt.load(Ordering::Relaxed) {
         notes.push("The run was interrupted, so only its finished rounds count.".to_owned());
     }
-    notes.extend(doubts(&results));
     let record = Record {
         isr_cost_version: VERSION,
         started_at,
-        findings: findings::of(&schedule.plan, &modes, &results, syncs.controller),
+        findings: findings::of(&division.plan, &modes, &results, syncs.controller),
         modes,
-        plan: schedule.plan.clone(),
+        long_outage,
+        plan: division.plan,
+        warnings: cautions::of(&results),
         notes,
         results: Vec::new(),
     };
     Ok(IsrCostRun { answer: IsrCost { record, results }, error })
+}
+
+/// What has been measured so far.
+#[derive(Default)]
+struct Found {
+    written_bytes: f64,
+    /// The modes for which the short measurement has a result.
+    modes: Vec<String>,
+    long_outage: Option<LongOutage>,
+    results: Vec<RunResult>,
+    notes: Vec<String>,
+}
+
+impl Found {
+    fn measure_short(
+        &mut self,
+        division: &Division,
+        budget: Duration,
+        machine: &dyn Machine,
+        interrupt: &AtomicBool,
+        say: &dyn Fn(&str),
+    ) -> Result<()> {
+        let Some(schedule) = &division.short else { return Ok(()) };
+        let mut runner = ShortRunner {
+            machine,
+            schedule,
+            budget: if division.long.is_some() { budget } else { schedule.budget },
+            interrupt,
+            say,
+            free_bytes: machine.free_bytes(),
+            written_bytes: self.written_bytes,
+            modes: Vec::new(),
+            results: Vec::new(),
+            notes: Vec::new(),
+        };
+        let measured = runner.measure_modes();
+        self.written_bytes = runner.written_bytes;
+        (self.modes, self.results) = (runner.modes, runner.results);
+        self.notes.extend(runner.notes);
+        measured
+    }
+
+    fn measure_long(
+        &mut self,
+        division: &Division,
+        machine: &dyn Machine,
+        interrupt: &AtomicBool,
+        say: &dyn Fn(&str),
+    ) -> Result<()> {
+        let Some(work) = &division.long else { return Ok(()) };
+        let allowed = division.allowed.less(Cost { seconds: 0.0, bytes: self.written_bytes });
+        let mut runner =
+            LongRunner { work, machine, interrupt, say, allowed, sessions: Vec::new() };
+        match runner.measure()? {
+            Ok((found, results)) => {
+                self.long_outage = Some(found);
+                self.results.extend(results);
+            }
+            Err(reason) if division.short.is_none() => return Err(division::refusal(&reason)),
+            Err(reason) => self.notes.push(division::left_out(&reason)),
+        }
+        Ok(())
+    }
 }
 
 /// Times a small synced append on the brokers' disks and on the controller's.
@@ -154,150 +245,4 @@ fn probe(request: &Request, choices: &Choices, probes: &mut Probes<'_>) -> Resul
     let replicas = &ALL_REPLICAS[..ALL_REPLICAS.len().min(cluster.brokers)];
     let brokers = if is_synced { slowest(replicas)? } else { None };
     Ok(SyncTimes { brokers, controller })
-}
-
-/// Returns sentences on what makes the measured values doubtful.
-fn doubts(results: &[RunResult]) -> Vec<String> {
-    let cells = || results.iter().flat_map(|result| &result.cells);
-    let mut windows = cells().flat_map(|cell| &cell.steady_state).flat_map(|state| &state.windows);
-    let is_in_memory =
-        |result: &RunResult| result.environment["filesystem"]["storage_class"] == "memory";
-    let sentences = [
-        (results.iter().any(is_in_memory), "The data directory is in memory."),
-        (
-            windows.any(|window| window.pauses.is_none()),
-            "Pauses of the machine could not be detected.",
-        ),
-    ];
-    sentences.iter().filter(|(holds, _)| *holds).map(|(_, text)| (*text).to_owned()).collect()
-}
-
-struct Runner<'a> {
-    machine: &'a dyn Machine,
-    schedule: &'a Schedule,
-    interrupt: &'a AtomicBool,
-    say: &'a dyn Fn(&str),
-    /// The free space before the first round.
-    free_bytes: u64,
-    written_bytes: f64,
-    /// The modes that have a result.
-    modes: Vec<String>,
-    results: Vec<RunResult>,
-    notes: Vec<String>,
-}
-
-impl Runner<'_> {
-    fn measure_modes(&mut self) -> Result<()> {
-        let schedule = self.schedule;
-        for (index, mode) in schedule.modes.iter().enumerate() {
-            let (left, name) = (self.left(), mode.mode.name());
-            let is_dispensable = index > 0 && schedule.are_modes_optional;
-            if self.is_interrupted() {
-                break;
-            }
-            if is_dispensable && !mode.least().fits(left) {
-                self.notes.push(format!("The budget left no room for {}.", mode_label(name)));
-                break;
-            }
-            // Reserve time and bytes for the later modes: normally an equal part each, but only
-            // their minimum if this mode has too few outages.
-            let later = &schedule.modes[index + 1..];
-            let usual = left.times(later.len() as f64 / (later.len() + 1) as f64);
-            let needed =
-                later.iter().filter(|_| !schedule.are_modes_optional).map(|mode| mode.least());
-            let least = needed.fold(Cost::default(), Cost::plus);
-
-            let results_before = self.results.len();
-            let measured = self.measure_mode(mode, usual, least);
-            if self.results.len() > results_before {
-                self.modes.push(name.to_owned());
-            }
-            measured?;
-        }
-        Ok(())
-    }
-
-    fn measure_mode(&mut self, mode: &ModeWork, usual: Cost, least: Cost) -> Result<()> {
-        let plan = &self.schedule.plan;
-        let healthy = mode.healthy.least();
-        let part = self.left().less(usual).times(HEALTHY_FRACTION);
-        let usual_healthy = if healthy.fits(part) { part } else { healthy };
-        if let Some(outages) = &mode.outages {
-            let has_enough = |session: &mut dyn Repeats| {
-                let results: Vec<RunResult> = session.result().into_iter().collect();
-                ModeResults::new(plan, mode.mode.name(), &results).has_enough_events()
-            };
-            self.measure(outages, &|session, _, left| {
-                usual.plus(usual_healthy).fits(left)
-                    || (least.plus(healthy).fits(left) && !has_enough(session))
-            })?;
-        }
-        self.measure(&mode.healthy, &|_, rounds, left| {
-            usual.fits(left) || (rounds < mode.healthy.rounds_min && least.fits(left))
-        })
-    }
-
-    /// Repeats `work` while `goes_on` returns true. `goes_on` gets the session, the number of
-    /// rounds so far, and the budget that one more round would leave.
-    fn measure(
-        &mut self,
-        work: &Work,
-        goes_on: &dyn Fn(&mut dyn Repeats, usize, Cost) -> bool,
-    ) -> Result<()> {
-        let method = self.schedule.plan.method(work.kind);
-        let mut session = self.machine.open(work.workload.clone(), method)?;
-        let measured = self.run_rounds(work, session.as_mut(), goes_on);
-        self.results.extend(session.result());
-        let death = session.death().map(|how| SurveyError::Node(how.to_owned()));
-        death.map_or(measured, Err)
-    }
-
-    fn run_rounds(
-        &mut self,
-        work: &Work,
-        session: &mut dyn Repeats,
-        goes_on: &dyn Fn(&mut dyn Repeats, usize, Cost) -> bool,
-    ) -> Result<()> {
-        let mut round = work.round;
-        let (written_before, mut measuring) = (self.written_bytes, Duration::ZERO);
-        for done in 0..ROUNDS_MAX {
-            if self.is_interrupted() || !goes_on(session, done, self.left().less(round)) {
-                break;
-            }
-            let began = self.machine.elapsed();
-            if work.kind == Kind::Outages || done == 0 {
-                let left = self.schedule.budget.saturating_sub(began);
-                (self.say)(&progress(left, &work.label(done + 1)));
-            }
-            let time = self.schedule.budget.mul_f64(OVERRUN_MAX).saturating_sub(began);
-            let mut repeat =
-                |stop: &AtomicBool| Ok(session.repeat(stop, self.say).map(|()| true)?);
-            if self.machine.within(time, self.interrupt, &mut repeat)?.is_none() {
-                break;
-            }
-            measuring += self.machine.elapsed() - began;
-            self.written_bytes = written_before + work.written_bytes(session);
-            round = Cost {
-                seconds: measuring.as_secs_f64(),
-                bytes: self.written_bytes - written_before,
-            }
-            .times(1.0 / (done + 1) as f64);
-            // A deletion can stall the disk, so the files stay until space is short.
-            if work.kind == Kind::Outages && self.machine.free_bytes() < self.free_bytes / 2 {
-                self.machine.delete(session.folders())?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns the time and the writes that remain for measuring.
-    fn left(&self) -> Cost {
-        let spent =
-            Cost { seconds: self.machine.elapsed().as_secs_f64(), bytes: self.written_bytes };
-        self.schedule.allowed.less(spent)
-    }
-
-    fn is_interrupted(&self) -> bool {
-        self.interrupt.load(Ordering::Relaxed)
-    }
 }

@@ -1,9 +1,10 @@
-//! Estimates the cost of one round of each `isr-cost` workload, and decides which durability modes
-//! fit the budget.
+//! Estimates the cost of one round of each workload of the short measurement, and decides which
+//! durability modes fit the budget.
 
 use std::path::Path;
 use std::time::Duration;
 
+use super::division::Room;
 use crate::analysis::results::rule_costs::EVENTS_MIN;
 use crate::config::cells::Cell;
 use crate::config::units::show_duration;
@@ -26,7 +27,7 @@ const DEFAULT_MODES: [DurabilityMode; 2] = [DurabilityMode::PageCache, Durabilit
 /// needs.
 const HEALTHY_ROUNDS_MIN: usize = 14;
 /// The seconds for the probes, the deletion of the logs and the storing of the results.
-const FIXED_S: f64 = 3.0;
+pub(super) const FIXED_S: f64 = 3.0;
 /// The number of rounds whose logs the free space must hold, since logs are deleted only once half
 /// of it is used.
 const ROUNDS_OF_SPACE: f64 = 4.0;
@@ -142,6 +143,11 @@ fn plan_modes(
     Ok((plan, modes))
 }
 
+/// Returns the cost of the fewest rounds of `modes` from which a conclusion can be drawn.
+fn least(modes: &[ModeWork]) -> Cost {
+    modes.iter().map(ModeWork::least).fold(Cost { seconds: FIXED_S, bytes: 0.0 }, Cost::plus)
+}
+
 pub(super) struct Schedule {
     pub(super) plan: Plan,
     pub(super) modes: Vec<ModeWork>,
@@ -161,14 +167,10 @@ impl Schedule {
         request: &Request,
         choices: &Choices,
         syncs: SyncTimes,
-        cap_bytes: f64,
-        free_bytes: u64,
+        budget: Duration,
+        Room { cap_bytes, free_bytes }: Room,
     ) -> Result<Schedule> {
-        let total = Cost { seconds: request.budget.as_secs_f64(), bytes: cap_bytes };
-        let least = |modes: &[ModeWork]| {
-            let fixed = Cost { seconds: FIXED_S, bytes: 0.0 };
-            modes.iter().map(ModeWork::least).fold(fixed, Cost::plus)
-        };
+        let total = Cost { seconds: budget.as_secs_f64(), bytes: cap_bytes };
         let are_modes_optional = choices.modes.is_empty();
         let wanted = if are_modes_optional { &DEFAULT_MODES[..] } else { &choices.modes };
         let mut planned = plan_modes(request, choices, syncs, wanted);
@@ -195,9 +197,10 @@ impl Schedule {
                 false => format!("{EVENTS_MIN} outages of {} ms", plan.outage_ms),
             };
             return Err(SurveyError::Unfit(format!(
-                "--budget {}: must be at least {:.0}s, for {purpose} under each variant",
-                show_duration(request.budget),
+                "--budget {}: must be at least {:.0}s, for {purpose} under each variant{}",
+                show_duration(budget),
                 needed.seconds.ceil(),
+                plan.long_linger().map(|setting| format!(" with {setting}")).unwrap_or_default(),
             )));
         }
         if needed.bytes > total.bytes {
@@ -213,20 +216,24 @@ impl Schedule {
             )));
         }
         let allowed = Cost { seconds: total.seconds - FIXED_S / 2.0, ..total };
-        Ok(Schedule { plan, modes, are_modes_optional, budget: request.budget, allowed, notes })
+        Ok(Schedule { plan, modes, are_modes_optional, budget, allowed, notes })
     }
 
-    /// Tells the user which modes are measured, how long that takes and how much it writes.
-    pub(super) fn announcement(&self) -> String {
+    pub(super) fn least(&self) -> Cost {
+        least(&self.modes)
+    }
+
+    /// Sets the time and the bytes that the short measurement may use.
+    pub(super) fn limit_to(&mut self, total: Cost) {
+        self.budget = Duration::from_secs_f64(total.seconds);
+        self.allowed = Cost { seconds: total.seconds - FIXED_S / 2.0, ..total };
+    }
+
+    /// Estimates the bytes that the measurement writes if it lasts for `seconds`.
+    pub(super) fn bytes_in(&self, seconds: f64) -> f64 {
         let bytes_per_s = |mode: &ModeWork| mode.least().bytes / mode.least().seconds;
         let mean_per_s = self.modes.iter().map(bytes_per_s).sum::<f64>() / self.modes.len() as f64;
-        let modes: Vec<&str> = self.modes.iter().map(|mode| mode_label(mode.mode.name())).collect();
-        format!(
-            "This measures {}. It takes up to {} and writes about {} GB.",
-            modes.join(", then "),
-            show_duration(self.budget),
-            number((mean_per_s * self.allowed.seconds).min(self.allowed.bytes) / 1e9),
-        )
+        (mean_per_s * seconds).min(self.allowed.bytes)
     }
 }
 
@@ -257,7 +264,8 @@ mod tests {
             };
             let syncs =
                 SyncTimes { brokers: Some(Duration::from_millis(sync_ms)), controller: None };
-            let schedule = Schedule::new(&request, &choices, syncs, 250e9, u64::MAX).ok()?;
+            let room = Room { cap_bytes: 250e9, free_bytes: u64::MAX };
+            let schedule = Schedule::new(&request, &choices, syncs, request.budget, room).ok()?;
             Some((schedule.modes.len(), schedule.notes.len(), schedule.plan.outage_ms))
         };
         assert_eq!(planned(180, 1, &[]), Some((2, 0, 200)));

@@ -1,0 +1,277 @@
+//! The flags of `ackmark isr-cost`, and the checks of their combinations.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+
+use crate::cli::exit::Failure;
+use crate::cli::survey::flags::{self, Rate};
+use crate::cli::survey::{budget, kafka};
+use crate::cli::{fetch_kafka, run, say};
+use crate::config::hosts::HostFile;
+use crate::config::units::duration_from_str;
+use crate::kafka::types::DurabilityMode;
+use crate::survey::isr_cost::long_outage::plan::{LENGTHS, LongChoices};
+use crate::survey::isr_cost::plan::Choices;
+use crate::survey::run::isr_cost::{Job, Measurement};
+use crate::survey::run::{Options, Request};
+use crate::survey::system::System;
+use crate::survey::workloads::mode_named;
+
+/// The maximum replication factor. Each replica is a process, and Kafka's users rarely have more
+/// than five.
+const REPLICAS_MAX: i64 = 9;
+const DEFAULT_BUDGET: Duration = Duration::from_secs(300);
+const DEFAULT_LONG_OUTAGE: Duration = Duration::from_secs(20);
+const DEFAULT_RATE: Rate = Rate::Bytes(50_000_000);
+const DEFAULT_PARTITIONS: u32 = 24;
+const DEFAULT_RECORD_BYTES: u32 = 1_024;
+
+/// Measure the latency that the min-ISR gate and the wait for the controller add to acks=1 and
+/// acks=all
+///
+/// Each cost is the difference between a cluster that follows KIP-966 and the same cluster with one
+/// rule switched off. Many short outages under a light load resolve costs of a millisecond. One long
+/// outage under Kafka's default timeouts then shows what the min-ISR gate costs at your load.
+#[derive(Debug, Args)]
+pub struct IsrCostArguments {
+    /// Directories on the disks to measure, assigned to the brokers round-robin. With one more
+    /// directory than brokers, the controller gets the last. The command removes its own files and
+    /// touches no others
+    #[arg(value_name = "DIR", required_unless_present = "hosts", num_args = 1..)]
+    directories: Vec<PathBuf>,
+    /// Run only this measurement
+    #[arg(long, value_name = "MEASUREMENT", ignore_case = true)]
+    only: Option<Measurement>,
+    /// Durability modes of the brokers, separated by commas; O_DIRECT means direct-dsync. The
+    /// summary and the long outage use the first mode [default: fsync for the long outage;
+    /// page-cache, then fsync for the short outages]
+    #[arg(long, value_name = "MODES", value_delimiter = ',', ignore_case = true)]
+    #[arg(value_parser = flags::mode_parser())]
+    durability: Vec<String>,
+    /// How long the followers are paused in each short outage, 200ms to 5s [default: 200ms, or
+    /// longer for slow disks and controllers]
+    #[arg(long, value_name = "TIME", value_parser = flags::outage)]
+    outage: Option<Duration>,
+    /// Number of replicas of each partition, 1 to 9, each on its own broker
+    #[arg(long, value_name = "N", default_value_t = 3)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=REPLICAS_MAX))]
+    replication_factor: u32,
+    /// The topic's min.insync.replicas [default: 2, or 1 for a single replica]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=REPLICAS_MAX))]
+    min_isr: Option<u32>,
+    /// Configure the controller like a typical Kafka quorum: three voters and an append linger of
+    /// 25 ms
+    #[arg(long)]
+    kafka_controller: bool,
+    /// Set a key of the generated workloads' cluster or load table, such as commit_delay=5ms; may
+    /// be repeated. replica_lag_time_max and retention_bytes apply only to the short outages
+    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
+    set: Vec<(String, String)>,
+    /// Run the nodes over ssh on the hosts in this file and measure their disks instead of DIR; the
+    /// load generator stays on this machine
+    #[arg(long, value_name = "HOSTS.toml")]
+    hosts: Option<PathBuf>,
+    /// Time limit for the whole command, up to 2h. The long outage runs only if time is left for it
+    /// after three minutes of short outages [default: 5m]
+    #[arg(long, value_name = "TIME", value_parser = budget)]
+    budget: Option<Duration>,
+    /// Limit on the bytes that all replicas together write, such as 50GB [default: 250GB for each
+    /// device]
+    #[arg(long, value_name = "SIZE", value_parser = flags::size)]
+    max_write: Option<u64>,
+    /// Directory for the report (OUT/isr-cost/TIME) and each workload's result (OUT/WORKLOAD/TIME)
+    #[arg(long, value_name = "OUT", default_value = "results")]
+    pub(super) out: PathBuf,
+    /// Print all measurements as JSON instead of the summary; `ackmark schema isr-cost` describes
+    /// the format
+    #[arg(long)]
+    pub(super) json: bool,
+    /// Print the plan without writing anything
+    #[arg(long, conflicts_with_all = ["hosts", "json"])]
+    pub(super) dry_run: bool,
+    /// Keep the min-ISR gate and the wait for the controller switched on in every cluster that is
+    /// compared, so that each true cost is zero. The calibration uses this to detect false costs
+    #[arg(long, hide = true)]
+    null_test: bool,
+    #[command(flatten)]
+    long: LongFlags,
+}
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "The long outage")]
+struct LongFlags {
+    /// How long the followers are stopped, 12s to 5m [default: 20s]
+    #[arg(long, value_name = "TIME", value_parser = long_outage)]
+    long_outage: Option<Duration>,
+    /// The acks=1 load in bytes, bits or records per second, such as 400Mbit/s or 20k/s [default:
+    /// 50MB/s]
+    #[arg(long, value_name = "RATE", value_parser = flags::rate)]
+    rate: Option<Rate>,
+    /// Number of partitions that the load is spread over, all of which one broker leads [default:
+    /// 24]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    partitions: Option<u32>,
+    /// Size of a record's value, 32B to 1MiB; 1KB is 1,000 bytes [default: 1KiB]
+    #[arg(long, visible_alias = "record-size", value_name = "SIZE")]
+    #[arg(value_parser = flags::record_bytes)]
+    record_bytes: Option<u32>,
+    /// Brokers to measure. With kafka, only the long outage runs, and min ISR 1 stands in for a
+    /// cluster without the gate
+    #[arg(long, default_value = "ackmark", ignore_case = true)]
+    system: System,
+    /// Directory of Apache Kafka's jars; `ackmark fetch-kafka` downloads them
+    #[arg(long, value_name = "DIR", default_value = "target/kafka", requires = "system")]
+    kafka: PathBuf,
+}
+
+fn long_outage(text: &str) -> Result<Duration, String> {
+    let outage = duration_from_str(text)?;
+    let allowed = "must be 12s to 5m; use --outage for the short outages";
+    LENGTHS.contains(&outage).then_some(outage).ok_or_else(|| allowed.to_owned())
+}
+
+fn setting(text: &str) -> Result<(String, String), String> {
+    let (key, value) = text.split_once('=').unwrap_or((text, ""));
+    let refusal = match key.trim().rsplit('.').next().unwrap_or(key) {
+        key @ ("min_isr" | "replication_factor" | "rate") => {
+            format!("use --{}", key.replace('_', "-"))
+        }
+        "brokers" => "use --replication-factor".to_owned(),
+        "retry" => "the producer must retry until its records are acknowledged".to_owned(),
+        "subscriptions" if value.trim().trim_matches('"').parse() == Ok(0_u32) => {
+            "must be at least 1, because isr-cost times the reads".to_owned()
+        }
+        key @ ("acks" | "hwm_gate" | "isr_wait") => {
+            format!("isr-cost measures with both values of {key} by itself")
+        }
+        key @ ("shards" | "threads" | "producers" | "compression" | "payload_file"
+        | "client_id" | "client") => {
+            format!("{key} cannot be set for isr-cost; `ackmark run isr-events` takes it")
+        }
+        _ => return flags::setting(text),
+    };
+    Err(refusal)
+}
+
+impl IsrCostArguments {
+    /// Returns what to measure, and tells the user about flags that have no effect.
+    pub(super) fn job(&self) -> Result<Job, Failure> {
+        let (choices, long) = (self.choices(), &self.long);
+        let only = match long.system {
+            System::Kafka => {
+                self.check_for_kafka(&choices)?;
+                Some(Measurement::LongOutage)
+            }
+            _ => self.only,
+        };
+        for flag in self.idle_flags(only, &choices) {
+            say(&format!("{flag} has no effect, because its measurement is not selected."));
+        }
+        let rate = long.rate.unwrap_or(DEFAULT_RATE);
+        rate.question("--rate").inspect(|question| say(question));
+        let record_bytes = long.record_bytes.unwrap_or(DEFAULT_RECORD_BYTES);
+        let long = LongChoices {
+            outage: long.long_outage.unwrap_or(DEFAULT_LONG_OUTAGE),
+            bytes_per_s: rate.bytes_per_s("--rate", record_bytes.into(), long.system)?,
+            partitions: long.partitions.unwrap_or(DEFAULT_PARTITIONS),
+            record_bytes,
+            system: long.system,
+        };
+        Ok(Job { choices, long, only, has_budget: self.budget.is_some() })
+    }
+
+    fn choices(&self) -> Choices {
+        let mut modes = Vec::new();
+        for mode in self.durability.iter().filter_map(|name| mode_named(name)) {
+            if !modes.contains(&mode) {
+                modes.push(mode);
+            }
+        }
+        Choices {
+            modes,
+            outage: self.outage,
+            replication_factor: self.replication_factor,
+            min_isr: self.min_isr.unwrap_or(self.replication_factor.min(2)),
+            has_kafka_controller: self.kafka_controller,
+            is_null_test: self.null_test,
+            settings: self.set.iter().cloned().collect(),
+        }
+    }
+
+    /// Returns the flags that were given although `only` leaves their measurement out.
+    fn idle_flags(&self, only: Option<Measurement>, choices: &Choices) -> Vec<&'static str> {
+        let (long, is_set) = (&self.long, |key| choices.settings.contains_key(key));
+        let flags = match only {
+            None => Vec::new(),
+            Some(Measurement::LongOutage) => vec![
+                ("--outage", self.outage.is_some()),
+                ("--set replica_lag_time_max", is_set("replica_lag_time_max")),
+                ("--set retention_bytes", is_set("retention_bytes")),
+                ("A second mode of --durability", choices.modes.len() > 1),
+            ],
+            Some(Measurement::ShortOutages) => vec![
+                ("--long-outage", long.long_outage.is_some()),
+                ("--rate", long.rate.is_some()),
+                ("--partitions", long.partitions.is_some()),
+                ("--record-bytes", long.record_bytes.is_some()),
+            ],
+        };
+        flags.into_iter().filter_map(|(flag, is_given)| is_given.then_some(flag)).collect()
+    }
+
+    fn check_for_kafka(&self, choices: &Choices) -> Result<(), Failure> {
+        let is_direct = choices.modes.first().copied().is_some_and(DurabilityMode::is_direct);
+        let conflicts = [
+            (
+                self.only == Some(Measurement::ShortOutages),
+                "--only short-outages, which switch off rules that Kafka always follows",
+            ),
+            (self.hosts.is_some(), "--hosts, because Kafka is started on this machine only"),
+            (self.kafka_controller, "--kafka-controller, because Kafka is started with one voter"),
+            (is_direct, "O_DIRECT; --durability must be page-cache or fsync"),
+        ];
+        match conflicts.into_iter().find(|(applies, _)| *applies) {
+            Some((_, what)) => {
+                Err(Failure::unusable(format!("--system kafka: not supported with {what}")))
+            }
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn request(&self) -> Result<Request, Failure> {
+        let hosts = self.hosts.as_deref().map(HostFile::from_file).transpose();
+        let hosts = hosts.map_err(|error| Failure::usage(&error))?;
+        let mut directories = self.directories.clone();
+        if hosts.is_some() {
+            if !directories.is_empty() {
+                say(
+                    "DIR is not measured: with --hosts, the disks are those under `data` in its file.",
+                );
+            }
+            directories = vec![directories.first().cloned().unwrap_or_else(std::env::temp_dir)];
+        }
+        let most = self.replication_factor as usize + 1;
+        if directories.len() > most {
+            return Err(Failure::unusable(format!(
+                "DIR: {} directories were given, but at most {most} are used: one for each broker, \
+                 and one for the controller",
+                directories.len()
+            )));
+        }
+        let mut options = Options { write_bytes_max: self.max_write, hosts, ..Options::default() };
+        if self.long.system == System::Kafka {
+            options.kafka = Some(fetch_kafka::jars(&self.long.kafka)?);
+            kafka::require_java()?;
+        }
+        Ok(Request {
+            directories,
+            budget: self.budget.unwrap_or(DEFAULT_BUDGET),
+            steps: Vec::new(),
+            earlier: None,
+            executable: run::executable()?,
+            options,
+        })
+    }
+}
