@@ -33,6 +33,7 @@ import kafka
 import limits
 import long_run
 import margins
+import outages
 import producers
 import published
 import replay
@@ -58,6 +59,7 @@ PARTS = {
     "guests": guests.check,
     "answers": answers.check,
     "rules": rules.check,
+    "outages": outages.check,
     "kafka": kafka.check_survey,
     "cluster": kafka.check_drive,
     "culprits": culprits.check,
@@ -84,6 +86,7 @@ TRIALS = {
     "null": costs.FILE_SYSTEMS,
     "stalls": list(stalls.TRIALS),
     "rules": list(rules.TRIALS),
+    "outages": list(outages.TRIALS),
     "zones": list(zones.TRIALS),
     "events": list(events.TRIALS),
     "hosts": hosts.TRIALS,
@@ -131,14 +134,14 @@ def main() -> int:
             parser.error(f"--trials {trial}: these parts have {', '.join(known) or 'none'}")
     if {*PARTS, "hosts"}.intersection(parts) and os.geteuid() != 0:
         parser.error("loop devices, control groups and network namespaces need root")
-    if {"drives", "appends", "syncs", "verdicts", "answers", "rules", "gate"}.intersection(
-        parts
-    ) and not shutil.which("fio"):
+    with_fio = {"drives", "appends", "syncs", "verdicts", "answers", "rules", "outages", "gate"}
+    if with_fio.intersection(parts) and not shutil.which("fio"):
         parser.error("the reference measurements need fio: apt-get install fio")
     if "guests" in parts:
         guests.guest.require_tools(parser)
     on_kafka = sorted(
         {
+            "outages",
             "kafka",
             "cluster",
             "culprits",
@@ -171,7 +174,7 @@ def main() -> int:
         for row in measured(part, ALL_PARTS[part](harness)):
             print(published.line(row), flush=True)
             rows.append(row)
-            missed += not row.is_met
+            missed += row.is_met is not None and not row.is_met
         print()
         if options.publish:
             published.store(part, published.Output(options.seed, commit, rows))

@@ -25,7 +25,8 @@ class Row(NamedTuple):
     condition: str
     truth: str
     reported: str
-    is_met: bool
+    # None in a row that is published without a target.
+    is_met: bool | None
 
 
 def measured(name: str, rows: Iterator[Row]) -> Iterator[Row]:

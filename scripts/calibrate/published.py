@@ -30,7 +30,7 @@ class Output(NamedTuple):
 
 
 def line(row: Row) -> str:
-    outcome = "met" if row.is_met else "MISSED"
+    outcome = {True: "met", False: "MISSED", None: "none"}[row.is_met]
     return f"| {row.condition} | {row.truth} | {row.reported} | {outcome} |"
 
 
@@ -53,7 +53,8 @@ def summary(parts: Iterable[str]) -> list[str]:
     for part in parts:
         cells = "not run | |"
         if output := load(part):
-            met, count = sum(row.is_met for row in output.rows), len(output.rows)
+            outcomes = [row.is_met for row in output.rows if row.is_met is not None]
+            met, count = sum(outcomes), len(outcomes)
             missed = f": {count - met} MISSED" if met < count else ""
             cells = f"{met} of {count}{missed} | {output.seed} | {output.commit}"
         lines.append(f"| [`{part}`](../../{TABLES.relative_to(ROOT)}#{part}) | {cells} |")

@@ -58,7 +58,8 @@ class Runs:
         ):
             directories = [folder, folder, folder, str(controller)] if controller else [folder]
             command = [harness.ackmark, "isr-cost", *directories, f"--out={folder}/out", *flags]
-            command += ["--durability=page-cache", f"--budget={harness.options.budget or budget}"]
+            command += ["--only=short-outages", "--durability=page-cache"]
+            command.append(f"--budget={harness.options.budget or budget}")
             with subprocess.Popen(command, stdout=output, stderr=output) as process:
                 try:
                     if meanwhile:

@@ -31,6 +31,7 @@ PAGES = [
     ROOT / "docs/findings/fsync.md",
     ROOT / "docs/guides/find-a-capacity.md",
     ROOT / "docs/guides/measure-a-drive.md",
+    ROOT / "docs/guides/min-isr-cost.md",
 ]
 # The table `null` on the page about fsync is the calibration's.
 BLOCK = re.compile(r"(?ms)^<!-- (?!null |end )([\w-]+) -->\n(.*?)^<!-- end -->$")
@@ -60,11 +61,13 @@ VERBATIM += ["stream", "memory-stream", "tail-stream", "shards"]
 # The alternative text of each command's picture.
 PICTURES = {
     "survey": "Latency against throughput",
-    "isr-cost": "One outage below min ISR, with and without each rule",
+    "isr-cost": "A long outage with and without the min-ISR gate",
 }
 EVENTS = "isr-events"
 HEADLINE = "survey-headline"
-MEASURED = [EVENTS, HEADLINE, *TABLES, *COMPARISONS, *STORAGE, *VERBATIM]
+# The summary of `isr-cost` without its picture.
+ISR_SUMMARY = "isr-cost-summary"
+MEASURED = [EVENTS, HEADLINE, ISR_SUMMARY, *TABLES, *COMPARISONS, *STORAGE, *VERBATIM]
 # The guides quote these golden files, so their wording is the program's.
 SCREENS = ["ackmark-iops", "capacity"]
 NAMES = [*MEASURED, *SCREENS]
@@ -117,10 +120,14 @@ def storage(folders: Iterable[Path]) -> str | None:
     return f"{table}{caption}.\n" if table else None
 
 
-def verbatim(folder: Path) -> str:
+def printed(folder: Path) -> str:
     output = (folder / OUTPUT).read_text()
     body = output.split("\n", 2)[2].strip("\n")
-    text = f"```text\n{body}\n```\n\n{origin(output)}.\n"
+    return f"```text\n{body}\n```\n\n{origin(output)}.\n"
+
+
+def verbatim(folder: Path) -> str:
+    text = printed(folder)
     picture = f"{folder.name}.png"
     if (folder / picture).exists():
         link = PUBLISHED.relative_to(ROOT) / "experiments" / folder.name / picture
@@ -143,6 +150,9 @@ def render(name: str, results: Path) -> str | None:
     if name == HEADLINE:
         folder = results / plan.SURVEY
         return headline(folder) if folder.exists() else None
+    if name == ISR_SUMMARY:
+        folder = results / plan.ISR_COST
+        return printed(folder) if folder.exists() else None
     if name == EVENTS:
         return events(results)
     if name in STORAGE:

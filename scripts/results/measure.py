@@ -52,9 +52,12 @@ BROWSER_FLAGS = (
 )
 # The README has the answers as text, so its picture shows latency against throughput.
 CHART = "Latency against throughput"
-# For each command, the section that is pictured, the picture's height in pixels, and the budget of
-# a quick run in seconds.
-CHARTS = {"survey": (CHART, 640, 20), "isr-cost": ("One outage under each variant", 532, 80)}
+# For each command, the section that is pictured, the picture's height in pixels, and the budgets of
+# a quick and of a full run in seconds.
+CHARTS = {
+    "survey": (CHART, 640, 20, plan.SURVEY_SECONDS),
+    "isr-cost": ("The long outage with and without the min-ISR gate", 532, 80, plan.ISR_COST_SECONDS),
+}
 CHART_ONLY = "<style>main>:not(:has(>#chart)){display:none}</style>"
 
 
@@ -171,8 +174,8 @@ def run_survey(options: argparse.Namespace, out: Path, command_name: str = "surv
     """Keeps the summary of `survey` or `isr-cost`, its results, and a picture of one chart."""
     if not shutil.which(options.chromium):
         raise NotMeasured("its picture needs Chromium: install it, or set CHROMIUM")
-    title, height, quick_seconds = CHARTS[command_name]
-    budget = f"--budget={quick_seconds if options.quick else plan.SURVEY_SECONDS}s"
+    title, height, quick_seconds, seconds = CHARTS[command_name]
+    budget = f"--budget={quick_seconds if options.quick else seconds}s"
     command = [program(), command_name, str(options.data), budget, f"--out={out.parent}/run"]
     with tempfile.TemporaryFile("w+") as screen:
         status = call(command, None, screen)

@@ -13,6 +13,7 @@ WORKLOADS = ROOT / "fixtures/workloads"
 SURVEY = "experiments/survey"
 SURVEY_SECONDS = 180
 ISR_COST = "experiments/isr-cost"
+ISR_COST_SECONDS = 300
 REPEATS_MIN = 5
 CLIENTS = ("scripts/bench_clients.py", "--only")
 VERDICT_COST = ("verdict", "tls", "flat-out")
@@ -147,7 +148,7 @@ def steps() -> list[Step]:
         Step("experiments/clients", 290, command=(*CLIENTS, "peers", "crowd")),
         Step("experiments/stream", 720, command=(*STREAM, "max", "p50")),
         # These five do not fit into the ninety minutes of the others.
-        Step(ISR_COST, SURVEY_SECONDS + 5, only_when_named=True),
+        Step(ISR_COST, ISR_COST_SECONDS + 5, only_when_named=True),
         Step("experiments/verdict-cost", 570, command=(*CLIENTS, *VERDICT_COST), only_when_named=True),
         Step("experiments/memory-stream", 180, command=(*STREAM, "memory"), only_when_named=True),
         Step("experiments/tail-stream", 450, command=(*STREAM, *SHORT_TAIL), only_when_named=True),
