@@ -7,7 +7,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 
 use crate::analysis::compare::comparable::{self, Kind, Obstacle};
 use crate::analysis::compare::report::{self, Options};
-use crate::analysis::compare::text;
+use crate::analysis::compare::{pairing, text};
 use crate::analysis::results::folder;
 use crate::analysis::results::schema::RunResult;
 use crate::survey;
@@ -82,7 +82,7 @@ pub fn run(arguments: &CompareArguments) -> Result<Exit, Failure> {
     let base = load(&arguments.base)?;
     let new = load(&arguments.new)?;
     let common = &arguments.common;
-    let allowed = allowed(&base, &new, &common.allow)?;
+    let (base, allowed) = paired(base, &new, &common.allow)?;
     let options = Options::everything(common.same_within, common.seed);
     let mut report =
         report::compare(&base, &new, &options).map_err(|error| Failure::usage(&error))?;
@@ -115,6 +115,21 @@ fn compare_surveys(
 /// Loads a stored result. An unreadable one is a usage error.
 pub fn load(path: &Path) -> Result<RunResult, Failure> {
     folder::load(path).map_err(|error| Failure::usage(&error))
+}
+
+/// Returns `base` as it is compared with `new`, and the differences as [`allowed`] does. Under
+/// `--allow workload`, cells are paired across the settings that have one value on each side.
+pub(super) fn paired(
+    base: RunResult,
+    new: &RunResult,
+    allow: &[Kind],
+) -> Result<(RunResult, Vec<Obstacle>), Failure> {
+    let (base, mut differences) = match allow.contains(&Kind::Workload) {
+        true => pairing::paired(&base, new),
+        false => (base, Vec::new()),
+    };
+    differences.extend(allowed(&base, new, allow)?);
+    Ok((base, differences))
 }
 
 /// Returns the differences between `base` and `new` that `allow` accepts, followed by any changes

@@ -1,21 +1,25 @@
 //! Loads the input of `gate` and `trend`: the result of one run, the latency results of a survey,
 //! or the results of `isr-cost`.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+
+use serde::Deserialize;
 
 use crate::analysis::compare::comparable::Kind;
 use crate::analysis::history::run::Run;
 use crate::analysis::results::capacity::CapacityFigure;
 use crate::analysis::results::rule_costs::Variant;
 use crate::analysis::results::schema::RunResult;
+use crate::analysis::results::single_values::SingleValues;
 use crate::survey::{self, isr_cost, stored};
 
 use super::compare;
 use super::exit::Failure;
 
-/// The commit that is recorded outside a git checkout when `--commit` is not passed.
-const UNKNOWN_COMMIT: &str = "unknown";
+/// The start of the names of the workloads in which `isr-cost` measures its long outage. Their
+/// lengths differ from run to run, so their own metrics are neither recorded nor judged.
+const LONG_OUTAGE_WORKLOADS: &str = "isr-cost-long-outage";
 
 pub(super) struct Input {
     /// The results, each with its path. There is at least one.
@@ -29,6 +33,10 @@ pub(super) struct Input {
     /// The capacity that a `--need max` search found, which is that search's only metric. `None`
     /// for other inputs.
     pub(super) capacity: Option<CapacityFigure>,
+    /// The values of the long outage of an `isr-cost` run, if it had one.
+    pub(super) long_outage: Option<SingleValues>,
+    /// The workload keys that the user set for an `isr-cost` run.
+    pub(super) user_settings: BTreeMap<String, String>,
 }
 
 impl Input {
@@ -50,7 +58,14 @@ impl Input {
         let results =
             paths.into_iter().map(|path| compare::load(&path).map(|result| (path, result)));
         let results = results.collect::<Result<_, _>>()?;
-        Ok(Input { results, is_survey, history: stored::NAME, capacity })
+        Ok(Input {
+            results,
+            is_survey,
+            history: stored::NAME,
+            capacity,
+            long_outage: None,
+            user_settings: BTreeMap::new(),
+        })
     }
 
     /// Loads the results of an `isr-cost` run, keeping only the cells that ran under KIP-966's
@@ -59,22 +74,47 @@ impl Input {
     fn of_isr_cost(path: &Path) -> Result<Input, Failure> {
         let record =
             isr_cost::stored::Record::load(path).map_err(|error| Failure::usage(&error))?;
-        let mut results = Vec::new();
+        let long_outage: Option<SingleValues> = None;
+        let (mut results, mut of_long_outage) = (Vec::new(), None);
         for path in record.result_paths(path) {
             let mut result = compare::load(&path)?;
+            if is_long_outage(&result) {
+                of_long_outage.get_or_insert((path, result));
+                continue;
+            }
             result.cells.retain(|cell| Variant::of(&cell.factors) == Some(Variant::Kip966));
             results.push((path, result));
+        }
+        // A long outage that was measured alone needs a result for the machine's facts.
+        if results.is_empty() && long_outage.is_some() {
+            results.extend(of_long_outage);
         }
         if results.is_empty() {
             return Err(Failure::unusable(format!("{}: names no results", path.display())));
         }
-        Ok(Input { results, is_survey: true, history: isr_cost::stored::NAME, capacity: None })
+        let stored = serde_json::to_value(&record).unwrap_or_default();
+        Ok(Input {
+            results,
+            is_survey: true,
+            history: isr_cost::stored::NAME,
+            capacity: None,
+            long_outage,
+            user_settings: BTreeMap::deserialize(&stored["plan"]["settings"]).unwrap_or_default(),
+        })
     }
 
-    /// Builds the input's history entry. `commit` defaults to the commit checked out in the current
-    /// directory.
-    pub(super) fn run(&self, commit: Option<&str>, allow: &[Kind]) -> Result<Run, Failure> {
-        let commit = commit.map_or_else(commit_here, str::to_owned);
+    pub(super) fn is_isr_cost(&self) -> bool {
+        self.history == isr_cost::stored::NAME
+    }
+
+    /// Returns whether the cells of `results` are judged and recorded. They are not if `isr-cost`
+    /// measured only its long outage.
+    pub(super) fn has_cells(&self) -> bool {
+        !(self.is_isr_cost() && self.results.iter().all(|(_, result)| is_long_outage(result)))
+    }
+
+    /// Builds the history entry of the input, which was measured at `commit`.
+    pub(super) fn run(&self, commit: &str, allow: &[Kind]) -> Result<Run, Failure> {
         let mut runs = Vec::new();
         for (path, result) in &self.results {
             let (path, build) = (path.display(), &result.tool.build);
@@ -84,16 +124,29 @@ impl Input {
                      a release build, or pass --allow debug-build"
                 )));
             }
-            let run = Run::new(result, &commit);
+            let run = Run::new(result, commit);
             runs.push(run.map_err(|error| Failure::invalid(format!("{path}: {error}")))?);
         }
         let run = if self.is_survey { Run::joined(self.history, runs) } else { runs.pop() };
-        let run = run.expect("an input has a result");
+        let mut run = run.expect("an input has a result");
+        if !self.has_cells() {
+            run.remove_cells();
+        }
+        if self.is_isr_cost() {
+            run.add_user_settings(&self.user_settings);
+        }
+        if let Some(values) = &self.long_outage {
+            run.add_single_values(values);
+        }
         Ok(match &self.capacity {
             Some(capacity) => run.with_capacity(capacity),
             None => run,
         })
     }
+}
+
+fn is_long_outage(result: &RunResult) -> bool {
+    result.workload.name.starts_with(LONG_OUTAGE_WORKLOADS)
 }
 
 fn no_results(path: &Path, survey: &stored::Survey) -> Failure {
@@ -102,16 +155,4 @@ fn no_results(path: &Path, survey: &stored::Survey) -> Failure {
         None => "it ended before a workload completed, or --only selected none".to_owned(),
     };
     Failure::unusable(format!("{}: the survey has no latency results, as {why}", path.display()))
-}
-
-/// Returns the commit checked out in the current directory, with the suffix `-dirty` if files were
-/// modified.
-fn commit_here() -> String {
-    let output = Command::new("git")
-        .args(["describe", "--always", "--abbrev=40", "--dirty", "--exclude=*"])
-        .output();
-    let text = output.ok().filter(|output| output.status.success()).map(|output| output.stdout);
-    let text = text.and_then(|bytes| String::from_utf8(bytes).ok());
-    let text = text.map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
-    text.unwrap_or_else(|| UNKNOWN_COMMIT.to_owned())
 }

@@ -11,6 +11,7 @@ mod bench_request;
 mod bench_shards;
 mod bench_stream;
 mod cluster;
+mod commit;
 mod compare;
 mod completions;
 mod connection;

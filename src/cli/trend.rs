@@ -1,6 +1,7 @@
 //! `ackmark trend`: adds results to a workload's history, and shows how its metrics changed over
 //! time.
 
+use std::cell::LazyCell;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -8,9 +9,11 @@ use clap::Args;
 
 use crate::analysis::history::entry::Entry;
 use crate::analysis::history::export::{Export, Format};
+use crate::analysis::history::series::Joining;
 use crate::analysis::history::{file, page, text, trend};
 use crate::config::files::expand_home;
 
+use super::commit::{self, Commit};
 use super::compare::{self, Common};
 use super::exit::{Exit, Failure};
 use super::input::Input;
@@ -18,7 +21,8 @@ use super::input::Input;
 /// Add results to a history, and detect step changes and drift in their metrics
 ///
 /// Each result is appended once to HISTORY/NAME.jsonl. Different hardware, clusters and settings
-/// form separate series. A new kernel, firmware or mount option is marked on the same series.
+/// are analysed separately, unless --allow environment or --allow workload joins them. A new
+/// kernel, firmware or mount option is marked on the same series.
 #[derive(Debug, Args)]
 #[command(mut_arg("seed", |seed| seed.help("Has no effect: trends are found without resampling")))]
 pub struct TrendArguments {
@@ -33,7 +37,8 @@ pub struct TrendArguments {
     /// is given
     #[arg(long, value_name = "NAME")]
     workload: Option<String>,
-    /// Commit to record with the results; by default the one checked out in the current directory
+    /// Commit to record with the results; by default the one checked out in the current directory,
+    /// or else the one that the CI system names
     #[arg(long, value_name = "COMMIT")]
     commit: Option<String>,
     /// Write an HTML report with a chart of each metric to this file
@@ -69,8 +74,7 @@ pub fn run(arguments: &TrendArguments) -> Result<Exit, Failure> {
         let message = format!("{}: has no runs; name a result to add one", path.display());
         return Err(Failure { exit: Exit::Usage, message });
     }
-    let trends = trend::of(&runs, arguments.common.same_within);
-    let entries: Vec<_> = runs.into_iter().map(|run| run.entry).collect();
+    let entries: Vec<_> = runs.iter().map(|run| run.entry.clone()).collect();
     // Export the run that this command added. It need not be the history's newest, since a job that
     // began later may have been recorded first.
     let own = entries.iter().rposition(|entry| added.iter().any(|new| new.run_id == entry.run_id));
@@ -79,11 +83,22 @@ pub fn run(arguments: &TrendArguments) -> Result<Exit, Failure> {
         let last = own.filter(|_| !has_all_runs).unwrap_or(entries.len() - 1);
         write(target, &format.write(&entries[..=last]))?;
     }
+    // People see a series continue when its settings are replaced. In the JSON, programs find one
+    // series for each digest of settings.
+    let Common { same_within, allow, json, .. } = &arguments.common;
+    let analysed = |replaced_settings: bool| {
+        trend::joined(
+            &runs,
+            *same_within,
+            Joining { replaced_settings, ..Joining::allowing(allow) },
+        )
+    };
+    let trends = LazyCell::new(|| analysed(true));
     if let Some(target) = &arguments.html {
         write(target, &page::render_trends(&workload, &trends))?;
     }
-    match arguments.common.json {
-        true => compare::print_json(&trends)?,
+    match json {
+        true => compare::print_json(&analysed(false))?,
         false => super::print(&text::render_trends(&workload, &trends))?,
     }
     Ok(Exit::Done)
@@ -91,12 +106,23 @@ pub fn run(arguments: &TrendArguments) -> Result<Exit, Failure> {
 
 fn add_results(arguments: &TrendArguments) -> Result<Vec<Entry>, Failure> {
     let mut added = Vec::new();
+    if arguments.results.is_empty() {
+        return Ok(added);
+    }
+    let (folder, allow) = (&arguments.history, &arguments.common.allow);
+    let mut commit = Commit::find(arguments.commit.as_deref());
     for path in &arguments.results {
-        let run = Input::load(path)?.run(arguments.commit.as_deref(), &arguments.common.allow)?;
+        let mut run = Input::load(path)?.run(&commit.name, allow)?;
         added.push(run.entry.clone());
-        if !file::append_run(&arguments.history, run).map_err(|error| Failure::failed(&error))? {
+        file::runs_before(folder, &mut run, |earlier, run| commit::descendant(earlier, run, allow))
+            .map_err(|error| Failure::failed(&error))?;
+        let note = run.rerun_note();
+        if !file::append_run(folder, run).map_err(|error| Failure::failed(&error))? {
             super::say(&format!("{}: is in the history already", path.display()));
+            continue;
         }
+        commit.report_fallback();
+        note.iter().for_each(|note| super::say(&format!("{}: {note}", path.display())));
     }
     Ok(added)
 }

@@ -148,14 +148,10 @@ pub fn obstacles(base: &RunResult, new: &RunResult) -> Vec<Obstacle> {
 /// Returns the key, the base value and the new value of each setting that differs between matching
 /// cells. If no cells match, the workloads' settings are compared instead.
 fn differing_settings(base: &RunResult, new: &RunResult) -> BTreeSet<(String, String, String)> {
-    let implied = added_settings::implied();
+    let implied = implied_settings();
     let [of_base, of_new] = [base, new].map(|result| {
-        let mut all = settings(result);
-        all.entry(DRIVER_ENGINE.to_owned()).or_insert_with(|| "uring".to_owned());
-        all.entry(TOPIC.to_owned()).or_insert_with(|| "the default".to_owned());
-        for (key, value) in &implied {
-            all.entry(key.clone()).or_insert_with(|| shown(value));
-        }
+        let mut all = implied.clone();
+        all.extend(settings(result));
         all
     });
     let of_cell = |shared: &BTreeMap<String, String>, cell: &Cell| {
@@ -175,6 +171,13 @@ fn differing_settings(base: &RunResult, new: &RunResult) -> BTreeSet<(String, St
         found.push(differing(&of_base, &of_new));
     }
     found.into_iter().flatten().collect()
+}
+
+/// Returns the values that a result ran with if [`settings`] does not list their keys.
+pub(crate) fn implied_settings() -> BTreeMap<String, String> {
+    let added = added_settings::implied().into_iter().map(|(key, value)| (key, shown(&value)));
+    let unlisted = [(DRIVER_ENGINE, "uring"), (TOPIC, "the default")];
+    added.chain(unlisted.map(|(key, value)| (key.to_owned(), value.to_owned()))).cold_collect()
 }
 
 /// Returns the factors that identify `cell` across runs. A rate that was given as a percentage of
@@ -237,7 +240,7 @@ pub fn settings(result: &RunResult) -> BTreeMap<String, String> {
 
 /// Returns each key whose values differ, with both values. A key that only one side has is ignored:
 /// another release may have added it, with a default that changes nothing.
-fn differing(
+pub(crate) fn differing(
     base: &BTreeMap<String, String>,
     new: &BTreeMap<String, String>,
 ) -> Vec<(String, String, String)> {
@@ -248,7 +251,7 @@ fn differing(
     base.iter().filter_map(differs).collect()
 }
 
-fn shown(value: &Value) -> String {
+pub(super) fn shown(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
         other => other.to_string(),

@@ -12,6 +12,7 @@
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
+pub(crate) mod adapted;
 pub mod blocks;
 pub(crate) mod capacity;
 pub(crate) mod cluster;
@@ -20,9 +21,11 @@ mod fairness;
 pub mod gate;
 pub(crate) mod method;
 pub(crate) mod outages;
+pub(crate) mod pairing;
 pub mod replication;
 pub mod report;
 pub mod row;
+pub(crate) mod single_values;
 pub(crate) mod steal;
 pub(crate) mod summary;
 pub mod systems;

@@ -25,6 +25,11 @@ fn is_setting(key: &str) -> bool {
         || SETTINGS.split(' ').any(|setting| setting == key)
 }
 
+/// Returns whether the machines of two runs differ at most in their software and settings.
+pub(super) fn is_same_hardware(one: &Run, other: &Run) -> bool {
+    differences(&one.machine_facts, &other.machine_facts).all(|(key, ..)| is_setting(key))
+}
+
 /// Maps the digest of each machine in `runs` to the earliest digest with the same hardware and
 /// cluster, so that a changed setting does not start a new series. Digests between which the runs
 /// keep alternating are left out.
@@ -35,8 +40,7 @@ pub(super) fn hosts<'a>(runs: &[&'a Run]) -> BTreeMap<&'a str, &'a str> {
     for run in runs.iter().copied().rev().filter(|run| !run.machine_facts.is_empty()) {
         let is_same = |host: &&Run| {
             is_same_cluster(host.cluster.as_ref(), run.cluster.as_ref())
-                && differences(&host.machine_facts, &run.machine_facts)
-                    .all(|(key, ..)| is_setting(key))
+                && is_same_hardware(host, run)
         };
         host_of.entry(run.entry.machine.as_str()).or_insert_with(|| {
             hosts.iter().position(is_same).unwrap_or_else(|| {
@@ -59,13 +63,14 @@ pub(super) fn hosts<'a>(runs: &[&'a Run]) -> BTreeMap<&'a str, &'a str> {
 
 /// Returns whether `values` change more than twice per distinct value, which is more than trying
 /// and reverting each value would explain.
-fn alternates(values: &[&str]) -> bool {
+pub(super) fn alternates(values: &[&str]) -> bool {
     let distinct = values.iter().cold_collect::<BTreeSet<_>>().len();
     values.windows(2).filter(|pair| pair[0] != pair[1]).count() > 2 * distinct
 }
 
 /// Returns the index of each run whose environment differs from that of the run before, with a
-/// description of the difference.
+/// description of the difference. A fact that keeps alternating, as in a pool of CI runners, is left
+/// out.
 pub(super) fn changes(runs: &[&Run]) -> Vec<(usize, String)> {
     let mut found: BTreeMap<usize, Vec<String>> = BTreeMap::new();
     let mut add = |at: usize, key: &str, before: &str, after: &str| {
@@ -73,9 +78,17 @@ pub(super) fn changes(runs: &[&Run]) -> Vec<(usize, String)> {
     };
     let facts = runs.iter().map(|run| &run.machine_facts).enumerate();
     let facts: Vec<_> = facts.filter(|(_, facts)| !facts.is_empty()).collect();
+    let mut changes_of: BTreeMap<&str, Vec<(usize, &str, &str)>> = BTreeMap::new();
     for pair in facts.windows(2) {
         for (key, before, after) in differences(pair[0].1, pair[1].1) {
-            add(pair[1].0, key, before, after);
+            changes_of.entry(key).or_default().push((pair[1].0, before, after));
+        }
+    }
+    for (key, changes) in changes_of {
+        let later = changes.iter().map(|(_, _, after)| *after);
+        let values: Vec<&str> = [changes[0].1].into_iter().chain(later).collect();
+        if !alternates(&values) {
+            changes.into_iter().for_each(|(at, before, after)| add(at, key, before, after));
         }
     }
     for key in VERSIONS {

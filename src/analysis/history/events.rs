@@ -1,5 +1,5 @@
 //! Groups the changes found in individual series into events. An event is one change of the code,
-//! the environment or the method, with all the metrics that it moved.
+//! the environment, the settings or the method, with all the metrics that it moved.
 
 use std::cmp::Reverse;
 use std::ops::RangeInclusive;
@@ -10,7 +10,7 @@ use super::changes::RUNS_MIN;
 use super::series::Step;
 use super::timeline::Timeline;
 use super::titles::{self, Title};
-use super::trend::{Drift, StepRange, Trend};
+use super::trend::{Drift, SettingChange, StepRange, Trend};
 
 /// The length, in runs, below which a drift (a gradual change) may really be a step that noise has
 /// blurred.
@@ -53,6 +53,7 @@ pub(super) enum Kind<'a> {
     Drift(&'a Drift),
     /// A change of the environment: its description, and the step that coincides with it, if any.
     Environment(&'a str, Option<&'a Step>),
+    Settings(&'a SettingChange),
     /// A change of the measurement method, such as the log layout or the batching: the old method
     /// and the new one.
     Method(&'a str, &'a str),
@@ -143,7 +144,7 @@ impl Finding<'_> {
             | Kind::Drift(&Drift { before, after, is_worse, .. }) => {
                 Some(Movement { before, after, is_worse })
             }
-            Kind::Environment(_, None) | Kind::Method(..) => None,
+            Kind::Environment(_, None) | Kind::Settings(_) | Kind::Method(..) => None,
         }
     }
 
@@ -160,6 +161,9 @@ impl Finding<'_> {
             }
             (Kind::Environment(what, _), Kind::Environment(other_what, _)) => {
                 self.slots.contains(&other.slot) && what == other_what
+            }
+            (Kind::Settings(change), Kind::Settings(other_change)) => {
+                self.slots.contains(&other.slot) && change.what == other_change.what
             }
             _ => false,
         }
@@ -189,7 +193,7 @@ fn findings<'a>(series: usize, trend: &'a Trend, slots: &[usize]) -> Vec<Finding
     };
     let instant = |at: usize, kind| finding(after_point_before(at.min(slots.len())), at, at, kind);
     let steps = trend.series.steps.iter().zip(&trend.step_ranges).map(|(step, range)| {
-        let first = after_point_before(range.earliest.min(slots.len()));
+        let first = after_point_before((range.preceding + 1).min(range.earliest).min(slots.len()));
         finding(first, step.at, range.latest, Kind::Step(step, range))
     });
     let drifts = (trend.drifts.iter())
@@ -198,7 +202,9 @@ fn findings<'a>(series: usize, trend: &'a Trend, slots: &[usize]) -> Vec<Finding
         .map(|change| instant(change.at, Kind::Environment(&change.what, change.step.as_ref())));
     let methods = (trend.series.method_changes.iter())
         .map(|change| instant(change.at, Kind::Method(&change.before, &change.after)));
-    steps.chain(drifts).chain(environments).chain(methods).flatten().collect()
+    let settings =
+        trend.setting_changes.iter().map(|change| instant(change.at, Kind::Settings(change)));
+    steps.chain(drifts).chain(environments).chain(settings).chain(methods).flatten().collect()
 }
 
 /// Removes from `ungrouped` the largest group of changes that can all have the same cause as one of

@@ -160,14 +160,22 @@ fn prometheus(entry: &Entry) -> String {
             .push(format!("{name}{{{labels}}} {value}\n"));
     };
     for (cell, figure) in figures(entry) {
-        if let Some((cost, event)) = outages::split_name(&figure.name) {
-            let labels = labels(&[("cell", &cell.name), ("cost", cost), ("event", event)]);
-            add("ackmark_outage_seconds", "Median cost of an outage.", labels, figure.value / 1e9);
-            continue;
-        }
-        let Some((endpoint, percentile)) = figure.name.split_once(" p") else {
-            let labels = labels(&[("cell", &cell.name)]);
-            add("ackmark_records_per_second", "Records achieved per second.", labels, figure.value);
+        let percentile = figure.name.rsplit_once(" p");
+        let percentile = percentile.filter(|(_, digits)| digits.parse::<f64>().is_ok());
+        let Some((endpoint, percentile)) = percentile else {
+            if figure.bigger_is_better {
+                let mut own = vec![("cell", cell.name.as_str())];
+                own.extend((figure.name != "rate").then_some(("figure", figure.name.as_str())));
+                let help = "Records achieved per second.";
+                add("ackmark_records_per_second", help, labels(&own), figure.value);
+            } else {
+                // The values of a long outage name no event, since their cell is that event.
+                let (cost, event) =
+                    outages::split_name(&figure.name).unwrap_or((&figure.name, &cell.name));
+                let labels = labels(&[("cell", &cell.name), ("cost", cost), ("event", event)]);
+                let help = "Median cost of an outage.";
+                add("ackmark_outage_seconds", help, labels, figure.value / 1e9);
+            }
             continue;
         };
         let help = "Latency from the intended send time, by percentile; quantile is deprecated.";

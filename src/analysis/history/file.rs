@@ -1,6 +1,7 @@
 //! Reads and appends to history files, such as `results/history/NAME.jsonl`. Each has one line of
 //! JSON per run, and is never rewritten.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
@@ -17,6 +18,7 @@ use super::{machines, names};
 
 /// The extension of a history file, which is named after its workload.
 const SUFFIX: &str = "jsonl";
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// A history that cannot be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -89,13 +91,18 @@ pub(crate) fn load_runs(file: &Path) -> Result<(Vec<Run>, Vec<String>), HistoryE
 /// Loads the runs that `run` is judged against, as [`load_runs`] does: all runs or, if `run` is
 /// already recorded, those before it. Also updates the machine digest, cell names and `accepted`
 /// flag of `run` to match the history.
+///
+/// `descendant` is given those runs and a `run` that is not yet recorded, and returns the run's
+/// `ancestor_of`. A recorded run keeps the value with which it was recorded.
 pub(crate) fn runs_before(
     folder: &Path,
     run: &mut Run,
+    descendant: impl FnOnce(&[Run], &Run) -> Option<String>,
 ) -> Result<(Vec<Run>, Vec<String>), HistoryError> {
     let (mut runs, complaints) = load_runs(&path(folder, &run.entry.workload))?;
     let own = runs.iter().position(|known| known.entry.run_id == run.entry.run_id);
     run.accepted |= own.is_some_and(|own| runs[own].accepted);
+    let recorded_mark = own.map(|own| runs[own].ancestor_of.clone());
     runs.truncate(own.unwrap_or(runs.len()));
     runs.push(run.clone());
     machines::unify(&mut runs);
@@ -103,25 +110,28 @@ pub(crate) fn runs_before(
     if let Some(unified) = runs.pop() {
         *run = unified;
     }
+    run.ancestor_of = recorded_mark.unwrap_or_else(|| descendant(&runs, run));
     Ok((runs, complaints))
 }
 
-/// Returns the valid lines in file order, and a warning about each invalid line.
+/// Returns the valid lines in file order, and a warning about each invalid line. A run that has
+/// several lines, as after copies of a history were joined, is returned once.
 fn read(file: &Path) -> Result<(Vec<Run>, Vec<String>), HistoryError> {
     let bytes = match fs::read(file) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         other => other.map_err(failed("read", file))?,
     };
-    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
+    let mut index_of_run = BTreeMap::new();
     let (mut valid, mut complaints) = (Vec::<Run>::new(), Vec::new());
     // The file is split as bytes, so that invalid UTF-8 spoils only its own line.
-    let lines = bytes.split(|&byte| byte == b'\n').enumerate();
+    let lines = bytes.split(|&byte| byte == b'\n');
+    let lines = lines.map(|line| line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line)).enumerate();
     for (index, line) in lines.filter(|(_, line)| !line.trim_ascii().is_empty()) {
         match serde_json::from_slice::<Run>(line) {
             Ok(line) if line.entry.history_version == HISTORY_VERSION => {
-                let is_repeated = |known: &&mut Run| known.entry.run_id == line.entry.run_id;
-                match line.accepted.then(|| valid.iter_mut().find(is_repeated)).flatten() {
-                    Some(known) => known.accepted = true,
+                let at = *index_of_run.entry(line.entry.run_id.clone()).or_insert(valid.len());
+                match valid.get_mut(at) {
+                    Some(known) => known.accepted |= line.accepted,
                     None => valid.push(line),
                 }
             }

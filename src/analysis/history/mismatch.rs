@@ -1,47 +1,224 @@
-//! Explains why none of a run's cells (combinations of settings) matches a cell in the history of
-//! its workload, which leaves nothing to compare the run with.
+//! Explains why no run of a history is comparable with a new one, and decides whether that is to be
+//! expected.
 
-use super::entry::EntryCell;
+use serde::Serialize;
+
+use crate::analysis::compare::comparable::Kind;
+use crate::kafka::types::cold::ColdSort;
+use crate::runtime::measure::machine::differences;
+
+use super::entry::{EntryCell, Figure};
+use super::matching::Matcher;
 use super::names::without_rate;
-use super::run::Run;
+use super::run::{Run, is_same_cluster};
+use super::{environment, settings, text};
 
 /// The largest ratio between two achieved rates that is not reported as a change of the rate
 /// setting.
 const RATE_RATIO_MAX: f64 = 1.1;
 
-/// Describes what differs between the cells of `earlier` and of `run`.
-pub(super) fn between(earlier: &Run, run: &Run) -> String {
-    let changed: Vec<_> = earlier
-        .workload_settings
-        .iter()
-        .filter_map(|(key, then)| {
-            let now = run.workload_settings.get(key)?;
-            (now != then).then(|| format!("{key} was {then} and is {now}"))
+/// How a run differs from the closest run of a history that has no comparable one.
+#[derive(Debug, Serialize)]
+pub(super) struct Mismatch {
+    /// The commit and the start time of the closest run.
+    commit: String,
+    started_at: String,
+    differences: Vec<String>,
+    /// The values to add to `--allow` to judge the run. The list is empty if no value would.
+    pub(super) allow: Vec<Kind>,
+    /// Whether a new machine or an upgrade of ackmark explains all differences.
+    pub(super) expected: bool,
+    /// The changes since the closest run, the worst first. They are not judged.
+    pub(super) changes: Vec<Change>,
+}
+
+/// A metric's value in the closest run and in the new one.
+#[derive(Debug, Serialize)]
+pub(super) struct Change {
+    pub(super) cell: String,
+    pub(super) figure: String,
+    unit: String,
+    #[serde(skip)]
+    pub(super) is_rate: bool,
+    pub(super) base: f64,
+    pub(super) new: f64,
+}
+
+impl Mismatch {
+    /// Compares the new run with the closest earlier one. Returns `None` if the history is empty.
+    /// `metrics` names the metrics of a cell whose changes are listed.
+    pub(super) fn of(
+        matcher: &Matcher<'_>,
+        metrics: impl Fn(&EntryCell) -> Vec<String>,
+    ) -> Option<Mismatch> {
+        let (run, closest) = (matcher.run, closest(matcher)?);
+        let (mut differences, mut allow) = (Vec::new(), Vec::new());
+        if !matcher.shares_environment(closest) {
+            differences.extend(environment_differences(closest, run));
+            allow.push(Kind::Environment);
+        }
+        if !matcher.shares_cell(closest) {
+            differences.push(workload_difference(closest, run));
+            allow.push(Kind::Workload);
+        }
+        // Even under `--allow workload`, the regression gate matches cells by their names.
+        if !run.entry.cells.iter().any(|cell| closest.cell(&cell.name).is_some()) {
+            allow.clear();
+        }
+        Some(Mismatch {
+            commit: closest.entry.commit.clone(),
+            started_at: closest.entry.started_at.clone(),
+            differences,
+            allow,
+            expected: is_expected(matcher, closest),
+            changes: changes(closest, run, metrics),
         })
+    }
+
+    pub(super) fn description(&self) -> String {
+        format!(
+            "since the run of {} on {}, {}",
+            text::commit(&self.commit),
+            text::date(&self.started_at),
+            self.differences.join("; ")
+        )
+    }
+}
+
+impl Change {
+    /// Returns the factor by which the metric got worse.
+    fn worsening(&self) -> f64 {
+        if self.is_rate { self.base / self.new } else { self.new / self.base }
+    }
+}
+
+/// Returns the latest of the earlier runs that are most like the new one.
+fn closest<'a>(matcher: &Matcher<'a>) -> Option<&'a Run> {
+    matcher.earlier.iter().copied().max_by_key(|earlier| {
+        (
+            matcher.shares_environment(earlier),
+            // A line without settings cannot show a change of the workload, so it must not stand
+            // in for the later lines that can.
+            !earlier.workload_settings.is_empty(),
+            is_expected(matcher, earlier),
+            environment::is_same_hardware(earlier, matcher.run),
+            matcher.shares_cell(earlier),
+        )
+    })
+}
+
+/// Returns whether the new run differs from `earlier` only in its machine or its release of
+/// ackmark, and not in the cluster or the workload that the user chose.
+fn is_expected(matcher: &Matcher<'_>, earlier: &Run) -> bool {
+    let run = matcher.run;
+    let has_same_cluster = matcher.allows(Kind::Environment)
+        || is_same_cluster(earlier.cluster.as_ref(), run.cluster.as_ref());
+    has_same_cluster && (matcher.shares_cell(earlier) || is_upgrade_alone(earlier, run))
+}
+
+/// Returns whether `run` has a cell of the same name as `earlier` and no changed setting, but comes
+/// from another release. Releases share version numbers, so a setting that `earlier` does not know
+/// also shows a later release.
+fn is_upgrade_alone(earlier: &Run, run: &Run) -> bool {
+    let is_added = |key: &String| !earlier.workload_settings.contains_key(key);
+    (earlier.entry.version != run.entry.version || run.workload_settings.keys().any(is_added))
+        && namesakes(earlier, run).is_some()
+        && settings::changed(earlier, run).is_empty()
+}
+
+fn environment_differences(earlier: &Run, run: &Run) -> Vec<String> {
+    let mut found = Vec::new();
+    if let (Some(then), Some(now)) = (&earlier.cluster, &run.cluster)
+        && !then.is_same(now)
+    {
+        found.push(format!("the cluster was {then} and is {now}"));
+    }
+    let facts = differences(&earlier.machine_facts, &run.machine_facts);
+    found.extend(facts.map(|(key, then, now)| format!("{key} was {then} and is {now}")));
+    if found.is_empty() {
+        found.push(format!("the machine was another one ({})", earlier.place()));
+    }
+    found
+}
+
+/// Describes what differs between the cells of `earlier` and of `run`.
+fn workload_difference(earlier: &Run, run: &Run) -> String {
+    let changed: Vec<String> = settings::changed(earlier, run)
+        .iter()
+        .map(|(key, then, now)| format!("{key} was {then} and is {now}"))
         .collect();
     if !changed.is_empty() {
         return changed.join("; ");
     }
     // The lines of earlier releases have no settings, only cell names, digests and values.
-    let namesakes = earlier.entry.cells.iter().find_map(|then| {
-        let is_namesake = |now: &&EntryCell| without_rate(&now.name) == without_rate(&then.name);
-        Some((then, run.entry.cells.iter().find(is_namesake)?))
-    });
-    let Some((then, now)) = namesakes else {
+    let Some((then, now)) = namesakes(earlier, run) else {
         let [then, now] = [earlier, run].map(|run| {
             run.entry.cells.iter().map(|cell| cell.name.as_str()).collect::<Vec<_>>().join(", ")
         });
         return format!("the cells were {then} and are {now}");
     };
+    let rate = |cell| figure(cell, "rate").map(|figure| figure.value);
     let rates = match rate(then).zip(rate(now)) {
         Some((then, now)) if then.max(now) > RATE_RATIO_MAX * then.min(now) => {
-            format!(", and its rate was {then:.0}/s and is {now:.0}/s")
+            format!(" (its rate was {then:.0}/s and is {now:.0}/s)")
         }
         _ => String::new(),
     };
-    format!("{} has other settings{rates}; `ackmark compare` on both results names them", now.name)
+    format!(
+        "{} changed in a way that the history does not record{rates}; `ackmark compare` on both \
+         results names the settings",
+        now.name
+    )
 }
 
-fn rate(cell: &EntryCell) -> Option<f64> {
-    cell.figures.iter().find(|figure| figure.name == "rate").map(|figure| figure.value)
+/// Returns the first cells of `earlier` and of `run` whose names differ at most in the rate.
+fn namesakes<'a>(earlier: &'a Run, run: &'a Run) -> Option<(&'a EntryCell, &'a EntryCell)> {
+    earlier.entry.cells.iter().find_map(|then| {
+        let is_namesake = |now: &&EntryCell| without_rate(&now.name) == without_rate(&then.name);
+        Some((then, run.entry.cells.iter().find(is_namesake)?))
+    })
+}
+
+fn changes(earlier: &Run, run: &Run, metrics: impl Fn(&EntryCell) -> Vec<String>) -> Vec<Change> {
+    let mut changes = Vec::new();
+    for cell in &run.entry.cells {
+        let Some(before) = counterpart(earlier, run, cell) else { continue };
+        for name in metrics(cell) {
+            let Some((base, new)) = figure(before, &name).zip(figure(cell, &name)) else {
+                continue;
+            };
+            changes.push(Change {
+                cell: cell.name.clone(),
+                figure: name,
+                unit: new.unit.clone(),
+                is_rate: new.bigger_is_better,
+                base: base.value,
+                new: new.value,
+            });
+        }
+    }
+    changes.retain(|change| change.base > 0.0);
+    changes.cold_sort_by(|one, other| other.worsening().total_cmp(&one.worsening()));
+    changes
+}
+
+/// Returns the cell of `earlier` that has the name of `cell`, or else the same distinguishing words
+/// in its name. If all cells changed from `fsync` to `direct`, `acks=1` thus still finds `acks=1`.
+fn counterpart<'a>(earlier: &'a Run, run: &Run, cell: &EntryCell) -> Option<&'a EntryCell> {
+    earlier.cell(&cell.name).or_else(|| {
+        let words = distinguishing_words(run, cell);
+        earlier.entry.cells.iter().find(|other| distinguishing_words(earlier, other) == words)
+    })
+}
+
+/// Returns the words of the name of `cell` that some other cell of `run` lacks.
+fn distinguishing_words<'a>(run: &Run, cell: &'a EntryCell) -> Vec<&'a str> {
+    let is_common = |word: &str| {
+        run.entry.cells.iter().all(|other| other.name.split(' ').any(|own| own == word))
+    };
+    cell.name.split(' ').filter(|word| !is_common(word)).collect()
+}
+
+fn figure<'a>(cell: &'a EntryCell, name: &str) -> Option<&'a Figure> {
+    cell.figures.iter().find(|figure| figure.name == name)
 }

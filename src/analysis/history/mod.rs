@@ -8,6 +8,7 @@
 //! no run.
 
 mod baseline;
+mod blame;
 pub mod changes;
 pub mod entry;
 mod environment;
@@ -17,6 +18,7 @@ pub mod file;
 pub(crate) mod gate;
 mod level;
 mod machines;
+pub(crate) mod matching;
 mod mismatch;
 mod names;
 mod noise;
@@ -24,6 +26,7 @@ pub mod page;
 pub(crate) mod run;
 mod segments;
 pub mod series;
+mod settings;
 pub mod text;
 mod timeline;
 mod titles;

@@ -1,22 +1,26 @@
-//! Keeps the history of a cell (combination of settings) in one series when its name gains or loses
-//! the rate. A name includes the rate only while the workload has several rates, whereas the digest
-//! of the cell's settings always covers it.
+//! Keeps the history of a cell (combination of settings) in one series when the workload gains or
+//! loses other cells. A name includes a setting, such as the rate, only while the workload has
+//! several values of it, whereas the digest of the cell's settings always covers it.
 
 use std::collections::BTreeMap;
 
 use super::entry::EntryCell;
 use super::run::Run;
 
-/// Renames each cell to the name that it has in the last of `runs` that measured it. A name keeps
-/// its rate if, in some run, only the rate distinguishes it from another cell.
+/// Renames each cell to the name that it has in the last of `runs` that measured it. A cell keeps
+/// its longer name if, in some run, only that name distinguishes it from another cell.
 pub(super) fn unify(runs: &mut [Run]) {
-    let series = |cell: &EntryCell| (without_rate(&cell.name).to_owned(), cell.settings.clone());
+    let series = |cell: &EntryCell| (stem(&cell.name).to_owned(), cell.settings.clone());
     let mut names: BTreeMap<(String, String), String> = BTreeMap::new();
     for cells in runs.iter().rev().map(|run| &run.entry.cells) {
         for cell in cells {
-            let name = names.entry(series(cell)).or_insert_with(|| cell.name.clone());
-            if *name != cell.name && cells.iter().any(|other| other.name == *name) {
-                name.clone_from(&cell.name);
+            let name = names.entry(series(cell)).or_insert_with(|| cell.name.clone()).clone();
+            let has_name = |other: &EntryCell| {
+                other.name != cell.name
+                    && (other.name == name || names.get(&series(other)) == Some(&name))
+            };
+            if name != cell.name && cells.iter().any(has_name) {
+                names.insert(series(cell), cell.name.clone());
             }
         }
     }
@@ -24,6 +28,16 @@ pub(super) fn unify(runs: &mut [Run]) {
         let name = &names[&series(cell)];
         cell.name.clone_from(name);
     }
+}
+
+/// Returns the part of a cell's name that does not depend on the other cells. It ends with the
+/// durability mode, which is the word after `acks`.
+fn stem(name: &str) -> &str {
+    let end = name.find("acks=").and_then(|start| {
+        let (length, _) = name[start..].match_indices(' ').nth(1)?;
+        Some(start + length)
+    });
+    without_rate(&name[..end.unwrap_or(name.len())])
 }
 
 pub(super) fn without_rate(name: &str) -> &str {

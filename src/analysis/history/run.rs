@@ -8,16 +8,21 @@ use crate::analysis::compare::blocks::complete_repeats;
 use crate::analysis::compare::cluster::Cluster;
 use crate::analysis::compare::row::Metric;
 use crate::analysis::compare::upgrade::{Excuse, Load};
-use crate::analysis::compare::{comparable, steal, upgrade};
+use crate::analysis::compare::{adapted, steal, upgrade};
 use crate::analysis::results::capacity::CapacityFigure;
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::sent_load::SentLoad;
+use crate::analysis::results::single_values::{SingleValue, SingleValues, Unit};
 use crate::runtime::measure::machine::{self, Facts};
 
 use super::entry::{Entry, EntryCell, EntryError, Figure, recorded_cells};
 use super::machines::digest;
+use super::{settings, text};
 
 const CAPACITY_WORKLOAD: &str = "capacity";
+const ISR_COST_WORKLOAD: &str = "isr-cost";
+/// The setting that lists the workload keys that the user set for `isr-cost`.
+const USER_SETTINGS: &str = "--set";
 
 /// One line of a history file. Lines of earlier releases lack some or all of the fields after
 /// `entry`.
@@ -47,9 +52,16 @@ pub(crate) struct Run {
     /// [`upgrade::reread_settings`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) reread_settings: Option<Vec<String>>,
+    /// The names of the cells whose values were measured only once, each with the names of the
+    /// values that the regression gate judges.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) single_values: BTreeMap<String, Vec<String>>,
     /// Whether the user accepted this run's values as a new baseline.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) accepted: bool,
+    /// A commit that was already in the run's series and descends from the run's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) ancestor_of: Option<String>,
 }
 
 impl From<Entry> for Run {
@@ -63,7 +75,9 @@ impl From<Entry> for Run {
             steal_percents: Vec::new(),
             sent_loads: Vec::new(),
             reread_settings: None,
+            single_values: BTreeMap::new(),
             accepted: false,
+            ancestor_of: None,
         }
     }
 }
@@ -75,7 +89,7 @@ impl Run {
             machine_facts: machine::recorded(&result.environment),
             cluster: Some(Cluster::of(result)),
             repeats: repeats.filter(|count| *count > 1).min(),
-            workload_settings: workload_settings(result),
+            workload_settings: settings::of(result),
             reread_settings: upgrade::reread_settings(result),
             steal_percents: recorded_cells(result).map(steal::percent).collect(),
             sent_loads: recorded_cells(result).map(|cell| SentLoad::of(result, cell)).collect(),
@@ -127,7 +141,83 @@ impl Run {
         self.steal_percents.clear();
         self.sent_loads.truncate(1);
         CAPACITY_WORKLOAD.clone_into(&mut self.entry.workload);
-        Run { workload_settings: publishable(capacity.settings.clone()), ..self }
+        Run { workload_settings: settings::publishable(capacity.settings.clone()), ..self }
+    }
+
+    /// Removes the cells and their settings, and keeps what identifies the run and its machine.
+    pub(crate) fn remove_cells(&mut self) {
+        self.entry.cells.clear();
+        self.workload_settings.clear();
+        self.steal_percents.clear();
+        self.sent_loads.clear();
+    }
+
+    /// Records the workload keys that the user set for `isr-cost`, which tells them from the
+    /// settings that the command adapted.
+    pub(crate) fn add_user_settings(&mut self, chosen: &BTreeMap<String, String>) {
+        let chosen = settings::publishable(chosen.clone());
+        let pairs: Vec<_> = chosen.iter().map(|(key, value)| format!("{key} {value}")).collect();
+        let listed = if pairs.is_empty() { "empty".to_owned() } else { pairs.join(", ") };
+        self.workload_settings.insert(USER_SETTINGS.to_owned(), listed);
+    }
+
+    /// Adds `measured` as a further cell.
+    pub(crate) fn add_single_values(&mut self, measured: &SingleValues) {
+        let figure = |value: &SingleValue| {
+            let is_rate = value.unit == Unit::RecordsPerSecond;
+            Figure {
+                name: value.name.clone(),
+                unit: if is_rate { "records/s" } else { "ns" }.to_owned(),
+                bigger_is_better: is_rate,
+                value: value.value.round(),
+                interval: None,
+            }
+        };
+        let SingleValues { name, settings, values } = measured;
+        let values = values.iter().filter(|value| value.value.is_finite());
+        let judged = values.clone().filter(|value| value.is_judged);
+        self.single_values.insert(name.clone(), judged.map(|value| value.name.clone()).collect());
+        self.entry.cells.push(EntryCell {
+            name: name.clone(),
+            settings: digest(settings),
+            figures: values.map(figure).collect(),
+            method: None,
+        });
+        let own = settings::publishable(settings.clone()).into_iter();
+        self.workload_settings.extend(own.map(|(key, value)| (format!("{name}: {key}"), value)));
+    }
+
+    /// Returns whether this run and `earlier` are runs of `isr-cost` whose cell `name` differs at
+    /// most in the settings that the command adapts to slow syncs.
+    pub(super) fn adapts(&self, earlier: &Run, name: &str) -> bool {
+        let is_irrelevant = |key: &str| {
+            adapted::SETTINGS.contains(&key)
+                || self.single_values.keys().any(|cell| key.starts_with(cell.as_str()))
+        };
+        self.entry.workload == ISR_COST_WORKLOAD
+            && !self.single_values.contains_key(name)
+            && settings::changed(earlier, self).iter().all(|(key, ..)| is_irrelevant(key))
+    }
+
+    /// Returns whether the run measured an older commit than an earlier run of its series, and was
+    /// not accepted as a rollback. Such a run stays out of baselines and steps.
+    pub(super) fn is_rerun(&self) -> bool {
+        self.ancestor_of.is_some() && !self.accepted
+    }
+
+    /// Tells the user that the run is a rerun of an older commit, if it is one.
+    pub(crate) fn rerun_note(&self) -> Option<String> {
+        let later = self.ancestor_of.as_ref().filter(|_| self.is_rerun())?;
+        Some(format!(
+            "{} is an ancestor of {}, which the history already has, so this run stays out of \
+             baselines and steps; if it is a rollback, accept it with `gate --accept`",
+            text::commit(&self.entry.commit),
+            text::commit(later)
+        ))
+    }
+
+    pub(super) fn cell(&self, name: &str) -> Option<&EntryCell> {
+        self.entry.cells.iter().find(|cell| cell.name == name)
     }
 
     /// Returns whether `earlier` is the same job, run by a release that derived different settings
@@ -198,24 +288,6 @@ impl Run {
             None => self.entry.machine_name.clone(),
         }
     }
-}
-
-fn workload_settings(result: &RunResult) -> BTreeMap<String, String> {
-    let mut settings = comparable::settings(result);
-    let matrix = result.workload.matrix.iter();
-    settings.extend(matrix.map(|(key, values)| (format!("matrix.{key}"), values.to_string())));
-    publishable(settings)
-}
-
-/// Replaces paths, URLs and lists of properties in `settings` with digests, because a history is
-/// often published.
-fn publishable(mut settings: BTreeMap<String, String>) -> BTreeMap<String, String> {
-    for (key, value) in &mut settings {
-        if value.contains(['/', '=']) {
-            *value = digest(&BTreeMap::from([(key.clone(), value.clone())]));
-        }
-    }
-    settings
 }
 
 /// Returns whether two runs measured the same cluster. An unknown cluster matches any.

@@ -1,9 +1,13 @@
 //! Splits a history into series. A series holds one metric of one cell (combination of a workload's
 //! settings) on one machine, run after run.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::Serialize;
 
-use crate::analysis::compare::{method, outages};
+use crate::analysis::compare::comparable::Kind;
+use crate::analysis::compare::{adapted, method, outages};
+use crate::kafka::types::cold::ColdCollect;
 
 use super::changes::RUNS_MIN;
 use super::entry::{Entry, Figure};
@@ -97,6 +101,30 @@ impl Series {
     }
 }
 
+/// The differences between runs across which a series continues.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Joining {
+    /// Whether the runs of all machines and clusters form one series.
+    pub(crate) any_environment: bool,
+    /// Whether cells of one name form one series, in which steps are searched for across changes of
+    /// their settings.
+    pub(crate) any_settings: bool,
+    /// Whether a series continues when its settings are replaced, so that one chart shows the runs
+    /// before and after. Settings that keep alternating, as in a job matrix, stay apart.
+    pub(crate) replaced_settings: bool,
+}
+
+impl Joining {
+    /// Joins the runs that the regression gate compares under `allow`.
+    pub(crate) fn allowing(allow: &[Kind]) -> Joining {
+        Joining {
+            any_environment: allow.contains(&Kind::Environment),
+            any_settings: allow.contains(&Kind::Workload),
+            replaced_settings: false,
+        }
+    }
+}
+
 /// Returns the tracked series of `entries` with their steps, in the order in which they first
 /// appear. The search is deterministic and ignores the seed.
 pub fn of(entries: &[Entry], same_within: f64, _seed: u64) -> Vec<Series> {
@@ -106,22 +134,31 @@ pub fn of(entries: &[Entry], same_within: f64, _seed: u64) -> Vec<Series> {
 
 /// Returns the tracked series of `runs` without searching for steps, each with the run that every
 /// point came from.
-pub(super) fn collect(runs: &[Run]) -> Vec<(Series, Vec<&Run>)> {
-    let hosts = environment::hosts(&runs.iter().collect::<Vec<_>>());
+pub(super) fn collect(runs: &[Run], joining: Joining) -> Vec<(Series, Vec<&Run>)> {
+    let machines = machines(runs, joining);
+    let alternating = alternating_cells(runs, &machines);
     let mut all: Vec<(Series, Vec<&Run>)> = Vec::new();
-    // The method of each series' latest run.
+    // The method of each series' latest run that is not a rerun.
     let mut methods: Vec<&str> = Vec::new();
-    for run in runs {
+    for (run, machine) in runs.iter().zip(machines) {
         let entry = &run.entry;
-        let machine = hosts.get(entry.machine.as_str()).copied().unwrap_or(&entry.machine);
         for cell in &entry.cells {
             let method = cell.method.as_deref().unwrap_or(method::original(&cell.name));
-            for figure in cell.figures.iter().filter(|figure| is_tracked(figure)) {
-                let is_it = |(series, _): &(Series, _)| {
+            let is_joined = joining.any_settings
+                || joining.replaced_settings
+                    && !alternating.contains(&(machine, cell.name.as_str()));
+            let has_single_values = run.single_values.contains_key(&cell.name);
+            let tracked = cell.figures.iter();
+            for figure in tracked.filter(|figure| has_single_values || is_tracked(figure)) {
+                let is_adapted = |sources: &[&Run]| {
+                    adapted::is_unaffected(&cell.name, &figure.name)
+                        && sources.last().is_some_and(|last| run.adapts(last, &cell.name))
+                };
+                let is_it = |(series, sources): &(Series, Vec<&Run>)| {
                     series.machine == machine
                         && series.cell == cell.name
-                        && series.settings == cell.settings
                         && series.figure == figure.name
+                        && (is_joined || series.settings == cell.settings || is_adapted(sources))
                 };
                 let point = Point {
                     started_at: entry.started_at.clone(),
@@ -148,8 +185,8 @@ pub(super) fn collect(runs: &[Run]) -> Vec<(Series, Vec<&Run>)> {
                     all.push((series, Vec::new()));
                 }
                 let (series, sources) = &mut all[index];
-                let before = std::mem::replace(&mut methods[index], method);
-                if before != method {
+                if methods[index] != method && !run.is_rerun() {
+                    let before = std::mem::replace(&mut methods[index], method);
                     series.method_changes.push(MethodChange {
                         at: series.points.len(),
                         before: before.to_owned(),
@@ -163,6 +200,26 @@ pub(super) fn collect(runs: &[Run]) -> Vec<(Series, Vec<&Run>)> {
         }
     }
     all
+}
+
+/// Returns the digest of the machine to whose series each run belongs.
+fn machines(runs: &[Run], joining: Joining) -> Vec<&str> {
+    let hosts = environment::hosts(&runs.iter().collect::<Vec<_>>());
+    let digests = runs.iter().map(|run| if joining.any_environment { &runs[0] } else { run });
+    let digests = digests.map(|run| run.entry.machine.as_str());
+    digests.map(|digest| hosts.get(digest).copied().unwrap_or(digest)).collect()
+}
+
+/// Returns the machine and the name of each cell whose settings keep alternating.
+fn alternating_cells<'a>(runs: &'a [Run], machines: &[&'a str]) -> BTreeSet<(&'a str, &'a str)> {
+    let mut settings: BTreeMap<(&str, &str), Vec<&str>> = BTreeMap::new();
+    for (run, machine) in runs.iter().zip(machines).filter(|(run, _)| !run.is_rerun()) {
+        for cell in &run.entry.cells {
+            settings.entry((*machine, cell.name.as_str())).or_default().push(&cell.settings);
+        }
+    }
+    settings.retain(|_, digests| environment::alternates(digests));
+    settings.into_keys().cold_collect()
 }
 
 fn is_tracked(figure: &Figure) -> bool {

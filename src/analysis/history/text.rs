@@ -1,10 +1,12 @@
 //! Describes a history's events (changes, each with all the metrics that it moved) in words, for
 //! the terminal and for the top of the HTML report.
 
+use std::collections::BTreeSet;
+
 use crate::analysis::report::document::{self, Block, UNLIMITED};
 use crate::analysis::report::numbers;
 use crate::analysis::report::words::counted;
-use crate::kafka::types::cold::ColdSort;
+use crate::kafka::types::cold::{ColdCollect, ColdSort};
 
 use super::changes::RUNS_MIN;
 use super::events::{Event, Finding, Kind, Movement, Overview};
@@ -61,7 +63,7 @@ pub(super) fn headline(overview: &Overview<'_>) -> String {
 /// machines they were measured.
 pub(super) fn scope(trends: &[Trend]) -> Vec<String> {
     let (long, short): (Vec<&Trend>, Vec<&Trend>) =
-        trends.iter().partition(|trend| trend.series.is_long_enough());
+        trends.iter().partition(|trend| trend.is_long_enough());
     let steady = long.iter().filter(|trend| trend.is_steady()).count();
     let mut lines = Vec::new();
     if !long.is_empty() {
@@ -69,6 +71,17 @@ pub(super) fn scope(trends: &[Trend]) -> Vec<String> {
     }
     if !short.is_empty() {
         lines.push(format!("{} series too short: detection needs {RUNS_MIN} runs", short.len()));
+    }
+    let reruns = trends.iter().flat_map(|trend| {
+        let points = trend.reruns.iter().map(|&at| &trend.series.points[at]);
+        points.map(|point| (&point.started_at, &point.commit))
+    });
+    match reruns.cold_collect::<BTreeSet<_>>().len() {
+        0 => {}
+        1 => lines.push("1 rerun of an older commit is left out of steps and drifts".to_owned()),
+        count => {
+            lines.push(format!("{count} reruns of older commits are left out of steps and drifts"));
+        }
     }
     match &titles::machines(trends)[..] {
         [only] => lines.push(format!("Measured on {only}")),
@@ -93,6 +106,10 @@ pub(super) fn when(overview: &Overview<'_>, event: &Event<'_>) -> String {
         }
         Kind::Environment(what, _) => {
             format!("change of environment ({what}) on {}", day(first.slot))
+        }
+        Kind::Settings(change) => {
+            let commit = commit(&overview.timeline.slots[first.slot].commit);
+            format!("change of settings ({}) at {commit} on {}", change.what, day(first.slot))
         }
         Kind::Method(..) => {
             let commit = commit(&overview.timeline.slots[first.slot].commit);
@@ -124,13 +141,17 @@ pub(super) fn what(overview: &Overview<'_>, event: &Event<'_>) -> String {
     };
     let mut parts: Vec<String> = [true, false].into_iter().filter_map(in_direction).collect();
     parts.extend(event.findings.iter().find_map(stolen_time));
+    parts.extend(event.findings.iter().find_map(other_commits));
+    let cells = event.findings.iter().map(|finding| &overview.titles[finding.series].whole);
+    let cells = listed(cells, CELLS_NAMED_MAX, "cell");
     match event.findings[0].kind {
-        Kind::Method(..) => {
-            let cells = event.findings.iter().map(|finding| &overview.titles[finding.series].whole);
-            let cells = listed(cells, CELLS_NAMED_MAX, "cell");
+        Kind::Settings(change) if change.is_allowed => {
+            format!("the runs before and after it are analysed together, for {cells}")
+        }
+        Kind::Settings(_) | Kind::Method(..) => {
             format!("the runs before and after it are analysed separately, for {cells}")
         }
-        _ if parts.is_empty() => "no step was found".to_owned(),
+        _ if parts.is_empty() => "no step is attributed to it".to_owned(),
         _ => parts.join("; "),
     }
 }
@@ -177,8 +198,16 @@ fn position(overview: &Overview<'_>, finding: &Finding<'_>) -> Option<String> {
                 drift.last - drift.first + 1
             ))
         }
-        Kind::Environment(..) | Kind::Method(..) => None,
+        Kind::Environment(..) | Kind::Settings(_) | Kind::Method(..) => None,
     }
+}
+
+/// Names the commits around a step that is attributed to a change of environment, since they may
+/// have caused it instead.
+fn other_commits(finding: &Finding<'_>) -> Option<String> {
+    let Kind::Environment(_, Some(step)) = finding.kind else { return None };
+    let (from, to) = (commit(&step.last_before), commit(&step.first_after));
+    (from != to).then(|| format!("the commit changed too, from {from} to {to}"))
 }
 
 fn stolen_time(finding: &Finding<'_>) -> Option<String> {
@@ -189,7 +218,7 @@ fn stolen_time(finding: &Finding<'_>) -> Option<String> {
 /// Describes the range of commits that may have caused a step.
 fn commits(step: &Step, range: &StepRange) -> String {
     let (from, to) = (commit(&range.last_before), commit(&range.first_after));
-    match range.latest - range.earliest + 1 {
+    match range.candidates {
         _ if range.last_before == range.first_after => format!("at the unchanged commit {to}"),
         1 => format!("between {from} and {to}"),
         runs => format!(

@@ -37,6 +37,7 @@ pub mod readers;
 pub(crate) mod rule_costs;
 pub mod schema;
 pub(crate) mod sent_load;
+pub(crate) mod single_values;
 pub mod stalls;
 pub mod steady;
 pub mod storage;

@@ -8,6 +8,7 @@ use crate::analysis::compare::comparable::{Kind, SLOWDOWN_KEY};
 use crate::analysis::history::file;
 use crate::analysis::history::gate::{self, Options, Outcome};
 
+use super::super::commit::{self, Commit};
 use super::super::exit::{Exit, Failure};
 use super::super::input::Input;
 use super::super::{compare, print, say};
@@ -24,13 +25,18 @@ pub struct Arguments {
     /// Accept a change: record the result as the new baseline of the metrics that changed, and pass
     #[arg(long)]
     accept: bool,
-    /// Commit to record with the result; by default the one checked out in the current directory
+    /// Exit with status 5 if the history has no comparable run, even if it is empty; --record still
+    /// records the result
+    #[arg(long)]
+    require_baseline: bool,
+    /// Commit to record with the result; by default the one checked out in the current directory,
+    /// or else the one that the CI system names
     #[arg(long, value_name = "COMMIT")]
     commit: Option<String>,
 }
 
 pub(super) fn run(arguments: &GateArguments, folder: &Path, new: &Path) -> Result<Exit, Failure> {
-    let Arguments { record, accept, commit } = &arguments.recording;
+    let Arguments { record, accept, require_baseline, commit } = &arguments.recording;
     let (records, common) = (*record || *accept, &arguments.common);
     if !records && !folder.is_dir() {
         let folder = folder.display();
@@ -38,16 +44,22 @@ pub(super) fn run(arguments: &GateArguments, folder: &Path, new: &Path) -> Resul
         return Err(Failure::unusable(message));
     }
     let mut input = Input::load(new)?;
+    let has_cells = input.has_cells();
     for (_, result) in &mut input.results {
-        super::check_sound("NEW", result)?;
+        if has_cells {
+            super::check_sound("NEW", result)?;
+        }
         if !records && common.allow.contains(&Kind::Slowdown) {
             result.workload.load.remove(SLOWDOWN_KEY);
         }
     }
-    let mut run = input.run(commit.as_deref(), &common.allow)?;
+    let mut commit = Commit::find(commit.as_deref());
+    let mut run = input.run(&commit.name, &common.allow)?;
     run.accepted = *accept;
-    let (earlier, complaints) =
-        file::runs_before(folder, &mut run).map_err(|error| Failure::usage(&error))?;
+    let (earlier, complaints) = file::runs_before(folder, &mut run, |earlier, run| {
+        commit::descendant(earlier, run, &common.allow)
+    })
+    .map_err(|error| Failure::usage(&error))?;
     complaints.iter().for_each(|complaint| say(&format!("ackmark: {complaint}")));
     let options = Options {
         limits: super::limits(arguments),
@@ -59,19 +71,22 @@ pub(super) fn run(arguments: &GateArguments, folder: &Path, new: &Path) -> Resul
     // Print the regression gate's warning on standard error only with `--json`, since the text
     // output already includes it.
     if common.json
-        && let Some(warning) = &judgement.warning
+        && let Some(warning) = judgement.warning()
     {
-        say(&format!("ackmark: warning: {warning}"));
+        say(&format!("ackmark: warning: no run in the history is comparable: {warning}"));
     }
-    if records {
-        file::append_run(folder, run).map_err(|error| Failure::failed(&error))?;
+    if records && file::append_run(folder, run).map_err(|error| Failure::failed(&error))? {
+        commit.report_fallback();
     }
     match common.json {
         true => compare::print_json(&judgement)?,
         false => print(&judgement.text(super::detail(arguments)))?,
     }
+    let needs_baseline =
+        *require_baseline || arguments.fail_on_inconclusive && judgement.has_lost_baseline();
     Ok(match judgement.decision {
         Outcome::Judged(decision) => super::exit(arguments, decision),
+        Outcome::NotCompared if needs_baseline => Exit::Inconclusive,
         Outcome::NotCompared | Outcome::Accepted => Exit::Done,
     })
 }

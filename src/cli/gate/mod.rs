@@ -3,6 +3,7 @@
 
 mod against;
 mod history;
+mod isr_cost;
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
@@ -31,7 +32,7 @@ use super::{share, signals};
 const EXIT_STATUS_HELP: &str = "\
 Exit status: 0 no regression was found; 1 a regression; 2 bad arguments, or results that cannot be
 compared; 3 a run is not valid, or nothing could be judged; 4 different environment or cluster;
-5 inconclusive, with --fail-on-inconclusive; 130 interrupted.
+5 inconclusive or not compared, with --fail-on-inconclusive or --require-baseline; 130 interrupted.
 
 A metric fails if its estimated regression exceeds the limit and is too large to be noise.
 --history measures the noise between runs, --baseline sees only the noise within each run, and
@@ -71,7 +72,7 @@ pub struct GateArguments {
           value_parser = percentile_parser(), ignore_case = true)]
     percentiles: Vec<&'static Percentile>,
     /// Exit with status 5 if a regression cannot be ruled out because of noise, a missing metric or
-    /// a changed load
+    /// a changed load, or because a changed workload or cluster leaves no run to compare with
     #[arg(long)]
     fail_on_inconclusive: bool,
     /// List every metric, and not only those that failed
@@ -143,11 +144,14 @@ fn judge_stored(arguments: &GateArguments, base: &Path, new: &Path) -> Result<Ju
             ));
         }
     }
+    if base.is_isr_cost() && new.is_isr_cost() {
+        return isr_cost::judge(arguments, &base, &new);
+    }
     let report = match (&base.results[..], &new.results[..]) {
         ([(_, base_result)], [(_, new_result)]) if !base.is_survey && !new.is_survey => {
             compare_stored(arguments, base_result, new_result)?
         }
-        _ => compare_surveys(arguments, &base, &new)?,
+        _ => compare_surveys(arguments, &base, &new, compare_stored)?,
     };
     Ok(gate::judge(report, limits(arguments)))
 }
@@ -179,11 +183,11 @@ fn compare_stored(
     base: &RunResult,
     new: &RunResult,
 ) -> Result<Report, Failure> {
-    let base = &upgrade::aligned(base, new);
-    let allowed = compare::allowed(base, new, &arguments.common.allow)?;
-    check_sound("BASE", base)?;
+    let (base, allowed) =
+        compare::paired(upgrade::aligned(base, new), new, &arguments.common.allow)?;
+    check_sound("BASE", &base)?;
     check_sound("NEW", new)?;
-    Ok(Report { allowed, ..done(report::compare(base, new, &options(arguments)))? })
+    Ok(Report { allowed, ..done(report::compare(&base, new, &options(arguments)))? })
 }
 
 /// Compares two surveys, pairing their results by workload name. If no new result has a cell
@@ -193,6 +197,7 @@ fn compare_surveys(
     arguments: &GateArguments,
     base: &Input,
     new: &Input,
+    compare_pair: fn(&GateArguments, &RunResult, &RunResult) -> Result<Report, Failure>,
 ) -> Result<Report, Failure> {
     let (mut reports, mut missing) = (Vec::new(), Vec::new());
     for (_, base) in &base.results {
@@ -202,7 +207,7 @@ fn compare_surveys(
             new.workload.name == *name && base.cells.iter().any(is_shared)
         });
         match twin {
-            Some(new) => reports.push(compare_stored(arguments, base, new).map_err(|failure| {
+            Some(new) => reports.push(compare_pair(arguments, base, new).map_err(|failure| {
                 Failure { message: format!("{name}: {}", failure.message), ..failure }
             })?),
             None => missing.extend(base.cells.iter().map(|cell| format!("{name}: {}", cell.name))),

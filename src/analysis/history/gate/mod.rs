@@ -1,6 +1,7 @@
 //! The regression gate against a history, which judges a run against each metric's accepted
 //! baseline (spec/measurement.md M23).
 
+mod not_compared;
 mod output;
 
 use serde::Serialize;
@@ -18,8 +19,10 @@ use crate::runtime::measure::histogram::Percentile;
 use super::baseline::{Rules, Sample, WINDOW};
 use super::entry::{EntryCell, Figure};
 use super::level::{Assessment, MetricGate};
+use super::matching::Matcher;
+use super::mismatch::Mismatch;
 use super::run::Run;
-use super::{environment, mismatch, text};
+use super::{environment, text};
 
 /// The significance level for a whole run, which is divided among its metrics. It is the
 /// conventional 1 %.
@@ -60,10 +63,25 @@ pub(crate) struct Judgement {
     runs: usize,
     pub(super) figures: Vec<Row>,
     notes: Vec<String>,
-    /// A description of what differs, if the history has runs of the workload but none that is
-    /// comparable.
-    #[serde(skip)]
-    pub(crate) warning: Option<String>,
+    /// What differs, if the history has runs but none that is comparable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mismatch: Option<Mismatch>,
+    /// A commit in the history that descends from this run's, which keeps the run out of baselines.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ancestor_of: Option<String>,
+}
+
+impl Judgement {
+    /// Describes what differs, if the history has runs but none that is comparable.
+    pub(crate) fn warning(&self) -> Option<String> {
+        self.mismatch.as_ref().map(Mismatch::description)
+    }
+
+    /// Returns whether a changed workload or cluster left no run to compare with. A first run, a
+    /// new machine and an upgrade of ackmark are not such changes.
+    pub(crate) fn has_lost_baseline(&self) -> bool {
+        self.mismatch.as_ref().is_some_and(|mismatch| !mismatch.expected)
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -121,40 +139,17 @@ type Earlier<'a> = [(&'a Run, &'a EntryCell)];
 
 /// Judges `run` against `history`, which must be sorted by time and must not contain `run`.
 pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgement {
-    let allows = |kind| options.allow.contains(&kind);
-    let are_twins = |earlier: &Run, one: &EntryCell, other: &EntryCell| {
-        one.name == other.name
-            && (one.settings == other.settings || allows(Kind::Workload) || run.continues(earlier))
-    };
-    let is_measured = |earlier: &Run, cell: &EntryCell| {
-        run.entry.cells.iter().any(|own| are_twins(earlier, own, cell))
-    };
-    let hosts = environment::hosts(&history.iter().chain([run]).collect::<Vec<_>>());
-    let host = |run: &Run| hosts.get(run.entry.machine.as_str()).copied();
-    let is_here = |earlier: &Run| {
-        earlier.entry.machine == run.entry.machine
-            || host(run).is_some() && host(earlier) == host(run)
-            || allows(Kind::Environment)
-    };
-    let comparable: Vec<_> = history
-        .iter()
-        .filter(|earlier| {
-            is_here(earlier) && earlier.entry.cells.iter().any(|cell| is_measured(earlier, cell))
-        })
-        .collect();
+    let matcher = Matcher::new(history, run, options.allow);
+    let comparable = matcher.comparable();
     let (mut planned, mut notes) = (Vec::new(), Vec::new());
+    notes.extend(run.rerun_note());
     for cell in &run.entry.cells {
-        let earlier: Vec<_> = comparable
-            .iter()
-            .filter_map(|run| {
-                Some((
-                    *run,
-                    run.entry.cells.iter().find(|candidate| are_twins(run, candidate, cell))?,
-                ))
-            })
-            .collect();
+        let earlier: Vec<_> =
+            comparable.iter().filter_map(|run| Some((*run, matcher.twin(run, cell)?))).collect();
         let Some((_, latest)) = earlier.last() else {
-            notes.push(format!("{}: no earlier run on {}", cell.name, run.place()));
+            if !comparable.is_empty() {
+                notes.push(format!("{}: not compared, since no earlier run has it", cell.name));
+            }
             continue;
         };
         let [before, after] = [*latest, cell]
@@ -180,7 +175,7 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         notes.extend(row.judged.reason.clone().filter(|reason| !notes.contains(reason)));
     }
     if let Some(latest) = comparable.last() {
-        let missing = latest.entry.cells.iter().filter(|cell| !is_measured(latest, cell));
+        let missing = latest.entry.cells.iter().filter(|cell| !matcher.is_measured(latest, cell));
         let judged = missing.map(|cell| Judged::missing(&cell.name, &options.limits));
         figures.extend(judged.map(|judged| Row { judged, change: None }));
         // Normally only a change of environment since the previous run is noted. A regression may
@@ -195,20 +190,10 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
             )
         }));
     }
-    let warning = match history.iter().rfind(|earlier| is_here(earlier)) {
-        _ if !comparable.is_empty() => None,
-        Some(latest) => Some(format!(
-            "this run shares no cell with the history: {}",
-            mismatch::between(latest, run)
-        )),
-        None => history.last().map(|latest| {
-            format!(
-                "the history has only runs of other machines or clusters, most recently {}",
-                latest.place()
-            )
-        }),
-    };
-    notes.extend(warning.clone());
+    let metrics =
+        |cell: &EntryCell| gated(cell, options).into_iter().map(|metric| metric.name).collect();
+    let mismatch = if comparable.is_empty() { Mismatch::of(&matcher, metrics) } else { None };
+    notes.extend(mismatch.as_ref().map(Mismatch::description));
     let decision = match (run.accepted, comparable.is_empty()) {
         (true, _) => Outcome::Accepted,
         (false, true) => Outcome::NotCompared,
@@ -216,8 +201,16 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
             Outcome::Judged(Decision::overall(figures.iter().map(|row| row.judged.decision)))
         }
     };
-    let (limits, workload) = (options.limits, run.entry.workload.clone());
-    Judgement { decision, limits, workload, runs: comparable.len(), figures, notes, warning }
+    Judgement {
+        decision,
+        limits: options.limits,
+        workload: run.entry.workload.clone(),
+        runs: comparable.len(),
+        figures,
+        notes,
+        mismatch,
+        ancestor_of: run.ancestor_of.clone().filter(|_| run.is_rerun()),
+    }
 }
 
 /// Returns the metrics of `cell` that are judged: the latencies that clients observe, the rate and

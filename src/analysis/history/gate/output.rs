@@ -6,7 +6,7 @@ use crate::analysis::compare::text as gate_text;
 use crate::analysis::report::document::{self, Block, Table, UNLIMITED};
 use crate::analysis::report::numbers;
 
-use super::{Change, Judgement, Outcome, Row};
+use super::{Change, Judgement, Outcome, Row, not_compared};
 
 /// The largest detectable regression that is printed exactly, as a fraction (1000 %). A larger one
 /// is printed as "over" this value.
@@ -26,6 +26,9 @@ impl Judgement {
             _ => {}
         }
         text.extend(self.notes.iter().map(|note| format!("  ! {note}\n")));
+        if self.decision == Outcome::NotCompared {
+            text.extend(self.mismatch.iter().map(|mismatch| not_compared::text(mismatch, detail)));
+        }
         text.extend(summary::undecided(self.figures.iter().filter_map(Row::doubt), detail));
         if detail == Detail::EveryMetric {
             text.extend(self.lines(Decision::Pass));
@@ -50,6 +53,9 @@ impl Judgement {
         let history = format!("the history of {}", self.workload);
         let plural = if self.runs == 1 { "" } else { "s" };
         match self.decision {
+            Outcome::NotCompared if self.mismatch.is_none() => {
+                format!("Result: NOT COMPARED. This is the first run in {history}.\n")
+            }
             Outcome::NotCompared => {
                 format!("Result: NOT COMPARED. No run in {history} is comparable with this one.\n")
             }

@@ -105,7 +105,12 @@ fn latest_runs(overview: &Overview<'_>, metric: &[usize]) -> Block {
             Some(&overview.trends[series].series.points[index])
         };
         let Some(run) = metric.iter().find_map(|&series| point_of(series)) else { continue };
-        let mut row = vec![Some(text::commit(&run.commit).to_owned())];
+        let is_rerun = metric.iter().any(|&series| {
+            let slots = &overview.timeline.slots_of[series];
+            overview.trends[series].reruns.iter().any(|&at| slots[at] == *slot)
+        });
+        let remark = if is_rerun { " (rerun)" } else { "" };
+        let mut row = vec![Some(format!("{}{remark}", text::commit(&run.commit)))];
         row.extend(metric.iter().map(|&series| {
             point_of(series).map(|point| text::value(&overview.trends[series].series, point.value))
         }));

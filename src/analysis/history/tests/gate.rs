@@ -274,34 +274,6 @@ fn an_acceptance_changes_no_later_decision_on_another_figure() {
 }
 
 #[test]
-fn a_history_without_a_shared_cell_says_what_differs() {
-    let warning = |change: fn(&mut Run)| {
-        let (mut history, mut changed) = (steady(1), run(1, 100.0));
-        history[0].workload_settings.insert("load.linger".to_owned(), "0s".to_owned());
-        changed.entry.cells[0].settings = "other".to_owned();
-        change(&mut changed);
-        let judgement = judged(&history, &changed);
-        assert_eq!(judgement.decision, Outcome::NotCompared);
-        assert!(judgement.text(EveryMetric).contains(judgement.warning.as_ref().unwrap()));
-        judgement.warning.unwrap()
-    };
-    for (said, expected) in [
-        (
-            warning(|run| run.workload_settings = [("load.linger".into(), "5ms".into())].into()),
-            "load.linger was 0s and is 5ms",
-        ),
-        (warning(|run| run.entry.cells[0].figures[3].value = 500.0), "was 2000/s and is 500/s"),
-        (warning(|run| run.entry.cells[0].name = "acks=1".to_owned()), "and are acks=1"),
-        (warning(|run| run.entry.machine = "other".to_owned()), "other machines"),
-    ] {
-        assert!(said.contains(expected), "{said}");
-    }
-    for history in [steady(0), steady(1)] {
-        assert_eq!(judged(&history, &run(1, 100.0)).warning, None);
-    }
-}
-
-#[test]
 fn an_upgrade_that_changes_the_load_begins_a_level_from_which_a_slowdown_is_caught() {
     let after = |earlier: usize, method: &str, levels: &[f64]| {
         let mut history = steady(earlier);

@@ -114,7 +114,7 @@ fn a_recorded_run_can_be_accepted_later_and_counts_once() {
     let (runs, _) = load_runs(&path(folder.path(), "nightly")).unwrap();
     assert_eq!(runs.iter().map(|run| run.accepted).collect::<Vec<_>>(), [false, true, false]);
     let mut again = run(1);
-    assert_eq!(runs_before(folder.path(), &mut again).unwrap().0.len(), 1);
+    assert_eq!(runs_before(folder.path(), &mut again, |_, _| None).unwrap().0.len(), 1);
     assert!(again.accepted);
 }
 
