@@ -12,6 +12,8 @@ use super::blocks::Endpoint;
 const OUTAGES_MIN: usize = 3;
 /// The text between the cost and the event in a metric's name.
 const SEPARATOR: &str = " when ";
+/// The time for which the load generator waits before it resends a rejected batch, in nanoseconds.
+const RETRY_BACKOFF_NS: f64 = 20e6;
 
 type Cost = fn(&Outage) -> Option<u64>;
 
@@ -44,6 +46,30 @@ impl OutageFigure {
 /// name.
 pub(crate) fn split_name(name: &str) -> Option<(&str, &str)> {
     name.split_once(SEPARATOR)
+}
+
+/// Returns whether the metric `name` is an outage cost that lasts until the clients resume. Such a
+/// cost jumps by one step of the retry backoff when a retry comes just too early.
+pub(crate) fn includes_backoff(name: &str) -> bool {
+    let Some((cost, _)) = split_name(name) else { return false };
+    COSTS.iter().any(|(own, endpoint, _)| *own == cost && *endpoint != Endpoint::Committed)
+}
+
+/// Widens `limit`, the largest allowed regression as a fraction, so that it applies to the baseline
+/// `base_ns` plus one step of the retry backoff.
+pub(crate) fn limit_with_backoff(limit: f64, base_ns: f64) -> f64 {
+    (1.0 + limit) * (1.0 + RETRY_BACKOFF_NS / base_ns) - 1.0
+}
+
+/// Returns the largest allowed regression of the metric `name` from the baseline `base`. It is
+/// `usual` unless the metric includes the retry backoff.
+pub(crate) fn limit(name: &str, base: Option<f64>, usual: f64) -> f64 {
+    match base {
+        Some(base_ns) if base_ns > 0.0 && includes_backoff(name) => {
+            limit_with_backoff(usual, base_ns)
+        }
+        _ => usual,
+    }
 }
 
 /// Returns the outage metrics of `cell`, with one block for each repeat. If there is only one

@@ -16,7 +16,6 @@ pub(crate) enum Detail {
 pub(crate) enum Doubt {
     ChangedLoad,
     StolenCpu,
-    ShortHistory,
     Noise,
     NotJudged,
 }
@@ -26,7 +25,6 @@ impl Doubt {
         match self {
             Doubt::ChangedLoad => "excused by a changed load",
             Doubt::StolenCpu => "slow while CPU time was stolen",
-            Doubt::ShortHistory => "slow in a history too short to decide",
             Doubt::Noise => "too noisy",
             Doubt::NotJudged => "not judged",
         }

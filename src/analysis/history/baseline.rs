@@ -4,9 +4,11 @@
 //! [`level`](super::level) names the data on which the empirically tuned thresholds were tuned.
 
 use crate::analysis::compare::interval::{CONFIDENCE, Estimate};
+use crate::analysis::compare::outages;
 use crate::analysis::statistics;
 
-use super::changes::median;
+use super::changes::{RUNS_MIN, median};
+use super::model::{MetricKind, Variance};
 use super::noise::NORMAL_PER_MEDIAN_DEVIATION;
 
 /// The number of recent runs from which the baseline and its noise are estimated. Thirty runs
@@ -28,29 +30,34 @@ const RESIDUAL_DEVIATIONS_MAX: f64 = 4.0;
 /// [`NOISE_RISE`] times as high. Both values were tuned empirically.
 const LATEST_RUNS: usize = 5;
 const NOISE_RISE: f64 = 3.0;
-/// The degrees of freedom given to [`Rules::assumed_noise`] and to a run's own standard error. A
-/// run of five repeats has four.
-const ASSUMED_FREEDOM: f64 = 4.0;
-/// The prior for the noise between runs is at least this multiple of the standard error within one
-/// run. The value was tuned empirically, and `make history-calibration` checks it.
-const ASSUMED_NOISE_PER_ERROR: f64 = 2.0;
+/// The degrees of freedom given to a run's own standard error. A run of five repeats has four.
+const ERROR_FREEDOM: f64 = 4.0;
 /// The lower limit of a standard error, as the logarithm of a ratio. It follows from the
 /// histograms' resolution.
 pub(super) const ERROR_MIN: f64 = 0.0005;
 
-/// The thresholds by which one metric is judged. Regressions and noise are natural logarithms of
-/// ratios.
+/// The thresholds by which one metric is judged.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rules {
-    /// The largest regression that passes.
-    pub(super) allowed: f64,
-    /// The prior for the run-to-run standard deviation. It is pooled with the observed noise, so
-    /// that a few runs that happen to agree do not fail the next.
-    pub(super) assumed_noise: f64,
+    pub(super) kind: MetricKind,
+    /// The largest regression that passes, as a fraction.
+    pub(super) limit: f64,
+    /// Whether one step of the retry backoff is allowed in addition to `limit`.
+    pub(super) includes_backoff: bool,
     /// A single slow run fails if its probability under the baseline's noise is below this value.
     pub(super) significance: f64,
-    /// Whether the metric is a high percentile, which a stall in a single repeat can multiply.
-    pub(super) is_tail: bool,
+}
+
+impl Rules {
+    /// Returns the largest regression from the cost `level` that passes, as the logarithm of a
+    /// ratio.
+    pub(super) fn allowed(&self, level: f64) -> f64 {
+        if self.includes_backoff {
+            outages::limit_with_backoff(self.limit, level.exp()).ln_1p()
+        } else {
+            self.limit.ln_1p()
+        }
+    }
 }
 
 /// One run's value of a metric.
@@ -83,10 +90,9 @@ pub(super) struct Baseline<'a> {
     earlier_residuals: Vec<f64>,
     /// The `Sample::cost` of the latest runs, including failed ones, among which a new run is
     /// ranked. Values from earlier baselines are shifted to the current one.
-    pub(super) ranked: Vec<f64>,
-    /// The variance between runs, and its degrees of freedom.
-    variance: f64,
-    freedom: f64,
+    ranked: Vec<f64>,
+    /// The variance that the runs show, without the prior.
+    observed: Variance,
 }
 
 impl<'a> Baseline<'a> {
@@ -101,15 +107,15 @@ impl<'a> Baseline<'a> {
         let residuals = self.residuals().chain(self.earlier_residuals.iter().copied());
         let distances: Vec<_> = residuals.map(f64::abs).collect();
         let deviation = NORMAL_PER_MEDIAN_DEVIATION * median(&distances);
-        let cap = (RESIDUAL_DEVIATIONS_MAX * deviation).max(2.0 * rules.allowed);
+        let cap = (RESIDUAL_DEVIATIONS_MAX * deviation).max(2.0 * rules.allowed(self.level));
         let squares: f64 = distances.iter().map(|distance| distance.min(cap).powi(2)).sum();
-        self.freedom = distances.len() as f64 - 1.0;
-        self.variance = squares / self.freedom.max(1.0);
+        let freedom = distances.len() as f64 - 1.0;
+        let of_window = squares / freedom.max(1.0);
         let latest = self.residuals().rev().take(LATEST_RUNS);
         let squares: f64 = latest.map(|residual| residual.abs().min(cap).powi(2)).sum();
-        if squares / LATEST_RUNS as f64 > NOISE_RISE * self.variance {
-            self.variance = squares / LATEST_RUNS as f64;
-        }
+        let of_latest = squares / LATEST_RUNS as f64;
+        let value = if of_latest > NOISE_RISE * of_window { of_latest } else { of_window };
+        self.observed = Variance { value, freedom };
     }
 
     /// Starts a new baseline from `runs`, which must not be empty, and keeps the residuals of the
@@ -149,13 +155,12 @@ impl<'a> Baseline<'a> {
     /// Returns the standard deviation of the metric's logarithm between runs, or `None` with only
     /// one run.
     pub(super) fn noise(&self) -> Option<f64> {
-        (self.freedom > 0.0).then(|| self.variance.sqrt())
+        (self.observed.freedom > 0.0).then(|| self.observed.value.sqrt())
     }
 
-    /// Returns whether the observed noise has at least as many degrees of freedom as the prior,
-    /// [`Rules::assumed_noise`].
+    /// Returns whether the observed noise has at least as many degrees of freedom as the prior.
     pub(super) fn knows_noise(&self) -> bool {
-        self.freedom >= ASSUMED_FREEDOM
+        self.observed.freedom >= self.observed.prior_freedom()
     }
 
     /// Returns the upper end of the 95 % confidence interval of the baseline's median, from order
@@ -174,25 +179,18 @@ impl<'a> Baseline<'a> {
     /// rises with the distance.
     pub(super) fn chance(&self, sample: &Sample<'_>, rules: &Rules) -> f64 {
         let excess = sample.cost - self.level;
-        let within = self.typical_error().max(sample.error.unwrap_or(0.0));
-        let assumed = rules.assumed_noise.max(ASSUMED_NOISE_PER_ERROR * within);
-        let freedom = self.freedom + ASSUMED_FREEDOM;
-        let variance = self.variance_with_prior(assumed, ASSUMED_FREEDOM);
-        let standard_error = self.standard_error(variance, sample);
+        let Variance { value, freedom } =
+            self.observed.with_prior(rules.kind, self.typical_error());
+        let standard_error = self.standard_error(value, sample);
         let estimate = Estimate { log: excess.abs(), standard_error, freedom };
         estimate.probability_above(0.0).max(self.fraction_reaching(excess, rules))
-    }
-
-    /// Pools the variance between runs with a prior `noise` that has `freedom` degrees of freedom.
-    pub(super) fn variance_with_prior(&self, noise: f64, freedom: f64) -> f64 {
-        (self.freedom * self.variance + freedom * noise.powi(2)) / (self.freedom + freedom)
     }
 
     /// Returns the values in `ranked`, with the longest streak of runs beyond the regression limit
     /// reduced to its first run. That streak may have been a regression that was fixed, rather than
     /// noise.
     fn ordinary_costs(&self, rules: &Rules) -> Vec<f64> {
-        let is_slow = |cost: &f64| cost - self.level > rules.allowed;
+        let is_slow = |cost: &f64| cost - self.level > rules.allowed(self.level);
         let mut series: Vec<_> = self.ranked.chunk_by(|a, b| is_slow(a) && is_slow(b)).collect();
         if let Some(longest) = series.iter_mut().max_by_key(|series| series.len()) {
             *longest = &longest[..1];
@@ -202,11 +200,16 @@ impl<'a> Baseline<'a> {
 
     /// Returns the fraction of the recent runs in `ranked` that lay about as far from the baseline
     /// as `excess` or further, on the same side, with a continuity correction.
+    ///
+    /// Among fewer than [`RUNS_MIN`] runs, a single such run is disregarded, because it says little
+    /// about how often the metric has spikes.
     fn fraction_reaching(&self, excess: f64, rules: &Rules) -> f64 {
-        let reach = rules.allowed + TIE_FRACTION * (excess.abs() - rules.allowed);
+        let allowed = rules.allowed(self.level);
+        let reach = allowed + TIE_FRACTION * (excess.abs() - allowed);
         let costs = self.ordinary_costs(rules).into_iter();
         let count = costs.filter(|cost| (cost - self.level) * excess.signum() >= reach).count();
-        (count as f64 - 0.5).max(0.0) / self.ranked.len() as f64
+        let correction = if self.ranked.len() < RUNS_MIN { 1.0 } else { 0.5 };
+        (count as f64 - correction).max(0.0) / self.ranked.len() as f64
     }
 
     /// Returns the effective sample size per run (0 to 1), given the lag-1 autocorrelation of the
@@ -223,15 +226,15 @@ impl<'a> Baseline<'a> {
 
     /// Returns whether `sample` excludes a regression beyond the limit, with 95 % confidence.
     pub(super) fn rules_out_regression(&self, sample: &Sample<'_>, rules: &Rules) -> bool {
-        let freedom = self.freedom + sample.error.map_or(0.0, |_| ASSUMED_FREEDOM);
-        let standard_error = self.standard_error(self.variance, sample);
+        let freedom = self.observed.freedom + sample.error.map_or(0.0, |_| ERROR_FREEDOM);
+        let standard_error = self.standard_error(self.observed.value, sample);
         let estimate = Estimate { log: sample.cost - self.level, standard_error, freedom };
-        freedom > 0.0 && estimate.probability_above(rules.allowed) > CONFIDENCE
+        freedom > 0.0 && estimate.probability_above(rules.allowed(self.level)) > CONFIDENCE
     }
 
     /// Returns the standard error of the difference between `sample` and the baseline, given the
-    /// `variance` between runs.
-    pub(super) fn standard_error(&self, variance: f64, sample: &Sample<'_>) -> f64 {
+    /// `variance` between runs. A run whose repeats scatter more than that has its own variance.
+    fn standard_error(&self, variance: f64, sample: &Sample<'_>) -> f64 {
         let runs = self.runs.len();
         let of_median = if runs > 2 { std::f64::consts::FRAC_PI_2 } else { 1.0 };
         let of_level = variance.max(self.typical_error().powi(2)) * of_median / runs as f64;
@@ -239,7 +242,7 @@ impl<'a> Baseline<'a> {
         (of_run + of_level).sqrt().max(ERROR_MIN)
     }
 
-    pub(super) fn typical_error(&self) -> f64 {
+    fn typical_error(&self) -> f64 {
         median(&self.runs.iter().map(|run| run.error.unwrap_or(0.0)).collect::<Vec<_>>())
     }
 }

@@ -9,8 +9,6 @@
 //! 2. The slowdown lasts, whatever the noise. This is also measured from the best baseline since
 //!    the last accepted change, which catches a gradual slowdown (a *creep*).
 //!
-//! While the history is short, the rules of [`young`] decide the first case.
-//!
 //! A slow run that had more CPU steal than the baseline's runs is *disturbed*. It counts only
 //! towards the second case and does not enter the noise estimate, unless the metric is already
 //! failing.
@@ -26,7 +24,6 @@ use crate::analysis::compare::steal::Rise;
 
 use super::baseline::{Baseline, ERROR_MIN, Recorded, Rules, Sample, WINDOW};
 use super::changes::SEGMENT_MIN;
-use super::young;
 
 /// A slowdown counts as lasting, and fails whatever the noise, if this many of the latest
 /// [`LASTING_WINDOW`] runs are worse than the baseline by more than the limit. Both values were
@@ -36,7 +33,7 @@ const LASTING_WINDOW: usize = 25;
 /// The CUSUM allowance, which each run subtracts from the accumulated evidence of a regression. A
 /// run's evidence is the negative logarithm of its p-value, which is 1 on average for an unchanged
 /// run. The value was tuned empirically.
-const CUSUM_ALLOWANCE: f64 = 1.4;
+const CUSUM_ALLOWANCE: f64 = 1.1;
 /// The fraction of the accumulated evidence of a regression (the CUSUM statistic) that is kept
 /// after a run that is not beyond the regression limit. A baseline of very few runs keeps none. The
 /// value was tuned empirically.
@@ -157,16 +154,7 @@ impl<'a> MetricGate<'a> {
     /// Returns whether the slow `sample`, together with the evidence `carried` over from earlier
     /// runs, is more than chance explains.
     fn is_significant(&self, sample: &Sample<'_>, carried: f64) -> bool {
-        let may_test =
-            self.is_failing() || young::knows_enough(&self.baseline, &self.pending, &self.rules);
-        sample.cost > young::gross_cost(&self.baseline, &self.pending, &self.rules, sample)
-            || (may_test && carried + self.evidence_of(sample) > self.threshold())
-    }
-
-    /// Returns whether `sample` is worse than the baseline by more than the limit, and by more than
-    /// the noise seen so far explains. The special rules for a short history are not applied.
-    pub(super) fn exceeds_noise(&self, sample: &Sample<'_>) -> bool {
-        self.side(sample) == Side::Slow && self.evidence_of(sample) > self.threshold()
+        carried + self.evidence_of(sample) > self.threshold()
     }
 
     /// Returns the smallest slowdown, as the logarithm of a ratio, that would fail a single run
@@ -176,7 +164,7 @@ impl<'a> MetricGate<'a> {
             let sample = Sample { cost: self.baseline.level + excess, ..*sample };
             self.is_significant(&sample, 0.0)
         };
-        let least = self.rules.allowed.max(ERROR_MIN);
+        let least = self.allowed().max(ERROR_MIN);
         (0..1_000).map(|step| least * 1.01_f64.powi(step)).find(fails).unwrap_or(f64::INFINITY)
     }
 
@@ -243,10 +231,14 @@ impl<'a> MetricGate<'a> {
             && Rise::between(sample.steal_percent, self.baseline.steal_percent()).is_some()
     }
 
+    fn allowed(&self) -> f64 {
+        self.rules.allowed(self.baseline.level)
+    }
+
     fn side(&self, sample: &Sample<'_>) -> Side {
         match sample.cost - self.baseline.level {
-            excess if excess > self.rules.allowed => Side::Slow,
-            excess if excess < -self.rules.allowed => Side::Fast,
+            excess if excess > self.allowed() => Side::Slow,
+            excess if excess < -self.allowed() => Side::Fast,
             _ => Side::Within,
         }
     }
@@ -279,7 +271,7 @@ impl<'a> MetricGate<'a> {
     /// Returns whether `sample` and nearly all the latest runs are slower than the cost `level` by
     /// more than the limit.
     fn lasts(&self, sample: &Sample<'_>, level: f64) -> bool {
-        let is_slow = |cost: f64| cost - level > self.rules.allowed;
+        let is_slow = |cost: f64| cost - level > self.rules.allowed(level);
         let before = self.costs.iter().rev().take(LASTING_WINDOW - 1);
         is_slow(sample.cost) && 1 + before.filter(|cost| is_slow(**cost)).count() >= LASTING_RUNS
     }
@@ -326,7 +318,7 @@ impl<'a> MetricGate<'a> {
     /// Starts a new baseline from `sample` and the pending runs that are within half the limit of
     /// it.
     pub(super) fn accept(&mut self, sample: Sample<'a>) {
-        let reach = self.rules.allowed / 2.0;
+        let reach = self.allowed() / 2.0;
         self.pending.retain(|run| (run.sample.cost - sample.cost).abs() <= reach);
         self.pending.push(Recorded { sample, has_failed: false });
         self.best = None;

@@ -18,6 +18,7 @@ pub(crate) mod gate;
 mod level;
 mod machines;
 mod mismatch;
+mod model;
 mod names;
 mod noise;
 pub mod page;
@@ -28,7 +29,6 @@ pub mod text;
 mod timeline;
 mod titles;
 pub(crate) mod trend;
-mod young;
 
 #[cfg(test)]
 mod tests;

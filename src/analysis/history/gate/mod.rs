@@ -18,16 +18,10 @@ use crate::runtime::measure::histogram::Percentile;
 use super::baseline::{Rules, Sample, WINDOW};
 use super::entry::{EntryCell, Figure};
 use super::level::{Assessment, MetricGate};
+use super::model::{self, MetricKind};
 use super::run::Run;
 use super::{environment, mismatch, text};
 
-/// The significance level for a whole run, which is divided among its metrics. It is the
-/// conventional 1 %.
-const SIGNIFICANCE: f64 = 0.01;
-/// The relative run-to-run noise that is assumed while a history is short: first for a median or a
-/// rate, then for a tail percentile or an outage. The values were tuned on data that was not kept,
-/// and `make history-calibration` checks them.
-const ASSUMED_NOISE: (f64, f64) = (0.05, 0.15);
 /// The number of repeats that is assumed for history lines that do not record theirs.
 const ASSUMED_REPEATS: usize = 5;
 
@@ -95,9 +89,6 @@ struct Change {
     /// changed the load.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     excused: bool,
-    /// Whether the run is slower than the noise seen so far explains.
-    #[serde(skip)]
-    exceeds_noise: bool,
     /// The CPU steal of the baseline and of this run, if the rise may explain why the run is slow.
     #[serde(skip_serializing_if = "Option::is_none")]
     steal: Option<Rise>,
@@ -107,11 +98,10 @@ struct Change {
 struct GatedMetric {
     name: String,
     limit: f64,
-    assumed_noise: f64,
-    is_tail: bool,
+    kind: MetricKind,
     /// Whether this is a consumer latency that was measured together with acknowledgement
     /// latencies. Both kinds mostly vary together, so this metric adds few false alarms and is not
-    /// counted when [`SIGNIFICANCE`] is divided among the metrics.
+    /// counted when the significance level is divided among the metrics.
     shares_noise: bool,
 }
 
@@ -169,7 +159,7 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         .flat_map(|(_, gated, _)| gated)
         .filter(|metric| !metric.shares_noise)
         .count();
-    let significance = SIGNIFICANCE / count.max(1) as f64;
+    let significance = model::significance(count);
     let mut figures: Vec<Row> = Vec::new();
     for (cell, gated, earlier) in &planned {
         let row = |figure: &GatedMetric| row((run, cell), figure, earlier, significance, options);
@@ -231,8 +221,7 @@ fn gated(cell: &EntryCell, options: &Options<'_>) -> Vec<GatedMetric> {
     let of_load = latencies.chain([Metric::Rate]).map(|metric| GatedMetric {
         name: metric.name(),
         limit: options.limits.of(metric),
-        assumed_noise: if metric.is_tail() { ASSUMED_NOISE.1 } else { ASSUMED_NOISE.0 },
-        is_tail: metric.is_tail(),
+        kind: if metric.is_tail() { MetricKind::FewEvents } else { MetricKind::Median },
         shares_noise: matches!(metric, Metric::Latency(Endpoint::Consumed, _))
             && has(&Endpoint::Acknowledged),
     });
@@ -241,8 +230,7 @@ fn gated(cell: &EntryCell, options: &Options<'_>) -> Vec<GatedMetric> {
     let of_outages = of_outages.map(|figure| GatedMetric {
         name: figure.name.clone(),
         limit: options.limits.max_regression,
-        assumed_noise: ASSUMED_NOISE.1,
-        is_tail: false,
+        kind: if figure.interval.is_some() { MetricKind::Outage } else { MetricKind::FewEvents },
         shares_noise: false,
     });
     of_load.chain(of_outages).collect()
@@ -257,9 +245,9 @@ fn row(
 ) -> Row {
     let (name, limit) = (gated.name.clone(), gated.limit);
     let mut level = MetricGate::new(Rules {
-        allowed: limit.max(options.same_within).ln_1p(),
-        assumed_noise: gated.assumed_noise,
-        is_tail: gated.is_tail,
+        kind: gated.kind,
+        limit: limit.max(options.same_within),
+        includes_backoff: outages::includes_backoff(&name),
         significance,
     });
     let baseline_run = replay(&mut level, &name, earlier);
@@ -278,16 +266,16 @@ fn row(
         };
     };
     let base = value(figure, assessment.level);
+    let limit = outages::limit(&name, Some(base), limit);
     let excuse = baseline_run.and_then(|before| run.excuse(cell, figure, before));
     let has_load_changed = excuse.is_some();
     let excused = excuse.as_ref().is_some_and(|excuse| covers(excuse, figure, &assessment));
-    let exceeds_noise = assessment.steal.is_none() && level.exceeds_noise(&sample);
     let (decision, reason) = match excuse {
         Some(excuse) if excused => (
             Decision::Inconclusive,
             Some(format!("{}, so this run starts a new baseline", excuse.description())),
         ),
-        Some(excuse) if assessment.decision == Decision::Regression || exceeds_noise => {
+        Some(excuse) if assessment.decision == Decision::Regression => {
             (Decision::Regression, Some(excuse.exceeded(base, figure.bigger_is_better)))
         }
         _ => {
@@ -306,7 +294,6 @@ fn row(
         detectable: level.detectable(&sample).exp_m1(),
         accepted: excused || (run.accepted && (has_load_changed || level.is_change(&sample))),
         excused,
-        exceeds_noise,
     });
     Row {
         judged: Judged { cell: cell.name.clone(), figure: name, limit, decision, reason },

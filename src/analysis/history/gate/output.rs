@@ -31,7 +31,6 @@ impl Judgement {
             text.extend(self.lines(Decision::Pass));
             text.extend(self.noisy_metrics());
             text.extend(self.disturbed_metrics());
-            text.extend(self.doubted(Doubt::ShortHistory).map(Row::line));
             text.extend(self.doubted(Doubt::ChangedLoad).map(Row::line));
             text.extend(self.lines(Decision::NotJudged));
         }
@@ -125,7 +124,6 @@ impl Row {
             (Decision::NotJudged, _) | (_, None) => Doubt::NotJudged,
             (_, Some(change)) if change.excused => Doubt::ChangedLoad,
             (_, Some(change)) if change.steal.is_some() => Doubt::StolenCpu,
-            (_, Some(change)) if change.exceeds_noise => Doubt::ShortHistory,
             _ => Doubt::Noise,
         };
         let change = self.change.as_ref().map(|change| summary::Change {

@@ -5,10 +5,12 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use rand_distr::{Distribution, StandardNormal, StudentT};
 
+use super::model::rules;
 use crate::analysis::compare::gate::Decision;
-use crate::analysis::history::baseline::{Rules, Sample};
+use crate::analysis::history::baseline::Sample;
 use crate::analysis::history::changes::analyse;
 use crate::analysis::history::level::MetricGate;
+use crate::analysis::history::model::MetricKind;
 
 const RUNS: usize = 120;
 const HISTORIES: usize = 40;
@@ -212,9 +214,7 @@ fn an_episode_is_found_in_a_long_history() {
 /// Returns whether each run fails a regression gate that judges this metric as one of ten.
 fn failures(costs: &[f64]) -> Vec<bool> {
     let commits: Vec<_> = (0..costs.len()).map(|run| run.to_string()).collect();
-    let rules =
-        Rules { is_tail: false, allowed: 1.1_f64.ln(), assumed_noise: 0.05, significance: 0.001 };
-    let mut level = MetricGate::new(rules);
+    let mut level = MetricGate::new(rules(MetricKind::Median));
     let mut failed = Vec::new();
     for (&cost, commit) in costs.iter().zip(&commits) {
         let sample = Sample { cost, error: None, steal_percent: None, commit };

@@ -4,12 +4,12 @@ mod exports;
 mod files;
 mod gate;
 mod machines;
+mod model;
 mod page;
 mod properties;
 mod steal;
 mod trends;
 mod upgrade;
-mod young;
 
 use crate::analysis::history::entry::{Entry, EntryCell, Figure, HISTORY_VERSION};
 

@@ -3,9 +3,11 @@
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
+use super::model::rules;
 use crate::analysis::compare::gate::Decision::{Inconclusive, Pass, Regression};
 use crate::analysis::history::baseline::{Rules, Sample};
 use crate::analysis::history::level::{LASTING_RUNS, MetricGate};
+use crate::analysis::history::model::MetricKind;
 
 const HISTORIES: u64 = 300;
 
@@ -18,10 +20,10 @@ fn sample(cost: f64, random: &mut ChaCha8Rng) -> Sample<'static> {
 /// bimodality, and in which a few runs are accepted as intended changes. Returns the gate, its
 /// baseline's level and its allowed regression, the last two as logarithms.
 fn after_any_history(random: &mut ChaCha8Rng) -> (MetricGate<'static>, f64, f64) {
-    let allowed = random.random_range(0.03..0.3);
+    let allowed: f64 = random.random_range(0.03..0.3);
     let significance = 0.01 / random.random_range(1.0..40.0);
-    let mut gate =
-        MetricGate::new(Rules { is_tail: false, allowed, assumed_noise: 0.05, significance });
+    let limit = allowed.exp_m1();
+    let mut gate = MetricGate::new(Rules { limit, significance, ..rules(MetricKind::Median) });
     for _ in 0..random.random_range(1..6) {
         let [level, drift, noise, gap] = [0.7, 0.01, 0.4, 1.5].map(|most: f64| {
             if random.random_bool(0.5) { random.random_range(-most..most) } else { 0.0 }
@@ -76,12 +78,7 @@ fn a_slower_run_never_gets_a_better_outcome() {
 
 #[test]
 fn better_runs_replace_a_short_and_noisy_level() {
-    let mut level = MetricGate::new(Rules {
-        is_tail: false,
-        allowed: 1.1_f64.ln(),
-        assumed_noise: 0.05,
-        significance: 0.0033,
-    });
+    let mut level = MetricGate::new(rules(MetricKind::Median));
     let failed = [477, 650, 449, 350, 374, 313, 311, 321, 308, 310, 620].into_iter().filter(|us| {
         let sample =
             Sample { cost: f64::from(*us).ln(), error: None, steal_percent: None, commit: "" };
