@@ -20,6 +20,7 @@ mod level;
 mod machines;
 pub(crate) mod matching;
 mod mismatch;
+mod model;
 mod names;
 mod noise;
 pub mod page;
@@ -31,7 +32,6 @@ pub mod text;
 mod timeline;
 mod titles;
 pub(crate) mod trend;
-mod young;
 
 #[cfg(test)]
 mod tests;
