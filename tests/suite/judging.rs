@@ -20,7 +20,7 @@ fn ackmark(arguments: &[&str]) -> Output {
         .expect("the program starts")
 }
 
-fn status(arguments: &[&str], expected: i32) -> (String, String) {
+pub(crate) fn status(arguments: &[&str], expected: i32) -> (String, String) {
     let output = ackmark(arguments);
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let (out, err) = (text(&output.stdout), text(&output.stderr));
@@ -56,18 +56,18 @@ fn slower(stored: &Latency, factor: f64) -> Latency {
     latency(&histogram)
 }
 
-struct Files(tempfile::TempDir);
+pub(crate) struct Files(tempfile::TempDir);
 
 impl Files {
-    fn new() -> Files {
+    pub(crate) fn new() -> Files {
         Files(tempfile::tempdir().expect("a temporary folder"))
     }
 
-    fn path(&self, name: &str) -> String {
+    pub(crate) fn path(&self, name: &str) -> String {
         self.0.path().join(name).to_str().expect("a plain path").to_owned()
     }
 
-    fn store(&self, name: &str, result: &RunResult) -> String {
+    pub(crate) fn store(&self, name: &str, result: &RunResult) -> String {
         let path = self.path(name);
         fs::write(&path, serde_json::to_string(result).expect("plain data")).expect("writable");
         path

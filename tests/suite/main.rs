@@ -20,6 +20,7 @@ mod first_run;
 mod full_disk;
 mod golden;
 mod group_input;
+mod histories;
 mod hosts;
 mod html;
 mod idempotence;

@@ -1,4 +1,6 @@
 mod coverage;
+mod isr_cost;
+mod pairing;
 mod replication;
 mod reports;
 mod systems;

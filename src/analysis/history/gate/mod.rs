@@ -13,7 +13,7 @@ use crate::analysis::compare::interval::Estimate;
 use crate::analysis::compare::row::Metric;
 use crate::analysis::compare::steal::Rise;
 use crate::analysis::compare::upgrade::Excuse;
-use crate::analysis::compare::{method, outages};
+use crate::analysis::compare::{adapted, method, outages};
 use crate::runtime::measure::histogram::Percentile;
 
 use super::baseline::{Rules, Sample, WINDOW};
@@ -86,6 +86,19 @@ pub(super) struct Row {
     change: Option<Change>,
 }
 
+impl Row {
+    fn not_judged(cell: &EntryCell, metric: &GatedMetric, reason: String) -> Row {
+        let judged = Judged {
+            cell: cell.name.clone(),
+            figure: metric.name.clone(),
+            limit: metric.limit,
+            decision: Decision::NotJudged,
+            reason: Some(reason),
+        };
+        Row { judged, change: None }
+    }
+}
+
 #[derive(Debug, Serialize)]
 struct Change {
     unit: String,
@@ -121,6 +134,9 @@ struct GatedMetric {
     /// latencies. Both kinds mostly vary together, so this metric adds few false alarms and is not
     /// counted when the significance level is divided among the metrics.
     shares_noise: bool,
+    /// Whether this is a time that a run measures only once. One slow sync can multiply such a
+    /// time, so it gets the same allowance as a metric that includes the retry backoff.
+    is_single_time: bool,
 }
 
 /// The earlier runs of one cell (combination of a workload's settings), oldest first, each with
@@ -136,18 +152,18 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
     for cell in &run.entry.cells {
         let earlier: Vec<_> =
             comparable.iter().filter_map(|run| Some((*run, matcher.twin(run, cell)?))).collect();
-        let Some((_, latest)) = earlier.last() else {
+        let Some(&(latest_run, latest)) = earlier.last() else {
             if !comparable.is_empty() {
                 notes.push(format!("{}: not compared, since no earlier run has it", cell.name));
             }
             continue;
         };
-        let [before, after] = [*latest, cell]
+        let [before, after] = [latest, cell]
             .map(|cell| cell.method.as_deref().unwrap_or(method::original(&cell.name)));
         if before != after {
             notes.push(format!("change of method in {}: {before} -> {after}", cell.name));
         }
-        planned.push((cell, gated(latest, options), earlier));
+        planned.push((cell, gated(latest_run, latest, options), earlier));
     }
     let count = planned
         .iter()
@@ -157,15 +173,21 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
     let significance = model::significance(count);
     let mut figures: Vec<Row> = Vec::new();
     for (cell, gated, earlier) in &planned {
-        let row = |figure: &GatedMetric| row((run, cell), figure, earlier, significance, options);
-        figures.extend(gated.iter().map(row));
+        for metric in gated {
+            let mut earlier = earlier.clone();
+            earlier.retain(|&before| matcher.compares(&metric.name, cell, before));
+            figures.push(match earlier.is_empty() {
+                true => Row::not_judged(cell, metric, adapted::REASON.to_owned()),
+                false => row((run, cell), metric, &earlier, significance, options),
+            });
+        }
     }
     for row in figures.iter().filter(|row| row.change.as_ref().is_some_and(|change| change.excused))
     {
         notes.extend(row.judged.reason.clone().filter(|reason| !notes.contains(reason)));
     }
     if let Some(latest) = comparable.last() {
-        let missing = latest.entry.cells.iter().filter(|cell| !matcher.is_measured(latest, cell));
+        let missing = latest.entry.cells.iter().filter(|cell| matcher.misses(latest, cell));
         let judged = missing.map(|cell| Judged::missing(&cell.name, &options.limits));
         figures.extend(judged.map(|judged| Row { judged, change: None }));
         // Normally only a change of environment since the previous run is noted. A regression may
@@ -180,8 +202,9 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
             )
         }));
     }
-    let metrics =
-        |cell: &EntryCell| gated(cell, options).into_iter().map(|metric| metric.name).collect();
+    let metrics = |cell: &EntryCell| {
+        gated(run, cell, options).into_iter().map(|metric| metric.name).collect()
+    };
     let mismatch = if comparable.is_empty() { Mismatch::of(&matcher, metrics) } else { None };
     notes.extend(mismatch.as_ref().map(Mismatch::description));
     let decision = match (run.accepted, comparable.is_empty()) {
@@ -204,8 +227,18 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
 }
 
 /// Returns the metrics of `cell` that are judged: the latencies that clients observe, the rate and
-/// the costs of outages.
-fn gated(cell: &EntryCell, options: &Options<'_>) -> Vec<GatedMetric> {
+/// the costs of outages. For a cell of single values, `run` names them.
+fn gated(run: &Run, cell: &EntryCell, options: &Options<'_>) -> Vec<GatedMetric> {
+    if let Some(names) = run.single_values.get(&cell.name) {
+        let single = |figure: &Figure| GatedMetric {
+            name: figure.name.clone(),
+            limit: options.limits.max_regression,
+            kind: MetricKind::FewEvents,
+            shares_noise: false,
+            is_single_time: !figure.bigger_is_better,
+        };
+        return names.iter().filter_map(|name| find(cell, name)).map(single).collect();
+    }
     let has = |endpoint: &Endpoint| find(cell, &format!("{} p50", endpoint.name())).is_some();
     let endpoints = [Endpoint::Acknowledged, Endpoint::Consumed, Endpoint::Paused];
     let latencies = endpoints.into_iter().filter(has).flat_map(|endpoint| {
@@ -217,6 +250,7 @@ fn gated(cell: &EntryCell, options: &Options<'_>) -> Vec<GatedMetric> {
         kind: if metric.is_tail() { MetricKind::FewEvents } else { MetricKind::Median },
         shares_noise: matches!(metric, Metric::Latency(Endpoint::Consumed, _))
             && has(&Endpoint::Acknowledged),
+        is_single_time: false,
     });
     let of_outages =
         cell.figures.iter().filter(|figure| outages::split_name(&figure.name).is_some());
@@ -225,6 +259,7 @@ fn gated(cell: &EntryCell, options: &Options<'_>) -> Vec<GatedMetric> {
         limit: options.limits.max_regression,
         kind: if figure.interval.is_some() { MetricKind::Outage } else { MetricKind::FewEvents },
         shares_noise: false,
+        is_single_time: false,
     });
     of_load.chain(of_outages).collect()
 }
@@ -240,7 +275,7 @@ fn row(
     let mut level = MetricGate::new(Rules {
         kind: gated.kind,
         limit: limit.max(options.same_within),
-        includes_backoff: outages::includes_backoff(&name),
+        includes_backoff: gated.is_single_time || outages::includes_backoff(&name),
         significance,
     });
     let baseline_run = replay(&mut level, &name, earlier);
@@ -251,15 +286,14 @@ fn row(
     });
     let Some((figure, sample, assessment)) = assessed else {
         let side = if figure.is_some() { "earlier runs have" } else { "this run has" };
-        let reason = Some(format!("{side} too few samples; raise load.duration or load.repeats"));
-        let (cell, decision) = (cell.name.clone(), Decision::NotJudged);
-        return Row {
-            judged: Judged { cell, figure: name, limit, decision, reason },
-            change: None,
-        };
+        let reason = format!("{side} too few samples; raise load.duration or load.repeats");
+        return Row::not_judged(cell, gated, reason);
     };
     let base = value(figure, assessment.level);
-    let limit = outages::limit(&name, Some(base), limit);
+    let limit = match gated.is_single_time {
+        true => outages::limit_with_backoff(limit, base),
+        false => outages::limit(&name, Some(base), limit),
+    };
     let excuse = baseline_run.and_then(|before| run.excuse(cell, figure, before));
     let has_load_changed = excuse.is_some();
     let excused = excuse.as_ref().is_some_and(|excuse| covers(excuse, figure, &assessment));

@@ -61,6 +61,21 @@ fn a_byte_that_is_no_text_damages_its_own_line_only() {
 }
 
 #[test]
+fn joined_copies_of_a_history_count_each_run_once() {
+    let folder = tempfile::tempdir().unwrap();
+    // The two runs differ only in their id.
+    let twin = Entry { run_id: "twin".to_owned(), ..entry(0, 100.0) };
+    for entry in [&entry(0, 100.0), &twin] {
+        append(folder.path(), entry).unwrap();
+    }
+    let file = path(folder.path(), "nightly");
+    let copy = format!("\u{feff}{}", fs::read_to_string(&file).unwrap());
+    fs::write(&file, copy.repeat(3)).unwrap();
+    let history = load(&file).unwrap();
+    assert_eq!((history.entries, history.complaints), (vec![entry(0, 100.0), twin], Vec::new()));
+}
+
+#[test]
 fn no_file_is_an_empty_history() {
     let folder = tempfile::tempdir().unwrap();
     assert!(load(&path(folder.path(), "none")).unwrap().entries.is_empty());

@@ -1,12 +1,17 @@
 mod benchmark;
+mod blame;
 mod changes;
 mod exports;
 mod files;
 mod gate;
+mod isr_cost;
+mod joining;
 mod machines;
+mod mismatch;
 mod model;
 mod page;
 mod properties;
+mod reruns;
 mod steal;
 mod trends;
 mod upgrade;
