@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use super::gate::judged;
 use super::mismatch::{described, set};
 use crate::analysis::compare::gate::Decision::{self, Inconclusive, NotJudged, Pass, Regression};
+use crate::analysis::history::entry::Figure;
 use crate::analysis::history::export::Format;
 use crate::analysis::history::gate::Outcome;
 use crate::analysis::history::run::Run;
@@ -19,7 +20,7 @@ fn outages(index: usize, p50_us: f64, user_settings: &[(&str, &str)]) -> Run {
     run.entry.workload = "isr-cost".to_owned();
     let cell = &mut run.entry.cells[0];
     cell.name = "isr-cost-outages-fsync: acks=all fsync".to_owned();
-    cell.figures[1].name = WAIT.to_owned();
+    cell.figures.push(Figure { name: WAIT.to_owned(), ..cell.figures[0].clone() });
     set(&mut run, "load.warmup", "30ms");
     let chosen = user_settings.iter().map(|&(key, value)| (key.to_owned(), value.to_owned()));
     run.add_user_settings(&chosen.collect());
