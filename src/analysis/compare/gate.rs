@@ -9,6 +9,7 @@ use serde::Serialize;
 use super::upgrade::{LOAD_CHANGED, is_excuse};
 use crate::analysis::results::schema::{RunResult, Status};
 
+use super::outages;
 use super::report::Report;
 use super::row::{Metric, ONE_SEARCH, Row};
 use super::verdict::Verdict;
@@ -116,7 +117,7 @@ pub fn judge(report: Report, limits: Limits) -> Judgement {
 }
 
 fn judge_row(cell: &str, row: &Row, limits: &Limits, paired: bool) -> Judged {
-    let limit = limits.of(row.metric);
+    let limit = outages::limit(&row.name, row.base, limits.of(row.metric));
     let (decision, reason) = decide(row, limit, paired);
     Judged { cell: cell.to_owned(), figure: row.name.clone(), limit, decision, reason }
 }

@@ -44,8 +44,8 @@ pub(super) struct Rules {
     pub(super) limit: f64,
     /// Whether one step of the retry backoff is allowed in addition to `limit`.
     pub(super) includes_backoff: bool,
-    /// A single slow run fails if its probability under the baseline's noise is below this value.
-    pub(super) significance: f64,
+    /// The number of metrics among which the job's significance level is divided.
+    pub(super) metrics: usize,
 }
 
 impl Rules {
@@ -163,6 +163,11 @@ impl<'a> Baseline<'a> {
         self.observed.freedom >= self.observed.prior_freedom()
     }
 
+    /// Returns whether the history has too few runs to show how often the metric has spikes.
+    pub(super) fn is_short(&self) -> bool {
+        self.ranked.len() < RUNS_MIN
+    }
+
     /// Returns the upper end of the 95 % confidence interval of the baseline's median, from order
     /// statistics, or `None` if there are too few runs.
     pub(super) fn upper_bound(&self) -> Option<f64> {
@@ -201,14 +206,13 @@ impl<'a> Baseline<'a> {
     /// Returns the fraction of the recent runs in `ranked` that lay about as far from the baseline
     /// as `excess` or further, on the same side, with a continuity correction.
     ///
-    /// Among fewer than [`RUNS_MIN`] runs, a single such run is disregarded, because it says little
-    /// about how often the metric has spikes.
+    /// In a short history, a single such run is disregarded.
     fn fraction_reaching(&self, excess: f64, rules: &Rules) -> f64 {
         let allowed = rules.allowed(self.level);
         let reach = allowed + TIE_FRACTION * (excess.abs() - allowed);
         let costs = self.ordinary_costs(rules).into_iter();
         let count = costs.filter(|cost| (cost - self.level) * excess.signum() >= reach).count();
-        let correction = if self.ranked.len() < RUNS_MIN { 1.0 } else { 0.5 };
+        let correction = if self.is_short() { 1.0 } else { 0.5 };
         (count as f64 - correction).max(0.0) / self.ranked.len() as f64
     }
 

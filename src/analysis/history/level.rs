@@ -24,6 +24,7 @@ use crate::analysis::compare::steal::Rise;
 
 use super::baseline::{Baseline, ERROR_MIN, Recorded, Rules, Sample, WINDOW};
 use super::changes::SEGMENT_MIN;
+use super::model;
 
 /// A slowdown counts as lasting, and fails whatever the noise, if this many of the latest
 /// [`LASTING_WINDOW`] runs are worse than the baseline by more than the limit. Both values were
@@ -33,7 +34,7 @@ const LASTING_WINDOW: usize = 25;
 /// The CUSUM allowance, which each run subtracts from the accumulated evidence of a regression. A
 /// run's evidence is the negative logarithm of its p-value, which is 1 on average for an unchanged
 /// run. The value was tuned empirically.
-const CUSUM_ALLOWANCE: f64 = 1.1;
+const CUSUM_ALLOWANCE: f64 = 1.4;
 /// The fraction of the accumulated evidence of a regression (the CUSUM statistic) that is kept
 /// after a run that is not beyond the regression limit. A baseline of very few runs keeps none. The
 /// value was tuned empirically.
@@ -252,7 +253,7 @@ impl<'a> MetricGate<'a> {
     /// Returns the amount of evidence (the negative logarithm of a p-value) above which a run
     /// fails.
     fn threshold(&self) -> f64 {
-        -self.rules.significance.ln()
+        -model::significance(self.rules.metrics, self.baseline.is_short()).ln()
     }
 
     fn evidence_of(&self, sample: &Sample<'_>) -> f64 {

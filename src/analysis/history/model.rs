@@ -12,8 +12,9 @@
 
 /// The significance level for a whole job, which is the conventional 1 %.
 const JOB_SIGNIFICANCE: f64 = 0.01;
-/// The fewest metrics among which [`JOB_SIGNIFICANCE`] is divided. Real noise has heavier tails
-/// than the model, so a job with few metrics must not test each of them more loosely.
+/// The fewest metrics among which [`JOB_SIGNIFICANCE`] is divided in a short history. Real noise
+/// has heavier tails than the model, and a short history cannot show them, so a job with few
+/// metrics must not test each of them more loosely.
 const METRICS_MIN: usize = 25;
 /// The prior's degrees of freedom in a history of one run. The history outweighs the prior from
 /// its eighth run on.
@@ -66,6 +67,7 @@ impl Variance {
 }
 
 /// Returns the significance level of each metric in a job that has `metrics` metrics.
-pub(super) fn significance(metrics: usize) -> f64 {
-    JOB_SIGNIFICANCE / metrics.max(METRICS_MIN) as f64
+pub(super) fn significance(metrics: usize, is_history_short: bool) -> f64 {
+    let fewest = if is_history_short { METRICS_MIN } else { 1 };
+    JOB_SIGNIFICANCE / metrics.max(fewest) as f64
 }

@@ -1,3 +1,4 @@
+mod backoff;
 mod coverage;
 mod replication;
 mod reports;

@@ -18,7 +18,7 @@ use crate::runtime::measure::histogram::Percentile;
 use super::baseline::{Rules, Sample, WINDOW};
 use super::entry::{EntryCell, Figure};
 use super::level::{Assessment, MetricGate};
-use super::model::{self, MetricKind};
+use super::model::MetricKind;
 use super::run::Run;
 use super::{environment, mismatch, text};
 
@@ -159,10 +159,9 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         .flat_map(|(_, gated, _)| gated)
         .filter(|metric| !metric.shares_noise)
         .count();
-    let significance = model::significance(count);
     let mut figures: Vec<Row> = Vec::new();
     for (cell, gated, earlier) in &planned {
-        let row = |figure: &GatedMetric| row((run, cell), figure, earlier, significance, options);
+        let row = |figure: &GatedMetric| row((run, cell), figure, earlier, count, options);
         figures.extend(gated.iter().map(row));
     }
     for row in figures.iter().filter(|row| row.change.as_ref().is_some_and(|change| change.excused))
@@ -240,7 +239,7 @@ fn row(
     (run, cell): (&Run, &EntryCell),
     gated: &GatedMetric,
     earlier: &Earlier<'_>,
-    significance: f64,
+    metrics: usize,
     options: &Options<'_>,
 ) -> Row {
     let (name, limit) = (gated.name.clone(), gated.limit);
@@ -248,7 +247,7 @@ fn row(
         kind: gated.kind,
         limit: limit.max(options.same_within),
         includes_backoff: outages::includes_backoff(&name),
-        significance,
+        metrics,
     });
     let baseline_run = replay(&mut level, &name, earlier);
     let figure = find(cell, &name);

@@ -7,7 +7,7 @@ use super::model::rules;
 use crate::analysis::compare::gate::Decision::{self, Inconclusive, Pass, Regression};
 use crate::analysis::compare::gate::Limits;
 use crate::analysis::compare::summary::Detail::{EveryMetric, FailedMetrics};
-use crate::analysis::history::baseline::Sample;
+use crate::analysis::history::baseline::{Rules, Sample};
 use crate::analysis::history::gate::{Judgement, Options, Outcome, judge};
 use crate::analysis::history::level::MetricGate;
 use crate::analysis::history::model::MetricKind;
@@ -117,7 +117,7 @@ fn noise_rarely_fails_a_job_and_a_slowdown_of_a_quarter_fails_twice() {
         let (mut false_alarms, mut caught) = (0, 0);
         for _ in 0..100 {
             let mut noise = noise(deviation, 0.0, &mut random);
-            let mut level = MetricGate::new(rules(MetricKind::Median));
+            let mut level = MetricGate::new(Rules { metrics: 4, ..rules(MetricKind::Median) });
             let failed: Vec<_> = commits
                 .iter()
                 .enumerate()
@@ -166,8 +166,8 @@ fn a_familiar_slow_mode_fails_only_if_it_lasts() {
     assert_eq!(early, [Regression, Pass, Pass, Inconclusive, Pass, Inconclusive]);
     assert_eq!(jobs(&mut history.clone(), &[100.0; 10])[5..], [Pass; 5]);
     assert_eq!(jobs(&mut history.clone(), &[300.0]), [Regression]);
-    let lasting = jobs(&mut history, &[140.0; 10]);
-    assert_eq!((lasting[0], lasting[9]), (Inconclusive, Regression));
+    let lasting = jobs(&mut history, &[140.0; 8]);
+    assert_eq!((lasting[0], lasting[7]), (Inconclusive, Regression));
 }
 
 #[test]

@@ -21,7 +21,7 @@ type Draw = fn(&mut ChaCha8Rng) -> Sample<'static>;
 
 /// Returns the rules for one of ten metrics, with a limit of 10 %.
 pub(super) fn rules(kind: MetricKind) -> Rules {
-    Rules { kind, limit: 0.1, includes_backoff: false, significance: significance(10) }
+    Rules { kind, limit: 0.1, includes_backoff: false, metrics: 10 }
 }
 
 fn sample(cost: f64, error: Option<f64>) -> Sample<'static> {
@@ -111,10 +111,10 @@ fn a_short_history_fails_slowed_runs_and_passes_unchanged_ones() {
         ("7 % of noise", Median, |random| repeats(0.06, 0.08, random), 2.0, 0.2, 90.0),
         ("15 % of noise", Median, |random| repeats(0.13, 0.15, random), 3.0, 3.0, 90.0),
         ("heavy tails", Median, heavy_tails, 3.0, 3.0, 90.0),
-        ("a tail, 22 % of noise", FewEvents, |random| repeats(0.15, 0.35, random), 5.0, 0.2, 90.0),
+        ("a tail, 22 % of noise", FewEvents, |random| repeats(0.15, 0.35, random), 5.0, 0.2, 80.0),
         ("outages, 10 % of noise", Outage, |random| repeats(0.05, 0.2, random), 3.0, 0.2, 90.0),
-        ("five scattered outages", Outage, outages, 5.0, 0.2, 80.0),
-        ("three outages with strays", Outage, outages_with_strays, 5.0, 0.2, 70.0),
+        ("five scattered outages", Outage, outages, 5.0, 0.2, 90.0),
+        ("three outages with strays", Outage, outages_with_strays, 5.0, 0.2, 60.0),
     ];
     let mut missed = Vec::new();
     for (name, kind, draw, factor, false_max, caught_min) in cases {
@@ -137,16 +137,18 @@ fn the_pooled_variance_is_the_documented_one() {
 }
 
 #[test]
-fn a_job_with_few_metrics_tests_them_no_more_loosely_than_a_job_with_25() {
-    for (metrics, expected) in [(0, 0.0004), (1, 0.0004), (25, 0.0004), (100, 0.0001)] {
-        assert!((significance(metrics) - expected).abs() < 1e-12, "{metrics}");
+fn a_short_history_tests_few_metrics_no_more_loosely_than_25() {
+    for (metrics, is_short, expected) in
+        [(1, true, 0.0004), (100, true, 0.0001), (0, false, 0.01), (4, false, 0.0025)]
+    {
+        assert!((significance(metrics, is_short) - expected).abs() < 1e-12, "{metrics}");
     }
 }
 
 #[test]
 fn a_quiet_history_fails_ever_smaller_slowdowns() {
     for (runs, spared, failed) in
-        [(1, 135.0, 145.0), (2, 130.0, 140.0), (10, 117.0, 124.0), (30, 110.5, 113.0)]
+        [(1, 135.0, 145.0), (2, 130.0, 140.0), (9, 120.0, 125.0), (10, 113.0, 117.0)]
     {
         assert_eq!(jobs(&mut steady(runs), &[spared]), [Inconclusive], "{runs}");
         assert_eq!(jobs(&mut steady(runs), &[failed]), [Regression], "{runs}");

@@ -21,9 +21,9 @@ fn sample(cost: f64, random: &mut ChaCha8Rng) -> Sample<'static> {
 /// baseline's level and its allowed regression, the last two as logarithms.
 fn after_any_history(random: &mut ChaCha8Rng) -> (MetricGate<'static>, f64, f64) {
     let allowed: f64 = random.random_range(0.03..0.3);
-    let significance = 0.01 / random.random_range(1.0..40.0);
+    let metrics = random.random_range(1..40);
     let limit = allowed.exp_m1();
-    let mut gate = MetricGate::new(Rules { limit, significance, ..rules(MetricKind::Median) });
+    let mut gate = MetricGate::new(Rules { limit, metrics, ..rules(MetricKind::Median) });
     for _ in 0..random.random_range(1..6) {
         let [level, drift, noise, gap] = [0.7, 0.01, 0.4, 1.5].map(|most: f64| {
             if random.random_bool(0.5) { random.random_range(-most..most) } else { 0.0 }
@@ -78,7 +78,7 @@ fn a_slower_run_never_gets_a_better_outcome() {
 
 #[test]
 fn better_runs_replace_a_short_and_noisy_level() {
-    let mut level = MetricGate::new(rules(MetricKind::Median));
+    let mut level = MetricGate::new(Rules { metrics: 3, ..rules(MetricKind::Median) });
     let failed = [477, 650, 449, 350, 374, 313, 311, 321, 308, 310, 620].into_iter().filter(|us| {
         let sample =
             Sample { cost: f64::from(*us).ln(), error: None, steal_percent: None, commit: "" };
