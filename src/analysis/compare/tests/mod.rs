@@ -1,3 +1,4 @@
+mod backoff;
 mod coverage;
 mod isr_cost;
 mod pairing;

@@ -21,7 +21,7 @@ use super::entry::{EntryCell, Figure};
 use super::level::{Assessment, MetricGate};
 use super::matching::Matcher;
 use super::mismatch::Mismatch;
-use super::model::{self, MetricKind};
+use super::model::MetricKind;
 use super::run::Run;
 use super::{environment, text};
 
@@ -170,7 +170,6 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         .flat_map(|(_, gated, _)| gated)
         .filter(|metric| !metric.shares_noise)
         .count();
-    let significance = model::significance(count);
     let mut figures: Vec<Row> = Vec::new();
     for (cell, gated, earlier) in &planned {
         for metric in gated {
@@ -178,7 +177,7 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
             earlier.retain(|&before| matcher.compares(&metric.name, cell, before));
             figures.push(match earlier.is_empty() {
                 true => Row::not_judged(cell, metric, adapted::REASON.to_owned()),
-                false => row((run, cell), metric, &earlier, significance, options),
+                false => row((run, cell), metric, &earlier, count, options),
             });
         }
     }
@@ -268,7 +267,7 @@ fn row(
     (run, cell): (&Run, &EntryCell),
     gated: &GatedMetric,
     earlier: &Earlier<'_>,
-    significance: f64,
+    metrics: usize,
     options: &Options<'_>,
 ) -> Row {
     let (name, limit) = (gated.name.clone(), gated.limit);
@@ -276,7 +275,7 @@ fn row(
         kind: gated.kind,
         limit: limit.max(options.same_within),
         includes_backoff: gated.is_single_time || outages::includes_backoff(&name),
-        significance,
+        metrics,
     });
     let baseline_run = replay(&mut level, &name, earlier);
     let figure = find(cell, &name);
