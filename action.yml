@@ -3,7 +3,7 @@ description: Run a replication benchmark, fail on a regression, and keep a histo
 
 inputs:
   workload:
-    description: The workload to run, as the name of a shipped workload or the path of a workload file
+    description: The workload to run, as the name of a shipped workload or the path of a workload file; isr-events runs four workloads, and isr-cost runs `ackmark isr-cost`
     default: ci
   set:
     description: Overrides of workload keys, one KEY=VALUE per line; in a job matrix, name=NAME gives each job its own history
@@ -38,7 +38,7 @@ inputs:
 
 outputs:
   verdict:
-    description: The regression gate's verdict, which is no-regression, regression, inconclusive (fails only with --fail-on-inconclusive), accepted or not-compared
+    description: The regression gate's verdict, which is no-regression, regression, inconclusive, accepted or not-compared; of several workloads, the worst. Inconclusive and not-compared fail the job only with --fail-on-inconclusive or --require-baseline
     value: ${{ steps.judge.outputs.verdict }}
   directory:
     description: The directory that contains the result, summary.md, report.html, trend.html and the exports
@@ -89,7 +89,6 @@ runs:
       run: '"$GITHUB_ACTION_PATH/scripts/action/judge.sh"'
       env:
         WORK: ${{ steps.install.outputs.work }}
-        RESULT: ${{ steps.measure.outputs.result }}
         BRANCH: ${{ inputs.history-branch }}
         AGAINST: ${{ inputs.against }}
         DATA: ${{ inputs.data }}
@@ -101,7 +100,6 @@ runs:
       run: '"$GITHUB_ACTION_PATH/scripts/action/record.sh"'
       env:
         WORK: ${{ steps.install.outputs.work }}
-        RESULT: ${{ steps.measure.outputs.result }}
         BRANCH: ${{ inputs.history-branch }}
         RECORD: ${{ inputs.record }}
         ACCEPT: ${{ inputs.accept }}

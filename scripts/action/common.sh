@@ -93,6 +93,9 @@ fetch_history() {
         refuse "history-branch = $BRANCH: must be a new branch or contain an ackmark history"
 }
 
+# Prints the name of a result's workload, which is also the name of its history.
+workload_of() { basename "$(dirname "$1")"; }
+
 # GITHUB_SHA, unless it is a commit id and the job checked out another.
 measured_commit() {
     if [[ ! $GITHUB_SHA =~ ^[0-9a-f]{40,}$ ]] || ! checkout_git rev-parse --quiet --verify HEAD; then

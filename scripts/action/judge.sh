@@ -1,35 +1,82 @@
 #!/usr/bin/env bash
-# Judges the run against its history, or two builds against each other, and writes the summary.
+# Judges each result against its history, or two builds against each other, and writes the summary.
 set -euo pipefail
 # shellcheck source=scripts/action/common.sh
 source "$(dirname "$0")/common.sh"
 
-read -ra flags <<< "${GATE_FLAGS//$'\n'/ }"
-[[ -z $ALLOW ]] || flags+=(--allow "$ALLOW")
+# The verdicts with the regression gate's exit status, from best to worst. The job gets the worst.
+declare -A SEVERITY=([0:no-regression]=1 [0:accepted]=2 [0:not-compared]=3 [0:inconclusive]=4
+    [5:not-compared]=5 [5:inconclusive]=6 [1:regression]=7)
+ERROR_SEVERITY=8
+
+# Prints the workload of the result with this index. `ackmark workloads` begins each of several
+# workloads with a comment line, and lists them in the order of their results.
+print_workload() {
+    if ((${#results[@]} == 1)); then
+        cat "$WORK/out/workload.toml"
+    else
+        awk -v wanted="$1" '/^# ==> / { count++ } count == wanted + 1' "$WORK/out/workload.toml"
+    fi
+}
+
+# Runs the regression gate for the result with this index.
+run_gate() {
+    local flags
+    read -ra flags <<< "${GATE_FLAGS//$'\n'/ }"
+    [[ -z $ALLOW ]] || flags+=(--allow "$ALLOW")
+    if [[ $AGAINST ]]; then
+        print_workload "$1" > "$WORK/workload.toml"
+        flags+=("$WORK/workload.toml" --against "$AGAINST" --data "$DATA" --out "$WORK/out")
+    else
+        flags+=("${results[$1]}" --history "$WORK/history" --commit "$(measured_commit)")
+        if accepts; then flags+=(--accept); fi
+    fi
+    ackmark gate "${flags[@]}" &> "$WORK/gate.log"
+}
+
+# Judges the result with this index, and sets `status`, `verdict` and `title`.
+judge() {
+    local outcome
+    status=0
+    run_gate "$1" || status=$?
+    # The outcome is the last line of the text, and the top-level decision of --json.
+    outcome=$(sed -nE 's/^(gate: |  "decision": ")//p' "$WORK/gate.log")
+    case $status:${outcome,,} in
+    [05]:not?compared*) verdict=not-compared ;;
+    0:inconclusive* | 5:*) verdict=inconclusive ;;
+    0:accepted*) verdict=accepted ;;
+    0:*) verdict=no-regression ;;
+    1:*) verdict=regression ;;
+    *) verdict=error ;;
+    esac
+    title=${verdict/-/ }
+    [[ $outcome != "INCONCLUSIVE for "* ]] || title=${outcome,,}
+}
+
+mapfile -d '' results < "$WORK/results"
 fetch_history
-if [[ $AGAINST ]]; then
-    flags+=("$WORK/out/workload.toml" --against "$AGAINST" --data "$DATA" --out "$WORK/out")
+job_severity=0 names="" overview="" details=""
+for index in "${!results[@]}"; do
+    name=$(workload_of "${results[index]}")
+    judge "$index"
+    cat "$WORK/gate.log" >> "$WORK/out/gate.txt"
+    names+=${names:+, }$name
+    overview+="$name: $title"$'\n'
+    details+=$'\n'"==> $name <=="$'\n'$(< "$WORK/gate.log")$'\n'
+    [[ $verdict != not-compared ]] || echo "::warning::ackmark found no comparable run of $name in $BRANCH"
+    severity=${SEVERITY[$status:$verdict]:-$ERROR_SEVERITY}
+    if ((severity > job_severity)); then
+        job_severity=$severity job_status=$status job_verdict=$verdict
+    fi
+done
+
+if ((${#results[@]} == 1)); then
+    summarise "ackmark: $title" "$WORK/out/gate.txt"
 else
-    flags+=("$RESULT" --history "$WORK/history" --commit "$(measured_commit)")
-    if accepts; then flags+=(--accept); fi
+    # The verdicts come first, because a long summary is cut at its end.
+    printf '%s' "$overview$details" > "$WORK/verdicts.txt"
+    summarise "ackmark: ${job_verdict/-/ }" "$WORK/verdicts.txt"
 fi
-log=$WORK/out/gate.txt
-status=0
-ackmark gate "${flags[@]}" &> "$log" || status=$?
-# The outcome is the last line of the text, and the top-level decision of --json.
-outcome=$(sed -nE 's/^(gate: |  "decision": ")//p' "$log")
-case $status:${outcome,,} in
-0:inconclusive* | 5:*) verdict=inconclusive ;;
-0:not?compared*) verdict=not-compared ;;
-0:accepted*) verdict=accepted ;;
-0:*) verdict=no-regression ;;
-1:*) verdict=regression ;;
-*) verdict=error ;;
-esac
-title=${verdict/-/ }
-[[ $outcome != "INCONCLUSIVE for "* ]] || title=${outcome,,}
-summarise "ackmark: $title" "$log"
-summarise "Measurements of $(basename "$(dirname "$RESULT")")" "$WORK/out/report.txt" folded
-[[ $verdict != error ]] || exit "$status"
-[[ $verdict != not-compared ]] || echo "::warning::ackmark found no comparable run in $BRANCH"
-printf 'verdict=%s\nstatus=%s\n' "$verdict" "$status" >> "$GITHUB_OUTPUT"
+summarise "Measurements of $names" "$WORK/out/report.txt" folded
+[[ $job_verdict != error ]] || exit "$job_status"
+printf 'verdict=%s\nstatus=%s\n' "$job_verdict" "$job_status" >> "$GITHUB_OUTPUT"

@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
-# Writes the trend page and the exports, and pushes the run to the history branch.
+# Writes the trend page and the exports, and pushes all results to the history branch in one commit.
 set -euo pipefail
 # shellcheck source=scripts/action/common.sh
 source "$(dirname "$0")/common.sh"
+# shellcheck source=scripts/action/join.sh
+source "$(dirname "$0")/join.sh"
 
 commit=$(measured_commit)
 case $RECORD in
@@ -24,18 +26,34 @@ auto)
 *) refuse "record = $RECORD: must be auto, true or false" ;;
 esac
 
-name=$(basename "$(dirname "$RESULT")")
-out=$WORK/out
-run=("$RESULT" --history "$WORK/history" --commit "$commit" ${ALLOW:+--allow "$ALLOW"})
-exports=(--export csv="$out/history.csv" --export prometheus="$out/ackmark.prom"
-    --export github-smaller="$out/latency.json" --export github-bigger="$out/rate.json"
-    --export bencher="$out/bencher.json")
+# The file of each export format.
+declare -A exports=([csv]=history.csv [prometheus]=ackmark.prom [github-smaller]=latency.json
+    [github-bigger]=rate.json [bencher]=bencher.json)
 # The input `program` may name an earlier release.
 if [[ $(ackmark trend --help) == *bencher-v1* ]]; then
-    exports+=(--export bencher-v1="$out/bencher-v1.json")
+    exports[bencher-v1]=bencher-v1.json
 else
     echo "ackmark: this version of the program cannot write bencher-v1.json"
 fi
+
+# Adds a result to WORK/history, and writes its workload's trend page and exports to WORK/trends/NAME.
+add_to_history() {
+    local name folder format
+    name=$(workload_of "$1")
+    folder=$WORK/trends/$name
+    local run=("$1" --history "$WORK/history" --commit "$commit" ${ALLOW:+--allow "$ALLOW"})
+    local outputs=(--html "$folder/trend.html")
+    for format in "${!exports[@]}"; do
+        outputs+=(--export "$format=$folder/${exports[$format]}")
+    done
+    mkdir -p "$folder"
+    if accepts; then ackmark gate "${run[@]}" --accept > /dev/null; fi
+    ackmark trend "${run[@]}" "${outputs[@]}"
+    cp "$folder/trend.html" "$WORK/history/$name.html"
+    cp "$folder/history.csv" "$WORK/history/$name.csv"
+}
+
+mapfile -d '' results < "$WORK/results"
 # A push is rejected when another job wins the race. One job wins each time, and a matrix has at
 # most 256.
 for ((attempt = 1; attempt <= 300; attempt++)); do
@@ -45,15 +63,22 @@ for ((attempt = 1; attempt <= 300; attempt++)); do
         hint="if permission was denied, grant the job 'contents: write' or set 'record: false'"
         fail_with_git "cannot push to $BRANCH, for the reason above; $hint"
     fi
-    if accepts; then ackmark gate "${run[@]}" --accept > /dev/null; fi
-    ackmark trend "${run[@]}" --html "$out/trend.html" "${exports[@]}"
+    # The first result is added last, so that its exports remain if `set` gave all the same name.
+    for ((index = ${#results[@]} - 1; index >= 0; index--)); do
+        add_to_history "${results[index]}"
+    done
+    folders=("$WORK"/trends/*)
+    for file in trend.html "${exports[@]}"; do
+        join_files "${folders[@]/%//$file}" > "$WORK/out/$file"
+    done
+    ((${#folders[@]} == ${#results[@]})) ||
+        echo "::warning::the workloads share one name, so the JSON and Prometheus exports have only the first"
     [[ $RECORD == true ]] || exit 0
 
-    cp "$out/trend.html" "$WORK/history/$name.html"
-    cp "$out/history.csv" "$WORK/history/$name.csv"
+    names="${folders[*]##*/}"
     history_git add --all --force
     tree=$(history_git write-tree)
-    recorded=$(history_git commit-tree ${tip:+-p "$tip"} -m "Record $name at $commit" "$tree")
+    recorded=$(history_git commit-tree ${tip:+-p "$tip"} -m "Record ${names// /, } at $commit" "$tree")
     if history_git push --quiet origin "$recorded:refs/heads/$BRANCH" 2> "$WORK/push.log"; then exit 0; fi
     rejected_on=$tip
     # Spreads out the jobs that lost together.

@@ -1,6 +1,6 @@
 //! The steps of `action.yml`, run as GitHub runs them, in a clone of a local bare repository.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,9 +8,31 @@ use std::process::Command;
 
 use ackmark::results::schema::RunResult;
 use saphyr::{LoadableYamlNode as _, Yaml};
+use serde_json::{Value, json};
 
 use crate::installed::{ACKMARK, replaying, script};
 use crate::judging::scaled;
+
+/// The workloads that the name `isr-events` stands for.
+const EVENTS: [&str; 4] = [
+    "isr-events-1-followers",
+    "isr-events-2-partitions",
+    "isr-events-3-failover",
+    "isr-events-4-distance",
+];
+
+/// Returns the path and the content of the file of `result`, as a new run of the workload `name`.
+fn stored(name: &str, result: &RunResult) -> (String, Value) {
+    let mut result = RunResult { run_id: uuid::Uuid::new_v4().to_string(), ..result.clone() };
+    name.clone_into(&mut result.workload.name);
+    (format!("{name}/now/result.json"), serde_json::to_value(result).unwrap())
+}
+
+fn with_five_brokers() -> RunResult {
+    let mut result = scaled(1.0, 0.002);
+    result.workload.cluster.insert("brokers".to_owned(), 5.into());
+    result
+}
 
 struct Repository {
     folder: tempfile::TempDir,
@@ -35,6 +57,10 @@ impl Job {
     fn ends(self, status: i32, verdict: &str) -> Job {
         assert_eq!((self.status, self.verdict.as_str()), (status, verdict), "{}", self.log);
         self
+    }
+
+    fn file(&self, name: &str) -> String {
+        fs::read_to_string(self.directory.join(name)).unwrap()
     }
 }
 
@@ -119,6 +145,35 @@ impl Repository {
         let result = RunResult { run_id: uuid::Uuid::new_v4().to_string(), ..result.clone() };
         let program = replaying(self.folder.path(), &result);
         self.run(event, &[&[("program", program.to_str().unwrap())], inputs].concat())
+    }
+
+    /// A job whose program stores `files`, given by their paths below `--out`, instead of measuring.
+    /// The program keeps its arguments in the file `arguments`.
+    fn replay_files(&self, files: &[(String, Value)], inputs: &[(&str, &str)]) -> Job {
+        self.sh("rm -rf ../measured");
+        for (name, content) in files {
+            let file = self.path("measured").join(name);
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, content.to_string()).unwrap();
+        }
+        let body = format!(
+            r#"[[ $1 == run || $1 == isr-cost ]] || exec '{ACKMARK}' "$@"
+            echo "$@" > ../arguments
+            cp -r ../measured "${{!#}}""#
+        );
+        script(&self.path("stand-in"), &body);
+        self.run("push", &[&[("program", "../stand-in")], inputs].concat())
+    }
+
+    /// A job of `isr-events`, whose workloads have these results.
+    fn replay_events(&self, results: [&RunResult; 4], inputs: &[(&str, &str)]) -> Job {
+        let files: Vec<_> =
+            EVENTS.into_iter().zip(results).map(|(name, result)| stored(name, result)).collect();
+        self.replay_files(&files, &[&[("workload", "isr-events")], inputs].concat())
+    }
+
+    fn recorded_runs(&self, workload: &str) -> usize {
+        self.sh(&format!("git -C ../origin show ackmark-history:{workload}.jsonl")).lines().count()
     }
 
     fn run(&self, event: &str, inputs: &[(&str, &str)]) -> Job {
@@ -346,4 +401,118 @@ fn the_checkout_only_tells_how_to_reach_origin() {
     repository.replay("push", &result, &[]).ends(0, "not-compared");
     repository.replay("push", &result, &[]).ends(0, "no-regression");
     assert_eq!((repository.commits().as_str(), files()), ("2", before));
+}
+
+#[test]
+fn each_workload_of_a_set_is_judged_and_recorded_and_the_worst_verdict_counts() {
+    let repository = Repository::new();
+    let (base, slow, other) = (&scaled(1.0, 0.002), &scaled(3.0, 0.002), &with_five_brokers());
+    repository.replay_events([base; 4], &[]).ends(0, "not-compared");
+    let job = repository.replay_events([base, base, slow, other], &[]).ends(1, "regression");
+    let opening = "### ackmark: regression\n\n    isr-events-1-followers: no regression\n";
+    assert!(job.summary.starts_with(opening), "{job:?}");
+    assert!(job.summary.contains("isr-events-3-failover: regression\n"), "{job:?}");
+    assert!(job.summary.contains("isr-events-4-distance: not compared\n"), "{job:?}");
+    repository.replay_events([base, base, slow, base], &[("accept", "true")]).ends(0, "accepted");
+    repository.replay_events([base, base, slow, base], &[]).ends(0, "no-regression");
+    assert_eq!(EVENTS.map(|name| repository.recorded_runs(name)), [4; 4]);
+    assert_eq!(repository.commits(), "4");
+}
+
+#[test]
+fn the_pages_and_exports_of_a_set_have_every_workload() {
+    let repository = Repository::new();
+    let job = repository.replay_events([&scaled(1.0, 0.002); 4], &[]).ends(0, "not-compared");
+    for file in ["latency.json", "rate.json", "bencher.json", "bencher-v1.json"] {
+        let export = serde_json::from_str::<Value>(&job.file(file)).unwrap().to_string();
+        let counts = EVENTS.map(|name| export.matches(name).count());
+        assert!(counts[0] > 0 && counts == [counts[0]; 4], "{file}: {export}");
+    }
+    for file in ["report.html", "trend.html", "history.csv", "ackmark.prom"] {
+        assert!(EVENTS.iter().all(|name| job.file(file).contains(name)), "{file}");
+    }
+    assert_eq!(job.file("history.csv").matches("started_at").count(), 1);
+    let page = job.file("trend.html");
+    assert_eq!(["<main", "<h1", "</html>"].map(|tag| page.matches(tag).count()), [1, 4, 1]);
+    let ids: Vec<_> = page.split(" id=\"").skip(1).map(|rest| rest.split('"').next()).collect();
+    assert_eq!(ids.iter().collect::<BTreeSet<_>>().len(), ids.len(), "{ids:?}");
+
+    // Prometheus requires one group of lines for each metric.
+    let export = job.file("ackmark.prom");
+    let mut metrics: Vec<_> =
+        export.lines().filter_map(|line| Some(line.split_once('{')?.0)).collect();
+    metrics.dedup();
+    assert_eq!(metrics.len(), export.matches("# TYPE").count(), "{export}");
+    assert_eq!(metrics.len(), metrics.iter().collect::<BTreeSet<_>>().len(), "{export}");
+}
+
+#[test]
+fn each_workload_of_a_set_is_compared_with_the_other_build() {
+    let repository = Repository::new();
+    repository.replay_events([&scaled(1.0, 0.002); 4], &[]).ends(0, "not-compared");
+    // This regression gate names the workloads in its file, and fails the last of the set.
+    let body = r#"[ "$1" = gate ] || exec ../stand-in "$@"
+        grep '^name = ' "$2" | paste -s >> ../compared
+        ! grep -q '^name = .*distance' "$2""#;
+    script(&repository.path("builds"), body);
+    let inputs = [("program", "../builds"), ("workload", "isr-events"), ("against", "other")];
+    repository.run("pull_request", &inputs).ends(1, "regression");
+    let expected = EVENTS.map(|name| format!("name = \"{name}\"")).join("\n");
+    assert_eq!(repository.sh("cat ../compared"), expected);
+}
+
+#[test]
+fn a_run_that_must_be_compared_but_is_not_fails_the_job_and_is_recorded() {
+    let repository = Repository::new();
+    let (base, changed) = (scaled(1.0, 0.002), with_five_brokers());
+    let required = [("gate-flags", "--require-baseline --json")];
+    repository.replay_events([&base; 4], &required).ends(5, "not-compared");
+    let strict = [("gate-flags", "--fail-on-inconclusive")];
+    repository.replay_events([&base, &changed, &base, &base], &strict).ends(5, "not-compared");
+    assert_eq!(EVENTS.map(|name| repository.recorded_runs(name)), [2; 4]);
+}
+
+/// Returns the files of an `isr-cost` run whose one workload is `factor` times as slow as usual.
+fn isr_cost(factor: f64) -> [(String, Value); 2] {
+    let mut result = scaled(factor, 0.002);
+    "kip966".clone_into(&mut result.cells[0].factors.hwm_gate);
+    "controller".clone_into(&mut result.cells[0].factors.isr_wait);
+    let record = json!({
+        "isr_cost_version": 1,
+        "started_at": result.started_at,
+        "modes": ["page-cache"],
+        "costs": [],
+        "waits": [],
+        "left_out": {"paused_events": 0, "irregular_events": 0, "paused_slices": 0},
+        "plan": {
+            "replication_factor": 3, "min_isr": 2, "outage_ms": 200, "lag_limit_ms": 80,
+            "period_ms": 400, "time_scale": 1, "null_test": false, "settings": {},
+        },
+        "notes": [],
+        "results": ["../../isr-cost-part/now"],
+    });
+    [("isr-cost/now/isr-cost.json".to_owned(), record), stored("isr-cost-part", &result)]
+}
+
+#[test]
+fn isr_cost_is_run_as_a_command_and_has_one_history() {
+    let repository = Repository::new();
+    let arguments = || repository.sh("cat ../arguments");
+    let inputs = [("workload", "isr-cost"), ("data", "a disk"), ("set", "commit_delay=5ms")];
+    repository.replay_files(&isr_cost(1.0), &inputs).ends(0, "not-compared");
+    assert!(arguments().starts_with("isr-cost a disk --set=commit_delay=5ms --out "));
+    repository.replay_files(&isr_cost(1.0), &inputs).ends(0, "no-regression");
+    repository.replay_files(&isr_cost(3.0), &inputs).ends(1, "regression");
+    let files = repository.sh("git -C ../origin ls-tree --name-only ackmark-history");
+    assert_eq!(files, "isr-cost.csv\nisr-cost.html\nisr-cost.jsonl");
+
+    for other in ["bootstrap", "against"] {
+        let job = repository.replay_files(&[], &[inputs[0], (other, "unused")]).ends(2, "");
+        assert!(job.log.contains("remove bootstrap and against"), "{job:?}");
+    }
+    // A workload file of that name is still run as a workload.
+    fs::copy("fixtures/workloads/ci.toml", repository.path("checkout/isr-cost")).unwrap();
+    let files = [stored("ci", &scaled(1.0, 0.002))];
+    repository.replay_files(&files, &inputs[..1]).ends(0, "not-compared");
+    assert!(arguments().starts_with("run --data . isr-cost "));
 }
