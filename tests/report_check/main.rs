@@ -114,7 +114,7 @@ fn two_hundred_cells_render_in_time_and_in_silence() {
 const OVERLAPS: &str = "(() => { const bad = []; \
     document.querySelectorAll('details').forEach(e => e.open = true); \
     for (const plot of document.querySelectorAll('.plot')) { \
-      for (const kind of ['.x', '.y', '.flag']) { \
+      for (const kind of ['.x text', '.y text', '.flag']) { \
         const boxes = [...plot.querySelectorAll(kind)].map(e => [e.textContent, e.getBoundingClientRect()]); \
         boxes.forEach(([a, p], i) => boxes.slice(i + 1).forEach(([b, q]) => { \
           if (p.left < q.right && q.left < p.right && p.top < q.bottom && q.top < p.bottom) \
@@ -166,6 +166,38 @@ fn text_stands_out_in_light_and_dark() {
         papers.push(page.evaluate("getComputedStyle(document.body).backgroundColor"));
     }
     assert_ne!(papers[0], papers[1], "dark is another colour");
+}
+
+/// The part of Jenkins's default content security policy that affects a page without scripts.
+const JENKINS_POLICY: &str =
+    r#"<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'self'">"#;
+
+/// The lines and bars that are not painted, and the labels that lie outside the page or on the title
+/// of their x axis.
+const UNREADABLE: &str = "(() => { const bad = []; \
+    document.querySelectorAll('details').forEach(e => e.open = true); \
+    for (const line of document.querySelectorAll('.plot .line')) { \
+      const style = getComputedStyle(line); \
+      if (style.stroke == 'none' || style.fill != 'none') bad.push(line.outerHTML); } \
+    for (const bar of document.querySelectorAll('.bar svg')) \
+      if (bar.getBoundingClientRect().width < 100) bad.push(bar.outerHTML); \
+    for (const label of document.querySelectorAll('.plot text')) { \
+      const box = label.getBoundingClientRect(); \
+      const title = label.closest('.chart').querySelector('.x-title').getBoundingClientRect(); \
+      if (!box.width || box.left < 0 || box.bottom > title.top) bad.push(label.textContent); } \
+    return bad; })()";
+
+#[test]
+fn charts_are_readable_under_the_policy_of_jenkins() {
+    for written in [real(), written(synthetic::with_events())] {
+        let page = fs::read_to_string(&written.file).unwrap();
+        fs::write(&written.file, page.replacen("<head>", &format!("<head>{JENKINS_POLICY}"), 1))
+            .unwrap();
+        let mut page = Page::open(&written.file, 1280, Scheme::Light);
+        let margin = page.evaluate("getComputedStyle(document.body).marginLeft");
+        assert_eq!(margin, "8px", "the style sheet is blocked");
+        assert_eq!(page.evaluate(UNREADABLE), Value::Array(Vec::new()));
+    }
 }
 
 #[test]

@@ -135,6 +135,55 @@ fn the_page_needs_nothing_else() {
     assert!(page.contains("default-src 'none'"));
 }
 
+/// Checks that the charts, bars and legends of `page` take their size, colours and labels from SVG
+/// alone. Returns the number of charts.
+fn count_charts_that_need_no_style(page: &str) -> usize {
+    for piece in pieces(page) {
+        let Piece::Start { name, attributes, .. } = piece else { continue };
+        let has = |key: &str| attributes.iter().any(|(own, _)| *own == key);
+        let is_complete = match name {
+            "path" | "line" => has("stroke") || has("fill"),
+            "rect" => has("width") && has("height") && (has("fill") || has("opacity")),
+            "svg" => has("height") || has("overflow"),
+            _ => true,
+        };
+        assert!(is_complete, "{name} {attributes:?}");
+    }
+    let hidden_flags = page.matches("<span hidden class=\"flag l").count();
+    assert_eq!(page.matches(" style=\"").count(), hidden_flags, "only flags are placed by CSS");
+    assert_eq!(page.matches("<text class=\"plain\"").count(), hidden_flags, "each has a stand-in");
+    let charts: Vec<&str> = page.split("<figure class=\"plot\">").skip(1).collect();
+    for chart in &charts {
+        let (chart, _) = chart.split_once("</figure>").unwrap();
+        assert!(chart.contains("<text y="), "no labels on the y axis: {chart}");
+    }
+    charts.len()
+}
+
+/// Jenkins's default content security policy removes style sheets and `style` attributes.
+#[test]
+fn the_charts_of_every_report_need_no_style_sheet() {
+    assert!(count_charts_that_need_no_style(&page_of(&synthetic::with_events())) > 0);
+    let folder = tempfile::tempdir().unwrap();
+    let (history, file) = (folder.path().to_str().unwrap(), folder.path().join("page.html"));
+    let [survey, verdict, capacity] = ["surveys", "verdicts", "capacities"]
+        .map(|kind| format!("fixtures/releases/2afb42f6/{kind}/survey/stored"));
+    let commands: [&[&str]; 5] = [
+        &["report", &survey],
+        &["report", &verdict],
+        &["report", &capacity],
+        &["compare", &survey, "fixtures/releases/656da782/surveys/survey/stored"],
+        &["trend", &survey, "--history", history, "--commit", "first", "--allow", "debug-build"],
+    ];
+    for arguments in commands {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_ackmark"));
+        let output = command.args(arguments).arg("--html").arg(&file).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        let page = std::fs::read_to_string(&file).unwrap();
+        assert!(count_charts_that_need_no_style(&page) > 0, "{arguments:?}");
+    }
+}
+
 #[test]
 fn what_a_result_says_cannot_become_markup() {
     let mut result = paced();

@@ -41,7 +41,7 @@ fn no_chart_is_shown_twice() {
         let survey = format!("fixtures/releases/2afb42f6/{kind}/survey/stored");
         let page = output(&["report", &survey, "--html", "-"]);
         let (findings, _) = page.split_once("<h2>Full reports").unwrap();
-        let charts = findings.split("<svg").skip(1);
+        let charts = findings.split("<svg viewBox").skip(1);
         let charts: Vec<&str> = charts.map(|rest| rest.split_once("</svg>").unwrap().0).collect();
         assert!(!charts.is_empty(), "{kind}");
         assert_eq!(charts.iter().collect::<BTreeSet<_>>().len(), charts.len(), "{kind}");

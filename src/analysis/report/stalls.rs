@@ -160,13 +160,7 @@ fn is_planned(cell: &Cell, stall: &Stall) -> bool {
 /// under two seconds. The charts of all `compared` cells have the same latency axis.
 pub(crate) fn chart(cell: &Cell, compared: &[&Cell], limit_ns: Option<u64>) -> Option<Picture> {
     let view = timeline::view_beside(cell, 1, compared, limit_ns)?;
-    let lines = [("p50", "p50"), ("p99", "p99"), ("point max", "slowest record")];
-    let mut legend = Vec::from(lines.map(|(class, name)| (class.to_owned(), name.to_owned())));
-    legend.extend(limit_ns.map(|_| (timeline::LIMIT_CLASS.to_owned(), "p99 limit".to_owned())));
-    for (class, kind) in view.storage_legend {
-        legend.push((format!("point storage {class}"), kind.to_owned()));
-    }
-    Some(Picture { title: "Latency over time".to_owned(), chart: view.chart, legend })
+    Some(Picture { title: "Latency over time".to_owned(), chart: view.chart, legend: view.legend })
 }
 
 #[cfg(test)]

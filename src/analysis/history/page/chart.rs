@@ -208,10 +208,6 @@ fn marks(overview: &Overview<'_>, metric: &[usize], axis: &[usize]) -> Vec<Mark>
 }
 
 impl Chart<'_> {
-    fn percent(&self, fraction: &f64) -> String {
-        percent(*fraction)
-    }
-
     fn width(&self, mark: &Mark) -> String {
         percent(mark.to - mark.from)
     }

@@ -218,7 +218,7 @@ fn each_point_has_its_commit_date_and_value_and_the_axis_has_at_most_fourteen_co
         runs[count - 1].entry.commit = "nightly-2026-03-11-<é>".to_owned();
         let page = page::render_trends("nightly", &trend::of(&runs, 0.03));
         assert_eq!(page.matches("</title></circle>").count(), 3 * count);
-        assert_eq!(page.matches("<span class=\"x\"").count(), 3 * labels);
+        assert_eq!(page.matches("<svg class=\"x\"").count(), 3 * labels);
         assert!(page.contains(">…6-03-11-") && !page.contains("<é>"), "{page}");
         let hover = "<title>fsync: 101 us\nc1\n2026-01-01T00:01:00Z</title>";
         assert_eq!(page.contains(hover), count > 1, "{page}");

@@ -5,6 +5,7 @@ use askama::Template;
 use super::table::{Bar, Entry, Kind, MISSING, Table};
 use super::{Block, Picture, Section};
 use crate::analysis::report::html::chart::percent;
+use crate::analysis::report::html::paint;
 
 /// The length in bytes above which a table entry's text may wrap. Such an entry keeps a readable
 /// minimum width.
@@ -58,8 +59,8 @@ fn block(block: &Block, level: usize) -> String {
         Block::Warnings(items) => list("notes", items),
         Block::Verbatim(text) => element("pre", &[("tabindex", "0")], &escaped(text)),
         Block::Links(links) => {
-            let links: String = links.iter().map(|(id, text)| link(id, &escaped(text))).collect();
-            element("nav", &[], &links)
+            let links: Vec<_> = links.iter().map(|(id, text)| link(id, &escaped(text))).collect();
+            element("nav", &[], &links.join(" "))
         }
         Block::Legend(keys) => legend(keys),
         Block::Table(inner) => table(inner),
@@ -97,15 +98,10 @@ fn picture(picture: &Picture) -> String {
 }
 
 fn legend(keys: &[(String, String)]) -> String {
-    let keys =
-        keys.iter().map(|(class, name)| element("span", &[], &(key(class) + &escaped(name))));
-    element("p", &[("class", "legend")], &keys.into_iter().collect::<String>())
-}
-
-/// Renders a legend symbol: a sample of the line or the dots that are drawn with `class`.
-fn key(class: &str) -> String {
-    let shape = if class.contains("point") || class.contains("box") { "" } else { "swatch " };
-    element("i", &[("class", &format!("{shape}{class}"))], "")
+    let key = |(classes, name): &(String, String)| {
+        element("span", &[], &(paint::symbol(classes) + &escaped(name)))
+    };
+    element("p", &[("class", "legend")], &keys.iter().map(key).collect::<Vec<_>>().join(" "))
 }
 
 fn table(table: &Table) -> String {
@@ -162,7 +158,7 @@ fn cell(entry: &Entry, kind: Kind) -> String {
         content = link(&entry.link, &content);
     }
     if !entry.swatch.is_empty() {
-        content = key(&entry.swatch) + &content;
+        content = paint::symbol(&entry.swatch) + &content;
     }
     if !entry.aside.is_empty() {
         content += &format!(" {}", plain("span", "aside", &entry.aside));
@@ -182,24 +178,39 @@ fn cell(entry: &Entry, kind: Kind) -> String {
 }
 
 fn bar(bar: &Bar) -> String {
-    let length = |share: &f64| percent(share.clamp(0.0, 1.0));
-    match bar {
-        Bar::Range { value, low, high } => {
-            let [value, low, high] = [value, low, high].map(length);
-            format!("<i class=\"gauge\" style=\"--value:{value};--low:{low};--high:{high}\"></i>")
-        }
+    let shapes = match bar {
+        Bar::Range { value, low, high } => return gauge(*value, *low, *high),
         Bar::Stacked(parts) => {
-            let parts = parts.iter().map(|(class, share)| {
-                let style = format!("width:{}", length(share));
-                element("i", &[("class", class), ("style", &style)], "")
+            let mut end = 0.0;
+            let parts = parts.iter().map(|(classes, width)| {
+                let start = end;
+                end += width;
+                segment(classes, start, *width)
             });
             parts.collect()
         }
-        Bar::Span { class, start, width } => {
-            let style = format!("margin-left:{};width:{}", length(start), length(width));
-            element("i", &[("class", class), ("style", &style)], "")
-        }
-    }
+        Bar::Span { class, start, width } => segment(class, *start, *width),
+    };
+    format!(r#"<svg height="14">{shapes}</svg>"#)
+}
+
+/// Renders a bar of the length `value`, with a line from `low` to `high`.
+fn gauge(value: f64, low: f64, high: f64) -> String {
+    let (bar, low, high) = (segment("k1", 0.0, value), length(low), length(high));
+    let range =
+        format!(r#"<line x1="{low}" x2="{high}" y1="50%" y2="50%" stroke="currentColor"/>"#);
+    format!(r#"<svg class="gauge" display="block" width="96" height="9">{bar}{range}</svg>"#)
+}
+
+/// Renders a part of a bar. `start` and `width` are fractions of the bar's box.
+fn segment(classes: &str, start: f64, width: f64) -> String {
+    let (class, fill) = (escaped(classes), paint::colour(classes));
+    let (x, width) = (length(start), length(width));
+    format!(r#"<rect class="{class}" fill="{fill}" x="{x}" width="{width}" height="14"/>"#)
+}
+
+fn length(fraction: f64) -> String {
+    percent(fraction.clamp(0.0, 1.0))
 }
 
 /// Renders an element around the escaped `text`, or nothing if `text` is empty.
@@ -215,6 +226,7 @@ fn element(name: &str, attributes: &[(&str, &str)], markup: &str) -> String {
     format!("<{name}{given}>{markup}</{name}>")
 }
 
-fn escaped(text: &str) -> String {
+/// Escapes `text` for use as an element's content or as a quoted attribute's value.
+pub(crate) fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }

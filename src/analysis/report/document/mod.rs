@@ -10,7 +10,7 @@ mod table;
 mod tests;
 mod text;
 
-pub(crate) use self::html::{article, page, page_of_articles};
+pub(crate) use self::html::{article, escaped, page, page_of_articles};
 pub(crate) use self::table::{Bar, Entry, Table};
 pub(crate) use self::text::{UNLIMITED, WIDTH, text};
 use super::html::chart::Chart;

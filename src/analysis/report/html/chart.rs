@@ -1,13 +1,15 @@
 //! Draws line charts that fit any width and colour theme. The module knows nothing about results.
 //!
-//! The plot is an SVG that is stretched to its box, with lines that keep their thickness. Text is
-//! HTML that is positioned in percent, so it keeps its size on a phone, and colours are CSS
-//! classes. No chart crate draws in this way. Coordinates are thousandths of the plot, and y points
-//! downwards.
+//! The plot is an SVG that is stretched to its box, with lines that keep their thickness. Labels are
+//! positioned in percent in an SVG around it, so they keep their size on a phone. No chart crate
+//! draws in this way. Coordinates are thousandths of the plot, and y points downwards. A chart is
+//! readable without the style sheet, for the reason that the module `paint` gives.
 
 use std::fmt::Write;
 
 use askama::Template;
+
+use super::paint;
 
 /// The width and the height of the SVG's coordinate system.
 const SIDE: f64 = 1000.0;
@@ -92,15 +94,26 @@ impl Chart {
     }
 }
 
+impl Line {
+    fn attributes(&self) -> String {
+        paint::line(&self.class)
+    }
+}
+
 impl Tick {
-    fn percent(&self) -> String {
+    pub(crate) fn percent(&self) -> String {
         percent(self.at)
     }
 }
 
 impl Mark {
-    fn percent(&self) -> String {
+    pub(crate) fn percent(&self) -> String {
         percent(self.from)
+    }
+
+    /// Returns the distance in pixels from the top of the plot to the baseline of the label.
+    pub(crate) fn label_y(&self) -> usize {
+        12 + 16 * self.level
     }
 
     fn x(&self) -> i64 {

@@ -18,6 +18,7 @@ mod groups;
 mod growth;
 mod ladder;
 mod load;
+pub(crate) mod paint;
 mod rebalance;
 mod summary;
 pub(super) mod timeline;

@@ -27,7 +27,7 @@ const STORAGE_ROWS: [(&str, &str, f64); 3] =
     [("rolls", "c2", 0.02), ("checkpoints", "c3", 0.05), ("deletions", "max", 0.08)];
 
 /// The CSS classes of the line at a latency limit.
-pub(crate) const LIMIT_CLASS: &str = "c3 d1";
+const LIMIT_CLASS: &str = "c3 d1";
 
 /// A chart of latency over time, with the descriptions of its events.
 pub struct TimelineView {
@@ -37,8 +37,8 @@ pub struct TimelineView {
     pub events: Vec<EventView>,
     /// A caption that says what a point covers, and names the slowest record and the worst stalls.
     pub caption: String,
-    /// The CSS class and the name of each kind of storage mark that is drawn.
-    pub storage_legend: Vec<(&'static str, &'static str)>,
+    /// The CSS classes and the name of each line and each kind of dot that is drawn.
+    pub legend: Vec<(String, String)>,
 }
 
 /// An event, such as a fault, as it is listed below the chart.
@@ -148,7 +148,9 @@ pub(crate) fn view_beside(
         path: path([0.0, 1.0].into_iter().map(|at| Some((at, y.share(ns as f64))))),
         values: String::new(),
     }));
-    let mut storage_legend = Vec::new();
+    let lines = [("p50", "p50"), ("p99", "p99"), ("point max", "slowest record")];
+    let mut legend = Vec::from(lines.map(|(class, name)| (class.to_owned(), name.to_owned())));
+    legend.extend(limit_ns.map(|_| (LIMIT_CLASS.to_owned(), "p99 limit".to_owned())));
     for (kind, class, height) in STORAGE_ROWS {
         let times = storage_marks(cell, kind, &starts, seconds_per_point);
         if !times.is_empty() {
@@ -158,7 +160,7 @@ pub(crate) fn view_beside(
                 path,
                 values: String::new(),
             });
-            storage_legend.push((class, kind));
+            legend.push((format!("point storage {class}"), kind.to_owned()));
         }
     }
     let caption = caption(cell, seconds_per_point);
@@ -166,7 +168,7 @@ pub(crate) fn view_beside(
         chart,
         events: events.into_iter().map(|(view, _, _)| view).collect(),
         caption,
-        storage_legend,
+        legend,
     })
 }
 
