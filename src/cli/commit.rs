@@ -7,6 +7,7 @@ use std::{env, thread};
 use crate::analysis::compare::comparable::Kind;
 use crate::analysis::history::matching;
 use crate::analysis::history::run::Run;
+use crate::runtime::measure::threads;
 
 /// The commit that is recorded if nothing names one.
 const UNKNOWN: &str = "unknown";
@@ -119,8 +120,10 @@ fn git(arguments: &[&str], input: &str) -> Option<String> {
     // Git answers while it reads, so one thread could block on a full pipe. A write fails only if
     // git has ended early, which its exit status shows.
     let output = thread::scope(|scope| {
-        scope.spawn(move || stdin.write_all(input.as_bytes()));
-        child.wait_with_output()
+        let writer =
+            threads::start_in(scope, "git-input", move || stdin.write_all(input.as_bytes()));
+        let output = child.wait_with_output();
+        writer.and(output)
     });
     String::from_utf8(output.ok().filter(|output| output.status.success())?.stdout).ok()
 }
