@@ -8,6 +8,7 @@
 //! no run.
 
 mod baseline;
+mod blame;
 pub mod changes;
 pub mod entry;
 mod environment;
@@ -17,18 +18,20 @@ pub mod file;
 pub(crate) mod gate;
 mod level;
 mod machines;
+pub(crate) mod matching;
 mod mismatch;
+mod model;
 mod names;
 mod noise;
 pub mod page;
 pub(crate) mod run;
 mod segments;
 pub mod series;
+mod settings;
 pub mod text;
 mod timeline;
 mod titles;
 pub(crate) mod trend;
-mod young;
 
 #[cfg(test)]
 mod tests;

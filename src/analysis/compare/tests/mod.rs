@@ -1,4 +1,7 @@
+mod backoff;
 mod coverage;
+mod isr_cost;
+mod pairing;
 mod replication;
 mod reports;
 mod systems;

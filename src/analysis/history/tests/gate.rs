@@ -3,12 +3,14 @@ use rand_chacha::ChaCha8Rng;
 
 use super::benchmark::noise;
 use super::entry;
+use super::model::rules;
 use crate::analysis::compare::gate::Decision::{self, Inconclusive, Pass, Regression};
 use crate::analysis::compare::gate::Limits;
 use crate::analysis::compare::summary::Detail::{EveryMetric, FailedMetrics};
 use crate::analysis::history::baseline::{Rules, Sample};
 use crate::analysis::history::gate::{Judgement, Options, Outcome, judge};
 use crate::analysis::history::level::MetricGate;
+use crate::analysis::history::model::MetricKind;
 use crate::analysis::history::run::Run;
 use crate::runtime::measure::histogram::PERCENTILES;
 
@@ -115,13 +117,7 @@ fn noise_rarely_fails_a_job_and_a_slowdown_of_a_quarter_fails_twice() {
         let (mut false_alarms, mut caught) = (0, 0);
         for _ in 0..100 {
             let mut noise = noise(deviation, 0.0, &mut random);
-            let rules = Rules {
-                is_tail: false,
-                allowed: 1.1_f64.ln(),
-                assumed_noise: 0.05,
-                significance: 0.0025,
-            };
-            let mut level = MetricGate::new(rules);
+            let mut level = MetricGate::new(Rules { metrics: 4, ..rules(MetricKind::Median) });
             let failed: Vec<_> = commits
                 .iter()
                 .enumerate()
@@ -270,34 +266,6 @@ fn an_acceptance_changes_no_later_decision_on_another_figure() {
         assert_eq!(later(&accepted, 0), later(&plain, 0), "{accepted_at}");
         assert_eq!(later(&accepted, 0).last(), Some(&Regression), "{accepted_at}");
         assert_eq!(later(&accepted, 1), [Pass; 29], "{accepted_at}");
-    }
-}
-
-#[test]
-fn a_history_without_a_shared_cell_says_what_differs() {
-    let warning = |change: fn(&mut Run)| {
-        let (mut history, mut changed) = (steady(1), run(1, 100.0));
-        history[0].workload_settings.insert("load.linger".to_owned(), "0s".to_owned());
-        changed.entry.cells[0].settings = "other".to_owned();
-        change(&mut changed);
-        let judgement = judged(&history, &changed);
-        assert_eq!(judgement.decision, Outcome::NotCompared);
-        assert!(judgement.text(EveryMetric).contains(judgement.warning.as_ref().unwrap()));
-        judgement.warning.unwrap()
-    };
-    for (said, expected) in [
-        (
-            warning(|run| run.workload_settings = [("load.linger".into(), "5ms".into())].into()),
-            "load.linger was 0s and is 5ms",
-        ),
-        (warning(|run| run.entry.cells[0].figures[3].value = 500.0), "was 2000/s and is 500/s"),
-        (warning(|run| run.entry.cells[0].name = "acks=1".to_owned()), "and are acks=1"),
-        (warning(|run| run.entry.machine = "other".to_owned()), "other machines"),
-    ] {
-        assert!(said.contains(expected), "{said}");
-    }
-    for history in [steady(0), steady(1)] {
-        assert_eq!(judged(&history, &run(1, 100.0)).warning, None);
     }
 }
 

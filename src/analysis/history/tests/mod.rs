@@ -1,15 +1,20 @@
 mod benchmark;
+mod blame;
 mod changes;
 mod exports;
 mod files;
 mod gate;
+mod isr_cost;
+mod joining;
 mod machines;
+mod mismatch;
+mod model;
 mod page;
 mod properties;
+mod reruns;
 mod steal;
 mod trends;
 mod upgrade;
-mod young;
 
 use crate::analysis::history::entry::{Entry, EntryCell, Figure, HISTORY_VERSION};
 
