@@ -49,7 +49,7 @@ join_pages() {
     sed "s|^<title>.*|<title>$# workloads over time</title>|; /^<main /q" "$1"
     for file; do
         number=$((number + 1))
-        sed -E "1,/^<main /d; /^<\/main>/,\$d; s/( id=\"| href=\"#)([^\"]*)\"/\1\2-$number\"/g" "$file"
+        sed -E "1,/^<main /d; /^<\/main>/,\$d; s/( id=\"|<a href=\"#)([^\"]*)\"/\1\2-$number\"/g" "$file"
     done
     sed -n '/^<\/main>/,$p' "$1"
 }

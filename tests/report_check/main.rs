@@ -179,7 +179,7 @@ const UNREADABLE: &str = "(() => { const bad = []; \
     for (const line of document.querySelectorAll('.plot .line')) { \
       const style = getComputedStyle(line); \
       if (style.stroke == 'none' || style.fill != 'none') bad.push(line.outerHTML); } \
-    for (const bar of document.querySelectorAll('.bar svg')) \
+    for (const bar of document.querySelectorAll('td > svg:not([class])')) \
       if (bar.getBoundingClientRect().width < 100) bad.push(bar.outerHTML); \
     for (const label of document.querySelectorAll('.plot text')) { \
       const box = label.getBoundingClientRect(); \

@@ -34,6 +34,15 @@ enum Piece<'a> {
     Text(&'a str),
 }
 
+/// Returns the elements that `tag`, such as `tr` or `/table`, ends by the rules of HTML.
+fn closed_by(tag: &str) -> &'static [&'static str] {
+    match tag {
+        "td" | "th" => &["td", "th"],
+        "tr" | "/thead" | "/table" => &["td", "th", "tr"],
+        _ => &[],
+    }
+}
+
 /// Walks the page and checks that every element is closed where it should be. `open` holds the
 /// `data-at` of each element that is open, if it has one.
 fn pieces(page: &str) -> Vec<Piece<'_>> {
@@ -42,6 +51,10 @@ fn pieces(page: &str) -> Vec<Piece<'_>> {
     for part in page.split('<').skip(2) {
         let (tag, text) = part.split_once('>').unwrap_or_else(|| panic!("unclosed tag: {part}"));
         let name = tag.split([' ', '/', '\n']).find(|word| !word.is_empty()).unwrap();
+        let closed = closed_by(tag.split(' ').next().unwrap());
+        while open.last().is_some_and(|(name, _)| closed.contains(name)) {
+            open.pop();
+        }
         if tag.starts_with('/') {
             assert_eq!(open.pop().map(|(name, _)| name), Some(name), "closed by </{name}>");
         } else {
@@ -144,7 +157,10 @@ fn count_charts_that_need_no_style(page: &str) -> usize {
         let is_complete = match name {
             "path" | "line" => has("stroke") || has("fill"),
             "rect" => has("width") && has("height") && (has("fill") || has("opacity")),
-            "svg" => has("height") || has("overflow"),
+            "svg" => has("height") || has("overflow") || has("display"),
+            "use" => attributes.iter().any(|(key, value)| {
+                *key == "href" && page.contains(&format!("<symbol id=\"{}\"", &value[1..]))
+            }),
             _ => true,
         };
         assert!(is_complete, "{name} {attributes:?}");

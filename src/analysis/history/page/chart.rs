@@ -63,6 +63,8 @@ struct Dot {
     x: String,
     y: String,
     hover: String,
+    /// Whether the run measured an older commit again. Its dot is then hollow.
+    is_rerun: bool,
 }
 
 enum Scale {
@@ -130,15 +132,20 @@ fn curve<'a>(
         [Some((xs[first], scale.height(from))), Some((xs[last], scale.height(to))), None]
     };
     let points = || trend.series.points.iter().enumerate();
-    let dots = points().map(|(index, point)| Dot {
-        x: percent(xs[index]),
-        y: percent(1.0 - scale.height(point.value)),
-        hover: format!(
-            "{name}: {}\n{}\n{}",
-            text::value(&trend.series, point.value),
-            text::commit(&point.commit),
-            point.started_at
-        ),
+    let dots = points().map(|(index, point)| {
+        let is_rerun = trend.reruns.contains(&index);
+        let remark = if is_rerun { "\nrerun of an older commit" } else { "" };
+        Dot {
+            x: percent(xs[index]),
+            y: percent(1.0 - scale.height(point.value)),
+            hover: format!(
+                "{name}: {}\n{}\n{}{remark}",
+                text::value(&trend.series, point.value),
+                text::commit(&point.commit),
+                point.started_at
+            ),
+            is_rerun,
+        }
     });
     let intervals = points()
         .filter(|_| !is_dense)

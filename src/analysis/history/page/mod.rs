@@ -48,10 +48,10 @@ pub(crate) fn render_trends(workload: &str, trends: &[Trend]) -> String {
 
 fn legend() -> Block {
     Block::Note(format!(
-        "Each dot is a run: point at it to see its commit, date and value. Lines are the fitted \
-         baselines and drifts. In charts of up to {} runs, thin bars are 95 % confidence intervals. \
-         A flag has the number of a change above, and the shade behind it covers the runs in which \
-         a step may lie.",
+        "Each dot is a run: point at it to see its commit, date and value. A hollow dot is a rerun \
+         of an older commit, which moves no baseline. Lines are the fitted baselines and drifts. \
+         In charts of up to {} runs, thin bars are 95 % confidence intervals. A flag has the \
+         number of a change above, and the shade behind it covers the runs in which a step may lie.",
         chart::SPARSE_RUNS_MAX
     ))
 }

@@ -224,3 +224,16 @@ fn each_point_has_its_commit_date_and_value_and_the_axis_has_at_most_fourteen_co
         assert_eq!(page.contains(hover), count > 1, "{page}");
     }
 }
+
+#[test]
+fn only_a_rerun_of_an_older_commit_is_a_hollow_dot() {
+    let mut runs: Vec<Run> = (0..4).map(|index| run(index, &[("fsync", 100.0)])).collect();
+    runs[2].ancestor_of = Some("c1".to_owned());
+    let page = page::render_trends("nightly", &trend::of(&runs, 0.03));
+    let hollow: Vec<&str> = page.split("fill-opacity=\"0\"").skip(1).collect();
+    assert_eq!(hollow.len(), 3, "one in each chart");
+    for dot in hollow {
+        let (hover, _) = dot.split_once("</title>").unwrap();
+        assert!(hover.contains("\nc2\n") && hover.ends_with("rerun of an older commit"), "{hover}");
+    }
+}

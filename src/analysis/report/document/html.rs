@@ -11,6 +11,10 @@ use crate::analysis::report::html::paint;
 /// minimum width.
 const SHORT_TEXT_BYTES_MAX: usize = 24;
 
+/// The elements whose end tag HTML makes optional and the report omits. Their end tags would be 7 %
+/// of a large report.
+const WITHOUT_END_TAG: [&str; 3] = ["td", "th", "tr"];
+
 /// The template of an HTML report. Both fields hold markup that is already escaped.
 #[derive(Template)]
 #[template(path = "document.html")]
@@ -120,8 +124,9 @@ fn table(table: &Table) -> String {
         let at = if row.at == shared { "" } else { row.at.as_str() };
         rows += &element("tr", &[("data-at", at)], &cells.into_iter().collect::<String>());
     }
-    let grid =
-        element("table", &[("data-at", shared)], &(head(table) + &element("tbody", &[], &rows)));
+    // `cellpadding` separates the columns without the style sheet. HTML implies a `tbody`.
+    let attributes = [("cellpadding", "4"), ("data-at", shared)];
+    let grid = element("table", &attributes, &(head(table) + &rows));
     let label = if table.title.is_empty() { "table" } else { table.title.as_str() };
     let scrolling =
         [("class", "scroll"), ("tabindex", "0"), ("role", "region"), ("aria-label", label)];
@@ -167,7 +172,6 @@ fn cell(entry: &Entry, kind: Kind) -> String {
     let (path, value) = entry.source.clone().unwrap_or_default();
     let name = if kind == Kind::Label { "th" } else { "td" };
     let class = match kind {
-        _ if matches!(entry.bar, Some(Bar::Stacked(_) | Bar::Span { .. })) => "bar",
         Kind::Label | Kind::Words if entry.text.len() > SHORT_TEXT_BYTES_MAX => "t long",
         Kind::Words => "t",
         Kind::Label | Kind::Number => "",
@@ -204,9 +208,12 @@ fn gauge(value: f64, low: f64, high: f64) -> String {
 
 /// Renders a part of a bar. `start` and `width` are fractions of the bar's box.
 fn segment(classes: &str, start: f64, width: f64) -> String {
-    let (class, fill) = (escaped(classes), paint::colour(classes));
-    let (x, width) = (length(start), length(width));
-    format!(r#"<rect class="{class}" fill="{fill}" x="{x}" width="{width}" height="14"/>"#)
+    let x = if start > 0.0 { format!(r#" x="{}""#, length(start)) } else { String::new() };
+    let width = length(width);
+    match paint::SHARED_BARS.contains(&classes) {
+        true => format!(r##"<use href="#{classes}"{x} width="{width}"/>"##),
+        false => format!(r#"<rect {}{x} width="{width}"/>"#, paint::bar(classes)),
+    }
 }
 
 fn length(fraction: f64) -> String {
@@ -223,7 +230,10 @@ fn element(name: &str, attributes: &[(&str, &str)], markup: &str) -> String {
     let given = attributes.iter().filter(|(_, value)| !value.is_empty());
     let given: String =
         given.map(|(key, value)| format!(" {key}=\"{}\"", escaped(value))).collect();
-    format!("<{name}{given}>{markup}</{name}>")
+    match WITHOUT_END_TAG.contains(&name) {
+        true => format!("<{name}{given}>{markup}"),
+        false => format!("<{name}{given}>{markup}</{name}>"),
+    }
 }
 
 /// Escapes `text` for use as an element's content or as a quoted attribute's value.

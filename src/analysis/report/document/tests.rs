@@ -17,7 +17,7 @@ fn column_groups_stand_above_their_columns() {
         "fsync          0.72  0.94   7.3",
     ];
     assert_eq!(text(&latencies(), 36).lines().collect::<Vec<_>>(), expected);
-    assert!(page("", &latencies()).contains("<th colspan=\"2\">busy</th>"));
+    assert!(page("", &latencies()).contains("<th colspan=\"2\">busy<"));
 }
 
 #[test]

@@ -35,6 +35,10 @@ const WIDTHS: [(&[&str], u8); 8] = [
     (&["delay"], 1),
 ];
 
+/// The classes of the bars of latency stages. A report can have thousands of these bars, so the page
+/// defines each once, as an SVG `symbol` whose id is the class.
+pub(crate) const SHARED_BARS: [&str; 5] = ["k0", "k1", "k2", "k3", "k4"];
+
 fn has(classes: &str, class: &str) -> bool {
     classes.split(' ').any(|own| own == class)
 }
@@ -69,6 +73,21 @@ pub(crate) fn line(classes: &str) -> String {
     };
     // The plot is stretched to its box, and `vector-effect` is not inherited.
     format!(r#"{}{width}{ends} vector-effect="non-scaling-stroke""#, stroke(classes))
+}
+
+/// Returns the attributes of a bar's `rect` with `classes`, except for its start and its width.
+pub(crate) fn bar(classes: &str) -> String {
+    let (class, fill) = (escaped(classes), colour(classes));
+    format!(r#"class="bar {class}" fill="{fill}" height="100%""#)
+}
+
+/// Renders the definitions of [`SHARED_BARS`].
+pub(crate) fn shared_bars() -> String {
+    let symbols = SHARED_BARS.map(|class| {
+        let rect = format!(r#"<rect {} width="100%" shape-rendering="crispEdges"/>"#, bar(class));
+        format!(r#"<symbol id="{class}" overflow="visible">{rect}</symbol>"#)
+    });
+    format!(r#"<svg display="none">{}</svg>"#, symbols.concat())
 }
 
 /// Renders a legend symbol: a sample of the line, the dots or the bar that is drawn with `classes`.
