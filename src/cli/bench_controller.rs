@@ -30,5 +30,6 @@ pub fn run(arguments: &BenchControllerArguments) -> Result<Exit, Failure> {
     let (bench, ranges) = controller::run_with_ranges(&executable, &data, arguments.rounds)
         .map_err(|error| Failure::usage(&error))?;
     super::print(&controller::render_with_ranges(&bench, &ranges))?;
+    super::sync_warnings::of_directory(&data);
     Ok(if bench.shortfalls().is_empty() { Exit::Done } else { Exit::Short })
 }

@@ -27,5 +27,6 @@ pub fn run(arguments: &BenchFloorArguments) -> Result<Exit, Failure> {
     let (bench, ranges) =
         floor::run_with_ranges(&data, arguments.pairs).map_err(|error| Failure::usage(&error))?;
     super::print(&floor::render_with_ranges(&bench, &ranges))?;
+    super::sync_warnings::of_directory(&data);
     Ok(if bench.shortfalls().is_empty() { Exit::Done } else { Exit::Short })
 }

@@ -81,6 +81,8 @@ pub fn run(arguments: &CompareArguments) -> Result<Exit, Failure> {
     }
     let base = load(&arguments.base)?;
     let new = load(&arguments.new)?;
+    super::sync_warnings::of_results(&arguments.base, [&base]);
+    super::sync_warnings::of_results(&arguments.new, [&new]);
     let common = &arguments.common;
     let (base, allowed) = paired(base, &new, &common.allow)?;
     let options = Options::everything(common.same_within, common.seed);

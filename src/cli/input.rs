@@ -4,8 +4,6 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use serde::Deserialize;
-
 use crate::analysis::compare::comparable::Kind;
 use crate::analysis::history::run::Run;
 use crate::analysis::results::capacity::CapacityFigure;
@@ -40,10 +38,17 @@ pub(super) struct Input {
 }
 
 impl Input {
+    /// Loads the input at `path`, and warns if its syncs may not have reached the disk.
     pub(super) fn load(path: &Path) -> Result<Input, Failure> {
-        if isr_cost::stored::is_isr_cost(path) {
-            return Input::of_isr_cost(path);
-        }
+        let input = match isr_cost::stored::is_isr_cost(path) {
+            true => Input::of_isr_cost(path)?,
+            false => Input::of_run_or_survey(path)?,
+        };
+        super::sync_warnings::of_results(path, input.results.iter().map(|(_, result)| result));
+        Ok(input)
+    }
+
+    fn of_run_or_survey(path: &Path) -> Result<Input, Failure> {
         let of_survey = survey::latency_results(path);
         let is_survey = of_survey.is_some();
         let paths = of_survey.unwrap_or_else(|| vec![path.to_owned()]);
@@ -74,7 +79,7 @@ impl Input {
     fn of_isr_cost(path: &Path) -> Result<Input, Failure> {
         let record =
             isr_cost::stored::Record::load(path).map_err(|error| Failure::usage(&error))?;
-        let long_outage: Option<SingleValues> = None;
+        let long_outage = record.long_outage_values();
         let (mut results, mut of_long_outage) = (Vec::new(), None);
         for path in record.result_paths(path) {
             let mut result = compare::load(&path)?;
@@ -92,14 +97,13 @@ impl Input {
         if results.is_empty() {
             return Err(Failure::unusable(format!("{}: names no results", path.display())));
         }
-        let stored = serde_json::to_value(&record).unwrap_or_default();
         Ok(Input {
             results,
             is_survey: true,
             history: isr_cost::stored::NAME,
             capacity: None,
             long_outage,
-            user_settings: BTreeMap::deserialize(&stored["plan"]["settings"]).unwrap_or_default(),
+            user_settings: record.user_settings().clone(),
         })
     }
 

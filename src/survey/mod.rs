@@ -61,3 +61,4 @@ mod warning;
 pub(crate) mod workloads;
 
 pub(crate) use self::results::latency_results;
+pub(crate) use self::warning::of_syncs as sync_warnings;

@@ -1,8 +1,10 @@
 //! Reads the warnings of a survey with their severities. Releases up to 2afb42f6 stored only the texts,
 //! so those are recognised by the phrases that these releases wrote.
 
+use super::questions::cautions::power_loss_doubt;
 use super::stored::Record;
-use crate::analysis::results::schema::RunResult;
+use super::workloads::mode_named;
+use crate::analysis::results::schema::{Cell, RunResult};
 use crate::runtime::measure::storage_facts;
 use crate::runtime::measure::warning::{Severity, Warning};
 
@@ -75,6 +77,20 @@ pub(super) fn of_result(result: &RunResult) -> Vec<Warning> {
     warnings
 }
 
+/// Returns the warnings that a mode of `result` that syncs may be less durable than its name
+/// promises. There are none for an external cluster, whose disks cannot be observed.
+pub(crate) fn of_syncs(result: &RunResult) -> Vec<String> {
+    let is_synced =
+        |cell: &Cell| mode_named(&cell.factors.durability).is_some_and(|mode| mode.is_synced());
+    if !result.cells.iter().any(is_synced) || !result.environment["cluster"].is_null() {
+        return Vec::new();
+    }
+    let mut warnings = of_result(result);
+    warnings.extend(power_loss_doubt(std::slice::from_ref(result), false));
+    warnings.retain(|warning| warning.severity == Severity::LessDurable);
+    warnings.iter().map(|warning| warning.brief().to_owned()).collect()
+}
+
 impl Record {
     /// Adds a warning about the survey as a whole.
     pub(super) fn note(&mut self, warning: Warning) {
@@ -103,6 +119,22 @@ mod tests {
         assert_eq!(read(text, &[], Severity::Background).severity, Severity::Omission);
         let typed = [Warning::new(Severity::LessDurable, text)];
         assert_eq!(read(text, &typed, Severity::Background), typed[0]);
+    }
+
+    #[test]
+    fn dropped_flushes_concern_only_local_results_with_a_mode_that_syncs() {
+        let count = |durability: &str, cluster: serde_json::Value| {
+            let path = "fixtures/results/v2/paced.json";
+            let mut result = crate::analysis::results::folder::load(path.as_ref()).unwrap();
+            result.cells.truncate(1);
+            result.cells[0].factors.durability = durability.to_owned();
+            result.cells[0].power_loss_doubt = Some("mounted with nobarrier".to_owned());
+            result.environment["cluster"] = cluster;
+            of_syncs(&result).iter().filter(|text| text.contains("nobarrier")).count()
+        };
+        assert_eq!(count("fsync", serde_json::Value::Null), 1);
+        assert_eq!(count("page-cache", serde_json::Value::Null), 0);
+        assert_eq!(count("fsync", serde_json::json!({ "id": "a" })), 0);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //! report and the workload files. The workloads' results are ordinary result folders in
 //! `OUT/WORKLOAD/TIME`.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -15,6 +16,7 @@ use super::{cautions, page};
 use crate::analysis::results::folder::{self, LoadError, WriteError};
 use crate::analysis::results::rule_costs::{Added, Client, Rule, Statistic};
 use crate::analysis::results::schema::RunResult;
+use crate::analysis::results::single_values::SingleValues;
 use crate::runtime::measure::atomic_file;
 
 /// The folder of all `isr-cost` results below `OUT`, which is also the name of their history.
@@ -191,6 +193,16 @@ impl Record {
     pub(crate) fn result_paths(&self, path: &Path) -> Vec<PathBuf> {
         let file = record_file(path);
         self.results.iter().map(|name| file.with_file_name(name)).collect()
+    }
+
+    /// Returns the keys of `[cluster]` and `[load]` that the flags set.
+    pub(crate) fn user_settings(&self) -> &BTreeMap<String, String> {
+        &self.plan.settings
+    }
+
+    /// Returns the values of the long outage for the regression gate and the history.
+    pub(crate) fn long_outage_values(&self) -> Option<SingleValues> {
+        Some(self.long_outage.as_ref()?.single_values(&self.plan))
     }
 
     /// Returns the mode that the summary's sentences and table are about.

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::plan::Gate;
+use super::plan::{Gate, SHORT_ONLY_KEYS};
 use super::stored::{LongClient, LongOutage};
 use super::summary::{megabytes_per_s, seconds};
 use crate::analysis::report::document::Table;
-use crate::analysis::report::rule_costs::milliseconds;
+use crate::analysis::results::single_values::{SingleValue, SingleValues, Unit};
+use crate::survey::isr_cost::headline::span;
+use crate::survey::isr_cost::plan::Plan;
 use crate::survey::system::System;
 
 impl LongOutage {
@@ -42,11 +44,41 @@ impl LongOutage {
         times
     }
 
+    /// Returns all values, of which only the two that depend on the machine are judged. `plan` has
+    /// the flags that both measurements share.
+    pub(in crate::survey::isr_cost) fn single_values(&self, plan: &Plan) -> SingleValues {
+        let mut settings = self.settings();
+        settings.extend(plan.settings.clone());
+        settings.retain(|key, _| !SHORT_ONLY_KEYS.contains(&key.as_str()));
+        settings.insert("replication_factor".to_owned(), plan.replication_factor.to_string());
+        settings.insert("min_isr".to_owned(), plan.min_isr.to_string());
+
+        let time = |name: String, ms: f64, is_judged: bool| SingleValue {
+            name,
+            unit: Unit::Nanoseconds,
+            value: (ms * 1e6).round(),
+            is_judged,
+        };
+        let mut values = vec![SingleValue {
+            name: COPYING_RATE.to_owned(),
+            unit: Unit::RecordsPerSecond,
+            value: (self.copy_bytes_per_s / f64::from(self.record_bytes)).round(),
+            is_judged: true,
+        }];
+        let wait = self.controller_wait_ms;
+        values.extend(wait.map(|wait| time(CONTROLLER_WAIT.to_owned(), wait.shortest, true)));
+        values.extend(self.times_ms().into_iter().map(|(name, ms)| time(name, ms, false)));
+        // A history compares ratios, so it cannot hold the zero of a client that was never late.
+        values.retain(|value| value.value > 0.0);
+        SingleValues { name: "long outage".to_owned(), settings, values }
+    }
+
     /// Returns each value's name and text.
     fn texts(&self) -> Vec<(String, String)> {
         let mut texts = vec![(COPYING_RATE.to_owned(), megabytes_per_s(self.copy_bytes_per_s))];
         texts.extend(self.controller_wait_ms.map(|wait| {
-            (CONTROLLER_WAIT.to_owned(), format!("{} ms", milliseconds(wait.longest)))
+            let ms = span([wait.shortest, wait.longest].into_iter());
+            (CONTROLLER_WAIT.to_owned(), format!("{ms} ms"))
         }));
         texts.extend(self.times_ms().into_iter().map(|(name, ms)| (name, seconds(ms))));
         texts
@@ -54,6 +86,7 @@ impl LongOutage {
 }
 
 const COPYING_RATE: &str = "copying rate";
+/// Histories hold the shortest wait, which is one commit. The longest is one commit or two by chance.
 const CONTROLLER_WAIT: &str = "controller wait when followers rejoin";
 
 /// Gives the readers' wait and the copying rate of both runs, if both had a long outage.

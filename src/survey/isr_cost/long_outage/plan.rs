@@ -40,7 +40,7 @@ const SEGMENT_BYTES_MIN: u64 = 4 * MIB;
 const BATCH_OVERHEAD_BYTES: u64 = 128;
 /// The user's settings that apply only to the short measurement. A retention limit could delete the
 /// backlog before the followers have copied it.
-const SHORT_ONLY_KEYS: [&str; 2] = [LAG_LIMIT_KEY, "retention_bytes"];
+pub(super) const SHORT_ONLY_KEYS: [&str; 2] = [LAG_LIMIT_KEY, "retention_bytes"];
 
 /// The flags that describe the long outage.
 #[derive(Clone, Copy, Debug)]
