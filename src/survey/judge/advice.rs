@@ -103,6 +103,11 @@ pub(in crate::survey) fn to_decide(evidence: &Evidence, decision: &Decision) -> 
         Reason::Flaw(Flaw::Unread) => {
             return remedy("let this login read the topic, or leave out --end-to-end-p99");
         }
+        Reason::Flaw(Flaw::Untimed) => {
+            return remedy(
+                "repeat with a larger --budget or more --producers, so that each share writes to more partitions",
+            );
+        }
         Reason::Lag(Lag::Followers) if evidence.consumers == Queue::Unseen => {
             return remedy("repeat with a subscription, whose reads show what the followers have");
         }

@@ -156,6 +156,9 @@ pub(in crate::survey) enum Flaw {
     NotInMode(String),
     /// The user set a limit on end-to-end latency, but no record was consumed.
     Unread,
+    /// The user set a limit on end-to-end latency, but each process (`--share`) wrote only to
+    /// partitions that the others read, and a process times only its own records.
+    Untimed,
 }
 
 /// The evidence on whether something other than the cluster delayed the load.
@@ -427,7 +430,7 @@ fn flaw(run: Run<'_>) -> Option<Flaw> {
         && repeat.counts.consumed_records == 0
         && !run.leaves_reads_to_whole()
     {
-        Some(Flaw::Unread)
+        Some(if run.read_fraction() == 0.0 { Flaw::Untimed } else { Flaw::Unread })
     } else {
         (!need.is_decided_by(mode) || planned_s < VERDICT_S_MIN).then_some(Flaw::Brief(planned_s))
     }

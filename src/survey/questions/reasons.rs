@@ -88,7 +88,7 @@ fn result(evidence: &Evidence, decision: &Decision) -> String {
             )
         }
         Reason::Flaw(Flaw::Brief(run_s)) => format!("a run of {run_s} s is too short to tell"),
-        Reason::FewBatches => "too few batches were timed to measure a p99".to_owned(),
+        Reason::FewBatches => format!("too few batches were timed to measure {}", p99(evidence)),
         Reason::FewStalls => {
             format!("{late}, but the run was too short to tell whether that stays under 1 %")
         }
@@ -104,6 +104,12 @@ fn result(evidence: &Evidence, decision: &Decision) -> String {
 
 pub(in crate::survey) fn reason(evidence: &Evidence, decision: &Decision) -> String {
     decision.excuse.clone().unwrap_or_else(|| seen(evidence, decision))
+}
+
+/// Names the p99 whose limit decides the run.
+fn p99(evidence: &Evidence) -> &'static str {
+    let is_end_to_end = evidence.lateness.as_ref().is_some_and(|lateness| lateness.is_end_to_end);
+    if is_end_to_end { "an end-to-end p99" } else { "a p99" }
 }
 
 fn late(evidence: &Evidence) -> String {
@@ -131,6 +137,9 @@ fn seen(evidence: &Evidence, decision: &Decision) -> String {
         Reason::Flaw(Flaw::Unread) => {
             "no record could be read, so the end-to-end latency is unknown".to_owned()
         }
+        Reason::Flaw(Flaw::Untimed) => "no share wrote to a partition that it reads itself, so \
+                                        the end-to-end latency was not timed"
+            .to_owned(),
         Reason::KeptUp => "it keeps up".to_owned(),
         Reason::Flaw(Flaw::EndedEarly(why)) => format!("its run ended early ({why})"),
         Reason::Flaw(Flaw::Brief(run_s)) => format!("it ran for only {run_s} s"),
@@ -140,7 +149,7 @@ fn seen(evidence: &Evidence, decision: &Decision) -> String {
         }
         Reason::Lag(found) => lag(evidence, *found, decision.outcome == Outcome::Fails),
         Reason::LateShare => late,
-        Reason::FewBatches => "it had too few batches for a p99".to_owned(),
+        Reason::FewBatches => format!("it had too few batches for {}", p99(evidence)),
         Reason::FewStalls => format!("{late}, in too few stalls to be sure"),
         Reason::SmallSegments => format!("{late}, perhaps only with small segments"),
         Reason::UnmetRolls => {

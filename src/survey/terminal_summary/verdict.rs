@@ -95,7 +95,8 @@ fn latency(need: &Need, mode: &ModeVerdict) -> Option<String> {
             number(read_ms)
         ));
     }
-    Some(format!("; p50 {} ms, p99 {p99} ms", number(run.p50_ms?)))
+    let until = if need.end_to_end_p99_ms.is_some() { " to the acknowledgement" } else { "" };
+    Some(format!("; p50 {} ms, p99 {p99} ms{until}", number(run.p50_ms?)))
 }
 
 /// Describes how ackmark's brokers did with a load that Kafka failed, which tells whether the

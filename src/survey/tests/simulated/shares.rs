@@ -198,6 +198,31 @@ fn a_share_that_timed_no_read_leaves_the_end_to_end_limit_to_the_whole() {
 }
 
 #[test]
+fn shares_that_timed_few_or_none_of_their_records_say_so_and_do_not_blame_the_login() {
+    let need = Need { end_to_end_p99_ms: Some(500.0), ..need(6.0) };
+    let with = |timed_records: u64| {
+        let conditions = Conditions { given: Some(PLAIN), ..HEALTHY };
+        let shares = (0..2).map(|index| {
+            let mut survey = run(conditions.clone(), &need, share(index, 2));
+            let mut histogram = LatencyHistogram::new();
+            histogram.record_n_ns(10_000_000, timed_records);
+            let measured = repeat(&mut survey);
+            measured.consumed = latency(&histogram.with_event_count(timed_records));
+            measured.counts.consumed_records = timed_records;
+            let for_others = Some(measured.counts.acknowledged_records - timed_records);
+            let window = &mut survey.results[0].cells[0].steady_state.as_mut().unwrap().windows[0];
+            window.client_view.as_mut().unwrap().records_for_other_readers = for_others;
+            cluster(&mut survey).ledger = None;
+            survey
+        });
+        shares.collect()
+    };
+    assert_whole(with(0), Outcome::Inconclusive, "No share wrote to a partition that it reads");
+    assert_whole(with(20), Outcome::Inconclusive, "timed to measure an end-to-end p99; p50");
+    assert_whole(with(20), Outcome::Inconclusive, " ms to the acknowledgement.");
+}
+
+#[test]
 fn a_deleted_topic_leaves_the_verdict_open_however_far_the_load_fell_behind() {
     let slow = Conditions { bytes_per_s: 1e6, given: Some(PLAIN), ..HEALTHY };
     let mut shares: Vec<Survey> =
