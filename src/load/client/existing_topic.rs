@@ -2,7 +2,6 @@
 //! settings, and who wrote its records.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -13,46 +12,28 @@ use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{DescribeConfigsRequest, DescribeLogDirsRequest, TopicName};
 
 use super::access::Access;
+use super::batch_scan::{self, AuthorOf, Spans, refused};
 use super::blocking::{Client, ClientError, accepted};
 use super::endpoint::{Endpoint, LogEdge};
 use super::errors::{self, RETRY_BACKOFF};
 use super::inspection::{Inspection, LiveBroker, in_parallel};
 use super::permissions::{Operation, Permissions};
-use crate::kafka::record;
-use crate::kafka::types::{BrokerId, ErrorCode, Offset, PartitionId, TopicId};
+use crate::kafka::types::{BrokerId, ErrorCode, PartitionId};
 use crate::kafka::wire::config_numbers::{SET_FOR_TOPIC, TOPIC};
-use crate::kafka::wire::{
-    ApiKey, FetchPartition, FetchPartitionResponse, FetchRequest, FetchTopic, ProducePartition,
-    ProduceRequest, ProduceTopic, TopicRef, millis,
-};
+use crate::kafka::wire::{ApiKey, ProducePartition, ProduceRequest, ProduceTopic, millis};
 
 /// The timeout of a request. It is long because a quota can mute a connection for longer than the
 /// quota window of eleven seconds.
-const TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 /// The time for which a request is retried after a transient error, such as a leader change or the
 /// expiry of a segment.
 const RETRY_TIME: Duration = Duration::from_secs(5);
-/// The time limit for scanning the records that an earlier load's consumers did not read.
-const CATCH_UP_TIME: Duration = Duration::from_secs(5);
-/// The longest time that a broker may wait before it answers a fetch, which allows the oldest batch
-/// to come from tiered storage.
-const FETCH_WAIT: Duration = Duration::from_secs(5);
-/// The bytes to fetch from a partition when only one batch is wanted. Most batches fit, and a
-/// broker sends a larger one only as the first batch of a response.
-const ONE_BATCH_BYTES: i32 = 32 << 10;
-const FETCH_BYTES_MAX: i32 = 1 << 20;
-/// The last version of Fetch that identifies a topic by its name. The same holds for
-/// `PRODUCE_VERSION`.
-const FETCH_VERSION: i16 = 12;
+/// The time limit for scanning the records that a load's consumers did not read.
+pub(crate) const CATCH_UP_TIME: Duration = Duration::from_secs(5);
+/// The last version of Produce that identifies a topic by its name.
 const PRODUCE_VERSION: i16 = 12;
 const DESCRIBE_CONFIGS_VERSION: i16 = 4;
 const DESCRIBE_LOG_DIRS_VERSION: i16 = 4;
-
-/// The range of offsets to scan in each partition, by partition index.
-type Spans = BTreeMap<i32, Range<i64>>;
-
-/// A function that determines from a batch's bytes who wrote it.
-type AuthorOf = fn(&[u8]) -> Author;
 
 /// The kind of producer that wrote a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -171,25 +152,10 @@ impl TopicClient<'_> {
                 .find(|candidate| candidate.partition_index == partition)
                 .map(|found| found.leader_id);
             let leader = metadata.brokers.iter().find(|broker| Some(broker.node_id) == id);
-            let leader =
-                leader.ok_or_else(|| self.refused(partition, ErrorCode::LeaderNotAvailable))?;
-            let partitions = vec![ProducePartition {
-                partition: PartitionId(partition),
-                records: batch.clone(),
-            }];
-            let request = ProduceRequest {
-                transactional_id: None,
-                acks: -1,
-                timeout_ms: millis(TIMEOUT / 2),
-                topics: vec![ProduceTopic { name: self.topic_name().0, partitions }],
-                wants_stamps: false,
-            };
+            let leader = leader
+                .ok_or_else(|| refused(self.name, partition, ErrorCode::LeaderNotAvailable))?;
             let mut client = Endpoint::of(leader).connect(self.access, TIMEOUT)?;
-            let response = client.request(PRODUCE_VERSION, request)?;
-            let result = response.topics.iter().flat_map(|topic| &topic.partitions).next();
-            let result = result.ok_or_else(|| client.unexpected(ApiKey::Produce))?;
-            let what = format!("write to topic {}", self.name);
-            accepted(&what, result.error.code(), result.error_message.as_deref())
+            produce(&mut client, self.name, &[partition], -1, batch)
         })
     }
 
@@ -292,7 +258,7 @@ impl TopicClient<'_> {
         for index in led {
             let [start, end] = [&starts, &ends].map(|offsets| {
                 let listed = offsets.get(&index).ok_or(client.unexpected(ApiKey::ListOffsets))?;
-                listed.map_err(|error| self.refused(index, error))
+                listed.map_err(|error| refused(self.name, index, error))
             });
             let bytes = sizes.get(&index).copied();
             logs.insert(index, LogFacts { start: start?, end: end?, bytes, ..LogFacts::default() });
@@ -303,7 +269,7 @@ impl TopicClient<'_> {
         // A fetch at the end of the log shows whether the user may read the topic, even if the
         // topic is empty.
         let end = logs[&first].end;
-        self.fetch(client, &BTreeMap::from([(first, end..end)]), Duration::ZERO)?;
+        batch_scan::fetch(client, self.name, &BTreeMap::from([(first, end..end)]), Duration::ZERO)?;
         let mut oldest = Spans::new();
         let mut newest = Spans::new();
         let mut unread = Spans::new();
@@ -317,7 +283,7 @@ impl TopicClient<'_> {
             [(oldest, Duration::MAX), (newest, Duration::MAX), (unread, CATCH_UP_TIME)]
         {
             if let Some((index, offset, author)) =
-                self.find_foreign(client, &mut spans, time, author_of)?
+                batch_scan::find_foreign(client, self.name, &mut spans, time, author_of)?
             {
                 logs.entry(index).or_default().foreign_batch = Some((offset, author));
                 break;
@@ -327,78 +293,6 @@ impl TopicClient<'_> {
             }
         }
         Ok(logs)
-    }
-
-    /// Scans the offsets in `pending` for a batch which shows that producers other than ackmark use
-    /// the topic, and returns its partition, offset and author.
-    ///
-    /// Such a batch is either an application's, or one that an ackmark run flagged as written among
-    /// other producers' records. An application's is preferred, because it tells the user more. The
-    /// offsets that could not be scanned within `time` remain in `pending`.
-    fn find_foreign(
-        &self,
-        client: &mut Client,
-        pending: &mut Spans,
-        time: Duration,
-        author_of: AuthorOf,
-    ) -> Result<Option<(i32, i64, Author)>, ClientError> {
-        let started = Instant::now();
-        let mut progressed = started;
-        let mut marked = None;
-        while let Some(&first) = pending.keys().next().filter(|_| started.elapsed() < time) {
-            let mut responses = self.fetch(client, pending, FETCH_WAIT)?;
-            responses.retain(|response| response.records.iter().any(|chunk| !chunk.is_empty()));
-            let before = pending.clone();
-            for response in &responses {
-                let Some(span) = pending.get_mut(&response.partition.0) else { continue };
-                if let Some(author) = first_foreign(&response.records, span, author_of) {
-                    let found = (response.partition.0, span.start, author);
-                    if author == Author::Application {
-                        return Ok(Some(found));
-                    }
-                    marked.get_or_insert(found);
-                    span.start = span.end;
-                }
-            }
-            pending.retain(|_, span| !span.is_empty());
-            if *pending != before {
-                progressed = Instant::now();
-            } else if !responses.is_empty() {
-                // A broker always sends the first batch of a response whole. If it could not be
-                // parsed, it has an older message format, which ackmark does not write.
-                return Ok(Some((first, before[&first].start, Author::Application)));
-            } else if progressed.elapsed() > TIMEOUT {
-                return Err(self.refused(first, ErrorCode::RequestTimedOut));
-            } else {
-                // The response was empty, which happens when a quota throttles the fetch.
-                thread::sleep(RETRY_BACKOFF);
-            }
-        }
-        Ok(marked)
-    }
-
-    fn fetch(
-        &self,
-        client: &mut Client,
-        spans: &Spans,
-        wait: Duration,
-    ) -> Result<Vec<FetchPartitionResponse>, ClientError> {
-        let partitions = spans.iter().map(|(index, span)| {
-            let bytes_max =
-                if span.end - span.start > 1 { FETCH_BYTES_MAX } else { ONE_BATCH_BYTES };
-            FetchPartition::plain(PartitionId(*index), Offset(span.start), bytes_max)
-        });
-        let topic = TopicRef { name: self.topic_name().0, id: TopicId::ZERO };
-        let topics = vec![FetchTopic { topic, partitions: partitions.collect() }];
-        let request = FetchRequest::plain(millis(wait), FETCH_BYTES_MAX, topics);
-        let response = client.request(FETCH_VERSION, request)?;
-        accepted(&format!("read topic {}", self.name), response.error.code(), None)?;
-        let partitions = response.topics.into_iter().flat_map(|topic| topic.partitions);
-        let checked = partitions.map(|partition| match partition.error {
-            ErrorCode::None => Ok(partition),
-            error => Err(self.refused(partition.partition.0, error)),
-        });
-        checked.collect()
     }
 
     fn sizes(
@@ -428,29 +322,39 @@ impl TopicClient<'_> {
     fn topic_name(&self) -> TopicName {
         TopicName(self.name.to_owned().into())
     }
-
-    fn refused(&self, partition: i32, error: ErrorCode) -> ClientError {
-        let what = format!("partition {partition} of topic {}", self.name);
-        ClientError::Refused { what, error, message: None }
-    }
 }
 
-/// Advances the start of `span` to the first batch which shows that producers other than ackmark
-/// use the topic, and returns that batch's author. Returns `None` if `chunks` has no such batch
-/// within `span`.
-fn first_foreign(chunks: &[Bytes], span: &mut Range<i64>, author_of: AuthorOf) -> Option<Author> {
-    for chunk in chunks {
-        for (header, range) in record::batches(chunk).map_while(Result::ok) {
-            if span.start >= span.end || header.end_offset().0 <= span.start {
-                continue;
-            }
-            match author_of(&chunk[range]) {
-                Author::Ackmark => span.start = header.end_offset().0,
-                other => return Some(other),
-            }
-        }
+/// Writes `batch` to each of `partitions`, which the broker of `client` leads. Fails if the broker
+/// refuses any of them.
+pub(super) fn produce(
+    client: &mut Client,
+    topic: &str,
+    partitions: &[i32],
+    acks: i16,
+    batch: &Bytes,
+) -> Result<(), ClientError> {
+    let partitions = partitions
+        .iter()
+        .map(|index| ProducePartition { partition: PartitionId(*index), records: batch.clone() });
+    let request = ProduceRequest {
+        transactional_id: None,
+        acks,
+        timeout_ms: millis(TIMEOUT / 2),
+        topics: vec![ProduceTopic {
+            name: topic.to_owned().into(),
+            partitions: partitions.collect(),
+        }],
+        wants_stamps: false,
+    };
+    let response = client.request(PRODUCE_VERSION, request)?;
+    let mut results = response.topics.iter().flat_map(|topic| &topic.partitions).peekable();
+    if results.peek().is_none() {
+        return Err(client.unexpected(ApiKey::Produce));
     }
-    None
+    let what = format!("write to topic {topic}");
+    results.try_for_each(|result| {
+        accepted(&what, result.error.code(), result.error_message.as_deref())
+    })
 }
 
 fn retried<T>(attempt: impl Fn() -> Result<T, ClientError>) -> Result<T, ClientError> {
@@ -464,36 +368,6 @@ fn retried<T>(attempt: impl Fn() -> Result<T, ClientError>) -> Result<T, ClientE
                 thread::sleep(5 * RETRY_BACKOFF);
             }
             outcome => return outcome,
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::kafka::types::LeaderEpoch;
-
-    #[test]
-    fn a_span_is_passed_up_to_its_first_foreign_batch() {
-        let chunks: Vec<_> = (0..)
-            .zip(["ours", "other", "ours"])
-            .map(|(offset, value)| {
-                let mut builder = record::BatchBuilder::default();
-                builder.start(0);
-                builder.push(0, None, value.as_bytes());
-                let mut batch = builder.finish().to_vec();
-                record::stamp(&mut batch, Offset(offset), LeaderEpoch(0));
-                Bytes::from(batch)
-            })
-            .collect();
-        let author_of = |batch: &[u8]| match batch.ends_with(b"ours\0") {
-            true => Author::Ackmark,
-            false => Author::Application,
-        };
-        let found = Some(Author::Application);
-        for (mut span, expected) in [(0..1, (None, 1)), (0..3, (found, 1)), (2..9, (None, 3))] {
-            let author = first_foreign(&chunks, &mut span, author_of);
-            assert_eq!((author, span.start), expected);
         }
     }
 }

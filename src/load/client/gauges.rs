@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
+use super::batch_scan::Scan;
+use super::checked_offsets::{CheckedOffsets, CleanSpan};
 use super::existing_topic::Author;
 use super::retention_room::RetentionRoom;
 use crate::kafka::types::striping::Stripe;
@@ -36,6 +38,10 @@ pub(crate) struct LoadGauges {
     /// The bytes that each partition can still take under `retention.bytes`. This is present if the
     /// topic has that limit and the load may continue beside other producers' records.
     pub(crate) room: Option<Arc<RetentionRoom>>,
+    /// How far each partition is known to hold only ackmark's records. This is present if several
+    /// load generators (`--share`) write to a topic that may have a `retention.bytes`, and that held
+    /// no other producers' records before the load.
+    pub(crate) checked: Option<CheckedOffsets>,
     /// The partition in which the consumers first found a record that ackmark did not write.
     foreign_partition: OnceLock<i32>,
     /// Whether the consumers have read a batch whose payload says that the ackmark run that wrote
@@ -63,7 +69,7 @@ struct PartitionGauges {
 }
 
 /// The counts of what a fetch response held for one partition.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Intake {
     /// The number of records that any ackmark load wrote, including the load that this consumer
     /// belongs to.
@@ -77,6 +83,8 @@ pub(crate) struct Intake {
     /// Whether the payload of a skipped batch says that the ackmark run that wrote it had found
     /// other producers' records in the topic.
     pub(crate) has_mark: bool,
+    /// The spans that other load generators (`--share`) have reported as checked.
+    pub(crate) reported: Vec<CleanSpan>,
 }
 
 impl Intake {
@@ -125,6 +133,10 @@ impl LoadGauges {
         LoadGauges { partitions, read_partitions, is_exclusive, room, ..LoadGauges::default() }
     }
 
+    pub(crate) fn with_checked(self, checked: Option<CheckedOffsets>) -> LoadGauges {
+        LoadGauges { checked, ..self }
+    }
+
     pub(crate) fn acknowledged(
         &self,
         partition: usize,
@@ -140,9 +152,36 @@ impl LoadGauges {
         }
     }
 
+    /// Records the offsets up to which a consumer has read. That consumer must have passed all that
+    /// it read to [`LoadGauges::fetched`].
     pub(crate) fn consumed(&self, ends: impl Iterator<Item = Offset>) {
-        for (gauges, end) in self.partitions.iter().zip(ends) {
+        for (partition, (gauges, end)) in self.partitions.iter().zip(ends).enumerate() {
             gauges.consumed_end.fetch_max(end.0, Relaxed);
+            if self.read_partitions.contains(partition) {
+                self.read_up_to(partition as i32, end.0);
+            }
+        }
+    }
+
+    /// Takes the result of reading a partition from its checked offset.
+    pub(crate) fn scanned(&self, scan: Scan) {
+        match scan {
+            Scan::Clean { partition, end, .. } => self.read_up_to(partition, end),
+            Scan::Shared { partition, author } => self.found_others(partition, author),
+        }
+    }
+
+    /// Records that this process has read all of the load's offsets in `partition` below `end`.
+    fn read_up_to(&self, partition: i32, end: i64) {
+        self.extend_checked(CleanSpan { partition, start: 0, end });
+    }
+
+    fn extend_checked(&self, span: CleanSpan) {
+        if let Some(checked) = &self.checked
+            && let Some(gauges) = self.partitions.get(span.partition as usize)
+            && !self.has_found_others()
+        {
+            checked.extend(span, gauges.acknowledged_end.load(Relaxed));
         }
     }
 
@@ -194,10 +233,7 @@ impl LoadGauges {
         self.partitions.iter().skip(index).step_by(count).map(unread).sum()
     }
 
-    /// Counts what a consumer has fetched from `partition`. If the fetch shows that other producers
-    /// use the topic, the load is stopped if `is_exclusive` is set. Otherwise the byte limits in
-    /// `room`, which keep `retention.bytes` from deleting those producers' records, are enforced
-    /// from now on.
+    /// Counts what a consumer has fetched from `partition`.
     pub(crate) fn fetched(&self, partition: usize, intake: Intake) {
         if let Some(gauges) = self.partitions.get(partition) {
             gauges.consumed_records.fetch_add(intake.load_records, Relaxed);
@@ -217,11 +253,21 @@ impl LoadGauges {
             );
         }
         if intake.foreign_bytes > 0 {
-            self.foreign_partition.get_or_init(|| partition as i32);
+            self.found_others(partition as i32, Author::Application);
         } else if intake.has_mark {
-            self.has_met_mark.store(true, Relaxed);
+            self.found_others(partition as i32, Author::AckmarkAmongOthers);
+        }
+        intake.reported.into_iter().for_each(|span| self.extend_checked(span));
+    }
+
+    /// Records that a batch of `author` shows that other producers use the topic. The load is
+    /// stopped if `is_exclusive` is set. Otherwise the byte limits in `room`, which keep
+    /// `retention.bytes` from deleting those producers' records, are enforced from now on.
+    fn found_others(&self, partition: i32, author: Author) {
+        if author == Author::Application {
+            self.foreign_partition.get_or_init(|| partition);
         } else {
-            return;
+            self.has_met_mark.store(true, Relaxed);
         }
         if self.is_exclusive {
             self.ask_to_stop();
@@ -238,6 +284,10 @@ impl LoadGauges {
         self.has_met_mark.load(Relaxed)
     }
 
+    pub(crate) fn has_found_others(&self) -> bool {
+        self.foreign_partition().is_some() || self.has_met_mark()
+    }
+
     /// Counts a batch that is about to be sent against the bytes that its partition can still take
     /// under `retention.bytes`. Returns whether the batch may be sent, and stops the load if not.
     /// Every batch may be sent until that limit is enforced.
@@ -251,9 +301,26 @@ impl LoadGauges {
         fits
     }
 
+    /// Counts a batch that is about to be sent for the first time against the bytes that its
+    /// partition may take beyond its checked offset. Returns whether the batch may be sent, and
+    /// stops the load if not.
+    ///
+    /// Retries are not counted, because a leader change causes many that store nothing.
+    #[inline]
+    pub(crate) fn admit_new(&self, partition: usize, bytes: u64, uncompressed_bytes: u64) -> bool {
+        let checked = self.checked.as_ref();
+        let fits =
+            checked.is_none_or(|checked| checked.admit(partition, bytes, uncompressed_bytes));
+        if !fits {
+            self.ask_to_stop();
+        }
+        fits
+    }
+
     #[inline]
     pub(crate) fn is_out_of_room(&self) -> bool {
         self.room.as_ref().is_some_and(|room| room.full_partition().is_some())
+            || self.checked.as_ref().is_some_and(|checked| checked.exhausted_partition().is_some())
     }
 
     /// Checks the topic id from a Metadata response, and stops the load if the topic has been

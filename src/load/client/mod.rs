@@ -8,7 +8,9 @@
 //!   [`workbench`] impersonates brokers.
 
 pub mod access;
+pub(crate) mod batch_scan;
 pub mod blocking;
+pub(crate) mod checked_offsets;
 pub mod clocks;
 pub mod cluster_view;
 pub mod describe;
@@ -34,6 +36,7 @@ pub(crate) mod run_topics;
 pub mod sasl;
 pub mod settings;
 pub(crate) mod storage;
+pub(crate) mod topic_leaders;
 pub mod topics;
 pub mod traffic;
 pub mod versions;

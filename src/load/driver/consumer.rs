@@ -67,6 +67,8 @@ pub(super) fn take_in(
             }
             if found.is_some_and(mark::is_of_load) {
                 intake.load_records += records;
+            } else if found.is_some() {
+                intake.reported.extend(mark::reported_spans(batch));
             }
             // A duplicate of one of this load's batches has no entry left in `tracker.labels`,
             // because its first copy took it. Its payload still carries this load's seed, so it is

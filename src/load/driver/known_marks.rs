@@ -43,15 +43,15 @@ pub(super) struct KnownMarks {
 
 impl KnownMarks {
     /// Returns the payload header of the first record of a complete `batch`, as [`mark::of`] does,
-    /// from the cache if possible. An application's batch is not cached, because its body will not
-    /// recur.
+    /// from the cache if possible. Only the batches of a load are cached, because no other body
+    /// will recur.
     pub(super) fn mark_of(&mut self, batch: &[u8]) -> Option<PayloadHeader> {
         let fingerprint = Fingerprint::of(batch);
         if let Some(&known) = self.by_body.get(&fingerprint) {
             return Some(known);
         }
         let found = mark::of(batch)?;
-        if self.by_body.len() < BODIES_MAX {
+        if mark::is_of_load(found) && self.by_body.len() < BODIES_MAX {
             self.by_body.insert(fingerprint, found);
         }
         Some(found)

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use super::payload::{self, HEADER_BYTES, Payload, PayloadHeader};
 use crate::kafka::record::{self, BatchBuilder};
 use crate::kafka::types::MonotonicTime;
+use crate::load::client::checked_offsets::CleanSpan;
 use crate::load::client::existing_topic::Author;
 use crate::runtime::measure::clock;
 
@@ -18,6 +19,8 @@ const CELL_BITS: u64 = u32::MAX as u64;
 /// The upper half of the seed of a cell that writes to a topic with other producers' records. Other
 /// seeds are random, so one in 2^32 has this value by chance.
 const AMONG_OTHERS: u64 = 0x6d69_7865 << 32;
+/// The seed of a [`report_batch`], whose lower half is that of no load.
+const REPORT: u64 = 0x7370_616e << 32;
 
 /// Returns the mark of `batch` (the payload header of its first record), or `None` if ackmark did
 /// not write the batch.
@@ -52,7 +55,8 @@ pub(crate) fn sibling_seed(seed: u64) -> u64 {
     seed ^ CELL_BITS
 }
 
-/// Returns whether `mark` belongs to a batch of a generated load, and not to a [`keyless_batch`].
+/// Returns whether `mark` belongs to a batch of a generated load, and not to a [`keyless_batch`] or
+/// a [`report_batch`].
 #[inline]
 pub(super) fn is_of_load(mark: PayloadHeader) -> bool {
     mark.seed & CELL_BITS != 0
@@ -61,9 +65,38 @@ pub(super) fn is_of_load(mark: PayloadHeader) -> bool {
 /// Returns the smallest batch that is recognised as ackmark's. Its single record has no key, and
 /// its value is only a payload header.
 pub(crate) fn keyless_batch(is_among_others: bool) -> Bytes {
-    let seed = if is_among_others { among_others(0) } else { 0 };
-    let mut value = [0; HEADER_BYTES];
-    Payload::new(seed, HEADER_BYTES, 0.0).write(0, MonotonicTime::ZERO, &mut value);
+    single_record(if is_among_others { among_others(0) } else { 0 }, &[])
+}
+
+/// Returns a batch in which one of several load generators (`--share`) reports `spans` to another.
+/// After the payload header, each span has its partition, start and end as little-endian 64-bit
+/// integers.
+pub(crate) fn report_batch(spans: &[CleanSpan]) -> Bytes {
+    let numbers = spans.iter().flat_map(|span| [span.partition.into(), span.start, span.end]);
+    let body: Vec<u8> = numbers.flat_map(i64::to_le_bytes).collect();
+    single_record(REPORT, &body)
+}
+
+/// Returns the spans of a [`report_batch`], or none if `batch` is any other batch.
+pub(super) fn reported_spans(batch: &[u8]) -> Vec<CleanSpan> {
+    let is_report =
+        |value: &[u8]| payload::parse_header(value).is_ok_and(|mark| mark.seed == REPORT);
+    let Some(value) = record::first_value(batch).ok().flatten().filter(|value| is_report(value))
+    else {
+        return Vec::new();
+    };
+    let (numbers, _) = value[HEADER_BYTES..].as_chunks::<8>();
+    let spans = numbers.as_chunks::<3>().0.iter().filter_map(|span| {
+        let [partition, start, end] = span.map(i64::from_le_bytes);
+        Some(CleanSpan { partition: partition.try_into().ok()?, start, end })
+    });
+    spans.collect()
+}
+
+/// Returns a batch of one record without a key, whose value is a payload header and `body`.
+fn single_record(seed: u64, body: &[u8]) -> Bytes {
+    let mut value = [&[0; HEADER_BYTES][..], body].concat();
+    Payload::new(seed, value.len(), 0.0).write_header(0, MonotonicTime::ZERO, &mut value);
     let mut builder = BatchBuilder::default();
     builder.start(clock::wall_ms());
     builder.push(0, None, &value);
@@ -83,6 +116,17 @@ mod tests {
             builder.push_nullable(0, None, value);
             assert_eq!(author_of(&builder.finish()), Author::Application, "{value:?}");
         }
+    }
+
+    #[test]
+    fn a_report_is_ackmarks_but_no_part_of_a_load_and_keeps_its_spans() {
+        let spans = [(0, 0, 7), (999, 1 << 40, i64::MAX)]
+            .map(|(partition, start, end)| CleanSpan { partition, start, end });
+        let batch = report_batch(&spans);
+        assert_eq!(author_of(&batch), Author::Ackmark);
+        assert!(!is_of_load(of(&batch).unwrap()));
+        assert_eq!(reported_spans(&batch), spans);
+        assert_eq!(reported_spans(&single_record(0, &[0; 24])), []);
     }
 
     #[test]

@@ -62,6 +62,12 @@ pub(crate) enum Sign {
         partition: i32,
         retention_bytes: u64,
     },
+    /// This process (`--share`) had sent as much to the partition as `retention.bytes` allows without
+    /// knowing who wrote the records before.
+    UncheckedRecords {
+        partition: i32,
+        retention_bytes: u64,
+    },
     /// The topic was deleted during the load, and may have been created again.
     TopicDeleted,
     /// This number of the existing topic's partitions lack a leader or a full ISR.
@@ -102,6 +108,11 @@ impl fmt::Display for Sign {
                 f,
                 "partition {partition} has no more room under retention.bytes={retention_bytes}, so \
                  further records could evict an application's"
+            ),
+            Sign::UncheckedRecords { partition, retention_bytes } => write!(
+                f,
+                "no share checked partition {partition} for an application's records in time, and \
+                 under retention.bytes={retention_bytes} further records could evict them"
             ),
             Sign::TopicDeleted => f.write_str("the topic was deleted during the run"),
             Sign::OutOfSync { partitions } => {
@@ -145,6 +156,10 @@ impl Sign {
                  load tests and leave out --mix-records"
                     .to_owned()
             }
+            Sign::UncheckedRecords { .. } => {
+                "repeat all shares; if no share or broker paused, have retention.bytes raised"
+                    .to_owned()
+            }
             Sign::TopicDeleted => "find out who deleted the topic, and repeat".to_owned(),
             Sign::ForeignRecord { .. } | Sign::SharedTopic => {
                 "find out who else uses the topic, and name one that is only for load tests"
@@ -163,6 +178,7 @@ impl Sign {
             Sign::ForeignRecord { .. }
                 | Sign::SharedTopic
                 | Sign::NoRoom { .. }
+                | Sign::UncheckedRecords { .. }
                 | Sign::TopicDeleted
         )
     }

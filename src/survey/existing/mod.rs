@@ -10,11 +10,13 @@
 //! reads the signs of harm to other clients, and [`harm`] decides from those when to stop.
 //! [`blind`] collects what could not be checked. [`deletion`] detects that someone deleted the
 //! topic, and [`growth`] reads the end offsets by which the processes of a shared load (`--share`)
-//! compare their start times.
+//! compare their start times. [`cross_checker`] tells those processes how far their topic is free of
+//! an application's records.
 
 pub(crate) mod blind;
 pub(crate) mod briefing;
 pub(crate) mod connections;
+mod cross_checker;
 mod deletion;
 mod growth;
 pub(crate) mod harm;

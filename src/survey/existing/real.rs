@@ -18,7 +18,7 @@ use super::space_check::SpaceGuard;
 use super::target::Plan;
 use super::topic::TopicChoice;
 use super::watcher::{self, WatchedLoad, Watcher, answer_timeout, knock};
-use super::{DriveError, Loaded, Remote, topic_admission};
+use super::{DriveError, Loaded, Remote, cross_checker, topic_admission};
 use crate::analysis::results::schema::{INTERRUPTED, RunResult};
 use crate::config::workload::Workload;
 use crate::harness::deployment::external::External;
@@ -32,7 +32,9 @@ use crate::load::client::gauges::LoadGauges;
 use crate::load::client::inspection::{Defaults, Inspection, LiveBroker, RunTopic, in_parallel};
 use crate::load::client::permissions::Operation;
 use crate::load::client::run_topics::{Deletion, RunTopics, TopicAdmin, request_deletion};
+use crate::load::client::topic_leaders::TopicLeaders;
 use crate::load::driver::mark;
+use crate::runtime::measure::threads::Periodic;
 use crate::survey::capacity::End;
 use crate::survey::shares::Share;
 use crate::survey::shares::timetable::{self, Timetable};
@@ -194,6 +196,24 @@ impl<'a> RealCluster<'a> {
         watch.map(Some).map_err(RunError::Thread)
     }
 
+    /// Starts the checks by which several processes (`--share`) on one topic protect an
+    /// application's records from retention, if the plan needs them.
+    fn cross_check(
+        &self,
+        plan: &Plan,
+        gauges: &Arc<LoadGauges>,
+    ) -> Result<Option<Periodic>, RunError> {
+        let (Some(topic), Some(interval), Some(start)) =
+            (&plan.given, plan.report_interval, plan.external.load.start_at)
+        else {
+            return Ok(None);
+        };
+        let new_leaders = || TopicLeaders::new(&self.access, &self.servers(), &topic.name);
+        let threads =
+            cross_checker::start(new_leaders, gauges, start, interval, self.blind.clone());
+        threads.map(Some).map_err(RunError::Thread)
+    }
+
     /// Returns the run id for the next load. Topics are named after the run id, so reusing the last
     /// id reuses a topic that could not be deleted.
     fn next_run_id(&self, external: &mut External) -> String {
@@ -344,6 +364,7 @@ impl Remote for RealCluster<'_> {
         let gauges = plan.external.load.gauges.clone().unwrap_or_default();
         let growth = if start_offset_ms.is_none() { self.watch_growth(&plan)? } else { None };
         let watcher = self.watch(&plan, &gauges)?;
+        let cross_checks = self.cross_check(&plan, &gauges)?;
         let Plan { workload, unbroken, mut external, topic_description, .. } = plan;
         external.load.write_limit = Some(guard.limit());
         let run_id = self.next_run_id(&mut external);
@@ -357,7 +378,10 @@ impl Remote for RealCluster<'_> {
             &self.conduct.stop,
             &mut live.progress(),
         );
-        let stop = watcher.and_then(Watcher::finish);
+        let watched = watcher.and_then(Watcher::finish);
+        // The last cross-check may find a foreign record, which then explains the stop best.
+        drop(cross_checks);
+        let stop = watcher::sign_of(&gauges).filter(|_| unbroken.is_some()).or(watched);
         let end_readings = growth.map(GrowthWatch::finish).unwrap_or_default();
         let has_consumer = settings.workload.load.subscriptions > 0;
         if external.given_topic().is_some() && !external.load.is_among_others && has_consumer {

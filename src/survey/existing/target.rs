@@ -33,7 +33,7 @@ use crate::survey::need::{Need, Outcome};
 use crate::survey::questions::counted;
 use crate::survey::run::SurveyRun;
 use crate::survey::run::existing::{PlannedVerdict, RunLength};
-use crate::survey::shares::Share;
+use crate::survey::shares::{Share, cross_check};
 
 /// The `retention.ms` of a topic that the run creates, so that its records expire if it is left
 /// behind. `EARLY_EXPIRY` applies if the topic is known to be undeletable.
@@ -79,6 +79,9 @@ pub(crate) struct Plan {
     pub(crate) unbroken: Option<Method>,
     pub(crate) external: External,
     pub(super) given: Option<TopicFacts>,
+    /// The time between this process's reports to the others (`--share`), if they cross-check an
+    /// existing topic.
+    pub(crate) report_interval: Option<Duration>,
     /// The topic's name and settings, if the user chose them. Only results with the same
     /// description form one series in a history.
     pub(super) topic_description: Option<String>,
@@ -290,6 +293,8 @@ impl<'a> Target<'a> {
                 terms.check(&topic, load.subscriptions).map_err(|problem| refusal(name, problem))?
             }
         }
+        let shares = cluster.share_count();
+        terms.check_retention(&topic, need, shares).map_err(|problem| refusal(name, problem))?;
         self.terms.set(Some(terms));
         let Some((workload, method)) = verdict.load() else { return Ok(Prepared::known(verdict)) };
 
@@ -297,14 +302,18 @@ impl<'a> Target<'a> {
         let may_hold_others = topic_admission::may_hold_others(&topic, workload.load.subscriptions);
         // Without consumers, the processes of a shared load (`--share`) cannot tell each other's
         // records from an application's.
-        external.load.is_among_others = topic_admission::is_taken_as_shared(&topic)
-            || (may_hold_others && cluster.share_count() > 1);
-        external.load.gauges = Some(Arc::new(self.gauges_for(&topic, terms, may_hold_others)));
+        external.load.is_among_others =
+            topic_admission::is_taken_as_shared(&topic) || (may_hold_others && shares > 1);
+        let gauges = self.gauges_for(&topic, terms, may_hold_others);
+        let report_interval = gauges.checked.is_some().then(|| {
+            cross_check::report_interval(topic_admission::retained_s(&topic, need), shares)
+        });
+        external.load.gauges = Some(Arc::new(gauges));
         let topic_notes = topic_admission::notes(&topic, terms);
         let plan = self.plan_load(need, &verdict, &cluster, workload, external, Some(topic));
         Ok(Prepared::Planned(Box::new((
             verdict,
-            Plan { unbroken: Some(method), topic_notes, ..plan },
+            Plan { unbroken: Some(method), topic_notes, report_interval, ..plan },
         ))))
     }
 
@@ -324,7 +333,8 @@ impl<'a> Target<'a> {
         let gauges =
             LoadGauges::new(partitions, self.cluster.read_partitions(), is_exclusive, room);
         gauges.consumed(topic.logs().map(|log| Offset(log.end)));
-        gauges
+        let checked = topic_admission::checked_offsets(topic, terms, shares);
+        gauges.with_checked(checked.filter(|_| !may_hold_others))
     }
 
     /// Marks the topic as shared with an application, by writing a marker record to each of
@@ -404,6 +414,7 @@ impl<'a> Target<'a> {
             topic_notes: Vec::new(),
             topic_description: cluster.topic_description(),
             given,
+            report_interval: None,
             workload,
             external,
             volumes,
@@ -551,6 +562,7 @@ impl<'a> Target<'a> {
             unbroken: None,
             external,
             given: None,
+            report_interval: None,
             topic_description: self.cluster.topic_description(),
             volumes,
             room_bytes,

@@ -18,11 +18,14 @@ use crate::harness::deployment::kafka::{FLUSH_KEY, RETENTION_KEY};
 use crate::kafka::types::DurabilityMode::Fsync;
 use crate::kafka::types::ErrorCode;
 use crate::load::client::blocking::ClientError;
+use crate::load::client::checked_offsets::{Allowance, CheckedOffsets};
 use crate::load::client::existing_topic::{Author, LogFacts, TopicFacts};
 use crate::load::client::inspection::Inspection;
 use crate::load::client::permissions::Operation;
 use crate::load::client::retention_room::RetentionRoom;
+use crate::survey::need::Need;
 use crate::survey::questions::counted;
+use crate::survey::shares::cross_check::RETAINED_S_MIN;
 
 const BATCH_LIMIT_KEY: &str = "max.message.bytes";
 /// The bytes that a batch with one large record adds to the record's value: 61 for the batch header
@@ -59,7 +62,7 @@ impl Terms {
         let Some(limit) = retention_bytes(topic) else { return Terms::Mixed };
         let fraction = if has_keys { 1.0 } else { (SKEW / topic.partitions.len() as f64).min(1.0) };
         let fullest = topic.logs().map(|log| bytes_max(topic, log)).fold(0.0, f64::max);
-        if fullest + fraction * copy_bytes > limit as f64 {
+        if fullest + fraction * copy_bytes > usable_bytes(limit) {
             Terms::Evicting(limit)
         } else {
             Terms::Mixed
@@ -108,6 +111,35 @@ impl Terms {
         }
     }
 
+    /// Refuses several `shares` of the load `whole` if the topic retains so little of it that they
+    /// could not find an application's record in time.
+    ///
+    /// The stored size of a compressed load is not known in advance, so only the count during the
+    /// load limits it.
+    pub(super) fn check_retention(
+        self,
+        topic: &TopicFacts,
+        whole: &Need,
+        shares: u32,
+    ) -> Result<(), String> {
+        let is_compressed = whole.setup.producers.compresses()
+            || topic_codec(topic).is_some_and(|codec| codec != "uncompressed");
+        let is_cross_checked = self != Terms::Mixed && shares > 1;
+        let retained_s = retained_s(topic, whole);
+        match retention_bytes(topic) {
+            Some(limit) if is_cross_checked && !is_compressed && retained_s < RETAINED_S_MIN => {
+                let needed = RETAINED_S_MIN * whole.bytes_per_s / topic.partitions.len() as f64;
+                Err(format!(
+                    "its retention.bytes={limit} holds less than {RETAINED_S_MIN} s of the load, so \
+                     shares could evict an application's records before they find them: have it \
+                     raised to {}, or lower --need",
+                    needed.ceil()
+                ))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Returns the reason why a topic that was accepted earlier must get no further load, if other
     /// producers' records have appeared in it and mixing is not allowed.
     pub(super) fn breach(self, topic: &TopicFacts) -> Option<Sign> {
@@ -137,10 +169,47 @@ fn retention_bytes(topic: &TopicFacts) -> Option<u64> {
     topic.number(RETENTION_KEY)?.try_into().ok()
 }
 
+/// Returns the bytes up to which loads may fill a partition under a `retention.bytes` of `limit`.
+fn usable_bytes(limit: u64) -> f64 {
+    (1.0 - APPLICATION_MARGIN) * limit as f64
+}
+
+/// Returns the seconds of the uncompressed load `whole` that fit under the `retention.bytes` of all
+/// partitions together. The result is infinite if no such limit is known.
+pub(super) fn retained_s(topic: &TopicFacts, whole: &Need) -> f64 {
+    let limit = retention_bytes(topic).map_or(f64::INFINITY, |limit| limit as f64);
+    limit * topic.partitions.len() as f64 / whole.bytes_per_s
+}
+
+/// Returns the state with which each of several `shares` tracks how far `topic` holds only ackmark's
+/// records. Returns `None` for a single process, or if the topic is known to have no
+/// `retention.bytes`.
+pub(super) fn checked_offsets(
+    topic: &TopicFacts,
+    terms: Terms,
+    shares: u32,
+) -> Option<CheckedOffsets> {
+    if shares == 1 || topic.number(RETENTION_KEY).is_some_and(|limit| limit < 0) {
+        return None;
+    }
+    // A mixed load needs no allowance, because it never fills a partition.
+    let allowance =
+        retention_bytes(topic).filter(|_| terms != Terms::Mixed).map(|limit| Allowance {
+            bytes: usable_bytes(limit) as u64 / u64::from(shares),
+            retention_bytes: limit,
+            counts_uncompressed: topic_codec(topic).is_some(),
+        });
+    Some(CheckedOffsets::new(topic.logs().map(|log| log.end), allowance))
+}
+
+/// Returns the topic's `compression.type`, unless the brokers keep the producers' compression.
+fn topic_codec(topic: &TopicFacts) -> Option<&str> {
+    topic.settings.get("compression.type").map(String::as_str).filter(|codec| *codec != "producer")
+}
+
 /// Yields the bytes that loads may add to each partition under a `retention.bytes` of `limit`.
 fn room_bytes(topic: &TopicFacts, limit: u64) -> impl Iterator<Item = f64> {
-    let usable = (1.0 - APPLICATION_MARGIN) * limit as f64;
-    topic.logs().map(move |log| (usable - bytes_max(topic, log)).max(0.0))
+    topic.logs().map(move |log| (usable_bytes(limit) - bytes_max(topic, log)).max(0.0))
 }
 
 /// Returns the bytes that each of `shares` load generators may add to each partition of `topic`, or
@@ -161,9 +230,7 @@ pub(super) fn room(
     };
     Some(earlier.filter(is_current).unwrap_or_else(|| {
         let own_bytes = room_bytes(topic, limit).map(|bytes| bytes as u64 / u64::from(shares));
-        let codec = topic.settings.get("compression.type");
-        let is_recompressed = codec.is_some_and(|codec| codec != "producer");
-        Arc::new(RetentionRoom::new(limit, own_bytes, is_recompressed))
+        Arc::new(RetentionRoom::new(limit, own_bytes, topic_codec(topic).is_some()))
     }))
 }
 

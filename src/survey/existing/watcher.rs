@@ -192,7 +192,13 @@ pub(in crate::survey) fn sign_of(gauges: &LoadGauges) -> Option<Sign> {
     }
     if gauges.is_exclusive {
         let foreign = gauges.foreign_partition().map(|partition| Sign::ForeignRecord { partition });
-        return foreign.or(gauges.has_met_mark().then_some(Sign::SharedTopic));
+        return foreign.or(gauges.has_met_mark().then_some(Sign::SharedTopic)).or_else(|| {
+            let checked = gauges.checked.as_ref()?;
+            Some(Sign::UncheckedRecords {
+                partition: checked.exhausted_partition()?,
+                retention_bytes: checked.allowance?.retention_bytes,
+            })
+        });
     }
     let room = gauges.room.as_ref()?;
     Some(Sign::NoRoom { partition: room.full_partition()?, retention_bytes: room.retention_bytes })

@@ -1,11 +1,13 @@
 //! Runs one load from several machines. Each process runs a *share* of it (`--share I/N`), and the
-//! processes do not communicate.
+//! processes have no connection to each other.
 //!
 //! The shares have only their flags in common, so everything that they must agree on is derived
 //! from those. [`timetable`] says when a share does what. Afterwards, [`roll_call`] checks that the
 //! stored shares belong to one run, and [`whole`] merges them into one survey for the judge. On an
-//! existing topic, [`topic_clock`] compares their start times and [`ledger`] their records.
+//! existing topic, [`topic_clock`] compares their start times and [`ledger`] their records, and
+//! [`cross_check`] keeps their load from evicting an application's records.
 
+pub(crate) mod cross_check;
 pub(crate) mod ledger;
 mod roll_call;
 pub(crate) mod timetable;

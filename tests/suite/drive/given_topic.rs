@@ -146,6 +146,52 @@ fn a_foreign_record_stops_the_share_that_reads_it_and_through_that_the_other() {
     });
 }
 
+fn limit_retention(foreign: &Foreign, bytes: u64) {
+    let setting = format!("--config=retention.bytes={bytes}");
+    command(foreign.bootstrap, &["topics", "--alter", "--topic=t", &setting]);
+    // Shares are refused once the broker knows the limit.
+    let folder = tempfile::tempdir().unwrap();
+    let words = "--need 1MB/s --topic t --dry-run --share 0/2 --start-at 2999-01-01T00:00:00Z";
+    wait("the limit", || {
+        drive(folder.path(), foreign.bootstrap, words).1.contains("holds less than 10 s")
+    });
+}
+
+#[test]
+fn a_share_finds_a_foreign_record_in_the_partition_of_a_share_that_is_absent() {
+    let foreign = with_topic();
+    limit_retention(&foreign, 1_000_000);
+    let (folder, proxy, bootstrap) =
+        (tempfile::tempdir().unwrap(), &foreign.proxy, foreign.bootstrap);
+    let start = rfc3339(SystemTime::now() + Duration::from_secs(8));
+    let words = format!("--need 50/s --topic t --budget 3m --share 0/2 --start-at {start}");
+    thread::scope(|scope| {
+        let run = scope.spawn(|| drive(folder.path(), bootstrap, &words));
+        wait("the load", || proxy.produced.load(Relaxed) > 20);
+        write_order(&foreign);
+        assert_ends(run.join().unwrap(), &[5], &["not ackmark's arrived in partition 1"]);
+    });
+    let later = drive(folder.path(), bootstrap, "--need 20/s --topic t --dry-run");
+    assert_ends(later, &[2], &["an application may read this topic"]);
+}
+
+#[test]
+fn shares_that_write_more_than_the_retention_holds_get_their_verdict() {
+    let foreign = with_topic();
+    limit_retention(&foreign, 1_050_000);
+    let (folder, bootstrap) = (tempfile::tempdir().unwrap(), foreign.bootstrap);
+    let start = rfc3339(SystemTime::now() + Duration::from_secs(8));
+    thread::scope(|scope| {
+        for index in 0..2 {
+            let path = folder.path();
+            let words = format!(
+                "--need 200/s --topic t --budget 20s --set subscriptions=2 --share {index}/2 --start-at {start}"
+            );
+            scope.spawn(move || assert_ends(drive(path, bootstrap, &words), &[0], &["HOLDS"]));
+        }
+    });
+}
+
 #[test]
 fn a_topic_that_is_deleted_under_load_is_named_as_the_cause() {
     let foreign = with_topic();

@@ -111,7 +111,9 @@ impl Producer {
             let record_bytes = facts.value_bytes_each + RECORD_OVERHEAD_BYTES_MAX;
             let uncompressed_bytes =
                 HEADER_BYTES as u64 + u64::from(facts.dues.records()) * record_bytes;
-            gauges.admit(index_of(facts.partition), batch.len() as u64, uncompressed_bytes)
+            let (partition, bytes) = (index_of(facts.partition), batch.len() as u64);
+            gauges.admit(partition, bytes, uncompressed_bytes)
+                && (facts.attempts > 0 || gauges.admit_new(partition, bytes, uncompressed_bytes))
         })
     }
 

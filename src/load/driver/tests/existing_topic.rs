@@ -7,6 +7,7 @@ use super::independent::{java, sticky};
 use super::*;
 use crate::config::workload::{Client, Partitioner};
 use crate::kafka::types::striping::Stripe;
+use crate::load::client::checked_offsets::{Allowance, CheckedOffsets};
 use crate::load::client::gauges::LoadGauges;
 use crate::load::client::retention_room::RetentionRoom;
 use crate::load::driver::standing_topic::StandingTopic;
@@ -132,4 +133,27 @@ fn retries_take_room_since_a_failed_attempt_may_have_been_stored() {
     let mut refusing = cluster_for(&spec);
     refusing.refuse.extend([ErrorCode::NotEnoughReplicasAfterAppend; 20]);
     assert!(run_within(&mut refusing, &spec, Client::Java, fullest_bytes(&unlimited)));
+}
+
+#[test]
+fn a_share_sends_no_more_than_its_allowance_to_a_partition_that_nobody_checks() {
+    let spec = CellSpec { partitions: 2, ..java(300.0, 5) };
+    let mut unlimited = cluster_for(&spec);
+    run_within(&mut unlimited, &spec, Client::Java, u64::MAX);
+    let bytes = fullest_bytes(&unlimited) / 2;
+    for (shares, exhausted) in [(1, None), (2, Some(1))] {
+        let allowance = Allowance { bytes, retention_bytes: 0, counts_uncompressed: false };
+        let checked = CheckedOffsets::new([0; 2].into_iter(), Some(allowance));
+        let read_partitions = Stripe { index: 0, count: shares };
+        let gauges = LoadGauges::new(2, read_partitions, true, None).with_checked(Some(checked));
+        let gauges = Arc::new(gauges);
+        let options = Options { gauges: Some(Arc::clone(&gauges)), ..sticky(2) };
+        let mut fake = cluster_for(&spec);
+        let options = on_existing_topic(&spec, read_partitions, options);
+        let outcome = run_with(&mut fake, &spec, &options).unwrap().outcome;
+        assert_eq!(gauges.checked.as_ref().unwrap().exhausted_partition(), exhausted);
+        assert_eq!(outcome.interrupted, exhausted.is_some());
+        let stored: usize = fake.logs[1].batches.iter().map(|batch| batch.len()).sum();
+        assert_eq!(stored as u64 <= bytes, exhausted.is_some());
+    }
 }

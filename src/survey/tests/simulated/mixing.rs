@@ -186,6 +186,22 @@ fn tight_topic() -> Given {
 }
 
 #[test]
+fn a_mixed_load_is_refused_if_the_count_would_stop_it_and_completes_otherwise() {
+    let given =
+        Given { partitions: 1, retention_bytes: 1_000_000_000, mixes_records: true, ..PLAIN };
+    let conditions = Conditions { given: Some(given), ..HEALTHY };
+    // The load writes between 10 and 20 MB, and is stopped at 900 MB.
+    for (held_bytes, is_refused) in [(880_000_000, false), (890_000_000, true)] {
+        let mut logs = Logs::new(1, given.retention_bytes, 1);
+        logs.append(0, Author::Application, held_bytes);
+        match command(&conditions, &Rc::new(RefCell::new(logs)), 1.0, 1) {
+            Ok(surveys) => assert!(!is_refused && surveys[0].record.stop().is_none()),
+            Err(error) => assert!(is_refused && error.to_string().contains("retention.bytes=")),
+        }
+    }
+}
+
+#[test]
 fn the_flag_neither_stops_a_load_nor_marks_a_topic_without_other_records() {
     let given = tight_topic();
     let logs = Rc::new(RefCell::new(Logs::new(given.partitions, given.retention_bytes, 1)));

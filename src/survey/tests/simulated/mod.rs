@@ -5,6 +5,7 @@ mod accounts;
 mod capacities;
 mod clusters;
 mod examples;
+mod failing_shares;
 mod given_topics;
 mod logs;
 mod machine;
