@@ -40,10 +40,10 @@ fn limited_by_in_table<'a>(summary: &'a Value, mode: &str) -> &'a Value {
 /// Returns the entry of `mode` in the column "limited by" of an HTML report.
 fn limited_by_in_html(html: &str, mode: &str) -> String {
     let table = html.split_once(">limited by<").unwrap().1.split_once("</table>").unwrap().0;
-    let label = format!(">{}</th>", mode_label(mode));
-    let row = table.split("</tr>").find(|row| row.contains(&label)).unwrap();
+    let label = format!(">{}<", mode_label(mode));
+    let row = table.split("<tr").find(|row| row.contains(&label)).unwrap();
     // The table ends with the columns "limited by" and "while a replica is rebuilt".
-    words_of_html(row.rsplit("</td>").nth(2).unwrap().rsplit("</th>").next().unwrap())
+    words_of_html(&format!("<td{}", row.rsplit("<td").nth(1).unwrap()))
 }
 
 /// Checks that all outputs of a verdict or a search name the same limit, and returns its name if
