@@ -19,11 +19,13 @@ use crate::cluster::wait;
 
 /// A cluster with the topic `t`, whose two partitions broker 1 leads.
 fn with_topic() -> Foreign {
+    with_topic_settings(&[])
+}
+
+fn with_topic_settings(flags: &[&str]) -> Foreign {
     let foreign = Foreign::start(Proxy::default());
-    command(
-        foreign.bootstrap,
-        &["topics", "--create", "--topic=t", "--replica-assignment=1:2,1:2"],
-    );
+    let create = ["topics", "--create", "--topic=t", "--replica-assignment=1:2,1:2"];
+    command(foreign.bootstrap, &[&create[..], flags].concat());
     foreign.topics(1);
     foreign.proxy.admin_requests.store(0, Relaxed);
     foreign
@@ -146,21 +148,9 @@ fn a_foreign_record_stops_the_share_that_reads_it_and_through_that_the_other() {
     });
 }
 
-fn limit_retention(foreign: &Foreign, bytes: u64) {
-    let setting = format!("--config=retention.bytes={bytes}");
-    command(foreign.bootstrap, &["topics", "--alter", "--topic=t", &setting]);
-    // Shares are refused once the broker knows the limit.
-    let folder = tempfile::tempdir().unwrap();
-    let words = "--need 1MB/s --topic t --dry-run --share 0/2 --start-at 2999-01-01T00:00:00Z";
-    wait("the limit", || {
-        drive(folder.path(), foreign.bootstrap, words).1.contains("holds less than 10 s")
-    });
-}
-
 #[test]
 fn a_share_finds_a_foreign_record_in_the_partition_of_a_share_that_is_absent() {
-    let foreign = with_topic();
-    limit_retention(&foreign, 1_000_000);
+    let foreign = with_topic_settings(&["--config=retention.bytes=1000000"]);
     let (folder, proxy, bootstrap) =
         (tempfile::tempdir().unwrap(), &foreign.proxy, foreign.bootstrap);
     let start = rfc3339(SystemTime::now() + Duration::from_secs(8));
@@ -177,9 +167,10 @@ fn a_share_finds_a_foreign_record_in_the_partition_of_a_share_that_is_absent() {
 
 #[test]
 fn shares_that_write_more_than_the_retention_holds_get_their_verdict() {
-    let foreign = with_topic();
-    limit_retention(&foreign, 1_050_000);
+    let foreign = with_topic_settings(&["--config=retention.bytes=1050000"]);
     let (folder, bootstrap) = (tempfile::tempdir().unwrap(), foreign.bootstrap);
+    let heavier = "--need 210/s --topic t --dry-run --share 0/2 --start-at 2999-01-01T00:00:00Z";
+    assert_ends(drive(folder.path(), bootstrap, heavier), &[2], &["holds less than 10 s"]);
     let start = rfc3339(SystemTime::now() + Duration::from_secs(8));
     thread::scope(|scope| {
         for index in 0..2 {
