@@ -19,11 +19,13 @@ use crate::cluster::wait;
 
 /// A cluster with the topic `t`, whose two partitions broker 1 leads.
 fn with_topic() -> Foreign {
+    with_topic_settings(&[])
+}
+
+fn with_topic_settings(flags: &[&str]) -> Foreign {
     let foreign = Foreign::start(Proxy::default());
-    command(
-        foreign.bootstrap,
-        &["topics", "--create", "--topic=t", "--replica-assignment=1:2,1:2"],
-    );
+    let create = ["topics", "--create", "--topic=t", "--replica-assignment=1:2,1:2"];
+    command(foreign.bootstrap, &[&create[..], flags].concat());
     foreign.topics(1);
     foreign.proxy.admin_requests.store(0, Relaxed);
     foreign
@@ -143,6 +145,41 @@ fn a_foreign_record_stops_the_share_that_reads_it_and_through_that_the_other() {
         write_order(&foreign);
         assert_ends(reader.join().unwrap(), &[5], &["not ackmark's arrived in partition 1"]);
         assert_ends(other.join().unwrap(), &[5], &["another share or run found records"]);
+    });
+}
+
+#[test]
+fn a_share_finds_a_foreign_record_in_the_partition_of_a_share_that_is_absent() {
+    let foreign = with_topic_settings(&["--config=retention.bytes=1000000"]);
+    let (folder, proxy, bootstrap) =
+        (tempfile::tempdir().unwrap(), &foreign.proxy, foreign.bootstrap);
+    let start = rfc3339(SystemTime::now() + Duration::from_secs(8));
+    let words = format!("--need 50/s --topic t --budget 3m --share 0/2 --start-at {start}");
+    thread::scope(|scope| {
+        let run = scope.spawn(|| drive(folder.path(), bootstrap, &words));
+        wait("the load", || proxy.produced.load(Relaxed) > 20);
+        write_order(&foreign);
+        assert_ends(run.join().unwrap(), &[5], &["not ackmark's arrived in partition 1"]);
+    });
+    let later = drive(folder.path(), bootstrap, "--need 20/s --topic t --dry-run");
+    assert_ends(later, &[2], &["an application may read this topic"]);
+}
+
+#[test]
+fn shares_that_write_more_than_the_retention_holds_get_their_verdict() {
+    let foreign = with_topic_settings(&["--config=retention.bytes=1050000"]);
+    let (folder, bootstrap) = (tempfile::tempdir().unwrap(), foreign.bootstrap);
+    let heavier = "--need 210/s --topic t --dry-run --share 0/2 --start-at 2999-01-01T00:00:00Z";
+    assert_ends(drive(folder.path(), bootstrap, heavier), &[2], &["holds less than 10 s"]);
+    let start = rfc3339(SystemTime::now() + Duration::from_secs(8));
+    thread::scope(|scope| {
+        for index in 0..2 {
+            let path = folder.path();
+            let words = format!(
+                "--need 200/s --topic t --budget 20s --set subscriptions=2 --share {index}/2 --start-at {start}"
+            );
+            scope.spawn(move || assert_ends(drive(path, bootstrap, &words), &[0], &["HOLDS"]));
+        }
     });
 }
 
