@@ -118,10 +118,13 @@ fn is_expected(matcher: &Matcher<'_>, earlier: &Run) -> bool {
 
 /// Returns whether `run` has a cell of the same name as `earlier` and no changed setting, but comes
 /// from another release. Releases share version numbers, so a setting that `earlier` does not know
-/// also shows a later release.
+/// also shows a later release. A capacity search lists many settings only if the user gave them, so
+/// there only an `earlier` without any settings shows one.
 fn is_upgrade_alone(earlier: &Run, run: &Run) -> bool {
     let is_added = |key: &String| !earlier.workload_settings.contains_key(key);
-    (earlier.entry.version != run.entry.version || run.workload_settings.keys().any(is_added))
+    let knows_more_settings = run.workload_settings.keys().any(is_added)
+        && (!run.is_capacity_search() || earlier.workload_settings.is_empty());
+    (earlier.entry.version != run.entry.version || knows_more_settings)
         && namesakes(earlier, run).is_some()
         && settings::changed(earlier, run).is_empty()
 }

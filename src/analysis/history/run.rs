@@ -144,6 +144,10 @@ impl Run {
         Run { workload_settings: settings::publishable(capacity.settings.clone()), ..self }
     }
 
+    pub(super) fn is_capacity_search(&self) -> bool {
+        self.entry.workload == CAPACITY_WORKLOAD
+    }
+
     /// Removes the cells and their settings, and keeps what identifies the run and its machine.
     pub(crate) fn remove_cells(&mut self) {
         self.entry.cells.clear();

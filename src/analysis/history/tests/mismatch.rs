@@ -129,6 +129,18 @@ fn a_line_without_settings_passes_for_an_upgrade_only_until_a_later_line_has_the
 }
 
 #[test]
+fn a_setting_that_the_user_adds_to_a_capacity_search_is_no_upgrade() {
+    let capacity: Edit = |run| run.entry.workload = "capacity".to_owned();
+    let added: Edit = |run| set(run, "--end-to-end-p99", "20");
+    let mut history = history();
+    history.iter_mut().for_each(capacity);
+    let search = edited(&[capacity, added]);
+    assert!(judged(&history, &search).has_lost_baseline());
+    history[0].workload_settings.clear();
+    assert!(!judged(&history[..1], &search).has_lost_baseline());
+}
+
+#[test]
 fn cells_with_other_names_are_shown_but_no_allow_is_promised() {
     let direct: Edit = |run| run.entry.cells[0].name = "acks=all direct".to_owned();
     let judgement = judged(&history(), &edited(&[direct, DIGEST]));
