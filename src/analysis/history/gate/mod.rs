@@ -1,6 +1,7 @@
 //! The regression gate against a history, which judges a run against each metric's accepted
 //! baseline (spec/measurement.md M23).
 
+mod not_compared;
 mod output;
 
 use serde::Serialize;
@@ -12,15 +13,17 @@ use crate::analysis::compare::interval::Estimate;
 use crate::analysis::compare::row::Metric;
 use crate::analysis::compare::steal::Rise;
 use crate::analysis::compare::upgrade::Excuse;
-use crate::analysis::compare::{method, outages};
+use crate::analysis::compare::{adapted, method, outages};
 use crate::runtime::measure::histogram::Percentile;
 
 use super::baseline::{Rules, Sample, WINDOW};
 use super::entry::{EntryCell, Figure};
 use super::level::{Assessment, MetricGate};
+use super::matching::Matcher;
+use super::mismatch::Mismatch;
 use super::model::MetricKind;
 use super::run::Run;
-use super::{environment, mismatch, text};
+use super::{environment, text};
 
 /// The number of repeats that is assumed for history lines that do not record theirs.
 const ASSUMED_REPEATS: usize = 5;
@@ -54,10 +57,25 @@ pub(crate) struct Judgement {
     runs: usize,
     pub(super) figures: Vec<Row>,
     notes: Vec<String>,
-    /// A description of what differs, if the history has runs of the workload but none that is
-    /// comparable.
-    #[serde(skip)]
-    pub(crate) warning: Option<String>,
+    /// What differs, if the history has runs but none that is comparable.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mismatch: Option<Mismatch>,
+    /// A commit in the history that descends from this run's, which keeps the run out of baselines.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ancestor_of: Option<String>,
+}
+
+impl Judgement {
+    /// Describes what differs, if the history has runs but none that is comparable.
+    pub(crate) fn warning(&self) -> Option<String> {
+        self.mismatch.as_ref().map(Mismatch::description)
+    }
+
+    /// Returns whether a changed workload or cluster left no run to compare with. A first run, a
+    /// new machine and an upgrade of ackmark are not such changes.
+    pub(crate) fn has_lost_baseline(&self) -> bool {
+        self.mismatch.as_ref().is_some_and(|mismatch| !mismatch.expected)
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -66,6 +84,19 @@ pub(super) struct Row {
     pub(super) judged: Judged,
     #[serde(flatten)]
     change: Option<Change>,
+}
+
+impl Row {
+    fn not_judged(cell: &EntryCell, metric: &GatedMetric, reason: String) -> Row {
+        let judged = Judged {
+            cell: cell.name.clone(),
+            figure: metric.name.clone(),
+            limit: metric.limit,
+            decision: Decision::NotJudged,
+            reason: Some(reason),
+        };
+        Row { judged, change: None }
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -103,6 +134,9 @@ struct GatedMetric {
     /// latencies. Both kinds mostly vary together, so this metric adds few false alarms and is not
     /// counted when the significance level is divided among the metrics.
     shares_noise: bool,
+    /// Whether this is a time that a run measures only once. One slow sync can multiply such a
+    /// time, so it gets the same allowance as a metric that includes the retry backoff.
+    is_single_time: bool,
 }
 
 /// The earlier runs of one cell (combination of a workload's settings), oldest first, each with
@@ -111,48 +145,25 @@ type Earlier<'a> = [(&'a Run, &'a EntryCell)];
 
 /// Judges `run` against `history`, which must be sorted by time and must not contain `run`.
 pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgement {
-    let allows = |kind| options.allow.contains(&kind);
-    let are_twins = |earlier: &Run, one: &EntryCell, other: &EntryCell| {
-        one.name == other.name
-            && (one.settings == other.settings || allows(Kind::Workload) || run.continues(earlier))
-    };
-    let is_measured = |earlier: &Run, cell: &EntryCell| {
-        run.entry.cells.iter().any(|own| are_twins(earlier, own, cell))
-    };
-    let hosts = environment::hosts(&history.iter().chain([run]).collect::<Vec<_>>());
-    let host = |run: &Run| hosts.get(run.entry.machine.as_str()).copied();
-    let is_here = |earlier: &Run| {
-        earlier.entry.machine == run.entry.machine
-            || host(run).is_some() && host(earlier) == host(run)
-            || allows(Kind::Environment)
-    };
-    let comparable: Vec<_> = history
-        .iter()
-        .filter(|earlier| {
-            is_here(earlier) && earlier.entry.cells.iter().any(|cell| is_measured(earlier, cell))
-        })
-        .collect();
+    let matcher = Matcher::new(history, run, options.allow);
+    let comparable = matcher.comparable();
     let (mut planned, mut notes) = (Vec::new(), Vec::new());
+    notes.extend(run.rerun_note());
     for cell in &run.entry.cells {
-        let earlier: Vec<_> = comparable
-            .iter()
-            .filter_map(|run| {
-                Some((
-                    *run,
-                    run.entry.cells.iter().find(|candidate| are_twins(run, candidate, cell))?,
-                ))
-            })
-            .collect();
-        let Some((_, latest)) = earlier.last() else {
-            notes.push(format!("{}: no earlier run on {}", cell.name, run.place()));
+        let earlier: Vec<_> =
+            comparable.iter().filter_map(|run| Some((*run, matcher.twin(run, cell)?))).collect();
+        let Some(&(latest_run, latest)) = earlier.last() else {
+            if !comparable.is_empty() {
+                notes.push(format!("{}: not compared, since no earlier run has it", cell.name));
+            }
             continue;
         };
-        let [before, after] = [*latest, cell]
+        let [before, after] = [latest, cell]
             .map(|cell| cell.method.as_deref().unwrap_or(method::original(&cell.name)));
         if before != after {
             notes.push(format!("change of method in {}: {before} -> {after}", cell.name));
         }
-        planned.push((cell, gated(latest, options), earlier));
+        planned.push((cell, gated(latest_run, latest, options), earlier));
     }
     let count = planned
         .iter()
@@ -161,15 +172,21 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         .count();
     let mut figures: Vec<Row> = Vec::new();
     for (cell, gated, earlier) in &planned {
-        let row = |figure: &GatedMetric| row((run, cell), figure, earlier, count, options);
-        figures.extend(gated.iter().map(row));
+        for metric in gated {
+            let mut earlier = earlier.clone();
+            earlier.retain(|&before| matcher.compares(&metric.name, cell, before));
+            figures.push(match earlier.is_empty() {
+                true => Row::not_judged(cell, metric, adapted::REASON.to_owned()),
+                false => row((run, cell), metric, &earlier, count, options),
+            });
+        }
     }
     for row in figures.iter().filter(|row| row.change.as_ref().is_some_and(|change| change.excused))
     {
         notes.extend(row.judged.reason.clone().filter(|reason| !notes.contains(reason)));
     }
     if let Some(latest) = comparable.last() {
-        let missing = latest.entry.cells.iter().filter(|cell| !is_measured(latest, cell));
+        let missing = latest.entry.cells.iter().filter(|cell| matcher.misses(latest, cell));
         let judged = missing.map(|cell| Judged::missing(&cell.name, &options.limits));
         figures.extend(judged.map(|judged| Row { judged, change: None }));
         // Normally only a change of environment since the previous run is noted. A regression may
@@ -184,20 +201,11 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
             )
         }));
     }
-    let warning = match history.iter().rfind(|earlier| is_here(earlier)) {
-        _ if !comparable.is_empty() => None,
-        Some(latest) => Some(format!(
-            "this run shares no cell with the history: {}",
-            mismatch::between(latest, run)
-        )),
-        None => history.last().map(|latest| {
-            format!(
-                "the history has only runs of other machines or clusters, most recently {}",
-                latest.place()
-            )
-        }),
+    let metrics = |cell: &EntryCell| {
+        gated(run, cell, options).into_iter().map(|metric| metric.name).collect()
     };
-    notes.extend(warning.clone());
+    let mismatch = if comparable.is_empty() { Mismatch::of(&matcher, metrics) } else { None };
+    notes.extend(mismatch.as_ref().map(Mismatch::description));
     let decision = match (run.accepted, comparable.is_empty()) {
         (true, _) => Outcome::Accepted,
         (false, true) => Outcome::NotCompared,
@@ -205,13 +213,31 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
             Outcome::Judged(Decision::overall(figures.iter().map(|row| row.judged.decision)))
         }
     };
-    let (limits, workload) = (options.limits, run.entry.workload.clone());
-    Judgement { decision, limits, workload, runs: comparable.len(), figures, notes, warning }
+    Judgement {
+        decision,
+        limits: options.limits,
+        workload: run.entry.workload.clone(),
+        runs: comparable.len(),
+        figures,
+        notes,
+        mismatch,
+        ancestor_of: run.ancestor_of.clone().filter(|_| run.is_rerun()),
+    }
 }
 
 /// Returns the metrics of `cell` that are judged: the latencies that clients observe, the rate and
-/// the costs of outages.
-fn gated(cell: &EntryCell, options: &Options<'_>) -> Vec<GatedMetric> {
+/// the costs of outages. For a cell of single values, `run` names them.
+fn gated(run: &Run, cell: &EntryCell, options: &Options<'_>) -> Vec<GatedMetric> {
+    if let Some(names) = run.single_values.get(&cell.name) {
+        let single = |figure: &Figure| GatedMetric {
+            name: figure.name.clone(),
+            limit: options.limits.max_regression,
+            kind: MetricKind::FewEvents,
+            shares_noise: false,
+            is_single_time: !figure.bigger_is_better,
+        };
+        return names.iter().filter_map(|name| find(cell, name)).map(single).collect();
+    }
     let has = |endpoint: &Endpoint| find(cell, &format!("{} p50", endpoint.name())).is_some();
     let endpoints = [Endpoint::Acknowledged, Endpoint::Consumed, Endpoint::Paused];
     let latencies = endpoints.into_iter().filter(has).flat_map(|endpoint| {
@@ -223,6 +249,7 @@ fn gated(cell: &EntryCell, options: &Options<'_>) -> Vec<GatedMetric> {
         kind: if metric.is_tail() { MetricKind::FewEvents } else { MetricKind::Median },
         shares_noise: matches!(metric, Metric::Latency(Endpoint::Consumed, _))
             && has(&Endpoint::Acknowledged),
+        is_single_time: false,
     });
     let of_outages =
         cell.figures.iter().filter(|figure| outages::split_name(&figure.name).is_some());
@@ -231,6 +258,7 @@ fn gated(cell: &EntryCell, options: &Options<'_>) -> Vec<GatedMetric> {
         limit: options.limits.max_regression,
         kind: if figure.interval.is_some() { MetricKind::Outage } else { MetricKind::FewEvents },
         shares_noise: false,
+        is_single_time: false,
     });
     of_load.chain(of_outages).collect()
 }
@@ -246,7 +274,7 @@ fn row(
     let mut level = MetricGate::new(Rules {
         kind: gated.kind,
         limit: limit.max(options.same_within),
-        includes_backoff: outages::includes_backoff(&name),
+        includes_backoff: gated.is_single_time || outages::includes_backoff(&name),
         metrics,
     });
     let baseline_run = replay(&mut level, &name, earlier);
@@ -257,15 +285,14 @@ fn row(
     });
     let Some((figure, sample, assessment)) = assessed else {
         let side = if figure.is_some() { "earlier runs have" } else { "this run has" };
-        let reason = Some(format!("{side} too few samples; raise load.duration or load.repeats"));
-        let (cell, decision) = (cell.name.clone(), Decision::NotJudged);
-        return Row {
-            judged: Judged { cell, figure: name, limit, decision, reason },
-            change: None,
-        };
+        let reason = format!("{side} too few samples; raise load.duration or load.repeats");
+        return Row::not_judged(cell, gated, reason);
     };
     let base = value(figure, assessment.level);
-    let limit = outages::limit(&name, Some(base), limit);
+    let limit = match gated.is_single_time {
+        true => outages::limit_with_backoff(limit, base),
+        false => outages::limit(&name, Some(base), limit),
+    };
     let excuse = baseline_run.and_then(|before| run.excuse(cell, figure, before));
     let has_load_changed = excuse.is_some();
     let excused = excuse.as_ref().is_some_and(|excuse| covers(excuse, figure, &assessment));
