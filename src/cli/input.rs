@@ -40,10 +40,10 @@ pub(super) struct Input {
 impl Input {
     /// Loads the input at `path`, and warns if its syncs may not have reached the disk.
     pub(super) fn load(path: &Path) -> Result<Input, Failure> {
-        let input = match isr_cost::stored::is_isr_cost(path) {
-            true => Input::of_isr_cost(path)?,
-            false => Input::of_run_or_survey(path)?,
-        };
+        if isr_cost::stored::is_isr_cost(path) {
+            return Input::of_isr_cost(path);
+        }
+        let input = Input::of_run_or_survey(path)?;
         super::sync_warnings::of_results(path, input.results.iter().map(|(_, result)| result));
         Ok(input)
     }
@@ -90,6 +90,8 @@ impl Input {
             result.cells.retain(|cell| Variant::of(&cell.factors) == Some(Variant::Kip966));
             results.push((path, result));
         }
+        let all = results.iter().chain(&of_long_outage).map(|(_, result)| result);
+        super::sync_warnings::of_results(path, all);
         // A long outage that was measured alone needs a result for the machine's facts.
         if results.is_empty() && long_outage.is_some() {
             results.extend(of_long_outage);

@@ -117,7 +117,7 @@ fn bad_arguments_are_refused_before_anything_is_measured() {
         ([root, "--need=max", "--up-to=2M/s"], "must be 2MB/s for bytes"),
         ([root, "--need=max", "--durability=fsync,direct"], "must be one mode"),
         ([root, "--p99", "5ms"], "--need"),
-        ([root, "--set", "min_isr=1"], "commit_delay"),
+        ([root, "--set", "min_isr=1"], "min_isr cannot be set here"),
         ([root, "--set", "commit_delay=soon"], "commit_delay"),
         ([root, "--max-write", "1MB"], "the least is about"),
         ([root, root, &absent], "absent: cannot create a temporary folder"),

@@ -98,7 +98,10 @@ pub(super) fn compare(
     html: Option<&Path>,
     common: &Common,
 ) -> Result<Exit, Failure> {
-    let [base, new] = paths.map(|path| Record::load(path).map_err(|error| Failure::usage(&error)));
+    // The workloads' results supply the warnings of an earlier release, but need not be there.
+    let load =
+        |path| IsrCost::load(path).map(|answer| answer.record).or_else(|_| Record::load(path));
+    let [base, new] = paths.map(|path| load(path).map_err(|error| Failure::usage(&error)));
     let comparison = Comparison::new(paths, [&base?, &new?], common.same_within);
     match html {
         Some(file) => return deliver(file, &comparison.page()),

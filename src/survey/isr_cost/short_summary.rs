@@ -54,7 +54,7 @@ pub(super) fn lines(record: &Record, cut: Cut) -> Vec<Line> {
     vec![
         ("Total", total(record)),
         ("Scaling", scaling(record)),
-        ("Healthy", healthy(record)),
+        ("Healthy", healthy(record, record.first_mode())),
         ("Commit", explained(record.findings.commit.map(commit))),
         ("Benefit", Some(BENEFIT.to_owned()).filter(|_| cut < Cut::OneRow)),
         ("Tested", Some(tested(record))),
@@ -163,18 +163,18 @@ fn scaling(record: &Record) -> Option<String> {
     })
 }
 
-/// Gives the median latency of writes with all replicas in sync.
-pub(super) fn healthy(record: &Record) -> Option<String> {
+/// Gives the median latency of writes with all replicas in sync, if `mode` was measured.
+pub(super) fn healthy(record: &Record, mode: &str) -> Option<String> {
     let [leader, all] = [Client::Acks1Writes, Client::AcksAllWrites].map(|client| {
         let mut values = record.findings.healthy.iter();
-        let own = values.find(|one| one.client == client && one.durability == record.first_mode());
+        let own = values.find(|one| one.client == client && one.durability == mode);
         own.map(|one| milliseconds(one.p50_ms))
     });
     Some(format!(
         "The p50 is {} ms for acks=1 and {} ms for acks=all ({}).",
         leader?,
         all?,
-        mode_label(record.first_mode())
+        mode_label(mode)
     ))
 }
 

@@ -132,7 +132,7 @@ fn long_lines(record: &Record, long: &LongOutage, cut: Cut) -> Vec<Line> {
     ];
     vec![
         ("Scaling", Some(long.scaling()).filter(|_| cut < Cut::Explanations)),
-        ("Healthy", short_summary::healthy(record).or_else(|| long.healthy())),
+        ("Healthy", short_summary::healthy(record, long.mode()).or_else(|| long.healthy())),
         ("Commit", rejoining),
         ("Advice", long.advice().filter(|_| cut < Cut::Advice)),
         ("Tested", joined(tested)),

@@ -33,6 +33,7 @@ impl LongOutage {
         times.extend(self.catch_up_ms.map(|ms| ("catching up".to_owned(), ms)));
         for cost in &self.gate_costs {
             let client = cost.client.label();
+            times.push((format!("added worst latency of {client}"), cost.added_ms));
             for (measure, values) in [
                 ("worst latency", [cost.with_ms, cost.without_ms]),
                 ("time late", [cost.late_with_ms, cost.late_without_ms]),
@@ -62,13 +63,16 @@ impl LongOutage {
         let mut values = vec![SingleValue {
             name: COPYING_RATE.to_owned(),
             unit: Unit::RecordsPerSecond,
-            value: (self.copy_bytes_per_s / f64::from(self.record_bytes)).round(),
+            value: (self.copy_bytes_per_s / f64::from(self.record_bytes)).round().max(1.0),
             is_judged: true,
         }];
         let wait = self.controller_wait_ms;
         values.extend(wait.map(|wait| time(CONTROLLER_WAIT.to_owned(), wait.shortest, true)));
+        values.extend(
+            wait.map(|wait| time(format!("longest {CONTROLLER_WAIT}"), wait.longest, false)),
+        );
         values.extend(self.times_ms().into_iter().map(|(name, ms)| time(name, ms, false)));
-        // A history compares ratios, so it cannot hold the zero of a client that was never late.
+        // A history compares ratios, so it can hold only positive values.
         values.retain(|value| value.value > 0.0);
         SingleValues { name: "long outage".to_owned(), settings, values }
     }

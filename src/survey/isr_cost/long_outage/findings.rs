@@ -10,6 +10,7 @@ use crate::analysis::results::schema::{Repeat, RunResult};
 use crate::analysis::statistics::median::lower_median;
 use crate::config::workload::Workload;
 use crate::harness::runner::session::WRITE_CAP_REACHED;
+use crate::survey::need::RECORDS_PER_S_MIN;
 use crate::survey::plan::two_digits;
 use crate::survey::system::System;
 
@@ -130,15 +131,26 @@ fn not_sustained(plan: &LongPlan, repeat: &Repeat) -> String {
     let sustained = (read_bytes / repeat.measured_s.max(1e-3)).min(wanted);
     let advised = if sustained > 0.0 { sustained / 2.0 } else { wanted / 10.0 };
     format!(
-        "only {} MB/s of {} MB/s reached the readers before any follower stopped; try --rate {}MB/s",
+        "only {} MB/s of {} MB/s reached the readers before any follower stopped{}",
         megabytes(sustained),
         wanted / 1e6,
-        megabytes(advised)
+        rate_advice(plan, advised)
     )
 }
 
+/// Advises a rate of about `bytes_per_s`, in a clause that follows a reason. The text is empty if
+/// `--rate` would refuse so low a rate.
+pub(in crate::survey) fn rate_advice(plan: &LongPlan, bytes_per_s: f64) -> String {
+    let rate = megabytes(bytes_per_s);
+    match 1e6 * rate >= RECORDS_PER_S_MIN * f64::from(plan.load.record_bytes) && bytes_per_s >= 1e3
+    {
+        true => format!("; try --rate {rate}MB/s"),
+        false => String::new(),
+    }
+}
+
 /// Returns `bytes` in MB, rounded down to two significant digits.
-pub(in crate::survey) fn megabytes(bytes: f64) -> f64 {
+fn megabytes(bytes: f64) -> f64 {
     f64::from(two_digits(bytes / 1e3)) / 1e3
 }
 

@@ -35,7 +35,7 @@ const KAFKA_LEAD: Duration = Duration::from_secs(15);
 /// The lead is one second longer for this many partitions, whose files the first appends create.
 const PARTITIONS_PER_LEAD_S: u32 = 200;
 /// The smallest segment that the plan chooses, which holds the largest batch of any record size.
-const SEGMENT_BYTES_MIN: u64 = 4 * MIB;
+pub(in crate::survey) const SEGMENT_BYTES_MIN: u64 = 4 * MIB;
 /// The bytes that a workload allows for the framing of a batch with one record.
 const BATCH_OVERHEAD_BYTES: u64 = 128;
 /// The user's settings that apply only to the short measurement. A retention limit could delete the

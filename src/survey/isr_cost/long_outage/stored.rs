@@ -122,6 +122,10 @@ impl LongClient {
 }
 
 impl LongOutage {
+    pub(in crate::survey::isr_cost) fn mode(&self) -> &str {
+        &self.durability
+    }
+
     pub(super) fn cost(&self, client: LongClient) -> Option<&GateCost> {
         self.gate_costs.iter().find(|cost| cost.client == client)
     }

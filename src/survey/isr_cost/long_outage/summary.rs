@@ -78,8 +78,12 @@ impl LongOutage {
 
     fn on_catching_up(&self) -> String {
         let rate = megabytes_per_s(self.copy_bytes_per_s);
+        let subject = match self.followers {
+            1 => "The follower then needs",
+            _ => "The followers then need",
+        };
         match (self.catch_up_ms, self.catch_up_per_s()) {
-            (Some(ms), _) => format!("Catching up then takes {}, at {rate}.", seconds(ms)),
+            (Some(ms), _) => format!("{subject} {} to catch up, at {rate}.", seconds(ms)),
             (None, Some(per_s)) => format!(
                 "Catching up at {rate} would then take about {}, but the load ended before that.",
                 seconds(per_s * self.outage_ms as f64)
@@ -130,7 +134,7 @@ impl LongOutage {
     pub(in crate::survey::isr_cost) fn scaling(&self) -> String {
         let catching_up = match self.catch_up_per_s() {
             Some(per_s) => {
-                format!("Each second of outage needs {} of catching up.", seconds(1e3 * per_s))
+                format!("Each second of outage adds {} of catching up.", seconds(1e3 * per_s))
             }
             None => "Try a lower --rate.".to_owned(),
         };

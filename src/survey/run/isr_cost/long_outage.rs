@@ -1,6 +1,7 @@
 //! Decides whether the long outage of `isr-cost` fits the time, the free space and the write cap,
 //! and measures it with and without the min-ISR gate.
 
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -14,9 +15,10 @@ use crate::harness::runner::session::Repeats;
 use crate::survey::budget::Budget;
 use crate::survey::drive::{Drive, Sample};
 use crate::survey::isr_cost::long_outage::findings::{self, Event, Unusable};
-use crate::survey::isr_cost::long_outage::plan::{Gate, LongPlan, Threads};
+use crate::survey::isr_cost::long_outage::plan::{Gate, LongPlan, SEGMENT_BYTES_MIN, Threads};
 use crate::survey::isr_cost::long_outage::stored::LongOutage;
-use crate::survey::plan::{Plan, REPLICAS, Sizes};
+use crate::survey::memory;
+use crate::survey::plan::{Host, Plan, REPLICAS, Sizes};
 use crate::survey::questions::mode_label;
 use crate::survey::run::machine::{Machine, Result};
 use crate::survey::run::{
@@ -25,6 +27,7 @@ use crate::survey::run::{
 use crate::survey::schedule::{Cost, Step};
 use crate::survey::summary::number;
 use crate::survey::system::System;
+use crate::survey::workloads::Part;
 
 /// The seconds that one run needs to start and stop its cluster, and to delete its logs.
 const OVERHEAD_S: f64 = 4.0;
@@ -46,7 +49,7 @@ const SEGMENTS_AHEAD: f64 = 2.0;
 /// The long outage, with what one run of it takes.
 pub(super) struct LongWork {
     plan: LongPlan,
-    directories: Vec<std::path::PathBuf>,
+    directories: Vec<PathBuf>,
     /// The time and the bytes of one run up to the followers' return.
     until_return: Cost,
     /// The bytes that all replicas write in each second.
@@ -67,7 +70,8 @@ impl LongWork {
         job: &Job,
         machine: &dyn Machine,
     ) -> std::result::Result<LongWork, String> {
-        let plan = LongPlan::new(&job.choices, job.long, threads(request, machine))?;
+        let host = host(request, machine);
+        let plan = LongPlan::new(&job.choices, job.long, threads(request, machine, &host))?;
         let described = |error: SurveyError| with_sources(&error);
         let devices = machine.devices().map_err(described)?.len() as u32;
         let replicas = plan.replication_factor;
@@ -85,6 +89,14 @@ impl LongWork {
             machine.check(&workload).map_err(described)?;
         }
         let scale = f64::from(replicas) / f64::from(REPLICAS);
+        let needed_bytes = scale * memory::needed_bytes(Part::Need, 1, &workload) as f64;
+        if needed_bytes > host.memory_bytes as f64 {
+            return Err(format!(
+                "it needs {} GB of memory, but the brokers have {} GB",
+                number(needed_bytes / 1e9),
+                number(host.memory_bytes as f64 / 1e9)
+            ));
+        }
         let load = cost::of_cell(&workload, &workload.cells()[0], f64::INFINITY);
         let (load_s, is_kafka) =
             (work.plan.until_return().as_secs_f64(), job.long.system == System::Kafka);
@@ -145,10 +157,8 @@ impl LongWork {
                 (spent.seconds + least.seconds).ceil()
             ));
         }
-        let lower_rate = |fraction: f64| match findings::megabytes(fraction * load.bytes_per_s) {
-            _ if fraction <= 0.0 => String::new(),
-            rate => format!("; try --rate {rate}MB/s"),
-        };
+        let lower_rate =
+            |fraction: f64| findings::rate_advice(&self.plan, fraction * load.bytes_per_s);
         // Padding and allocation do not shrink with the rate, so the advice leaves a margin.
         if least.bytes > left.bytes {
             return Err(format!(
@@ -159,11 +169,18 @@ impl LongWork {
         }
         let space_bytes = self.space_bytes(self.after_return_s(CATCH_UP_LEAST));
         if space_bytes > free_bytes as f64 {
+            // Each log allocates its segments ahead, whatever the rate.
+            let least_bytes = f64::from(self.plan.replication_factor * load.partitions)
+                * SEGMENTS_AHEAD
+                * SEGMENT_BYTES_MIN as f64;
+            let advice = match 2.0 * self.disk_fraction * least_bytes > free_bytes as f64 {
+                true => "; try fewer --partitions and a lower --rate".to_owned(),
+                false => lower_rate(0.5 * free_bytes as f64 / space_bytes),
+            };
             return Err(format!(
-                "it needs {} GB of free space, but DIR has {} GB{}",
+                "it needs {} GB of free space, but DIR has {} GB{advice}",
                 number(space_bytes / 1e9),
                 number(free_bytes as f64 / 1e9),
-                lower_rate(0.5 * free_bytes as f64 / space_bytes)
             ));
         }
         Ok(())
@@ -202,14 +219,17 @@ impl LongWork {
     }
 }
 
-/// Returns the threads that a survey of `machine` would use.
-fn threads(request: &Request, machine: &dyn Machine) -> Threads {
-    // The number of threads does not depend on the disk's speed.
+/// Describes `machine` without probing its disks, on whose speed no size of the long outage depends.
+fn host(request: &Request, machine: &dyn Machine) -> Host {
     let probes = vec![Sample { written_bytes: 0.0, bytes_per_s: preview::ASSUMED_BYTES_PER_S }];
     let drive = Drive { probes, ..Drive::default() };
-    let host = sizing::describe(&machine.facts(), machine.free_bytes(), &drive, &request.options);
+    sizing::describe(&machine.facts(), machine.free_bytes(), &drive, &request.options)
+}
+
+/// Returns the threads that a survey of `host` would use.
+fn threads(request: &Request, machine: &dyn Machine, host: &Host) -> Threads {
     let total = Cost { seconds: request.budget.as_secs_f64(), bytes: f64::INFINITY };
-    let plan = Plan::new(&host, &Budget::new(total, &[Step::Throughput]), Sizes::default());
+    let plan = Plan::new(host, &Budget::new(total, &[Step::Throughput]), Sizes::default());
     let plan = sizing::beside_driver(plan, Sizes::default(), machine);
     Threads { shards: plan.shards, producers: plan.driver_threads, are_pinned: plan.pin }
 }
@@ -265,7 +285,8 @@ impl LongRunner<'_> {
             machine.delete(self.sessions.iter().flat_map(|session| session.folders()).collect())?;
             machine.cool_down(DELETION_COOL_DOWN, self.interrupt);
         }
-        let after_return_s = wanted_s.min(work.seconds_within_space(machine.free_bytes()));
+        let within_space_s = work.seconds_within_space(machine.free_bytes());
+        let after_return_s = wanted_s.min(within_space_s).min(work.seconds_within(self.left()));
         if after_return_s < OBSERVING_S || self.interrupt.load(Ordering::Relaxed) {
             return Ok(None);
         }
