@@ -20,7 +20,8 @@ use crate::runtime::measure::threads::Periodic;
 use crate::survey::shares::cross_check::{self, Inspector, Report, Reporter};
 
 const POLL: Duration = Duration::from_millis(100);
-/// The longest time for which a read during the load goes on before its result frees any allowance.
+/// The time limit of one read during the load. It is short, because a read frees allowance only when
+/// it ends.
 const SCAN_TIME: Duration = Duration::from_millis(500);
 
 /// Starts the threads, which send nothing before `start`. Dropping them reads the records that
