@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::thread;
+use std::time::{Duration, Instant};
 
 use super::blind::{BlindSpot, BlindSpots};
 use crate::kafka::types::MonotonicTime;
@@ -51,8 +52,19 @@ pub(super) fn start(
     threads.add("share-checks", POLL, move |is_last| {
         if !is_last {
             let overdue = inspector.overdue(&gauges, clock::now().since(start).as_secs_f64());
-            read(&mut leaders, &gauges, &overdue, SCAN_TIME);
-        } else if !read(&mut leaders, &gauges, &cross_check::unchecked(&gauges), CATCH_UP_TIME) {
+            if !overdue.is_empty() {
+                for scan in leaders.scan(&overdue, SCAN_TIME, mark::author_of) {
+                    gauges.scanned(scan);
+                }
+            }
+            return;
+        }
+        let deadline = Instant::now() + CATCH_UP_TIME;
+        let is_settled = settle(&gauges, |starts| {
+            let time = deadline.checked_duration_since(Instant::now())?;
+            Some(leaders.scan(starts, time, mark::author_of))
+        });
+        if !is_settled {
             blind.add(BlindSpot::UnreadRecords);
         }
     })?;
@@ -73,19 +85,62 @@ fn send(leaders: &mut TopicLeaders, gauges: &LoadGauges, report: &Report) {
     }
 }
 
-/// Reads the partitions from the offsets in `starts`. Returns whether that has settled who wrote
-/// their records.
-fn read(
-    leaders: &mut TopicLeaders,
+/// Reads the records that nobody has checked, and returns whether that has settled who wrote them.
+///
+/// A partition that could not be read, for example during a leader change, is tried again until
+/// `read` returns `None` because no time is left.
+fn settle(
     gauges: &LoadGauges,
-    starts: &BTreeMap<i32, i64>,
-    time: Duration,
+    mut read: impl FnMut(&BTreeMap<i32, i64>) -> Option<Vec<Scan>>,
 ) -> bool {
-    if starts.is_empty() {
-        return true;
+    let mut starts = cross_check::unchecked(gauges);
+    while !starts.is_empty() && !gauges.has_found_others() {
+        let Some(scans) = read(&starts) else { return false };
+        if scans.is_empty() {
+            thread::sleep(POLL);
+        }
+        for scan in scans {
+            gauges.scanned(scan);
+            if let Scan::Clean { partition, end, is_whole } = scan {
+                if is_whole {
+                    starts.remove(&partition);
+                } else {
+                    starts.insert(partition, end);
+                }
+            }
+        }
     }
-    let scans = leaders.scan(starts, time, mark::author_of);
-    scans.iter().for_each(|scan| gauges.scanned(*scan));
-    let whole = scans.iter().filter(|scan| matches!(scan, Scan::Clean { is_whole: true, .. }));
-    whole.count() == starts.len() || gauges.has_found_others()
+    true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kafka::types::striping::Stripe;
+    use crate::load::client::checked_offsets::CheckedOffsets;
+    use crate::load::client::existing_topic::Author;
+
+    #[test]
+    fn the_last_read_tries_a_failed_partition_again_until_no_time_is_left() {
+        let clean = |partition| Scan::Clean { partition, end: 9, is_whole: true };
+        let foreign = Scan::Shared { partition: 1, author: Author::Application };
+        for (retry, expected) in [
+            (Some(clean(1)), (true, None)),
+            (Some(foreign), (true, Some(1))),
+            (None, (false, None)),
+        ] {
+            let checked = CheckedOffsets::new([0, 0].into_iter(), None);
+            let gauges =
+                LoadGauges::new(2, Stripe::default(), true, None).with_checked(Some(checked));
+            assert!(gauges.admit_new(0, 1, 1) && gauges.admit_new(1, 1, 1));
+            let mut answers = [Some(vec![clean(0)]), retry.map(|scan| vec![scan])].into_iter();
+            let mut asked: Vec<Vec<i32>> = Vec::new();
+            let is_settled = settle(&gauges, |starts| {
+                asked.push(starts.keys().copied().collect());
+                answers.next().flatten()
+            });
+            assert_eq!((is_settled, gauges.foreign_partition()), expected);
+            assert_eq!(asked, [vec![0, 1], vec![1]]);
+        }
+    }
 }
