@@ -110,6 +110,11 @@ impl TopicFacts {
         self.settings.get(key)?.trim().parse().ok()
     }
 
+    /// Returns whether the topic has a `retention.bytes`, or hides that setting.
+    pub(crate) fn may_limit_bytes(&self) -> bool {
+        self.number("retention.bytes").is_none_or(|limit| limit >= 0)
+    }
+
     pub(crate) fn logs(&self) -> impl Iterator<Item = LogFacts> {
         self.partitions.iter().map(|partition| partition.log.unwrap_or_default())
     }

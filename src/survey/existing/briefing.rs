@@ -164,7 +164,9 @@ pub(crate) fn details(plan: &Plan, scale: f64) -> Vec<String> {
         lines.push(format!("Partitions from {partition} on are not listed."));
     }
     if plan.unbroken.is_some() {
-        let count = Clients::of(workload, external.load.fetch_connections as u32).connections();
+        let clients = Clients::of(workload, external.load.fetch_connections as u32);
+        let count =
+            Clients { cross_checks: plan.report_interval.is_some(), ..clients }.connections();
         lines.push(format!("Connections: up to {count} to each broker. The run first checks that they leave room for others."));
     }
     if external.has_topic_policy() {

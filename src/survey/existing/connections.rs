@@ -22,6 +22,9 @@ use crate::load::client::inspection::Defaults;
 /// The connection that lists the other topics goes to a single broker, and comes out of that
 /// broker's spare connections.
 const MONITORING_CONNECTIONS: u32 = 4;
+/// The connections with which a share (`--share`) cross-checks an existing topic: one for its reports
+/// and one for its reads.
+const CROSS_CHECK_CONNECTIONS: u32 = 2;
 /// The connections of each additional subscription: one for fetching and one for metadata.
 const PER_SUBSCRIPTION: u32 = 2;
 /// The metadata connections of each thread: one for its producers and one for its consumers.
@@ -92,6 +95,8 @@ pub(crate) struct Clients {
     /// The connections that each producer opens to a broker (`load.connections`).
     pub(crate) per_producer: u32,
     pub(crate) further_subscriptions: u32,
+    /// Whether this process is a share (`--share`) that cross-checks an existing topic.
+    pub(crate) cross_checks: bool,
 }
 
 impl Clients {
@@ -102,6 +107,7 @@ impl Clients {
             threads: workload.load.threads as u32,
             per_producer: workload.cells().first().map_or(1, |cell| cell.connections as u32),
             further_subscriptions: workload.load.subscriptions.saturating_sub(1) as u32,
+            cross_checks: false,
         }
     }
 
@@ -114,6 +120,7 @@ impl Clients {
             + fetching
             + threads * METADATA_PER_THREAD
             + MONITORING_CONNECTIONS
+            + u32::from(self.cross_checks) * CROSS_CHECK_CONNECTIONS
     }
 
     /// Returns the free connections that a broker needs for these clients, including the reserve
@@ -240,6 +247,7 @@ mod tests {
             threads: 1,
             per_producer: 1,
             further_subscriptions: 0,
+            cross_checks: false,
         };
         let within = |answered, least| {
             let fitted = wanted.within(limit(answered), least)?;
@@ -266,5 +274,21 @@ mod tests {
             Clients { further_subscriptions: 4, ..wanted }.connections(),
             wanted.connections() + 8
         );
+    }
+
+    #[test]
+    fn only_a_share_that_cross_checks_gives_up_clients_for_those_connections() {
+        for (cross_checks, producers) in [(false, 8), (true, 6)] {
+            let wanted = Clients {
+                producers: 8,
+                consumers: 1,
+                threads: 1,
+                per_producer: 1,
+                further_subscriptions: 0,
+                cross_checks,
+            };
+            let fitted = wanted.within(limit(20), 1).unwrap();
+            assert_eq!((fitted.producers, fitted.connections()), (producers, 15));
+        }
     }
 }

@@ -204,7 +204,8 @@ impl<'a> Target<'a> {
         let mut cluster = replicated((replicas, min_isr));
         let usual = replicated(question.replication.choose(listed, &Defaults::default()));
         let obstacle = obstacles::of_new_topic(&cluster, replicas, min_isr);
-        let mut verdict = self.choose_clients(question, length, &mut cluster, &usual, obstacle)?;
+        let mut verdict =
+            self.choose_clients(question, length, &mut cluster, &usual, obstacle, false)?;
         let Some((workload, method)) = verdict.load() else { return Ok(Prepared::known(verdict)) };
 
         let endpoints: Vec<_> = self.found.brokers.iter().map(|broker| &broker.endpoint).collect();
@@ -265,7 +266,9 @@ impl<'a> Target<'a> {
         };
         let mut cluster = usual.clone();
         let obstacle = obstacles::of_given_topic(&cluster, &topic);
-        let mut verdict = self.choose_clients(question, length, &mut cluster, &usual, obstacle)?;
+        let cross_checks = topic_admission::needs_cross_check(&topic, cluster.share_count());
+        let mut verdict =
+            self.choose_clients(question, length, &mut cluster, &usual, obstacle, cross_checks)?;
 
         // Finding a broker's connection limit takes seconds, during which another producer's record
         // may have arrived.
@@ -434,6 +437,7 @@ impl<'a> Target<'a> {
         cluster: &mut Cluster,
         usual: &Cluster,
         mut obstacle: Option<Obstacle>,
+        cross_checks: bool,
     ) -> Result<PlannedVerdict, DriveError> {
         let Question { need, options, budget, .. } = *question;
         let plan = |cluster: &Cluster, need: &Need| {
@@ -454,8 +458,9 @@ impl<'a> Target<'a> {
         if obstacle.is_none()
             && let Some((workload, _)) = unfitted.load()
         {
+            let are_threads_given = options.sizes.driver_threads.is_some();
             obstacle =
-                self.fit_clients(cluster, need, &workload, options.sizes.driver_threads.is_some())?;
+                self.fit_clients(cluster, need, &workload, are_threads_given, cross_checks)?;
         }
         let mut verdict = plan(cluster, need)?;
         // Neither the cluster's default replication nor the extra bytes that more producers write
@@ -478,6 +483,7 @@ impl<'a> Target<'a> {
         need: &Need,
         workload: &Workload,
         are_threads_given: bool,
+        cross_checks: bool,
     ) -> Result<Option<Obstacle>, ClientError> {
         let shares = cluster.share_count();
         let need = &cluster.share.map_or_else(|| need.clone(), |share| share.part_of(need));
@@ -492,7 +498,7 @@ impl<'a> Target<'a> {
             consumers_for(read_bytes_per_s / f64::from(leaders), self.found.round_trip());
         cluster.fetch_connections =
             cluster.fetch_connections_wanted.min(partitions.div_ceil(leaders));
-        let wanted = Clients::of(workload, cluster.fetch_connections);
+        let wanted = Clients { cross_checks, ..Clients::of(workload, cluster.fetch_connections) };
         if !self.is_dry_run {
             let limit =
                 self.room.borrow_mut().limit_below(shares * wanted.room_needed(), self.remote)?;

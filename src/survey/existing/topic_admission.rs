@@ -181,6 +181,11 @@ pub(super) fn retained_s(topic: &TopicFacts, whole: &Need) -> f64 {
     limit * topic.partitions.len() as f64 / whole.bytes_per_s
 }
 
+/// Returns whether there are several `shares`, and `topic` may have a `retention.bytes`.
+pub(super) fn needs_cross_check(topic: &TopicFacts, shares: u32) -> bool {
+    shares > 1 && topic.may_limit_bytes()
+}
+
 /// Returns the state with which each of several `shares` tracks how far `topic` holds only ackmark's
 /// records. Returns `None` for a single process, or if the topic is known to have no
 /// `retention.bytes`.
@@ -189,7 +194,7 @@ pub(super) fn checked_offsets(
     terms: Terms,
     shares: u32,
 ) -> Option<CheckedOffsets> {
-    if shares == 1 || topic.number(RETENTION_KEY).is_some_and(|limit| limit < 0) {
+    if !needs_cross_check(topic, shares) {
         return None;
     }
     // A mixed load needs no allowance, because it never fills a partition.
