@@ -5,7 +5,7 @@
 //! Retention deletes a record only after `retention.bytes` have been appended behind it. If the
 //! processes' limits add up to less, an application's record cannot be deleted before it is found.
 //!
-//! Hot path: one atomic addition for each batch.
+//! Hot path: three atomic additions for each batch.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -43,6 +43,8 @@ pub(crate) struct CheckedOffsets {
 #[derive(Debug)]
 struct Partition {
     sent_bytes: AtomicU64,
+    /// The bytes of the batches that await a response.
+    in_flight_bytes: AtomicU64,
     /// The part of `sent_bytes` that no longer counts against the allowance.
     cleared_bytes: AtomicU64,
     progress: Mutex<Progress>,
@@ -66,6 +68,7 @@ impl CheckedOffsets {
     ) -> CheckedOffsets {
         let partitions = (0..).zip(end_offsets).map(|(partition, end)| Partition {
             sent_bytes: AtomicU64::new(0),
+            in_flight_bytes: AtomicU64::new(0),
             cleared_bytes: AtomicU64::new(0),
             progress: Mutex::new(Progress {
                 clean: CleanSpan { partition, start: end, end },
@@ -88,8 +91,7 @@ impl CheckedOffsets {
     /// Counts a batch that is about to be sent, and returns whether it is within the allowance.
     #[inline]
     pub(super) fn admit(&self, partition: usize, bytes: u64, uncompressed_bytes: u64) -> bool {
-        let counts_uncompressed = self.allowance.is_some_and(|limit| limit.counts_uncompressed);
-        let bytes = if counts_uncompressed { bytes.max(uncompressed_bytes) } else { bytes };
+        let bytes = self.counted_bytes(bytes, uncompressed_bytes);
         self.partitions[partition].sent_bytes.fetch_add(bytes, Relaxed);
         let fits =
             self.allowance.is_none_or(|limit| self.unchecked_bytes(partition) <= limit.bytes);
@@ -99,12 +101,31 @@ impl CheckedOffsets {
         fits
     }
 
+    /// Keeps a batch that awaits a response from being cleared. Returns the bytes to pass to
+    /// [`CheckedOffsets::release`] once the batch has been acknowledged or has failed.
+    #[inline]
+    pub(crate) fn hold(&self, partition: usize, bytes: u64, uncompressed_bytes: u64) -> u64 {
+        let bytes = self.counted_bytes(bytes, uncompressed_bytes);
+        self.partitions[partition].in_flight_bytes.fetch_add(bytes, Relaxed);
+        bytes
+    }
+
+    #[inline]
+    pub(crate) fn release(&self, partition: usize, held_bytes: u64) {
+        self.partitions[partition].in_flight_bytes.fetch_sub(held_bytes, Relaxed);
+    }
+
+    #[inline]
+    fn counted_bytes(&self, bytes: u64, uncompressed_bytes: u64) -> u64 {
+        let counts_uncompressed = self.allowance.is_some_and(|limit| limit.counts_uncompressed);
+        if counts_uncompressed { bytes.max(uncompressed_bytes) } else { bytes }
+    }
+
     /// Extends the checked offsets of a partition by `span`, unless that would leave a gap, and
     /// clears the bytes that lie below the new end. `acknowledged_end` is the offset after this
     /// process's last acknowledged record in the partition.
     ///
-    /// Batches that are in flight when the check reaches that offset are cleared too. A single
-    /// process cannot hold those back either when it finds an application's record.
+    /// Batches in flight are not cleared, because they may be appended beyond that offset.
     pub(super) fn extend(&self, span: CleanSpan, acknowledged_end: i64) {
         let partition = &self.partitions[span.partition as usize];
         let mut progress = partition.progress();
@@ -117,16 +138,17 @@ impl CheckedOffsets {
         }
         progress.clean.end = span.end;
         let sent_bytes = partition.sent_bytes.load(Relaxed);
+        let answered_bytes = sent_bytes.saturating_sub(partition.in_flight_bytes.load(Relaxed));
         let cleared_bytes = if span.end >= acknowledged_end {
-            sent_bytes
+            answered_bytes
         } else if span.end >= progress.pending_end {
             progress.pending_bytes
         } else {
             return;
         };
-        partition.cleared_bytes.store(cleared_bytes, Relaxed);
+        partition.cleared_bytes.fetch_max(cleared_bytes, Relaxed);
         progress.pending_end = acknowledged_end;
-        progress.pending_bytes = sent_bytes;
+        progress.pending_bytes = answered_bytes;
     }
 
     /// Returns the offsets of `partition` that have been checked since the load was planned.
@@ -210,5 +232,19 @@ mod tests {
         checked.extend(span(10, 11), 30);
         checked.extend(span(11, 30), 30);
         assert_eq!((checked.unchecked_bytes(0), checked.clean_span(0)), (0, span(10, 30)));
+    }
+
+    #[test]
+    fn a_batch_is_cleared_only_by_a_check_that_follows_its_response() {
+        let checked = checked(false);
+        assert!(checked.admit(0, 30, 30) && checked.admit(0, 70, 70));
+        let held_bytes = checked.hold(0, 70, 70);
+        checked.extend(span(10, 20), 20);
+        assert_eq!(checked.unchecked_bytes(0), 70);
+        checked.release(0, held_bytes);
+        checked.extend(span(10, 25), 30);
+        assert_eq!(checked.unchecked_bytes(0), 70);
+        checked.extend(span(10, 30), 30);
+        assert_eq!(checked.unchecked_bytes(0), 0);
     }
 }

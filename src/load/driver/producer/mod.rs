@@ -103,6 +103,8 @@ struct Partition {
 
 #[derive(Debug)]
 struct InFlight {
+    /// The bytes that count against a share's allowance until the batch is answered or fails.
+    held_bytes: u64,
     facts: BatchFacts,
     /// The encoded batch, kept only if retries are enabled.
     batch: Option<Bytes>,

@@ -34,6 +34,12 @@ pub(super) const IN_FLIGHT_BYTES_MAX: usize = 32 << 20;
 /// its key.
 const RECORD_OVERHEAD_BYTES_MAX: u64 = 24;
 
+#[inline]
+fn uncompressed_bytes_max(facts: &BatchFacts) -> u64 {
+    let record_bytes = facts.value_bytes_each + RECORD_OVERHEAD_BYTES_MAX;
+    HEADER_BYTES as u64 + u64::from(facts.dues.records()) * record_bytes
+}
+
 impl Producer {
     /// Sends one request over connection `index`, if it has room and a batch is ready. Returns the
     /// number of batches sent, which `batches_max` limits under [`LingerScope::Partition`].
@@ -108,9 +114,7 @@ impl Producer {
     /// if that is tracked, and returns whether it may be sent. If it may not, the cell ends.
     fn is_admitted(&self, facts: &BatchFacts, batch: &Bytes) -> bool {
         self.rules.gauges.as_ref().is_none_or(|gauges| {
-            let record_bytes = facts.value_bytes_each + RECORD_OVERHEAD_BYTES_MAX;
-            let uncompressed_bytes =
-                HEADER_BYTES as u64 + u64::from(facts.dues.records()) * record_bytes;
+            let uncompressed_bytes = uncompressed_bytes_max(facts);
             let (partition, bytes) = (index_of(facts.partition), batch.len() as u64);
             gauges.admit(partition, bytes, uncompressed_bytes)
                 && (facts.attempts > 0 || gauges.admit_new(partition, bytes, uncompressed_bytes))
@@ -224,8 +228,14 @@ impl Producer {
             {
                 sequence.sent();
             }
+            let checked = self.rules.gauges.as_ref().and_then(|gauges| gauges.checked.as_ref());
+            let held_bytes = checked.filter(|_| expects_response).map_or(0, |checked| {
+                let bytes = batch.len() as u64;
+                checked.hold(index_of(facts.partition), bytes, uncompressed_bytes_max(&facts))
+            });
             InFlight {
                 facts,
+                held_bytes,
                 batch: (self.rules.retry != Retry::Never || self.rules.splits).then_some(batch),
             }
         });

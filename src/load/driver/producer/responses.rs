@@ -168,6 +168,7 @@ impl Producer {
             self.fail(round, out, Failure::Malformed, received);
             return;
         };
+        self.release_bytes(&out);
         self.release_records(round.recorder, facts, received);
         if let Some(sequence) = &mut self.partitions[index_of(facts.partition)].sequence {
             sequence.ended(Some(ErrorCode::None));
@@ -180,6 +181,14 @@ impl Producer {
         let end = base_offset.plus(i64::from(facts.dues.records()));
         let produced = Produced::Acknowledged { first_sequence: facts.first_sequence, end };
         round.trackers.announce(index_of(facts.partition), produced);
+    }
+
+    /// Lets a later check clear the bytes of `out` from a share's allowance.
+    fn release_bytes(&self, out: &InFlight) {
+        if let Some(checked) = self.rules.gauges.as_ref().and_then(|gauges| gauges.checked.as_ref())
+        {
+            checked.release(index_of(out.facts.partition), out.held_bytes);
+        }
     }
 
     /// Subtracts the records of `batch` from its partition's unanswered records, whose number an
@@ -280,6 +289,7 @@ impl Producer {
     }
 
     fn fail(&mut self, round: &mut Round<'_>, out: InFlight, failure: Failure, at: MonotonicTime) {
+        self.release_bytes(&out);
         self.release_records(round.recorder, &out.facts, at);
         let index = index_of(out.facts.partition);
         let partition = &mut self.partitions[index];
