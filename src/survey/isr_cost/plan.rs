@@ -36,7 +36,7 @@ const SLICE: Duration = Duration::from_millis(150);
 /// The batches that a slice is planned to hold. A p50 needs 20.
 const SLICE_BATCHES: u32 = 24;
 /// The most requests in flight on a connection, as in Kafka's producer.
-const IN_FLIGHT: u32 = 5;
+pub(super) const IN_FLIGHT: u32 = 5;
 /// The largest factor by which slow syncs, distance or a linger lengthen the lag limit.
 const TIME_SCALE_MAX: u32 = 16;
 /// The load before each measurement, in which the connections and the fetch sessions start.

@@ -62,9 +62,9 @@ pub(super) fn rejoin_waits_ns(events: &[&IsrEvent], return_ns: u64) -> Option<(u
     waits_ns.clone().min().zip(waits_ns.max())
 }
 
-/// Returns the median of those `waits` that lie shortly before the fault that began at `from_ns`.
+/// Returns the median of those `waits` that ended shortly before the fault that began at `from_ns`.
 pub(super) fn healthy_ns(waits: &[Range<u64>], from_ns: u64) -> Option<u64> {
-    let is_healthy = |wait: &&Range<u64>| wait.start + HEALTHY_NS >= from_ns && wait.end <= from_ns;
+    let is_healthy = |wait: &&Range<u64>| wait.end + HEALTHY_NS >= from_ns && wait.end <= from_ns;
     lower_median(waits.iter().filter(is_healthy).map(|wait| length(wait) as f64))
         .map(|ns| ns as u64)
 }

@@ -14,7 +14,7 @@ use crate::config::workload::{Cluster, Workload};
 use crate::harness::runner::session::Method;
 use crate::kafka::types::DurabilityMode;
 use crate::survey::isr_cost::plan::{
-    Choices, KAFKA_CONTROLLER, LAG_LIMIT_KEY, LINGER_KEY, workload_tables,
+    Choices, IN_FLIGHT, KAFKA_CONTROLLER, LAG_LIMIT_KEY, LINGER_KEY, workload_tables,
 };
 use crate::survey::plan::REPLICAS;
 use crate::survey::segments::{MIB, rounded_down};
@@ -214,7 +214,7 @@ impl LongPlan {
             ("warmup", "0s".to_owned()),
             ("level_window", "0s".to_owned()),
             ("batch_bytes", show_size(BATCH_BYTES)),
-            ("in_flight_max", "256".to_owned()),
+            ("in_flight_max", IN_FLIGHT.to_string()),
             ("linger", show_duration(JAVA_LINGER)),
             ("retry", "until-acknowledged".to_owned()),
         ]);

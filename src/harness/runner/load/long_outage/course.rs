@@ -7,9 +7,12 @@ use std::time::Duration;
 /// The time before the pause at which the load must have been found to be sustained. The load
 /// generator needs part of this time to stop.
 const CHECK_LEAD: Duration = Duration::from_millis(500);
-/// The load counts as sustained if a record was read on time within this period before the check.
-/// One passing stall therefore does not end it.
+/// The readers' latency is the lowest within this period before the check, so one passing stall
+/// does not end the load.
 const SUSTAINED_WITHIN: Duration = Duration::from_millis(1_500);
+/// A latency that is not on time still counts as sustained up to this value, if it has not grown
+/// since the middle of the lead. Kafka has such latencies if it syncs many partitions in turn.
+const STEADY_WAIT_MAX: Duration = Duration::from_secs(2);
 /// The time for which the ISRs must be full and the reads on time before the outage is over.
 const SETTLED_FOR: Duration = Duration::from_secs(2);
 /// The time that followers get to reduce the readers' latency before they count as too slow.
@@ -38,12 +41,14 @@ pub(super) enum Ending {
 #[derive(Debug)]
 pub(super) struct Course {
     pause: Range<Duration>,
-    /// The latency up to which a read is on time.
+    /// The latency up to which a read is on time. From the pause on, it includes twice the latency
+    /// before the pause.
     on_time: Duration,
     replicas: usize,
     paused: usize,
     is_sustained: bool,
-    read_on_time_at: Option<Duration>,
+    /// The time and the latency of each sample before the pause in which a record was read.
+    early_reads: Vec<(Duration, Duration)>,
     settled_since: Option<Duration>,
     /// The time and the latency of the first late read after the followers' return.
     first_late_read: Option<(Duration, Duration)>,
@@ -67,7 +72,7 @@ impl Course {
             replicas,
             paused,
             is_sustained: false,
-            read_on_time_at: None,
+            early_reads: Vec::new(),
             settled_since: None,
             first_late_read: None,
             shrunk_at: None,
@@ -92,15 +97,28 @@ impl Course {
     }
 
     fn before_pause(&mut self, sample: Sample) -> Option<Ending> {
-        if sample.read_wait.is_some_and(|wait| wait <= self.on_time) {
-            self.read_on_time_at = Some(sample.at);
-        }
+        self.early_reads.extend(sample.read_wait.map(|wait| (sample.at, wait)));
         if sample.at + CHECK_LEAD < self.pause.start {
             return None;
         }
-        self.is_sustained =
-            self.read_on_time_at.is_some_and(|at| sample.at <= at + SUSTAINED_WITHIN);
-        (!self.is_sustained).then_some(Ending::NotSustained)
+        let Some(recent) = self.waits_until(sample.at).min() else {
+            return Some(Ending::NotSustained);
+        };
+        if recent > self.on_time {
+            let earlier = self.waits_until(sample.at / 2).max().unwrap_or_default();
+            if recent > earlier.min(STEADY_WAIT_MAX) {
+                return Some(Ending::NotSustained);
+            }
+        }
+        self.on_time += 2 * recent;
+        self.is_sustained = true;
+        None
+    }
+
+    /// Returns the readers' latencies in the period of [`SUSTAINED_WITHIN`] that ends at `end`.
+    fn waits_until(&self, end: Duration) -> impl Iterator<Item = Duration> {
+        let period = end.saturating_sub(SUSTAINED_WITHIN)..=end;
+        self.early_reads.iter().filter(move |(at, _)| period.contains(at)).map(|(_, wait)| *wait)
     }
 
     fn after_return(&mut self, sample: Sample) -> Option<Ending> {
@@ -195,5 +213,22 @@ mod tests {
         assert_eq!(first_ending(|at_s| Some(0.15 * at_s)), Some(Ending::Recovered));
         assert_eq!(first_ending(|at_s| (at_s < 3.2).then_some(0.01)), Some(Ending::Recovered));
         assert_eq!(first_ending(|at_s| Some((4.0 - at_s).max(0.01))), Some(Ending::Recovered));
+    }
+
+    #[test]
+    fn a_steady_latency_is_sustained_up_to_two_seconds_and_the_readers_return_to_it() {
+        let ending = |steady_s: f64, growth: f64| {
+            let state = |at_s: f64| match at_s {
+                ..5.0 => (Some(steady_s + growth * at_s), 3),
+                _ => {
+                    let (wait_s, size) = gated(at_s, 9.0, 0.0);
+                    (wait_s.map(|wait_s| wait_s.max(steady_s)), size)
+                }
+            };
+            follow(state).1.map(|(ending, _)| ending)
+        };
+        assert_eq!(ending(1.9, 0.0), Some(Ending::Recovered));
+        assert_eq!(ending(2.1, 0.0), Some(Ending::NotSustained));
+        assert_eq!(ending(1.0, 0.02), Some(Ending::NotSustained));
     }
 }
