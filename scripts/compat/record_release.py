@@ -73,6 +73,7 @@ SURVEYS = {
     "kafka-verdicts": f"survey . --budget=30s {KAFKA_NEED} --system=kafka --kafka=jars --set=level_window=200ms",
 }
 PRODUCER_FILE = "acks=all\nbatch.size=32768\nlinger.ms=10\ncompression.type=lz4\n"
+ISR_COST = "isr-cost . --budget=80s --durability=page-cache"
 DRIVE = f"drive --budget=20s {KAFKA_NEED}"
 # Each load has two shares, whose fixtures are NAME-0 and NAME-1.
 SHARED_LOADS = {
@@ -278,14 +279,14 @@ def require_stale_records(folder: Path, broker: int, starts: dict[str, int]) -> 
         raise SystemExit(f"{active} holds no stale records of a recycled file; record again")
 
 
-def record_survey(program: Program, name: str, command: str, out: Path) -> None:
-    """Keeps the files needed to load a survey, with its own folder renamed `survey/stored`."""
+def record_survey(program: Program, name: str, command: str, out: Path, kind: str = "survey") -> None:
+    """Keeps the files needed to load a survey or an `isr-cost` run, whose folder becomes `KIND/stored`."""
     ended = program.run(*command.split(), "--out", name)
     folder = program.directory / name
-    record = next(folder.glob("*/*/survey.json"), None)
+    record = next(folder.glob(f"*/*/{kind}.json"), None)
     if record is None:
-        raise SystemExit(f"the survey stored nothing\n{ended.stderr}")
-    files = {Path("survey/stored/survey.json"): record.read_bytes()}
+        raise SystemExit(f"{name} stored nothing\n{ended.stderr}")
+    files = {Path(f"{kind}/stored/{kind}.json"): record.read_bytes()}
     for result in folder.glob("*/*/result.json"):
         files[result.relative_to(folder).with_suffix(".json.gz")] = gzip.compress(result.read_bytes())
     for path, contents in files.items():
@@ -347,6 +348,7 @@ def stages(program: Program) -> list[dict[str, Recording]]:
         survey("kafka-verdicts") | {"cluster-verdicts": partial(record_drive, program)},
         survey("capacities") | survey("producer-verdicts"),
         survey("surveys"),
+        {"isr-costs": partial(record_survey, program, "isr-costs", ISR_COST, kind="isr-cost")},
         {
             "superseded.tar.gz": partial(record_superseded, program),
             "own-topic-share-0": partial(record_shares, program),

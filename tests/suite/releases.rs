@@ -20,12 +20,12 @@ use tempfile::TempDir;
 use crate::client::{ackmark, fetch, produce, produce_to, try_command_json, wait_for};
 use crate::runs::Run;
 
-const RELEASES: [&str; 9] = [
+const RELEASES: [&str; 10] = [
     "1722c1f", "e2c5aed", "ce0d03a", "be93aa37", "5c88aec4", "e33e8d28", "f01d27b8", "656da782",
-    "2afb42f6",
+    "2afb42f6", "4a7a1b85",
 ];
 /// Those with journals and retention, and the log end offset of their `retained-*` topics.
-const WITH_STORAGE: [(&str, i64); 7] = [
+const WITH_STORAGE: [(&str, i64); 8] = [
     ("ce0d03a", 905),
     ("be93aa37", 1805),
     ("5c88aec4", 1805),
@@ -33,17 +33,21 @@ const WITH_STORAGE: [(&str, i64); 7] = [
     ("f01d27b8", 1805),
     ("656da782", 1805),
     ("2afb42f6", 1805),
+    ("4a7a1b85", 1805),
 ];
 /// Those with the preset `fast` and with verdicts from unbroken runs.
-const WITH_FAST: [&str; 5] = ["5c88aec4", "e33e8d28", "f01d27b8", "656da782", "2afb42f6"];
+const WITH_FAST: [&str; 6] =
+    ["5c88aec4", "e33e8d28", "f01d27b8", "656da782", "2afb42f6", "4a7a1b85"];
 /// Those with verdicts on Apache Kafka.
-const WITH_KAFKA: [&str; 4] = ["e33e8d28", "f01d27b8", "656da782", "2afb42f6"];
+const WITH_KAFKA: [&str; 5] = ["e33e8d28", "f01d27b8", "656da782", "2afb42f6", "4a7a1b85"];
 /// Those with capacities and with verdicts that read a producer's file.
-const WITH_CAPACITIES: [&str; 3] = ["f01d27b8", "656da782", "2afb42f6"];
+const WITH_CAPACITIES: [&str; 4] = ["f01d27b8", "656da782", "2afb42f6", "4a7a1b85"];
 /// Those that mark a log which has missed a rebuild of the controllers.
-const WITH_SUPERSEDED_LOGS: [&str; 1] = ["2afb42f6"];
+const WITH_SUPERSEDED_LOGS: [&str; 2] = ["2afb42f6", "4a7a1b85"];
 /// Those with `drive --share`.
-const WITH_SHARES: [&str; 1] = ["2afb42f6"];
+const WITH_SHARES: [&str; 2] = ["2afb42f6", "4a7a1b85"];
+/// Those with `ackmark isr-cost`.
+const WITH_ISR_COST: [&str; 1] = ["4a7a1b85"];
 /// Record counts, as in `scripts/compat/record_release.py`.
 const TOPICS: [(&str, i64); 6] = [
     ("only-1", 300),
@@ -294,6 +298,25 @@ fn released_shares_are_judged_together() {
             for phrase in ["HOLDS: 0.061 MB/s", "from 2 shares", partitions] {
                 assert!(output.status.success() && text.contains(phrase), "{phrase}: {output:?}");
             }
+        }
+    }
+}
+
+#[test]
+fn a_released_isr_cost_is_reported_compared_and_followed() {
+    for release in WITH_ISR_COST {
+        let stored = fixture(release, "isr-costs/isr-cost/stored");
+        let history = TempDir::new().unwrap();
+        let [stored, folder] = [&stored, history.path()].map(|path| path.to_str().unwrap());
+        let report = ackmark(&["report", stored]);
+        assert!(String::from_utf8_lossy(&report.stdout).contains("min-ISR gate"), "{report:?}");
+        for command in [
+            &["report", stored][..],
+            &["compare", stored, stored],
+            &["trend", stored, "--history", folder],
+        ] {
+            let output = ackmark(command);
+            assert!(output.status.success(), "{command:?}: {output:?}");
         }
     }
 }

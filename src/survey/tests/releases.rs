@@ -106,9 +106,11 @@ fn shares_and_the_verdicts_of_their_release_keep_their_outcomes() {
         ("cluster-verdicts", 0),
         ("capacities", 1),
     ] {
-        let (then, now) = summaries("2afb42f6", name);
-        assert_same_figures(&then, &now, count);
-        assert_same_outcomes(&then["verdict"], &now["verdict"]);
+        for release in ["2afb42f6", "4a7a1b85"] {
+            let (then, now) = summaries(release, name);
+            assert_same_figures(&then, &now, count);
+            assert_same_outcomes(&then["verdict"], &now["verdict"]);
+        }
     }
 }
 
