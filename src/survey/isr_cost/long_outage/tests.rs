@@ -115,7 +115,8 @@ fn the_two_workloads_differ_only_in_the_gate_and_keep_kafka_s_timeouts() {
 
     let [with, mut without] = workloads(&choices(3, 2, &[]), System::Kafka);
     assert_eq!([with.cluster.min_isr, without.cluster.min_isr], [2, 1]);
-    without.cluster.min_isr = 2;
+    // The offsets topic takes its min ISR from the cluster's.
+    (without.cluster.min_isr, without.cluster.offsets_topic.min_isr) = (2, 2);
     assert_eq!((with.cluster, with.load), (without.cluster, without.load));
     assert_eq!((with.matrix, with.faults), (without.matrix, without.faults));
 
