@@ -233,9 +233,10 @@ mod tests {
     fn the_bars_of_a_table_share_one_scale_and_mixed_units_get_none() {
         let page = |id| document::page("", &[table(id, [Some(45.0), Some(1.9)]).block()]);
         let ratios = page("p50_ratio");
-        assert_eq!(ratios.matches("--value:70%").count(), 1, "{ratios}");
-        assert!(ratios.contains("--value:3%"), "{ratios}");
-        assert!(!page("preset").contains("--value:") && !page("outage").contains("--value:"));
+        let bar = "<use href=\"#k1\" width=";
+        assert_eq!(ratios.matches(&format!("{bar}\"70%\"")).count(), 1, "{ratios}");
+        assert!(ratios.contains(&format!("{bar}\"3%\"")), "{ratios}");
+        assert!(!page("preset").contains(bar) && !page("outage").contains(bar));
     }
 
     #[test]

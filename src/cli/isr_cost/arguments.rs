@@ -22,6 +22,7 @@ use crate::survey::workloads::mode_named;
 /// The maximum replication factor. Each replica is a process, and Kafka's users rarely have more
 /// than five.
 const REPLICAS_MAX: i64 = 9;
+/// Three minutes for the short measurement, and two more for the long outage.
 const DEFAULT_BUDGET: Duration = Duration::from_secs(300);
 const DEFAULT_LONG_OUTAGE: Duration = Duration::from_secs(20);
 const DEFAULT_RATE: Rate = Rate::Bytes(50_000_000);
@@ -74,7 +75,8 @@ pub struct IsrCostArguments {
     #[arg(long, value_name = "HOSTS.toml")]
     hosts: Option<PathBuf>,
     /// Time limit for the whole command, up to 2h. The long outage runs only if time is left for it
-    /// after three minutes of short outages [default: 5m]
+    /// after three minutes of short outages. Without this flag, the long outage gets two minutes
+    /// beyond the default [default: 3m]
     #[arg(long, value_name = "TIME", value_parser = budget)]
     budget: Option<Duration>,
     /// Limit on the bytes that all replicas together write, such as 50GB [default: 250GB for each

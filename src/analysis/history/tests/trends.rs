@@ -59,7 +59,7 @@ fn a_drift_names_no_commit_and_the_axes_have_dates_commits_and_round_values() {
     assert!(text.contains("over 20 runs from 2026-01-01 to 2026-01-20"), "{text}");
     let page = page::render_trends("nightly", &trends);
     for label in
-        ["commits from 2026-01-01 to 2026-01-20", "&lt;last&gt;", "50.0 us", "150 us", "1500"]
+        ["commits from 2026-01-01 to 2026-01-20", "&#60;last&#62;", "50.0 us", "150 us", "1500"]
     {
         assert!(page.contains(&format!(">{label}</")), "{label}");
     }

@@ -141,7 +141,7 @@ pub(crate) fn run(
     let error = measured.err().filter(|_| !interrupt.load(Ordering::Relaxed));
     notes.extend(error.iter().map(|_| "The run ended early with an error.".to_owned()));
     if interrupt.load(Ordering::Relaxed) {
-        notes.push("The run was interrupted, so only its finished rounds count.".to_owned());
+        notes.insert(0, "The run was interrupted, so only its finished rounds count.".to_owned());
     }
     let record = Record {
         isr_cost_version: VERSION,
@@ -214,6 +214,8 @@ impl Found {
                 self.results.extend(results);
             }
             Err(reason) if division.short.is_none() => return Err(division::refusal(&reason)),
+            // The note on the interruption says why the long outage is missing.
+            Err(_) if interrupt.load(Ordering::Relaxed) => {}
             Err(reason) => self.notes.push(division::left_out(&reason)),
         }
         Ok(())
