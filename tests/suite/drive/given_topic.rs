@@ -166,24 +166,6 @@ fn a_share_finds_a_foreign_record_in_the_partition_of_a_share_that_is_absent() {
 }
 
 #[test]
-fn shares_that_write_more_than_the_retention_holds_get_their_verdict() {
-    let foreign = with_topic_settings(&["--config=retention.bytes=210000"]);
-    let (folder, bootstrap) = (tempfile::tempdir().unwrap(), foreign.bootstrap);
-    let heavier = "--need 42/s --topic t --dry-run --share 0/2 --start-at 2999-01-01T00:00:00Z";
-    assert_ends(drive(folder.path(), bootstrap, heavier), &[2], &["holds less than 10 s"]);
-    let start = rfc3339(SystemTime::now() + Duration::from_secs(8));
-    thread::scope(|scope| {
-        for index in 0..2 {
-            let path = folder.path();
-            let words = format!(
-                "--need 40/s --topic t --budget 20s --set subscriptions=2 --share {index}/2 --start-at {start}"
-            );
-            scope.spawn(move || assert_ends(drive(path, bootstrap, &words), &[0], &["HOLDS"]));
-        }
-    });
-}
-
-#[test]
 fn a_topic_that_is_deleted_under_load_is_named_as_the_cause() {
     let foreign = with_topic();
     let (folder, proxy, bootstrap) =

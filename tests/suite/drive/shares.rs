@@ -139,3 +139,26 @@ fn a_share_that_is_refused_late_or_terminated_sends_nothing() {
     assert_eq!(foreign.proxy.produced.load(Relaxed), 0);
     assert_eq!(foreign.topics(1), ["t"]);
 }
+
+#[test]
+fn shares_that_write_more_than_the_retention_holds_get_their_verdict() {
+    // The proxy serves a connection's requests one at a time. Behind it, a follower's fetch for one
+    // partition would wait for its parked fetch for the other, so this test connects directly.
+    let cluster = Cluster::start(Shape::steady(DurabilityMode::PageCache));
+    let (folder, bootstrap) = (tempfile::tempdir().unwrap(), cluster.address(1));
+    let topic = ["--topic=t", "--replica-assignment=1:2,1:2", "--config=retention.bytes=210000"];
+    command(bootstrap, &[&["topics", "--create"], &topic[..]].concat());
+    await_lone_topic(bootstrap);
+    let heavier = "--need 42/s --topic t --dry-run --share 0/2 --start-at 2999-01-01T00:00:00Z";
+    assert_ends(drive(folder.path(), bootstrap, heavier), &[2], &["holds less than 10 s"]);
+    let start = rfc3339(SystemTime::now() + Duration::from_secs(8));
+    thread::scope(|scope| {
+        for index in 0..2 {
+            let path = folder.path();
+            let words = format!(
+                "--need 40/s --topic t --budget 20s --set subscriptions=2 --share {index}/2 --start-at {start}"
+            );
+            scope.spawn(move || assert_ends(drive(path, bootstrap, &words), &[0], &["HOLDS"]));
+        }
+    });
+}
