@@ -56,8 +56,9 @@ pub(super) fn of(
     let own: Vec<_> = own.filter(|event| event.began_ns() <= resumed_ns).copied().collect();
     let mut proposals: Vec<_> = own.iter().copied().filter_map(Proposal::of).collect();
     proposals.cold_sort_by_key(|proposal| proposal.submitted_ns);
-    let shrunk_ns =
-        proposals.iter().rfind(|proposal| proposal.is_shrink).map(|proposal| proposal.submitted_ns);
+    // A later shrink removes a follower that has rejoined and is still copying its backlog.
+    let detects = |proposal: &&Proposal| proposal.is_shrink && proposal.submitted_ns <= return_ns;
+    let shrunk_ns = proposals.iter().rfind(detects).map(|proposal| proposal.submitted_ns);
     let fenced = own.iter().find(|event| matches!(event.kind, IsrEventKind::UnderMinIsr { .. }));
     let detected_ns = shrunk_ns.or(fenced.map(|event| event.began_ns())).unwrap_or(return_ns);
 

@@ -156,6 +156,13 @@ fn two_followers_cost_only_the_commit_of_their_return() {
 }
 
 #[test]
+fn a_follower_that_is_removed_again_after_its_return_does_not_lengthen_the_detection() {
+    let mut scene = two_followers(3, 715, 715, 720);
+    scene.events.extend([change(Shrink, 600..605), change(Expand, 710..715)]);
+    assert_eq!(scene.causes(Acks::All), [250, 150, 200, 6, 9, 5]);
+}
+
+#[test]
 fn without_the_gate_only_acks_all_waits_for_the_return() {
     assert_eq!(two_followers(3, 355, 515, 356).causes(Acks::Leader), [250, 0, 0, 2, 3, 1]);
     assert_eq!(two_followers(3, 355, 515, 516).causes(Acks::All), [250, 150, 10, 2, 3, 1]);
