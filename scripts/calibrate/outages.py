@@ -22,8 +22,7 @@ NULL_COST_MAX_S = 1.0
 PREDICTION_TOLERANCE = 0.3
 PREDICTED_OUTAGE_S = 60
 LIGHT = ("--rate=1MB/s",)
-# Kafka does not sustain the default load beside the load generator on two CPUs.
-HEAVY = ("--rate=18MB/s", "--durability=page-cache")
+HEAVY = ("--rate=50MB/s", "--durability=page-cache")
 READS = "acks-1-reads"
 
 

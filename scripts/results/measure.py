@@ -57,7 +57,7 @@ OUTAGE_CHART = "The long outage with and without the min-ISR gate"
 # a quick and of a full run in seconds.
 CHARTS = {
     "survey": (CHART, 640, 20, plan.SURVEY_SECONDS),
-    "isr-cost": (OUTAGE_CHART, 532, 80, plan.ISR_COST_SECONDS),
+    "isr-cost": (OUTAGE_CHART, 516, 80, plan.ISR_COST_SECONDS),
 }
 CHART_ONLY = "<style>main>:not(:has(>#chart)){display:none}</style>"
 
