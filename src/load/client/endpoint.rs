@@ -107,8 +107,19 @@ impl Client {
         partitions: impl Iterator<Item = i32>,
         edge: LogEdge,
     ) -> Result<BTreeMap<i32, Result<i64, ErrorCode>>, ClientError> {
+        self.offsets_at(topic, partitions, edge as i64)
+    }
+
+    /// Returns the first offset whose record is not older than `timestamp`, or an error code, for
+    /// each of `partitions`. The offset is -1 if all records are older.
+    pub(super) fn offsets_at(
+        &mut self,
+        topic: &str,
+        partitions: impl Iterator<Item = i32>,
+        timestamp: i64,
+    ) -> Result<BTreeMap<i32, Result<i64, ErrorCode>>, ClientError> {
         let asked = |index| {
-            ListOffsetsPartition::default().with_partition_index(index).with_timestamp(edge as i64)
+            ListOffsetsPartition::default().with_partition_index(index).with_timestamp(timestamp)
         };
         let topic = ListOffsetsTopic::default()
             .with_name(TopicName(topic.to_owned().into()))

@@ -2,6 +2,7 @@
 //! settings, and who wrote its records.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -30,6 +31,8 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_TIME: Duration = Duration::from_secs(5);
 /// The time limit for scanning the records that a load's consumers did not read.
 pub(crate) const CATCH_UP_TIME: Duration = Duration::from_secs(5);
+/// The milliseconds by which the timestamp of a share's first record may precede the scheduled start.
+const START_MARGIN_MS: i64 = 1_000;
 /// The last version of Produce that identifies a topic by its name.
 const PRODUCE_VERSION: i16 = 12;
 const DESCRIBE_CONFIGS_VERSION: i16 = 4;
@@ -77,7 +80,7 @@ pub(crate) struct LogFacts {
     pub(crate) bytes: Option<u64>,
     /// The offset and the author of a batch which shows that producers other than ackmark use the
     /// topic. Only the log's oldest batch, its newest batch, and the batches that an earlier load
-    /// left unread are checked.
+    /// left unread or that other shares have already written are checked.
     pub(crate) foreign_batch: Option<(i64, Author)>,
     /// Whether the time limit passed before all records that an earlier load left unread had been
     /// checked.
@@ -133,6 +136,9 @@ pub(crate) struct TopicClient<'a> {
     /// The offset up to which an earlier load read each partition. The records after it are checked
     /// for other producers' batches. An empty list skips that check.
     pub(crate) read_ends: Vec<i64>,
+    /// The scheduled start of a shared load (`--share`), in Unix milliseconds. A share whose clock is
+    /// slow checks the records since then, because other shares may have hidden a foreign one.
+    pub(crate) start_at_ms: Option<i64>,
 }
 
 impl TopicClient<'_> {
@@ -275,14 +281,35 @@ impl TopicClient<'_> {
         // topic is empty.
         let end = logs[&first].end;
         batch_scan::fetch(client, self.name, &BTreeMap::from([(first, end..end)]), Duration::ZERO)?;
+        let filled = logs.iter().filter(|(_, log)| log.start < log.end);
+        let filled: Vec<i32> = filled.map(|(index, _)| *index).collect();
+        let mut load_starts = BTreeMap::new();
+        if let Some(start_at_ms) = self.start_at_ms
+            && facts.may_limit_bytes()
+            && !filled.is_empty()
+        {
+            let timestamp = (start_at_ms - START_MARGIN_MS).max(0);
+            for (index, listed) in client.offsets_at(self.name, filled.into_iter(), timestamp)? {
+                match listed {
+                    Ok(offset) => {
+                        load_starts.insert(index, offset);
+                    }
+                    Err(error) if errors::is_retriable(error) => {
+                        return Err(refused(self.name, index, error));
+                    }
+                    Err(_) => logs.entry(index).or_default().has_unseen_records = true,
+                }
+            }
+        }
         let mut oldest = Spans::new();
         let mut newest = Spans::new();
         let mut unread = Spans::new();
         for (&index, log) in logs.iter().filter(|(_, log)| log.start < log.end) {
             oldest.insert(index, log.start..log.start + 1);
             newest.insert(index, log.end - 1..log.end);
-            let from = self.read_ends.get(index as usize).filter(|from| **from < log.end);
-            unread.extend(from.map(|from| (index, log.start.max(*from)..log.end)));
+            let read_end = self.read_ends.get(index as usize).copied();
+            let span = unread_span(log, read_end, load_starts.get(&index).copied());
+            unread.extend(span.map(|span| (index, span)));
         }
         for (mut spans, time) in
             [(oldest, Duration::MAX), (newest, Duration::MAX), (unread, CATCH_UP_TIME)]
@@ -329,6 +356,21 @@ impl TopicClient<'_> {
     }
 }
 
+/// Returns the offsets of `log` that must be scanned because an earlier load read it only up to
+/// `read_end`, or because other shares have been writing to it from offset `load_start`.
+///
+/// The span includes the batch before `load_start`, which a punctual share checks as the newest. A
+/// negative `load_start` means that no share has written yet.
+fn unread_span(
+    log: &LogFacts,
+    read_end: Option<i64>,
+    load_start: Option<i64>,
+) -> Option<Range<i64>> {
+    let before_load = load_start.filter(|offset| *offset >= 0).map(|offset| offset - 1);
+    let from = read_end.into_iter().chain(before_load).min()?;
+    (from < log.end).then_some(log.start.max(from)..log.end)
+}
+
 /// Writes `batch` to each of `partitions`, which the broker of `client` leads. Fails if the broker
 /// refuses any of them.
 pub(super) fn produce(
@@ -373,6 +415,26 @@ fn retried<T>(attempt: impl Fn() -> Result<T, ClientError>) -> Result<T, ClientE
                 thread::sleep(5 * RETRY_BACKOFF);
             }
             outcome => return outcome,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_late_share_scans_what_was_written_since_the_start_but_not_an_earlier_run() {
+        let log = LogFacts { start: 10, end: 90, ..LogFacts::default() };
+        for (read_end, load_start, expected) in [
+            (None, None, None),
+            (None, Some(-1), None),
+            (Some(90), Some(-1), None),
+            (None, Some(70), Some(69..90)),
+            (None, Some(10), Some(10..90)),
+            (Some(40), Some(70), Some(40..90)),
+        ] {
+            assert_eq!(unread_span(&log, read_end, load_start), expected);
         }
     }
 }

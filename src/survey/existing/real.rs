@@ -235,6 +235,7 @@ impl<'a> RealCluster<'a> {
             found: &self.found,
             name,
             read_ends: self.read_ends.borrow().clone(),
+            start_at_ms: self.conduct.share().map(|share| share.start_at_ms as i64),
         }
     }
 
