@@ -35,7 +35,7 @@ impl Batcher {
             builder: BatchBuilder::with_capacity(batch_bytes),
             times: Vec::new(),
             began,
-            began_wall_ms: clock::wall_ms(),
+            began_wall_ms: clock::wall_ms() + began.since(clock::now()).as_millis() as i64,
         }
     }
 
