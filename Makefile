@@ -259,7 +259,7 @@ check-sources:
 	done
 	@# Without Python 3.11, the suite reports this test as skipped.
 	if python3 -c 'import tomllib' 2>/dev/null; then cd scripts/results && python3 -m unittest \
-		test_results.Results.test_the_published_results_take_less_than_a_megabyte && ../calibrate/published.py --check; fi
+		test_results.Results.test_the_published_results_stay_small && ../calibrate/published.py --check; fi
 
 # format, and apply what clippy can apply
 fix:

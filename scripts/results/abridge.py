@@ -3,11 +3,9 @@
 What remains is a valid result, from which the same tables are generated.
 """
 
-import gzip
-import json
 from pathlib import Path
 
-from stored import RESULT, Json, load
+from stored import Json, load, store
 
 HISTOGRAM = "histogram_v2_deflate_base64"
 NOTE = (
@@ -64,5 +62,4 @@ def abridge(folder: Path) -> None:
         abridge_cell(cell, compared)
     if NOTE not in result["warnings"]:
         result["warnings"].append(NOTE)
-    text = json.dumps(result, ensure_ascii=False, separators=(",", ":"))
-    (folder / RESULT).write_bytes(gzip.compress(text.encode(), mtime=0))
+    store(folder, result)

@@ -25,6 +25,7 @@ import doc_tables
 import plan
 import seaweedfs
 from abridge import abridge
+from bundle import bundle
 from plan import Step
 from stored import (
     OUTPUT,
@@ -192,7 +193,8 @@ def run_survey(options: argparse.Namespace, out: Path, command_name: str = "surv
         raise NotMeasured(f"its page has no section {title!r}")
     charts = out.parent / "charts.html"
     charts.write_text(chart_page(page, title))
-    # A survey refers to the results of its workloads, which are stored beside it.
+    bundle(pages[0].with_suffix(".json"), out)
+    # The HTML report and the workload files are staged, but not published.
     (out.parent / "run").rename(out / SURVEY_FOLDER)
     picture = out / f"{command_name}.png"
     browser = [options.chromium, *BROWSER_FLAGS, f"--user-data-dir={out.parent}/browser"]
@@ -248,7 +250,9 @@ def publish(steps: list[Step], stage: Path, results: Path) -> None:
         if step.matches("baselines"):
             name = name.replace("/", f"/{machine(load(stage / name))}/")
         ignore = shutil.ignore_patterns(STATUS, SURVEY_FOLDER)
-        shutil.copytree(stage / step.name, results / name, ignore=ignore, dirs_exist_ok=True)
+        if (results / name).exists():
+            shutil.rmtree(results / name)
+        shutil.copytree(stage / step.name, results / name, ignore=ignore)
         if (results / name / RESULT).exists():
             abridge(results / name)
     current = {results / step.name for step in steps}

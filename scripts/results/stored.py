@@ -23,8 +23,16 @@ def program() -> str:
 
 
 def load(folder: Path) -> Json:
-    result: Json = json.loads(gzip.decompress((folder / RESULT).read_bytes()))
+    """Reads the result in `folder`, whether it is compressed or not."""
+    plain = (folder / RESULT).with_suffix("")
+    data = plain.read_bytes() if plain.exists() else gzip.decompress((folder / RESULT).read_bytes())
+    result: Json = json.loads(data)
     return result
+
+
+def store(folder: Path, result: Json) -> None:
+    text = json.dumps(result, ensure_ascii=False, separators=(",", ":"))
+    (folder / RESULT).write_bytes(gzip.compress(text.encode(), mtime=0))
 
 
 def figure_lines(output: str) -> list[tuple[str, str, str]]:

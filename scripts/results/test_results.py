@@ -36,9 +36,13 @@ class Results(unittest.TestCase):
     def test_the_plan_takes_at_most_ninety_minutes(self) -> None:
         self.assertLessEqual(sum(step.seconds for step in plan.selected([])) / 60, 90)
 
-    def test_the_published_results_take_less_than_a_megabyte(self) -> None:
-        files = (it for it in PUBLISHED.rglob("*") if it.is_file())
-        self.assertLess(sum(file.stat().st_size for file in files), 1e6)
+    def test_the_published_results_stay_small(self) -> None:
+        def size(folder: Path) -> int:
+            return sum(file.stat().st_size for file in folder.rglob("*") if file.is_file())
+
+        unabridged = size(PUBLISHED / plan.SURVEY) + size(PUBLISHED / plan.ISR_COST)
+        self.assertLess(unabridged, 8e6)
+        self.assertLess(size(PUBLISHED) - unabridged, 1e6)
 
     def test_the_program_accepts_every_workload_and_a_latency_has_five_repeats(self) -> None:
         counts = plan.files(*plan.COUNTS)
@@ -182,16 +186,28 @@ class Results(unittest.TestCase):
         subprocess.check_output([program(), "report", survey, f"--html={page}"])
         self.assertRegex(measure.chart_page(page.read_text()), r'<section>\s*<h2 id="chart">')
 
-    def test_a_staged_survey_keeps_the_results_of_its_workloads(self) -> None:
-        names = ("survey/now/survey.html", "survey-light/now/result.json")
-        out = self.folder / "out"
-        for file in (out / "survey.png", *(self.folder / "run" / it for it in names)):
-            file.parent.mkdir(parents=True)
-            file.touch()
-        with patch("measure.call", return_value=0):
-            measure.run_survey(argparse.Namespace(chromium="true", quick=True, data="."), out)
-        for name in names:
-            self.assertTrue((out / measure.SURVEY_FOLDER / name).exists(), name)
+    def test_the_readmes_two_results_are_published_so_that_report_opens_them(self) -> None:
+        options = argparse.Namespace(chromium="true", quick=True, data=".")
+        for name, fixture in (plan.SURVEY, "surveys"), (plan.ISR_COST, "isr-costs"):
+            command, stage = Path(name).name, self.folder / fixture
+            out, run = stage / name, stage / "experiments/run"
+            shutil.copytree(ROOT / "fixtures/releases/4a7a1b85" / fixture, run)
+            out.mkdir()
+            (out / f"{command}.png").touch()
+            (run / command / "stored" / f"{command}.html").touch()
+            expected = subprocess.check_output([program(), "report", run / command / "stored"])
+            with patch("measure.call", return_value=0):
+                measure.run_survey(options, out, command)
+            published = self.folder / "published"
+            stale = published / name / "workloads/earlier"
+            stale.mkdir(parents=True)
+            measure.publish([plan.Step(name, 1)], stage, published)
+            self.assertTrue((out / measure.SURVEY_FOLDER / command / "stored").exists())
+            shutil.rmtree(stage)
+            report = [program(), "report", published / name]
+            self.assertEqual(subprocess.check_output(report), expected)
+            self.assertIn(b"<svg", subprocess.check_output([*report, "--html=-"]))
+            self.assertFalse(stale.exists())
 
     def test_every_table_is_in_the_docs_once(self) -> None:
         text = "".join(page.read_text() for page in doc_tables.PAGES)
