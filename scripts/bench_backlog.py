@@ -24,7 +24,7 @@ from pathlib import Path
 import run_results
 from bench_storage import ROOT, WORKLOADS, Figure, Json, NotMeasured, line
 from rest import rest
-from rounds import Spread, in_turns
+from rounds import Rounds, Spread, add_calm_seconds
 
 WORKLOAD = WORKLOADS / "backlog.toml"
 # The backlog takes 5.2 s to build.
@@ -78,7 +78,7 @@ def rested_folder(options: argparse.Namespace) -> Iterator[Path]:
         yield Path(data)
 
 
-def unpaced(options: argparse.Namespace, mode: str) -> Iterator[Sample]:
+def unpaced(options: argparse.Namespace, rounds: Rounds, mode: str) -> Iterator[Sample]:
     def reference() -> float:
         with rested_folder(options) as data:
             return fio_bytes_per_s(data)
@@ -89,18 +89,20 @@ def unpaced(options: argparse.Namespace, mode: str) -> Iterator[Sample]:
         drain = found["drains"][0]
         return float(min(drain["disk_read_bytes"], drain["drained_bytes"]) / drain["took_s"])
 
-    for disk, cold in zip(*in_turns(options.rounds, [reference, ours]), strict=True):
+    for disk, cold in zip(*rounds.interleave(options.rounds, [reference, ours]), strict=True):
         yield cold / disk, f"{cold / 1e6:.0f} / {disk / 1e6:.0f} MB/s"
 
 
-def paced(options: argparse.Namespace, mode: str) -> Iterator[Sample]:
-    for _ in range(options.rounds):
+def paced(options: argparse.Namespace, rounds: Rounds, mode: str) -> Iterator[Sample]:
+    def run() -> Sample:
         with rested_folder(options) as data:
             latency = readers(options.ackmark, data, mode, "load.backlog_pace=2x")["drain_latency"]
         during, outside = (latency[it]["percentiles_ns"].get("p99") for it in ("during", "outside"))
         if not (during and outside):
             raise NotMeasured("too few batches for a p99")
-        yield during / outside, f"{during / 1e6:.2f} / {outside / 1e6:.2f} ms"
+        return during / outside, f"{during / 1e6:.2f} / {outside / 1e6:.2f} ms"
+
+    yield from rounds.interleave(options.rounds, [run])[0]
 
 
 def summary(samples: Iterator[Sample]) -> tuple[Spread | str, str]:
@@ -121,20 +123,23 @@ def main() -> int:
     parser.add_argument(
         "--ackmark", default=os.environ.get("ACKMARK", str(ROOT / "target/release/ackmark"))
     )
+    add_calm_seconds(parser)
     options = parser.parse_args()
     if options.rounds < 1:
         parser.error(f"--rounds {options.rounds}: must be 1 or more")
     print(line("figure", "median", "target", "verdict, rounds"), flush=True)
+    rounds = Rounds(options.calm_seconds, lambda: rest(options.data))
     all_met = True
     for mode in options.modes:
         for name, measure, target, at_least in (
             ("unpaced drain / fio's sequential read", unpaced, 0.5, True),
             ("p99 in a paced drain / without it", paced, 2.0, False),
         ):
-            value, detail = summary(measure(options, mode))
+            value, detail = summary(measure(options, rounds, mode))
             figure = Figure(f"{mode}: {name}", value, target, detail, at_least)
             print(figure, flush=True)
             all_met &= figure.is_met()
+    rounds.print_summary()
     return 0 if all_met else 1
 
 

@@ -22,11 +22,10 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-import steal
 from bench_request import Row, execute, line, positive
 from client_brokers import TOPIC, check_starting, cpu_ns, own_broker, running
 from rest import rest
-from rounds import in_turns
+from rounds import Rounds, add_calm_seconds
 from verdict_cost import VerdictCost
 
 PARTITIONS = 30
@@ -44,8 +43,8 @@ class Side(NamedTuple):
 
 
 class Bench:
-    def __init__(self, options: argparse.Namespace, scratch: Path) -> None:
-        self.options, self.scratch = options, scratch
+    def __init__(self, options: argparse.Namespace, scratch: Path, rounds: Rounds) -> None:
+        self.options, self.scratch, self.rounds = options, scratch, rounds
         self.ackmark = str(Path(options.ackmark).resolve())
         self.address = f"127.0.0.1:{options.port}"
 
@@ -69,7 +68,7 @@ class Bench:
 
     def in_turns(self, sides: list[Side], size: int, rate: int) -> list[list[float]]:
         runs = [partial(self.cost_ns, side, size, rate) for side in sides]
-        return in_turns(self.options.rounds, runs)
+        return self.rounds.interleave(self.options.rounds, runs)
 
     def driver(self, size: int, rate: int) -> Side:
         workload = self.scratch / "clients.toml"
@@ -113,17 +112,15 @@ class Bench:
     def rows(self) -> Iterator[Row]:
         for size, rate, target in LOADS if "peers" in self.options.only else []:
             sides = [side(size, rate) for side in (self.driver, self.franz, self.java)]
-            before = steal.cpu_ticks()
             ours, *peers = self.in_turns(sides, size, rate)
-            stolen = steal.percent_since(before)
+            stolen = self.rounds.stolen_percent
             for name, theirs in zip(("franz-go", "Java"), peers, strict=True):
                 label = f"{size} B at {rate:,}/s, against {name}"
                 yield Row(label, ours, theirs, target, stolen_percent=stolen)
         if "crowd" in self.options.only:
-            before = steal.cpu_ticks()
             many, few = self.in_turns([self.crowd(500), self.crowd(10)], 1024, CROWD_RATE)
             label = f"500 producers at {CROWD_RATE:,}/s, against ten"
-            yield Row(label, many, few, CROWD_TARGET, stolen_percent=steal.percent_since(before))
+            yield Row(label, many, few, CROWD_TARGET, stolen_percent=self.rounds.stolen_percent)
 
 
 def count_misses(figure: str, reference: str, rows: Iterator[Row]) -> int:
@@ -146,14 +143,18 @@ def main() -> int:
     add("--port", type=positive, default=19392, help="of the broker, on the loopback")
     add("--rounds", type=positive, default=3)
     add("--milliseconds", type=positive, default=3_000, help="of each measurement")
+    add_calm_seconds(parser)
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as scratch:
-        missed = count_misses("CPU ns per record", "reference", Bench(options, Path(scratch)).rows())
-        verdicts = VerdictCost(options, Path(scratch))
+        rounds = Rounds(options.calm_seconds, partial(rest, scratch))
+        bench = Bench(options, Path(scratch), rounds)
+        missed = count_misses("CPU ns per record", "reference", bench.rows())
+        verdicts = VerdictCost(options, Path(scratch), rounds)
         missed += count_misses("CPU s per GB of a verdict", "Java", verdicts.rows())
         if "flat-out" in options.only:
             print(line("MB/s from one core, flat out", "ours", "", "range", "", ""))
             print(*verdicts.flat_out_lines(), sep="\n")
+    rounds.print_summary()
     return int(missed > 0)
 
 

@@ -26,7 +26,7 @@ from typing import Any
 import run_results
 import steal
 from rest import rest
-from rounds import Bounds, Spread, bounds_of, in_turns
+from rounds import Bounds, Rounds, Spread, add_calm_seconds, bounds_of
 
 # What a batch adds to the value of its only record.
 BATCH_OVERHEAD_BYTES = 70
@@ -121,6 +121,7 @@ class Bench:
 
     def __init__(self, options: argparse.Namespace) -> None:
         self.options = options
+        self.rounds = Rounds(options.calm_seconds, lambda: rest(options.data))
 
     def cell(self, milliseconds: int, load: dict[str, Any], matrix: dict[str, Any]) -> Cost:
         load = {"warmup": f"{milliseconds // 4}ms", "duration": f"{milliseconds}ms", **load}
@@ -166,7 +167,8 @@ class Bench:
             figures = cost["cpu_us_per_request"], cost["requests_per_s"], cost["p50_us"]
             return Cost(*figures, cost.get("requests_per_append"))
 
-        return in_turns(self.options.rounds, [lambda: self.cell(milliseconds, load, matrix), bare])
+        sides = [lambda: self.cell(milliseconds, load, matrix), bare]
+        return self.rounds.interleave(self.options.rounds, sides)
 
     def keyed(self, shards: int) -> Cost:
         load = {"linger": "5ms", "partitioner": "key-round-robin"}
@@ -174,11 +176,9 @@ class Bench:
         return self.cell(self.options.milliseconds, load, matrix)
 
     def rows(self, table: str) -> Iterator[Row]:
-        before = steal.cpu_ticks()
-
         def row(name: str, field: str, target: float, at_least: bool = False) -> Row:
             ours, reference = ([getattr(cost, field) for cost in side] for side in sides)
-            return Row(name, ours, reference, target, at_least, steal.percent_since(before))
+            return Row(name, ours, reference, target, at_least, self.rounds.stolen_percent)
 
         def batching(load: str) -> Iterator[Row]:
             found = row(f"{load}: requests per append", "requests_per_append", BATCHING_RATIO_MAX)
@@ -202,9 +202,10 @@ class Bench:
             yield row("64 KiB saturated: brokers' CPU us per request", "cpu_us", 1.15)
             yield from batching("64 KiB saturated")
         else:
-            sides = in_turns(self.options.rounds, [lambda: self.keyed(2), lambda: self.keyed(1)])
+            runs = [lambda: self.keyed(2), lambda: self.keyed(1)]
+            sides = self.rounds.interleave(self.options.rounds, runs)
             cores = [cost.cores for cost in sides[1]]
-            stolen = steal.percent_since(before)
+            stolen = self.rounds.stolen_percent
             yield Row("keyed: cores of brokers and driver", cores, None, 0.5, stolen_percent=stolen)
             yield row("keyed: the same with two shards, against one", "cores", 1.15)
 
@@ -245,17 +246,19 @@ def main(arguments: Sequence[str]) -> int:
     add("--bytes", type=positive, default=1024, help="value size of the rows max and light")
     add("--rate", type=positive, default=2000, help="requests per second of the rows light")
     add("--instructions", metavar="PROFILE", help="instead, count instructions into this file")
+    add_calm_seconds(parser)
     options = parser.parse_args(arguments)
     if options.instructions:
         instructions(options)
         return 0
     Path(options.data).mkdir(parents=True, exist_ok=True)
     print(line("", "ours", "reference", "ratio", "target", ""), flush=True)
-    is_met = True
+    bench, is_met = Bench(options), True
     for table in options.only:
-        for row in Bench(options).rows(table):
+        for row in bench.rows(table):
             print(row, flush=True)
             is_met &= row.is_met()
+    bench.rounds.print_summary()
     return 0 if is_met else 1
 
 

@@ -31,7 +31,7 @@ from typing import Any
 
 import run_results
 from rest import rest
-from rounds import MET, Spread, bounds_of, in_turns, rounded
+from rounds import MET, Rounds, Spread, add_calm_seconds, bounds_of, rounded
 from steal import JUDGED_PERCENT_MAX, cpu_ticks
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -105,6 +105,7 @@ class Bench:
         self.runs = 0
         self.latest: Path | None = None  # the last result
         self.peak_disk_bytes = 0
+        self.rounds = Rounds(options.calm_seconds, partial(rest, data, options.rest))
 
     def folder(self, name: str) -> Path:
         self.runs += 1
@@ -172,7 +173,7 @@ class Bench:
         return self.run(name, cluster=cluster or {}, matrix=matrix)[0]
 
     def in_turns(self, *sides: Callable[[], Json]) -> list[list[Json]]:
-        return in_turns(self.options.rounds, sides)
+        return self.rounds.interleave(self.options.rounds, sides)
 
     def modes(self, *modes: str) -> list[str]:
         chosen = [mode for mode in modes if mode in (self.options.mode or modes)]
@@ -245,9 +246,8 @@ def rolls(bench: Bench) -> Iterator[Figure]:
 
 
 def default(bench: Bench) -> Iterator[Figure]:
-    rounds = [
-        bench.run("default", matrix={"durability": ["direct"]}) for _ in range(bench.options.rounds)
-    ]
+    run = partial(bench.run, "default", matrix={"durability": ["direct"]})
+    [rounds] = bench.rounds.interleave(bench.options.rounds, [run])
     for cells in map(list, zip(*rounds, strict=True)):
         yield latency_ratio(
             f"default, {cells[0]['name']}: p99 / p50",
@@ -539,6 +539,7 @@ def parse_arguments() -> argparse.Namespace:
         help="a directory on the device to measure",
     )
     add("--out", type=Path, default=ROOT / "target/bench-storage", help="keeps every result")
+    add_calm_seconds(parser)
     options = parser.parse_args()
     for row in options.rows:
         if row not in ROWS:
@@ -568,6 +569,7 @@ def main() -> int:
             except NotMeasured as error:
                 print(line(name, "-", "", f"not measured: {error}"), flush=True)
                 all_met = False
+    bench.rounds.print_summary()
     return 0 if all_met else 1
 
 

@@ -47,7 +47,7 @@ import steal
 import warm_memory
 from bench_request import Row, execute, line, number, positive
 from rest import reports_free_pages, rest, sync
-from rounds import in_turns
+from rounds import Rounds, add_calm_seconds
 
 MODES = ("page-cache", "fsync", "direct", "direct-fsync", "direct-dsync")
 PARTITIONS = 3
@@ -126,6 +126,17 @@ def device_bytes(directory: str) -> int | None:
     device = Path(directory).stat().st_dev
     counters = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat")
     return 512 * int(counters.read_text().split()[6]) if counters.exists() else None
+
+
+def cool_down(options: argparse.Namespace) -> None:
+    # Only a real drive shows when the hypervisor is still taking freed memory back.
+    rest(options.data, options.rest_ms and options.rest_ms / 1e3)
+
+
+def heading(figure: str) -> str:
+    if figure not in LINGERED_MS:
+        return figure
+    return f"{figure} ms less {'half ' if LINGERED_MS[figure] < LINGER_MS else ''}the linger"
 
 
 class Bench:
@@ -257,8 +268,7 @@ class Bench:
     def run(self, side: str) -> Run:
         if self.part.is_in_memory:
             sync(self.data)
-        # Only a real drive shows when the hypervisor is still taking freed memory back.
-        rest(self.options.data, self.options.rest_ms and self.options.rest_ms / 1e3)
+        cool_down(self.options)
         before = steal.cpu_ticks()
         first, *rolls = side.split()
         run = self.bare(rolls) if first == BARE else self.brokers(side)
@@ -290,11 +300,11 @@ class Bench:
             )
         return warm_memory.kept(min(needed, spare))
 
-    def in_turns(self) -> dict[str, list[Run]]:
+    def in_turns(self, rounds: Rounds) -> dict[str, list[Run]]:
         variants = self.options.variant
         sides = [*variants, *dict.fromkeys(map(self.reference, variants))]
         with self.equal_memory():
-            runs = in_turns(self.part.rounds, [partial(self.run, side) for side in sides])
+            runs = rounds.interleave(self.part.rounds, [partial(self.run, side) for side in sides])
         return dict(zip(sides, runs, strict=True))
 
     def report(self, runs: dict[str, list[Run]]) -> bool:
@@ -303,8 +313,7 @@ class Bench:
         first, *others = self.options.variant
         stolen = max(statistics.mean(it.stolen_percent for it in own) for own in runs.values())
         for name, target in self.part.targets.items():
-            is_latency = name in LINGERED_MS
-            print(f"{self.load}, {name}{' ms less the linger' if is_latency else ''}")
+            print(f"{self.load}, {heading(name)}")
             for variant in self.options.variant:
                 bare = [run.figures[name] for run in runs[self.reference(variant)]]
                 ours = [
@@ -334,14 +343,14 @@ class Bench:
         return is_met
 
 
-def verdicts_in_memory(benches: Sequence[Bench]) -> list[bool]:
+def verdicts_in_memory(benches: Sequence[Bench], rounds: Rounds) -> list[bool]:
     run_bytes = max(bench.replicated_bytes() for bench in benches)
     size_gib = max(math.ceil(MEMORY_RUNS * run_bytes / 1e9), MEMORY_GIB_MIN)
     try:
         with memory_drive.mounted("xfs", size_gib) as mount:
             for bench in benches:
                 bench.data = str(mount)
-            return [bench.report(bench.in_turns()) for bench in benches]
+            return [bench.report(bench.in_turns(rounds)) for bench in benches]
     except memory_drive.UnavailableError as reason:
         if benches[0].options.ram_disk:
             sys.exit(f"--ram-disk: {reason}")
@@ -351,6 +360,7 @@ def verdicts_in_memory(benches: Sequence[Bench]) -> list[bool]:
 
 def measure(options: argparse.Namespace) -> Iterator[bool]:
     """Whether the targets were met, for each part and mode."""
+    rounds = Rounds(options.calm_seconds, partial(cool_down, options))
     for name in options.only:
         part = PARTS[name]
         part = replace(
@@ -363,9 +373,10 @@ def measure(options: argparse.Namespace) -> Iterator[bool]:
         )
         benches = [Bench(options, part, mode) for mode in options.modes or part.modes]
         if part.is_in_memory:
-            yield from verdicts_in_memory(benches)
+            yield from verdicts_in_memory(benches, rounds)
         else:
-            yield from (bench.report(bench.in_turns()) for bench in benches)
+            yield from (bench.report(bench.in_turns(rounds)) for bench in benches)
+    rounds.print_summary()
 
 
 def in_milliseconds(seconds: str) -> int:
@@ -424,6 +435,7 @@ def main(arguments: Sequence[str]) -> int:
     )
     add("--warmup-ms", type=positive, help="of the brokers")
     add("--rest-ms", type=positive, help="pause before each run (default: until the drive is quiet)")
+    add_calm_seconds(parser)
     options = parser.parse_args(arguments)
     options.variant = list(
         dict.fromkeys(options.variant or ["preset=fast", "preset=default"])

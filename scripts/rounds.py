@@ -1,24 +1,99 @@
-"""Runs a benchmark's sides in turns, and judges a figure by the range of its rounds."""
+"""Runs a benchmark's sides in interleaved rounds on a calm host, and judges a value by their range."""
 
+import argparse
 import statistics
+import sys
+import time
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple, TypeVar
+
+import calm
+import steal
 
 T = TypeVar("T")
 MET, MISSED, UNDECIDED = "met", "MISSED", "undecided"
 # The lowest and the highest value that meet a target.
 Bounds = tuple[float, float]
+CALM_SECONDS = 120
 
 
-def in_turns(rounds: int, sides: Sequence[Callable[[], T]]) -> list[list[T]]:
-    """Runs every side once a round, in reverse order every other round."""
-    results: list[list[T]] = [[] for _ in sides]
-    order = list(range(len(sides)))
-    for _ in range(rounds):
-        for index in order:
-            results[index].append(sides[index]())
-        order.reverse()
-    return results
+def whole_seconds(text: str) -> int:
+    if not text.isdecimal():
+        raise argparse.ArgumentTypeError(f"{text}: must be a whole number of seconds, or 0")
+    return int(text)
+
+
+def add_calm_seconds(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--calm-seconds",
+        type=whole_seconds,
+        default=CALM_SECONDS,
+        metavar="S",
+        help="the time that each comparison may spend on waiting for a calm host and on disturbed "
+        f"rounds; after that, disturbed rounds are kept and counted (default: {CALM_SECONDS})",
+    )
+
+
+class Rounds:
+    """Runs the comparisons of one table, and counts the rounds that the host disturbed.
+
+    A round is calm if the host is calm both before and after it. The host is not judged during a
+    round, because a heavy load itself makes some hosts steal time and pause the machine. Dropping
+    such rounds would select the results.
+    """
+
+    def __init__(self, limit_s: float, settle: Callable[[], object]) -> None:
+        """`settle` waits until the benchmark's last run no longer affects the machine."""
+        self.limit_s, self.settle = limit_s, settle
+        self.kept = self.disturbed = self.dropped = 0
+        self.has_checked_pauses = True
+        # The part of the CPU time that was stolen during the kept rounds of the last comparison.
+        self.stolen_percent = 0.0
+
+    def is_calm(self) -> bool:
+        self.settle()
+        with steal.left_out():
+            reading = calm.check()
+        self.has_checked_pauses &= reading.paused_percent is not None
+        if not reading.is_calm():
+            print(f"# the host is disturbed: {reading}", file=sys.stderr, flush=True)
+        return reading.is_calm()
+
+    def interleave(self, rounds: int, sides: Sequence[Callable[[], T]]) -> list[list[T]]:
+        """Returns each side's results. Every other round that is kept runs in reverse order."""
+        kept: list[list[T]] = []
+        first_ticks, lost_s = steal.cpu_ticks(), 0.0
+        is_calm = self.is_calm()
+        while len(kept) < rounds:
+            began, has_time = time.monotonic(), lost_s < self.limit_s
+            if has_time and not is_calm:
+                is_calm = self.is_calm()
+                lost_s += time.monotonic() - began
+                continue
+            ticks = steal.cpu_ticks()
+            step = -1 if len(kept) % 2 else 1
+            results = [side() for side in sides[::step]][::step]
+            was_calm, is_calm = is_calm, self.is_calm()
+            if has_time and not is_calm:
+                print("# this round is dropped and will be repeated", file=sys.stderr, flush=True)
+                steal.leave_out_since(ticks)
+                self.dropped += 1
+                lost_s += time.monotonic() - began
+                continue
+            kept.append(results)
+            self.kept += 1
+            self.disturbed += not (was_calm and is_calm)
+        self.stolen_percent = steal.percent_since(first_ticks)
+        return [list(results) for results in zip(*kept, strict=True)]
+
+    def print_summary(self) -> None:
+        """Prints the table's last line, if any round was run."""
+        if not self.kept:
+            return
+        mark = "DISTURBED HOST" if self.disturbed else "Calm host"
+        counts = f"{self.kept - self.disturbed} of the table's {self.kept} rounds were calm"
+        unchecked = "" if self.has_checked_pauses else " This kernel allows no check for pauses."
+        print(f"{mark}: {counts}. Dropped rounds: {self.dropped}.{unchecked}", flush=True)
 
 
 def bounds_of(target: float, at_least: bool) -> Bounds:

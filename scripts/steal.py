@@ -19,13 +19,17 @@ def cpu_ticks() -> tuple[int, int]:
     return ticks[7] - _left_out[0], sum(ticks) - _left_out[1]
 
 
-@contextmanager
-def left_out() -> Iterator[None]:
-    """Stops the count during a rest, whose idle time would dilute the share."""
-    before = cpu_ticks()
-    yield
+def leave_out_since(before: tuple[int, int]) -> None:
     for index, after in enumerate(cpu_ticks()):
         _left_out[index] += after - before[index]
+
+
+@contextmanager
+def left_out() -> Iterator[None]:
+    """Stops the count during a rest or a check of the host, which would dilute the share."""
+    before = cpu_ticks()
+    yield
+    leave_out_since(before)
 
 
 def percent_since(before: tuple[int, int]) -> float:

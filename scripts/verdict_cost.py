@@ -14,10 +14,9 @@ from random import Random
 from typing import NamedTuple
 
 import run_results
-import steal
 from bench_request import Row, execute, line, number
 from client_brokers import TOPIC, Broker, cpu_ns, kafka_with_tls, own_broker, running
-from rounds import in_turns
+from rounds import Rounds
 
 PARTITIONS = 6
 SAMPLES = 20_000
@@ -61,8 +60,8 @@ def page_views(random: Random) -> Iterator[str]:
 
 
 class VerdictCost:
-    def __init__(self, options: argparse.Namespace, scratch: Path) -> None:
-        self.options = options
+    def __init__(self, options: argparse.Namespace, scratch: Path, rounds: Rounds) -> None:
+        self.options, self.rounds = options, rounds
         self.ackmark = str(Path(options.ackmark).resolve())
         self.jars = Path(options.kafka).resolve()
         self.samples = scratch / "samples.jsonl"
@@ -117,11 +116,10 @@ class VerdictCost:
             yield broker
 
     def row(self, site: Site, load: Load, remark: str = "") -> Row:
-        before = steal.cpu_ticks()
         sides = [partial(side, site, load) for side in (self.verdict, self.java)]
-        ours, theirs = in_turns(self.options.rounds, sides)
+        ours, theirs = self.rounds.interleave(self.options.rounds, sides)
         label = f"{load.codec} at {load.bytes_per_s / 1e6:.0f} MB/s{remark}"
-        return Row(label, ours, theirs, load.target, stolen_percent=steal.percent_since(before))
+        return Row(label, ours, theirs, load.target, stolen_percent=self.rounds.stolen_percent)
 
     def rows(self) -> Iterator[Row]:
         for load in LOADS if "verdict" in self.options.only else []:
@@ -173,6 +171,7 @@ class VerdictCost:
 
     def flat_out_lines(self) -> Iterator[str]:
         sides = [partial(self.flat_out_mb_per_s, load.codec) for load in LOADS]
-        for load, speeds in zip(LOADS, in_turns(self.options.rounds, sides), strict=True):
+        results = self.rounds.interleave(self.options.rounds, sides)
+        for load, speeds in zip(LOADS, results, strict=True):
             spread = f"{number(min(speeds))}-{number(max(speeds))}"
             yield line(load.codec, number(statistics.median(speeds)), "", spread, "", "")

@@ -150,7 +150,8 @@ def run_command(step: Step, options: argparse.Namespace, out: Path) -> int:
     if options.quick and step.name == plan.SHARDS:
         command += ["--quick"]
     elif options.quick:
-        command += ["--rounds=1", "--seconds=8" if is_storage else "--milliseconds=500"]
+        length = "--seconds=8" if is_storage else "--milliseconds=500"
+        command += ["--rounds=1", length, "--calm-seconds=0"]
     with tempfile.TemporaryFile("w+") as printed, chdir(ROOT):
         status = call([*RUN_BENCHMARK, *command], environ | variables, printed)
         printed.seek(0)

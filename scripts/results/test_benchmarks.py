@@ -36,9 +36,10 @@ class Benchmarks(unittest.TestCase):
             self.assertEqual(row.is_met(), (target < 1.26) == at_least)
         self.assertEqual(bench["Likeness"]("", [1, 9], [3, 3], 1.5).outcome(), "undecided")
 
-    def test_the_sides_alternate(self) -> None:
-        turn = itertools.count().__next__
-        self.assertEqual(script("rounds.py")["in_turns"](3, [turn, turn]), [[0, 3, 4], [1, 2, 5]])
+    def test_a_heading_says_how_much_of_the_linger_is_subtracted(self) -> None:
+        headings = map(script("bench_stream.py")["heading"], ("p50", "p99", "MB/s"))
+        expected = ["p50 ms less half the linger", "p99 ms less the linger", "MB/s"]
+        self.assertEqual(list(headings), expected)
 
     def test_a_rest_ends_one_window_after_the_last_stall(self) -> None:
         self.assertEqual(rested([]), (True, 0.5))
@@ -53,7 +54,7 @@ class Benchmarks(unittest.TestCase):
         stream = script("bench_stream.py")
         with (
             patch("os.geteuid", return_value=1000),
-            patch.multiple(stream["Bench"], in_turns=lambda _: {}, report=lambda *_: True),
+            patch.multiple(stream["Bench"], in_turns=lambda *_: {}, report=lambda *_: True),
             contextlib.redirect_stdout(io.StringIO()) as printed,
         ):
             self.assertEqual(stream["main"]([]), 0)
