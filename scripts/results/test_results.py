@@ -204,7 +204,7 @@ class Results(unittest.TestCase):
             measure.publish([plan.Step(name, 1)], stage, published)
             self.assertTrue((out / measure.SURVEY_FOLDER / command / "stored").exists())
             shutil.rmtree(stage)
-            report = [program(), "report", published / name]
+            report = [program(), "report", str(published / name)]
             self.assertEqual(subprocess.check_output(report), expected)
             self.assertIn(b"<svg", subprocess.check_output([*report, "--html=-"]))
             self.assertFalse(stale.exists())
