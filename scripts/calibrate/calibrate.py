@@ -177,7 +177,8 @@ def main() -> int:
             missed += row.is_met is not None and not row.is_met
         print()
         if options.publish:
-            published.store(part, published.Output(options.seed, commit, rows))
+            output = published.Output(options.seed, commit, rows, published.cpu_model())
+            published.store(part, output)
             published.write()
     return int(missed > 0)
 

@@ -20,6 +20,7 @@ PAGES = [TABLES, ROOT / "docs/findings/calibration.md", ROOT / "docs/findings/fs
 # The end of another generator's block must not open one.
 BLOCK = re.compile(r"^<!-- (?!end )(\w+) -->\n.*?^<!-- end -->$", re.MULTILINE | re.DOTALL)
 SUMMARY = "summary"
+CPUS = "cpus"
 HEAD = "| Condition | Truth | Reported | Target |\n|---|---|---|---|"
 
 
@@ -27,6 +28,13 @@ class Output(NamedTuple):
     seed: int
     commit: str
     rows: list[Row]
+    # None if the model was not stored, or the kernel does not name it.
+    cpu: str | None = None
+
+
+def cpu_model() -> str | None:
+    found = re.search(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())
+    return found[1] if found else None
 
 
 def line(row: Row) -> str:
@@ -45,7 +53,21 @@ def load(part: str) -> Output | None:
     if not file.exists():
         return None
     fields = json.loads(file.read_text())
-    return Output(fields["seed"], fields["commit"], [Row(**row) for row in fields["rows"]])
+    rows = [Row(**row) for row in fields["rows"]]
+    return Output(fields["seed"], fields["commit"], rows, fields.get("cpu"))
+
+
+def cpus(models: dict[str, str | None]) -> str:
+    """Says on which CPUs the parts ran. `models` has the model of each part."""
+    sentences = []
+    for model in dict.fromkeys(filter(None, models.values())):
+        parts = [f"`{part}`" for part, own in models.items() if own == model]
+        which = "All parts" if len(parts) == len(models) else ", ".join(parts)
+        sentences.append(f"{which} ran on {model} CPUs.")
+    if None in models.values():
+        which = "the other" if sentences else "these"
+        sentences.append(f"The CPU model was not stored with {which} parts.")
+    return " ".join(sentences)
 
 
 def summary(parts: Iterable[str]) -> list[str]:
@@ -63,8 +85,11 @@ def summary(parts: Iterable[str]) -> list[str]:
 
 def regenerated(page: str) -> str:
     def block(match: re.Match[str]) -> str:
+        parts = [name for name in BLOCK.findall(TABLES.read_text()) if name != CPUS]
         if match[1] == SUMMARY:
-            lines = summary(BLOCK.findall(TABLES.read_text()))
+            lines = summary(parts)
+        elif match[1] == CPUS:
+            lines = [cpus({part: stored.cpu for part in parts if (stored := load(part))})]
         else:
             output = load(match[1])
             lines = [HEAD, *map(line, output.rows)] if output else ["Not run."]

@@ -11,24 +11,19 @@ import subprocess
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
+import conclusions
 import plan
 import rows
-from stored import (
-    OUTPUT,
-    PUBLISHED,
-    RESULT,
-    ROOT,
-    Json,
-    figure_lines,
-    load,
-    program,
-    provenance,
-)
+import targets
+from stored import OUTPUT, PUBLISHED, RESULT, ROOT, Json, load, program, provenance
 
 PAGES = [
     ROOT / "README.md",
     ROOT / "results/README.md",
+    ROOT / "docs/findings/experiments.md",
     ROOT / "docs/findings/fsync.md",
+    ROOT / "docs/findings/performance.md",
+    ROOT / "docs/findings/vs-kafka.md",
     ROOT / "docs/guides/find-a-capacity.md",
     ROOT / "docs/guides/measure-a-drive.md",
     ROOT / "docs/guides/min-isr-cost.md",
@@ -39,7 +34,7 @@ MISSING = "No result is published yet.\n"
 
 # The result folders of each table, and its rows.
 TABLES: dict[str, tuple[str, Callable[[Json], rows.Rows]]] = {
-    "default": ("baselines/*/default baselines/default", rows.durability_modes),
+    "durability-modes": ("baselines/*/default baselines/default", rows.durability_modes),
     "engines": ("experiments/engines", rows.engines),
     "zone-rtt": ("experiments/zone-rtt*", rows.distances),
     "last-replica-standing": ("experiments/last-replica-standing-*", rows.last_replica_standing),
@@ -53,12 +48,15 @@ TABLES: dict[str, tuple[str, Callable[[Json], rows.Rows]]] = {
     "s3": ("experiments/s3", rows.latency),
 }
 COMPARISONS = ["latency", "throughput"]
-# The output folders of each table of storage figures.
-STORAGE = {"loaded-partitions": "storage/*-partitions"}
-# Commands whose output is shown as printed.
-VERBATIM = ["survey", "isr-cost", "request", "clients", "verdict-cost"]
-VERBATIM += ["stream", "memory-stream", "tail-stream", "shards"]
-# The alternative text of each command's picture.
+# The output folders of each table of performance targets.
+BENCHMARKS = {
+    "bare-replicas": "experiments/stream experiments/memory-stream experiments/tail-stream",
+    "request": "experiments/request",
+    "shards": plan.SHARDS,
+    "clients": "experiments/clients experiments/verdict-cost",
+    "loaded-partitions": "storage/*-partitions",
+}
+# The commands whose output is shown as printed, with the alternative text of their picture.
 PICTURES = {
     "survey": "Latency against throughput",
     "isr-cost": "A long outage with and without the min-ISR gate",
@@ -67,7 +65,11 @@ EVENTS = "isr-events"
 HEADLINE = "survey-headline"
 # The summary of `isr-cost` without its picture.
 ISR_SUMMARY = "isr-cost-summary"
-MEASURED = [EVENTS, HEADLINE, ISR_SUMMARY, *TABLES, *COMPARISONS, *STORAGE, *VERBATIM]
+# The answer and the table with which that summary begins.
+ISR_FINDING = "isr-cost-finding"
+MAXIMUM = "brokers-maximum"
+MEASURED = [EVENTS, HEADLINE, ISR_SUMMARY, ISR_FINDING, MAXIMUM]
+MEASURED += [*TABLES, *COMPARISONS, *BENCHMARKS, *PICTURES]
 # The guides quote these golden files, so their wording is the program's.
 SCREENS = ["ackmark-iops", "capacity"]
 NAMES = [*MEASURED, *SCREENS]
@@ -87,7 +89,8 @@ def comparison(folder: Path) -> str:
     result = load(folder)
     text = "No cell was measured on both systems.\n\n"
     if found:
-        text = markdown(rows.comparison(result, found[1]))
+        table = list(rows.comparison(result, found[1]))
+        text = conclusions.kafka(table) + markdown(table)
     return f"{text}{provenance(result)}.\n"
 
 
@@ -108,22 +111,42 @@ def origin(output: str) -> str:
     return f"{cpu}, commit {version.partition('(')[2][:7]}"
 
 
-def storage(folders: Iterable[Path]) -> str | None:
-    outputs = [(folder / OUTPUT).read_text() for folder in sorted(folders)]
-    table = markdown(
-        {"Figure": name, "Ratio": value} | ({"Of": sides[0]} if sides else {})
-        for output in outputs
-        for name, value, detail in figure_lines(output)
-        for sides in [re.findall(r"[\d.]+ ms / [\d.]+ ms", detail)]
-    )
-    caption = "; ".join(dict.fromkeys(map(origin, outputs)))
-    return f"{table}{caption}.\n" if table else None
+def benchmark_caption(outputs: dict[str, str]) -> str:
+    """Links each stored output, by its folder, and says where and on what host it was measured."""
+    links: dict[str, list[str]] = {}
+    for folder, output in outputs.items():
+        # The work of the shards is counted, and not timed.
+        host = "" if folder == plan.SHARDS else f" {targets.host(output)}"
+        link = f"../../{PUBLISHED.relative_to(ROOT)}/{folder}/{OUTPUT}"
+        links.setdefault(f"{origin(output)}.{host}", []).append(f"[{Path(folder).name}]({link})")
+    return "\n".join(f"Output of {', '.join(own)}: {text}\n" for text, own in links.items())
 
 
-def printed(folder: Path) -> str:
-    output = (folder / OUTPUT).read_text()
-    body = output.split("\n", 2)[2].strip("\n")
-    return f"```text\n{body}\n```\n\n{origin(output)}.\n"
+def benchmark(name: str, results: Path) -> str | None:
+    outputs = {
+        str(file.parent.relative_to(results)): file.read_text()
+        for pattern in BENCHMARKS[name].split()
+        for file in sorted(results.glob(f"{pattern}/{OUTPUT}"))
+    }
+    if not outputs:
+        return None
+    text = "".join(outputs.values())
+    if name == "bare-replicas":
+        body = conclusions.presets(text) + markdown(targets.by_preset(text))
+    else:
+        body = markdown(targets.plain(text)) + targets.one_core(text)
+    return body + benchmark_caption(outputs)
+
+
+def screen(folder: Path, paragraphs: int | None = None) -> str:
+    """What a command printed, or its first paragraphs."""
+    body = (folder / OUTPUT).read_text().split("\n", 2)[2].strip("\n")
+    text = "\n\n".join(body.split("\n\n")[:paragraphs])
+    return f"```text\n{text}\n```\n"
+
+
+def printed(folder: Path, paragraphs: int | None = None) -> str:
+    return f"{screen(folder, paragraphs)}\n{origin((folder / OUTPUT).read_text())}.\n"
 
 
 def verbatim(folder: Path) -> str:
@@ -135,29 +158,25 @@ def verbatim(folder: Path) -> str:
     return text
 
 
-def headline(folder: Path) -> str:
-    """The first paragraph of a survey's screen."""
-    screen = (folder / OUTPUT).read_text().split("\n", 2)[2].strip("\n")
-    paragraph, _, _ = screen.partition("\n\n")
-    return f"```text\n{paragraph}\n```\n"
-
-
 def render(name: str, results: Path) -> str | None:
     """The text of a block, or None without a result for it."""
     if name in SCREENS:
-        screen = (ROOT / f"fixtures/golden/survey/{name}.txt").read_text()
-        return f"```text\n{screen}```\n"
+        golden = (ROOT / f"fixtures/golden/survey/{name}.txt").read_text()
+        return f"```text\n{golden}```\n"
     if name == HEADLINE:
         folder = results / plan.SURVEY
-        return headline(folder) if folder.exists() else None
-    if name == ISR_SUMMARY:
+        return screen(folder, 1) if folder.exists() else None
+    if name in (ISR_SUMMARY, ISR_FINDING):
         folder = results / plan.ISR_COST
-        return printed(folder) if folder.exists() else None
+        return printed(folder, 2 if name == ISR_FINDING else None) if folder.exists() else None
+    if name == MAXIMUM:
+        file = results / "experiments/stream" / OUTPUT
+        return conclusions.brokers_maximum(file.read_text()) if file.exists() else None
     if name == EVENTS:
         return events(results)
-    if name in STORAGE:
-        return storage(results.glob(STORAGE[name]))
-    if name in VERBATIM:
+    if name in BENCHMARKS:
+        return benchmark(name, results)
+    if name in PICTURES:
         folder = results / "experiments" / name
         return verbatim(folder) if folder.exists() else None
     if name in COMPARISONS:
@@ -168,8 +187,9 @@ def render(name: str, results: Path) -> str | None:
     loaded = [load(file.parent) for file in files]
     if not loaded:
         return None
-    caption = provenance(*loaded)
-    return markdown(row for result in loaded for row in rows_of(result)) + caption + ".\n"
+    conclusion = conclusions.engines(loaded[0]) if name == "engines" else ""
+    table = markdown(row for result in loaded for row in rows_of(result))
+    return f"{conclusion}{table}{provenance(*loaded)}.\n"
 
 
 def regenerated(page: Path, results: Path) -> str:

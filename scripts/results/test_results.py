@@ -272,7 +272,7 @@ class Results(unittest.TestCase):
 
     def test_an_abridged_result_gives_the_same_table_and_says_what_it_lacks(self) -> None:
         for table, name in {
-            "default": "baselines/default",
+            "durability-modes": "baselines/default",
             "leader-failover": "experiments/failover-elr",
             "group-policies": "experiments/group-policies",
             "s3": "experiments/s3",

@@ -1,0 +1,104 @@
+"""Reads the values and the targets from the stored output of a `make bench-*` comparison."""
+
+import re
+from typing import NamedTuple
+
+from rows import Rows
+
+# A name, up to two absolute values, the judged value, its range, its target and its outcome.
+ROW = re.compile(
+    r"(?P<name>.+?)  +(?:[\d.,]+ +){0,2}(?P<value>[\d.]+|-)"
+    r"(?P<rounds> \((?:(?P<range>[\d.]+-[\d.]+), )?\d+ rounds?\))?"
+    r"(?: +(?P<target>[<>]= \S+|[\d.]+-[\d.]+) +"
+    r"(?P<outcome>met|MISSED|undecided|not judged|not measured)(?P<detail>.*))?"
+)
+# The only miss that has no value: the first preset was slower than another in every round.
+SLOWER = "  MISSED: "
+HOST = re.compile(r"(?m)^(Calm host|DISTURBED HOST): .*")
+PRESETS = ("default", "fast")
+THROUGHPUT = "at maximum throughput, MB/s"
+
+
+class Figure(NamedTuple):
+    # The last line that was neither indented nor a figure. In `bench-stream`, it names the load.
+    heading: str
+    name: str
+    value: str
+    spread: str | None = None
+    target: str = "-"
+    outcome: str = "-"
+
+    def with_spread(self) -> str:
+        return f"{self.value} ({self.spread})" if self.spread else self.value
+
+    def judgement(self) -> dict[str, object]:
+        return {"Target": self.target, "Outcome": self.outcome}
+
+
+def figures(output: str) -> list[Figure]:
+    """Fails on a miss in a line of an unknown form, so that no table leaves one out."""
+    found, heading = [], ""
+    for line in output.splitlines():
+        row = ROW.fullmatch(line)
+        if row and (row["rounds"] or row["target"]):
+            figure = Figure(heading, row["name"].strip(), row["value"], row["range"])
+            if row["target"]:
+                outcome = [row["outcome"], *re.findall(r"[\d.]+ % stolen", row["detail"])]
+                figure = figure._replace(target=row["target"], outcome=", ".join(outcome))
+            found.append(figure)
+        elif line.startswith(SLOWER):
+            load, remark = heading.partition(",")[0], line.removeprefix(SLOWER)
+            found.append(Figure(f"{load}: {remark}", "", "-", outcome="MISSED"))
+        elif "MISSED" in line:
+            raise SystemExit(f"a benchmark's output has a miss that no table can show: {line}")
+        elif not line.startswith(" "):
+            heading = line
+    return found
+
+
+def host(output: str) -> str:
+    """Says whether the host was calm."""
+    found = HOST.search(output)
+    if not found:
+        return "The host was not checked for disturbances."
+    return found[0] if found[1] == "Calm host" else f"**{found[0]}**"
+
+
+def plain(output: str) -> Rows:
+    for figure in figures(output):
+        yield {"Measurement": figure.name, "Result": figure.with_spread()} | figure.judgement()
+
+
+def by_preset(output: str) -> Rows:
+    """One row for each load and metric of `bench-stream`, whose targets apply to `fast`."""
+    table: dict[str, dict[str, object]] = {}
+    for figure in figures(output):
+        load = re.sub(r" ms less .*", "", figure.heading)
+        row = table.setdefault(load, {"Load and metric": load} | {f"`{p}`": "-" for p in PRESETS})
+        if figure.name:
+            row[f"`{figure.name.removeprefix('preset=')}`"] = figure.with_spread()
+        if figure.outcome != "-":
+            row |= figure.judgement()
+    yield from table.values()
+
+
+def span(values: list[str]) -> str:
+    low, high = min(values, key=float), max(values, key=float)
+    return low if low == high else f"{low} to {high}"
+
+
+def throughput(output: str, preset: str) -> str | None:
+    """The range over the durability modes of a preset's maximum throughput over the bare one."""
+    ratios = [
+        figure.value
+        for figure in figures(output)
+        if figure.heading.endswith(THROUGHPUT) and figure.name == f"preset={preset}"
+    ]
+    return span(ratios) if ratios else None
+
+
+def one_core(output: str) -> str:
+    """Says what the load generator can send, if `bench-clients` measured that."""
+    speeds = re.findall(r"(?m)^(\w+) +([\d,.]+) +[\d,.]+-[\d,.]+$", output)
+    listed = ", ".join(f"{speed} MB/s (codec `{codec}`)" for codec, speed in speeds)
+    return f"At maximum throughput, one core sends and reads back {listed}.\n\n" if speeds else ""
