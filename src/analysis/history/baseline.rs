@@ -32,6 +32,13 @@ const LATEST_RUNS: usize = 5;
 const NOISE_RISE: f64 = 3.0;
 /// The degrees of freedom given to a run's own standard error. A run of five repeats has four.
 const ERROR_FREEDOM: f64 = 4.0;
+/// In a short history, a median latency or a rate must lie this many of its own standard errors from
+/// the baseline. The 95 % confidence interval of five repeats then excludes the baseline.
+const OWN_ERRORS_MIN: f64 = 2.78;
+/// The fraction of an outage cost's standard error that counts in a short history. The median of a
+/// few outages has a very uncertain standard error, which would otherwise hide a tripled cost. The
+/// value was tuned empirically.
+const OUTAGE_ERROR_FRACTION: f64 = 0.5;
 /// The lower limit of a standard error, as the logarithm of a ratio. It follows from the
 /// histograms' resolution.
 pub(super) const ERROR_MIN: f64 = 0.0005;
@@ -77,6 +84,19 @@ pub(super) struct Sample<'a> {
 pub(super) struct Recorded<'a> {
     pub(super) sample: Sample<'a>,
     pub(super) has_failed: bool,
+}
+
+/// The standard errors that the repeats give a typical run of the baseline, and a new run.
+#[derive(Clone, Copy)]
+struct Errors {
+    typical: f64,
+    own: f64,
+}
+
+impl Errors {
+    fn of_all_runs(error: f64) -> Errors {
+        Errors { typical: error, own: error }
+    }
 }
 
 #[derive(Clone, Default)]
@@ -184,9 +204,21 @@ impl<'a> Baseline<'a> {
     /// rises with the distance.
     pub(super) fn chance(&self, sample: &Sample<'_>, rules: &Rules) -> f64 {
         let excess = sample.cost - self.level;
-        let Variance { value, freedom } =
-            self.observed.with_prior(rules.kind, self.typical_error());
-        let standard_error = self.standard_error(value, sample);
+        let mut errors = self.errors(sample);
+        if self.is_short() {
+            let all = self.runs.iter().chain([sample]).filter_map(|run| run.error);
+            let smallest = all.reduce(f64::min).unwrap_or(0.0);
+            // One disturbed repeat inflates the standard error of a median, but hardly moves the
+            // median. A few runs have no typical error that is safe from that.
+            errors = match rules.kind {
+                MetricKind::Median if excess.abs() < OWN_ERRORS_MIN * errors.own => return 0.5,
+                MetricKind::Median => Errors::of_all_runs(smallest),
+                MetricKind::Outage => Errors::of_all_runs(OUTAGE_ERROR_FRACTION * smallest),
+                MetricKind::FewEvents => errors,
+            };
+        }
+        let Variance { value, freedom } = self.observed.with_prior(rules.kind, errors.typical);
+        let standard_error = self.standard_error(value, errors);
         let estimate = Estimate { log: excess.abs(), standard_error, freedom };
         estimate.probability_above(0.0).max(self.fraction_reaching(excess, rules))
     }
@@ -231,23 +263,24 @@ impl<'a> Baseline<'a> {
     /// Returns whether `sample` excludes a regression beyond the limit, with 95 % confidence.
     pub(super) fn rules_out_regression(&self, sample: &Sample<'_>, rules: &Rules) -> bool {
         let freedom = self.observed.freedom + sample.error.map_or(0.0, |_| ERROR_FREEDOM);
-        let standard_error = self.standard_error(self.observed.value, sample);
+        let standard_error = self.standard_error(self.observed.value, self.errors(sample));
         let estimate = Estimate { log: sample.cost - self.level, standard_error, freedom };
         freedom > 0.0 && estimate.probability_above(rules.allowed(self.level)) > CONFIDENCE
     }
 
-    /// Returns the standard error of the difference between `sample` and the baseline, given the
+    /// Returns the standard error of the difference between a run and the baseline, given the
     /// `variance` between runs. A run whose repeats scatter more than that has its own variance.
-    fn standard_error(&self, variance: f64, sample: &Sample<'_>) -> f64 {
+    fn standard_error(&self, variance: f64, errors: Errors) -> f64 {
         let runs = self.runs.len();
         let of_median = if runs > 2 { std::f64::consts::FRAC_PI_2 } else { 1.0 };
-        let of_level = variance.max(self.typical_error().powi(2)) * of_median / runs as f64;
-        let of_run = variance.max(sample.error.unwrap_or(0.0).powi(2));
+        let of_level = variance.max(errors.typical.powi(2)) * of_median / runs as f64;
+        let of_run = variance.max(errors.own.powi(2));
         (of_run + of_level).sqrt().max(ERROR_MIN)
     }
 
-    fn typical_error(&self) -> f64 {
-        median(&self.runs.iter().map(|run| run.error.unwrap_or(0.0)).collect::<Vec<_>>())
+    fn errors(&self, sample: &Sample<'_>) -> Errors {
+        let earlier: Vec<f64> = self.runs.iter().map(|run| run.error.unwrap_or(0.0)).collect();
+        Errors { typical: median(&earlier), own: sample.error.unwrap_or(0.0) }
     }
 }
 

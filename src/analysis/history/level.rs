@@ -19,6 +19,8 @@
 //! The empirically tuned thresholds were tuned on the generators of `tests/benchmark.rs`, which
 //! checks them, and on public benchmark histories of hyper, congee and Mozilla's Talos.
 
+use std::borrow::Cow;
+
 use crate::analysis::compare::gate::Decision;
 use crate::analysis::compare::steal::Rise;
 
@@ -127,7 +129,7 @@ impl<'a> MetricGate<'a> {
         let is_slow = self.side(sample) == Side::Slow;
         let steal =
             Rise::between(baseline.steal_percent(), sample.steal_percent).filter(|_| is_slow);
-        let is_significant = || self.is_significant(sample, self.evidence);
+        let is_significant = || self.is_significant(&self.reference(), sample, self.evidence);
         let has_stepped = is_slow
             && ((steal.is_none() || self.is_failing()) && is_significant()
                 || self.lasts(sample, baseline.level));
@@ -152,18 +154,34 @@ impl<'a> MetricGate<'a> {
         self.pending.last().is_some_and(|run| run.has_failed)
     }
 
+    /// Returns the runs that a new run is tested against. In a short history they include the
+    /// pending runs, unless one of those failed. Otherwise a first run that was fast or slow by
+    /// chance would stay the whole history.
+    fn reference(&self) -> Cow<'_, Baseline<'a>> {
+        if self.baseline.is_short() && self.pending.iter().all(|run| !run.has_failed) {
+            let mut all = self.baseline.clone();
+            all.extend(&self.pending, &self.rules);
+            if all.is_short() {
+                return Cow::Owned(all);
+            }
+        }
+        Cow::Borrowed(&self.baseline)
+    }
+
     /// Returns whether the slow `sample`, together with the evidence `carried` over from earlier
     /// runs, is more than chance explains.
-    fn is_significant(&self, sample: &Sample<'_>, carried: f64) -> bool {
-        carried + self.evidence_of(sample) > self.threshold()
+    fn is_significant(&self, reference: &Baseline<'_>, sample: &Sample<'_>, carried: f64) -> bool {
+        sample.cost > reference.level
+            && carried - reference.chance(sample, &self.rules).ln() > self.threshold()
     }
 
     /// Returns the smallest slowdown, as the logarithm of a ratio, that would fail a single run
     /// with the same standard error as `sample`.
     pub(super) fn detectable(&self, sample: &Sample<'_>) -> f64 {
+        let reference = self.reference();
         let fails = |excess: &f64| {
             let sample = Sample { cost: self.baseline.level + excess, ..*sample };
-            self.is_significant(&sample, 0.0)
+            self.is_significant(&reference, &sample, 0.0)
         };
         let least = self.allowed().max(ERROR_MIN);
         (0..1_000).map(|step| least * 1.01_f64.powi(step)).find(fails).unwrap_or(f64::INFINITY)

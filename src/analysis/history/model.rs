@@ -8,17 +8,18 @@
 //! freedom. The job's significance level is divided among its metrics (Bonferroni).
 //!
 //! The floors and the prior's weight were tuned on real runs of `ci-replication` and on the public
-//! histories that [`level`](super::level) names. `tests/model.rs` checks them on generated noise.
+//! histories that [`level`](super::level) names. `tests/model.rs` checks them on generated noise,
+//! and the calibration's part `nights` on real runs.
 
 /// The significance level for a whole job, which is the conventional 1 %.
 const JOB_SIGNIFICANCE: f64 = 0.01;
 /// The fewest metrics among which [`JOB_SIGNIFICANCE`] is divided in a short history. Real noise
 /// has heavier tails than the model, and a short history cannot show them, so a job with few
-/// metrics must not test each of them more loosely.
-const METRICS_MIN: usize = 25;
+/// metrics must not test each of them more loosely than `ci-replication`, which has about 80.
+const METRICS_MIN: usize = 100;
 /// The prior's degrees of freedom in a history of one run. The history outweighs the prior from
-/// its eighth run on.
-const PRIOR_FREEDOM: f64 = 45.0;
+/// its tenth run on.
+const PRIOR_FREEDOM: f64 = 90.0;
 
 /// The kinds of metric that differ in how much they vary between runs.
 #[derive(Clone, Copy, Debug)]
@@ -36,9 +37,9 @@ impl MetricKind {
     /// if the repeats of each run agree.
     fn noise_floor(self) -> f64 {
         match self {
-            MetricKind::Median => 0.065,
-            MetricKind::Outage => 0.1,
-            MetricKind::FewEvents => 0.2,
+            MetricKind::Median => 0.068,
+            MetricKind::Outage => 0.12,
+            MetricKind::FewEvents => 0.18,
         }
     }
 }

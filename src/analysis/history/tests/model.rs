@@ -42,9 +42,22 @@ fn repeats(between: f64, within: f64, random: &mut ChaCha8Rng) -> Sample<'static
     sample(mean + normal(between, random), Some((squares / 4.0 / 5.0).sqrt()))
 }
 
+fn single(cost: f64) -> Sample<'static> {
+    sample(cost, None)
+}
+
+fn heavy_noise(random: &mut ChaCha8Rng) -> f64 {
+    0.08 * StudentT::new(3.0_f64).unwrap().sample(random)
+}
+
 fn heavy_tails(random: &mut ChaCha8Rng) -> Sample<'static> {
     let run = repeats(0.0, 0.14, random);
-    Sample { cost: run.cost + 0.08 * StudentT::new(3.0_f64).unwrap().sample(random), ..run }
+    Sample { cost: run.cost + heavy_noise(random), ..run }
+}
+
+fn two_modes(random: &mut ChaCha8Rng) -> Sample<'static> {
+    let mode = if random.random_bool(0.2) { 1.5_f64.ln() } else { 0.0 };
+    single(mode + normal(0.05, random))
 }
 
 /// Draws the median of five outages, whose costs scatter by 30 %, on a machine whose speed varies too.
@@ -106,15 +119,21 @@ fn error_rates(kind: MetricKind, draw: Draw, factor: f64) -> (f64, f64) {
 fn a_short_history_fails_slowed_runs_and_passes_unchanged_ones() {
     // Each case ends with the slowdown, the highest percentage of unchanged runs that may fail, and
     // the lowest percentage of slowed runs that must fail.
-    let cases: [(&str, MetricKind, Draw, f64, f64, f64); 8] = [
+    let cases: [(&str, MetricKind, Draw, f64, f64, f64); 11] = [
         ("2 % of noise", Median, |random| repeats(0.02, 0.02, random), 1.5, 0.0, 90.0),
         ("7 % of noise", Median, |random| repeats(0.06, 0.08, random), 2.0, 0.2, 90.0),
         ("15 % of noise", Median, |random| repeats(0.13, 0.15, random), 3.0, 3.0, 90.0),
+        // Without repeats, nothing tells the first runs of this machine from those of a quiet one.
+        ("15 %, no repeats", Median, |random| single(normal(0.15, random)), 3.0, 5.0, 90.0),
         ("heavy tails", Median, heavy_tails, 3.0, 3.0, 90.0),
-        ("a tail, 22 % of noise", FewEvents, |random| repeats(0.15, 0.35, random), 5.0, 0.2, 80.0),
+        ("heavy tails, no repeats", Median, |random| single(heavy_noise(random)), 3.0, 3.0, 90.0),
+        // A fifth of these runs are slower by half, which must fail on a quiet machine. They are
+        // told from a regression only once they have recurred.
+        ("a mode that is 50 % slower", Median, two_modes, 3.0, 15.0, 90.0),
+        ("a tail, 22 % of noise", FewEvents, |random| repeats(0.15, 0.35, random), 5.0, 0.2, 90.0),
         ("outages, 10 % of noise", Outage, |random| repeats(0.05, 0.2, random), 3.0, 0.2, 90.0),
-        ("five scattered outages", Outage, outages, 5.0, 0.2, 90.0),
-        ("three outages with strays", Outage, outages_with_strays, 5.0, 0.2, 60.0),
+        ("five scattered outages", Outage, outages, 3.0, 0.2, 90.0),
+        ("three outages with strays", Outage, outages_with_strays, 3.0, 3.0, 90.0),
     ];
     let mut missed = Vec::new();
     for (name, kind, draw, factor, false_max, caught_min) in cases {
@@ -130,16 +149,16 @@ fn a_short_history_fails_slowed_runs_and_passes_unchanged_ones() {
 
 #[test]
 fn the_pooled_variance_is_the_documented_one() {
-    // Five runs have 4 degrees of freedom, and the prior then has 45 / 5.
+    // Five runs have 4 degrees of freedom, and the prior then has 90 / 5.
     let pooled = Variance { value: 0.04, freedom: 4.0 }.with_prior(Outage, 0.05);
-    assert!((pooled.freedom - 13.0).abs() < 1e-12, "{pooled:?}");
-    assert!((pooled.value - (4.0 * 0.04 + 9.0 * 0.0125) / 13.0).abs() < 1e-12, "{pooled:?}");
+    assert!((pooled.freedom - 22.0).abs() < 1e-12, "{pooled:?}");
+    assert!((pooled.value - (4.0 * 0.04 + 18.0 * 0.0169) / 22.0).abs() < 1e-12, "{pooled:?}");
 }
 
 #[test]
-fn a_short_history_tests_few_metrics_no_more_loosely_than_25() {
+fn a_short_history_tests_few_metrics_no_more_loosely_than_100() {
     for (metrics, is_short, expected) in
-        [(1, true, 0.0004), (100, true, 0.0001), (0, false, 0.01), (4, false, 0.0025)]
+        [(1, true, 0.0001), (200, true, 0.00005), (0, false, 0.01), (4, false, 0.0025)]
     {
         assert!((significance(metrics, is_short) - expected).abs() < 1e-12, "{metrics}");
     }
@@ -148,7 +167,7 @@ fn a_short_history_tests_few_metrics_no_more_loosely_than_25() {
 #[test]
 fn a_quiet_history_fails_ever_smaller_slowdowns() {
     for (runs, spared, failed) in
-        [(1, 135.0, 145.0), (2, 130.0, 140.0), (9, 120.0, 125.0), (10, 113.0, 117.0)]
+        [(1, 140.0, 150.0), (2, 135.0, 145.0), (9, 126.0, 135.0), (10, 115.0, 120.0)]
     {
         assert_eq!(jobs(&mut steady(runs), &[spared]), [Inconclusive], "{runs}");
         assert_eq!(jobs(&mut steady(runs), &[failed]), [Regression], "{runs}");
@@ -175,10 +194,33 @@ fn scattered_repeats_and_scattered_runs_both_raise_the_threshold() {
 fn a_slow_tail_fails_unless_a_stalled_repeat_explains_it() {
     let mut gate = MetricGate::new(rules(FewEvents));
     gate.add(sample(0.0, Some(0.02)), false);
-    for (factor, error, expected) in
-        [(2.5, 0.38, false), (30.0, 1.8, false), (3.0, 0.1, true), (30.0, 0.5, true)]
-    {
+    for (factor, error, expected) in [
+        (2.5, 0.38, false),
+        (4.1, 0.77, false),
+        (30.0, 1.8, false),
+        (3.0, 0.1, true),
+        (30.0, 0.5, true),
+    ] {
         assert_eq!(fails(&gate, &sample(f64::ln(factor), Some(error))), expected, "{factor}");
+    }
+}
+
+#[test]
+fn a_stray_outage_excuses_a_slow_run_only_in_a_long_history() {
+    for (runs, expected) in [(2, true), (9, true), (10, false)] {
+        let mut gate = MetricGate::new(rules(Outage));
+        (0..runs).for_each(|_| gate.add(sample(0.0, Some(0.1)), false));
+        assert_eq!(fails(&gate, &sample(3_f64.ln(), Some(0.8))), expected, "{runs}");
+        assert!(!fails(&gate, &sample(1.4_f64.ln(), Some(0.8))), "{runs}");
+    }
+}
+
+#[test]
+fn a_disturbed_repeat_excuses_a_median_only_within_its_own_interval() {
+    let mut gate = after(&[1.0], Some(0.04));
+    gate.add(sample(0.0, Some(0.9)), false);
+    for (error, expected) in [(0.04, true), (0.24, true), (0.26, false)] {
+        assert_eq!(fails(&gate, &sample(2_f64.ln(), Some(error))), expected, "{error}");
     }
 }
 
@@ -192,6 +234,10 @@ fn a_fixed_regression_does_not_hide_the_next_one_but_a_spike_that_recurs_is_nois
 
 #[test]
 fn a_first_run_that_was_fast_by_chance_fails_no_ordinary_run() {
+    let gate = after(&[0.6, 1.0, 0.9, 1.1], Some(0.1));
+    assert!(!fails(&gate, &single(1.2_f64.ln())));
+    assert!(fails(&gate, &single(3_f64.ln())));
+
     let gate = after(&[0.82, 1.0, 0.97, 1.03], Some(0.03));
     assert!(!fails(&gate, &sample(1.05_f64.ln(), Some(0.03))));
     assert!(fails(&gate, &sample(2_f64.ln(), Some(0.03))));
@@ -202,10 +248,10 @@ fn a_large_slowdown_of_a_noisy_metric_keeps_failing() {
     for runs in 1..12 {
         let mut gate = MetricGate::new(rules(Outage));
         for run in 0..runs {
-            gate.add(sample([0.0, 0.2, -0.2][run % 3], Some(0.15)), false);
+            gate.add(sample([0.0, 0.3, -0.3][run % 3], Some(0.2)), false);
         }
         for _ in 0..25 {
-            let slow = sample(4_f64.ln(), Some(0.15));
+            let slow = sample(4_f64.ln(), Some(0.2));
             assert!(fails(&gate, &slow), "{runs}");
             gate.add(slow, false);
         }
@@ -260,13 +306,13 @@ fn the_backoff_excuses_neither_two_steps_nor_a_slower_controller() {
 
 #[test]
 fn the_cost_of_a_single_outage_needs_a_larger_slowdown_than_a_median_cost() {
-    let single = |index: usize, value_ms: f64| {
+    let once = |index: usize, value_ms: f64| {
         let mut run = with_outage(index, "controller wait", value_ms);
         run.entry.cells[0].figures.last_mut().unwrap().interval = None;
         run
     };
     let mut medians = steady_outages(1, "controller wait", 1.0);
     assert_eq!(job(&mut medians, with_outage(1, "controller wait", 2.0)), Regression);
-    assert_eq!(job(&mut vec![single(0, 1.0)], single(1, 2.0)), Inconclusive);
-    assert_eq!(job(&mut vec![single(0, 1.0)], single(1, 3.0)), Regression);
+    assert_eq!(job(&mut vec![once(0, 1.0)], once(1, 2.0)), Inconclusive);
+    assert_eq!(job(&mut vec![once(0, 1.0)], once(1, 3.0)), Regression);
 }
