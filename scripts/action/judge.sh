@@ -30,6 +30,11 @@ run_gate() {
     else
         flags+=("${results[$1]}" --history "$WORK/history" --commit "$(measured_commit)")
         if accepts; then flags+=(--accept); fi
+        # The input `program` may name an earlier release, and `gate-flags` may give another number.
+        if ((${#results[@]} > 1)) &&
+            [[ $GATE_FLAGS != *--gates-in-job* && $(ackmark gate --help) == *--gates-in-job* ]]; then
+            flags+=(--gates-in-job "${#results[@]}")
+        fi
     fi
     ackmark gate "${flags[@]}" &> "$WORK/gate.log"
 }

@@ -2,6 +2,7 @@
 //! time.
 
 use std::cell::LazyCell;
+use std::collections::btree_map::{self, BTreeMap};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -9,6 +10,7 @@ use clap::Args;
 
 use crate::analysis::history::entry::Entry;
 use crate::analysis::history::export::{Export, Format};
+use crate::analysis::history::file::HistoryFile;
 use crate::analysis::history::series::Joining;
 use crate::analysis::history::{file, page, text, trend};
 use crate::config::files::expand_home;
@@ -111,13 +113,20 @@ fn add_results(arguments: &TrendArguments) -> Result<Vec<Entry>, Failure> {
     }
     let (folder, allow) = (&arguments.history, &arguments.common.allow);
     let mut commit = Commit::find(arguments.commit.as_deref());
+    let mut histories = BTreeMap::new();
     for path in &arguments.results {
         let mut run = Input::load(path)?.run(&commit.name, allow)?;
         added.push(run.entry.clone());
-        file::runs_before(folder, &mut run, |earlier, run| commit::descendant(earlier, run, allow))
-            .map_err(|error| Failure::failed(&error))?;
+        let history = match histories.entry(run.entry.workload.clone()) {
+            btree_map::Entry::Occupied(opened) => opened.into_mut(),
+            btree_map::Entry::Vacant(place) => {
+                let history = HistoryFile::open(folder, place.key());
+                place.insert(history.map_err(|error| Failure::failed(&error))?)
+            }
+        };
+        history.runs_before(&mut run, |earlier, run| commit::descendant(earlier, run, allow));
         let note = run.rerun_note();
-        if !file::append_run(folder, run).map_err(|error| Failure::failed(&error))? {
+        if !history.append(run).map_err(|error| Failure::failed(&error))? {
             super::say(&format!("{}: is in the history already", path.display()));
             continue;
         }

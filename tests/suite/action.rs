@@ -420,6 +420,15 @@ fn each_workload_of_a_set_is_judged_and_recorded_and_the_worst_verdict_counts() 
 }
 
 #[test]
+fn the_workloads_of_a_set_share_the_false_alarms_of_one_job() {
+    let repository = Repository::new();
+    repository.replay_events([&scaled(1.0, 0.002); 4], &[]).ends(0, "not-compared");
+    script(&repository.path("logging"), r#"echo "$@" >> ../commands; exec ../stand-in "$@""#);
+    repository.run("pull_request", &[("program", "../logging"), ("workload", "isr-events")]);
+    assert_eq!(repository.sh("grep -c '^gate .* --gates-in-job 4$' ../commands"), "4");
+}
+
+#[test]
 fn the_pages_and_exports_of_a_set_have_every_workload() {
     let repository = Repository::new();
     let job = repository.replay_events([&scaled(1.0, 0.002); 4], &[]).ends(0, "not-compared");

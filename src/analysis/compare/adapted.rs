@@ -8,6 +8,11 @@ use super::outages;
 use super::report::Report;
 use super::verdict::Verdict;
 
+/// The starts of the names of the workloads that `isr-cost` runs with all replicas in sync, and with
+/// outages. Stored results and histories tell these workloads apart only by their names, so the
+/// values must not change.
+pub(crate) const HEALTHY_WORKLOADS: &str = "isr-cost-healthy-";
+pub(crate) const OUTAGE_WORKLOADS: &str = "isr-cost-outages-";
 /// The settings that `isr-cost` adapts.
 pub(crate) const SETTINGS: [&str; 5] = [
     "cluster.replica_fetch_backoff",
@@ -24,7 +29,7 @@ pub(crate) const REASON: &str =
 /// the name of the metric's workload, or a cell name that begins with it.
 pub(crate) fn is_unaffected(origin: &str, metric: &str) -> bool {
     let is_commit = outages::split_name(metric).is_some_and(|(cost, _)| cost == "controller wait");
-    origin.starts_with("isr-cost-healthy-") || origin.starts_with("isr-cost-outages-") && is_commit
+    origin.starts_with(HEALTHY_WORKLOADS) || origin.starts_with(OUTAGE_WORKLOADS) && is_commit
 }
 
 /// Returns a copy of `base` whose [`SETTINGS`] have the values of `new`, and a description of each

@@ -251,7 +251,7 @@ pub(crate) fn differing(
     base.iter().filter_map(differs).collect()
 }
 
-pub(super) fn shown(value: &Value) -> String {
+pub(crate) fn shown(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
         other => other.to_string(),

@@ -13,7 +13,7 @@ const OUTAGES_MIN: usize = 3;
 /// The text between the cost and the event in a metric's name.
 const SEPARATOR: &str = " when ";
 /// The time for which the load generator waits before it resends a rejected batch, in nanoseconds.
-const RETRY_BACKOFF_NS: f64 = 20e6;
+pub(super) const RETRY_BACKOFF_NS: f64 = 20e6;
 
 type Cost = fn(&Outage) -> Option<u64>;
 

@@ -9,6 +9,7 @@ use crate::runtime::measure::histogram::PERCENTILES;
 use super::blocks::Endpoint;
 use super::comparable::{Kind, Obstacle, differing};
 use super::gate::{Decision, Judged, Judgement};
+use super::outages::RETRY_BACKOFF_NS;
 use super::report::CellReport;
 use super::row::{Metric, Row};
 use super::verdict::Verdict;
@@ -16,9 +17,6 @@ use super::verdict::Verdict;
 /// The factor by which a single value may get worse. It is a judgement, not derived from
 /// measurements.
 const FACTOR_MAX: f64 = 2.0;
-/// The nanoseconds that a single time may rise in addition, since one slow sync or one wait for a
-/// CPU can multiply a time of a few milliseconds. This value is a judgement too.
-const STALL_NS: f64 = 20e6;
 
 /// Returns an obstacle to the comparison for each setting in which the measurements differ.
 pub(crate) fn obstacles(base: &SingleValues, new: &SingleValues) -> Vec<Obstacle> {
@@ -56,8 +54,11 @@ pub(crate) fn judge(judgement: &mut Judgement, base: &SingleValues, new: &Single
 }
 
 /// Returns the largest allowed regression from `base` as a fraction, which is at least `usual`.
+///
+/// One slow sync or one wait for a CPU can multiply a time of a few milliseconds, so a time gets the
+/// same absolute allowance as an outage cost that includes the retry backoff.
 fn limit(base: &SingleValue, usual: f64) -> f64 {
-    let stall = if base.unit == Unit::Nanoseconds { STALL_NS / base.value } else { 0.0 };
+    let stall = if base.unit == Unit::Nanoseconds { RETRY_BACKOFF_NS / base.value } else { 0.0 };
     usual.max(FACTOR_MAX - 1.0 + stall)
 }
 

@@ -64,6 +64,12 @@ pub struct EntryCell {
     pub method: Option<String>,
 }
 
+impl EntryCell {
+    pub(super) fn figure(&self, name: &str) -> Option<&Figure> {
+        self.figures.iter().find(|figure| figure.name == name)
+    }
+}
+
 /// The value of one metric of a cell.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Figure {

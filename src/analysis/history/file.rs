@@ -81,37 +81,82 @@ pub fn load(file: &Path) -> Result<History, HistoryError> {
 
 /// Reads a history as [`load`] does, and returns its runs and the warnings about invalid lines.
 pub(crate) fn load_runs(file: &Path) -> Result<(Vec<Run>, Vec<String>), HistoryError> {
-    let (mut runs, complaints) = read(file)?;
-    machines::unify(&mut runs);
-    runs.cold_sort_by(|a, b| a.entry.started_at.cmp(&b.entry.started_at));
-    names::unify(&mut runs);
-    Ok((runs, complaints))
+    let (lines, complaints) = read(file)?;
+    Ok((in_order(lines), complaints))
 }
 
-/// Loads the runs that `run` is judged against, as [`load_runs`] does: all runs or, if `run` is
-/// already recorded, those before it. Also updates the machine digest, cell names and `accepted`
-/// flag of `run` to match the history.
-///
-/// `descendant` is given those runs and a `run` that is not yet recorded, and returns the run's
-/// `ancestor_of`. A recorded run keeps the value with which it was recorded.
-pub(crate) fn runs_before(
-    folder: &Path,
-    run: &mut Run,
-    descendant: impl FnOnce(&[Run], &Run) -> Option<String>,
-) -> Result<(Vec<Run>, Vec<String>), HistoryError> {
-    let (mut runs, complaints) = load_runs(&path(folder, &run.entry.workload))?;
-    let own = runs.iter().position(|known| known.entry.run_id == run.entry.run_id);
-    run.accepted |= own.is_some_and(|own| runs[own].accepted);
-    let recorded_mark = own.map(|own| runs[own].ancestor_of.clone());
-    runs.truncate(own.unwrap_or(runs.len()));
-    runs.push(run.clone());
-    machines::unify(&mut runs);
-    names::unify(&mut runs);
-    if let Some(unified) = runs.pop() {
-        *run = unified;
+/// Sorts the runs of `lines` by their start, and gives each machine one digest and each cell one
+/// name.
+fn in_order(mut lines: Vec<Run>) -> Vec<Run> {
+    machines::unify(&mut lines);
+    lines.cold_sort_by(|a, b| a.entry.started_at.cmp(&b.entry.started_at));
+    names::unify(&mut lines);
+    lines
+}
+
+/// A history file that has been read, so that runs can be judged against it and added to it.
+pub(crate) struct HistoryFile {
+    folder: PathBuf,
+    path: PathBuf,
+    /// The valid lines, in file order.
+    lines: Vec<Run>,
+    /// A warning about each invalid line.
+    pub(crate) complaints: Vec<String>,
+}
+
+impl HistoryFile {
+    /// Reads the history of `workload` in `folder`. A file that does not exist is an empty history.
+    pub(crate) fn open(folder: &Path, workload: &str) -> Result<HistoryFile, HistoryError> {
+        let path = path(folder, workload);
+        let (lines, complaints) = read(&path)?;
+        Ok(HistoryFile { folder: folder.to_owned(), path, lines, complaints })
     }
-    run.ancestor_of = recorded_mark.unwrap_or_else(|| descendant(&runs, run));
-    Ok((runs, complaints))
+
+    /// Returns the runs that `run` is judged against, as [`load_runs`] does: all runs or, if `run`
+    /// is already recorded, those before it. Also updates the machine digest, cell names and
+    /// `accepted` flag of `run` to match the history.
+    ///
+    /// `descendant` is given those runs and a `run` that is not yet recorded, and returns the run's
+    /// `ancestor_of`. A recorded run keeps the value with which it was recorded.
+    pub(crate) fn runs_before(
+        &self,
+        run: &mut Run,
+        descendant: impl FnOnce(&[Run], &Run) -> Option<String>,
+    ) -> Vec<Run> {
+        let mut runs = in_order(self.lines.clone());
+        let own = runs.iter().position(|known| known.entry.run_id == run.entry.run_id);
+        run.accepted |= own.is_some_and(|own| runs[own].accepted);
+        let recorded_mark = own.map(|own| runs[own].ancestor_of.clone());
+        runs.truncate(own.unwrap_or(runs.len()));
+        runs.push(run.clone());
+        machines::unify(&mut runs);
+        names::unify(&mut runs);
+        if let Some(unified) = runs.pop() {
+            *run = unified;
+        }
+        run.ancestor_of = recorded_mark.unwrap_or_else(|| descendant(&runs, run));
+        runs
+    }
+
+    /// Appends `run` as [`append`] does. If a run that is already recorded is now accepted by the
+    /// user as an intended change, its line is appended again with `accepted` set.
+    pub(crate) fn append(&mut self, run: Run) -> Result<bool, HistoryError> {
+        let known = self.lines.iter().position(|known| known.entry.run_id == run.entry.run_id);
+        if known.is_some_and(|known| self.lines[known].accepted || !run.accepted) {
+            return Ok(false);
+        }
+        self.lines.push(run);
+        machines::unify(&mut self.lines);
+        let json = serde_json::to_string(&self.lines.last())
+            .map_err(|error| failed("serialise", &self.path)(io::Error::other(error)))?;
+        if let Some(known) = known {
+            self.lines.pop();
+            self.lines[known].accepted = true;
+        }
+        results::folder::create(&self.folder).map_err(failed("create", &self.folder))?;
+        append_line(&self.path, &json)?;
+        Ok(true)
+    }
 }
 
 /// Returns the valid lines in file order, and a warning about each invalid line. A run that has
@@ -171,35 +216,23 @@ pub fn append_with_machine(
     environment: &Value,
 ) -> Result<bool, HistoryError> {
     let machine_facts = machine::recorded(environment);
-    append_run(folder, Run { machine_facts, ..entry.clone().into() })
+    let run = Run { machine_facts, ..entry.clone().into() };
+    HistoryFile::open(folder, &entry.workload)?.append(run)
 }
 
-/// Appends `run` as [`append`] does. If a run that is already recorded is now accepted by the user
-/// as an intended change, its line is appended again with `accepted` set.
-pub(crate) fn append_run(folder: &Path, run: Run) -> Result<bool, HistoryError> {
-    results::folder::create(folder).map_err(failed("create", folder))?;
-    let file = path(folder, &run.entry.workload);
-    let (mut lines, _) = read(&file)?;
-    let known = lines.iter().find(|known| known.entry.run_id == run.entry.run_id);
-    if known.is_some_and(|known| known.accepted || !run.accepted) {
-        return Ok(false);
-    }
-    lines.push(run);
-    machines::unify(&mut lines);
-    let json = serde_json::to_string(&lines.last())
-        .map_err(|error| failed("serialise", &file)(io::Error::other(error)))?;
+/// Appends the line `json` to `file` in one write, and syncs it.
+fn append_line(file: &Path, json: &str) -> Result<(), HistoryError> {
     let mut handle = OpenOptions::new()
         .create(true)
         .read(true)
         .append(true)
-        .open(&file)
-        .map_err(failed("open", &file))?;
+        .open(file)
+        .map_err(failed("open", file))?;
     // If a crash cut the last line short, a newline is added first, so that only that line is
     // invalid.
-    let torn = if ends_mid_line(&mut handle).map_err(failed("read", &file))? { "\n" } else { "" };
-    handle.write_all(format!("{torn}{json}\n").as_bytes()).map_err(failed("write", &file))?;
-    handle.sync_all().map_err(failed("sync", &file))?;
-    Ok(true)
+    let torn = if ends_mid_line(&mut handle).map_err(failed("read", file))? { "\n" } else { "" };
+    handle.write_all(format!("{torn}{json}\n").as_bytes()).map_err(failed("write", file))?;
+    handle.sync_all().map_err(failed("sync", file))
 }
 
 fn ends_mid_line(handle: &mut File) -> io::Result<bool> {

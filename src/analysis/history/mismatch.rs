@@ -7,7 +7,7 @@ use crate::analysis::compare::comparable::Kind;
 use crate::kafka::types::cold::ColdSort;
 use crate::runtime::measure::machine::differences;
 
-use super::entry::{EntryCell, Figure};
+use super::entry::EntryCell;
 use super::matching::Matcher;
 use super::names::without_rate;
 use super::run::{Run, is_same_cluster};
@@ -97,8 +97,10 @@ fn closest<'a>(matcher: &Matcher<'a>) -> Option<&'a Run> {
     matcher.earlier.iter().copied().max_by_key(|earlier| {
         (
             matcher.shares_environment(earlier),
-            // A line without settings cannot show a change of the workload, so it must not stand
-            // in for the later lines that can.
+            // An upgrade explains differences only on its first run. After that, the lines of
+            // earlier builds, least of all those without settings, must not hide a change of the
+            // workload.
+            earlier.has_build_of(matcher.run),
             !earlier.workload_settings.is_empty(),
             is_expected(matcher, earlier),
             environment::is_same_hardware(earlier, matcher.run),
@@ -116,17 +118,14 @@ fn is_expected(matcher: &Matcher<'_>, earlier: &Run) -> bool {
     has_same_cluster && (matcher.shares_cell(earlier) || is_upgrade_alone(earlier, run))
 }
 
-/// Returns whether `run` has a cell of the same name as `earlier` and no changed setting, but comes
-/// from another release. Releases share version numbers, so a setting that `earlier` does not know
-/// also shows a later release. A capacity search lists many settings only if the user gave them, so
-/// there only an `earlier` without any settings shows one.
+/// Returns whether `run` comes from another build of ackmark than `earlier`, has a cell of the same
+/// name, and differs in no setting except those that have this build's default.
 fn is_upgrade_alone(earlier: &Run, run: &Run) -> bool {
-    let is_added = |key: &String| !earlier.workload_settings.contains_key(key);
-    let knows_more_settings = run.workload_settings.keys().any(is_added)
-        && (!run.is_capacity_search() || earlier.workload_settings.is_empty());
-    (earlier.entry.version != run.entry.version || knows_more_settings)
+    !run.has_build_of(earlier)
         && namesakes(earlier, run).is_some()
-        && settings::changed(earlier, run).is_empty()
+        && settings::changed(earlier, run)
+            .iter()
+            .all(|(key, _, now)| settings::is_default(key, now))
 }
 
 fn environment_differences(earlier: &Run, run: &Run) -> Vec<String> {
@@ -146,12 +145,14 @@ fn environment_differences(earlier: &Run, run: &Run) -> Vec<String> {
 
 /// Describes what differs between the cells of `earlier` and of `run`.
 fn workload_difference(earlier: &Run, run: &Run) -> String {
-    let changed: Vec<String> = settings::changed(earlier, run)
-        .iter()
-        .map(|(key, then, now)| format!("{key} was {then} and is {now}"))
-        .collect();
+    let mut changed = settings::changed(earlier, run);
+    if changed.is_empty() && run.has_build_of(earlier) {
+        changed = settings::added_or_removed(earlier, run);
+    }
     if !changed.is_empty() {
-        return changed.join("; ");
+        let changed =
+            changed.iter().map(|(key, then, now)| format!("{key} was {then} and is {now}"));
+        return changed.collect::<Vec<_>>().join("; ");
     }
     // The lines of earlier releases have no settings, only cell names, digests and values.
     let Some((then, now)) = namesakes(earlier, run) else {
@@ -160,7 +161,7 @@ fn workload_difference(earlier: &Run, run: &Run) -> String {
         });
         return format!("the cells were {then} and are {now}");
     };
-    let rate = |cell| figure(cell, "rate").map(|figure| figure.value);
+    let rate = |cell: &EntryCell| cell.figure("rate").map(|figure| figure.value);
     let rates = match rate(then).zip(rate(now)) {
         Some((then, now)) if then.max(now) > RATE_RATIO_MAX * then.min(now) => {
             format!(" (its rate was {then:.0}/s and is {now:.0}/s)")
@@ -187,7 +188,7 @@ fn changes(earlier: &Run, run: &Run, metrics: impl Fn(&EntryCell) -> Vec<String>
     for cell in &run.entry.cells {
         let Some(before) = counterpart(earlier, run, cell) else { continue };
         for name in metrics(cell) {
-            let Some((base, new)) = figure(before, &name).zip(figure(cell, &name)) else {
+            let Some((base, new)) = before.figure(&name).zip(cell.figure(&name)) else {
                 continue;
             };
             changes.push(Change {
@@ -220,8 +221,4 @@ fn distinguishing_words<'a>(run: &Run, cell: &'a EntryCell) -> Vec<&'a str> {
         run.entry.cells.iter().all(|other| other.name.split(' ').any(|own| own == word))
     };
     cell.name.split(' ').filter(|word| !is_common(word)).collect()
-}
-
-fn figure<'a>(cell: &'a EntryCell, name: &str) -> Option<&'a Figure> {
-    cell.figures.iter().find(|figure| figure.name == name)
 }

@@ -41,6 +41,9 @@ pub(crate) struct Run {
     /// mismatch, and to match runs across an upgrade.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) workload_settings: BTreeMap<String, String>,
+    /// Tells an upgrade of ackmark from a change by the user; see [`settings::build_digest`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) build_digest: Option<String>,
     /// The CPU steal in percent during each of the entry's cells, in their order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) steal_percents: Vec<Option<f64>>,
@@ -72,6 +75,7 @@ impl From<Entry> for Run {
             cluster: None,
             repeats: None,
             workload_settings: BTreeMap::new(),
+            build_digest: None,
             steal_percents: Vec::new(),
             sent_loads: Vec::new(),
             reread_settings: None,
@@ -90,6 +94,7 @@ impl Run {
             cluster: Some(Cluster::of(result)),
             repeats: repeats.filter(|count| *count > 1).min(),
             workload_settings: settings::of(result),
+            build_digest: Some(settings::build_digest(result)),
             reread_settings: upgrade::reread_settings(result),
             steal_percents: recorded_cells(result).map(steal::percent).collect(),
             sent_loads: recorded_cells(result).map(|cell| SentLoad::of(result, cell)).collect(),
@@ -144,8 +149,9 @@ impl Run {
         Run { workload_settings: settings::publishable(capacity.settings.clone()), ..self }
     }
 
-    pub(super) fn is_capacity_search(&self) -> bool {
-        self.entry.workload == CAPACITY_WORKLOAD
+    /// Returns whether the same build of ackmark measured this run and `other`.
+    pub(super) fn has_build_of(&self, other: &Run) -> bool {
+        self.entry.version == other.entry.version && self.build_digest == other.build_digest
     }
 
     /// Removes the cells and their settings, and keeps what identifies the run and its machine.

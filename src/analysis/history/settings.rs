@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use crate::analysis::compare::comparable;
-use crate::analysis::results::schema::RunResult;
+use crate::analysis::results::added_settings;
+use crate::analysis::results::schema::{RunResult, Workload};
 
 use super::machines::digest;
 use super::run::Run;
@@ -12,12 +13,41 @@ use super::run::Run;
 /// The values of the settings that a line may lack.
 static IMPLIED: LazyLock<BTreeMap<String, String>> =
     LazyLock::new(|| publishable(comparable::implied_settings()));
+/// The settings of a workload that sets no key.
+static DEFAULTS: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
+    let Some(workload) = added_settings::default_workload() else { return BTreeMap::new() };
+    let mut settings = BTreeMap::new();
+    settings.extend(of_matrix(&workload));
+    for (table, entries) in
+        [("cluster", &workload.cluster), ("load", &workload.load), ("flush", &workload.flush)]
+    {
+        for (key, value) in entries {
+            settings.insert(format!("{table}.{key}"), comparable::shown(value));
+        }
+    }
+    publishable(settings)
+});
 
 pub(super) fn of(result: &RunResult) -> BTreeMap<String, String> {
     let mut settings = comparable::settings(result);
-    let matrix = result.workload.matrix.iter();
-    settings.extend(matrix.map(|(key, values)| (format!("matrix.{key}"), values.to_string())));
+    settings.extend(of_matrix(&result.workload));
     publishable(settings)
+}
+
+fn of_matrix(workload: &Workload) -> impl Iterator<Item = (String, String)> {
+    workload.matrix.iter().map(|(key, values)| (format!("matrix.{key}"), values.to_string()))
+}
+
+pub(super) fn is_default(key: &str, value: &str) -> bool {
+    DEFAULTS.get(key).is_some_and(|default| default == value)
+}
+
+/// Returns a digest that changes when ackmark is upgraded. Releases share a version number, and a
+/// build without git does not know its commit, so the digest covers the default settings too.
+pub(super) fn build_digest(result: &RunResult) -> String {
+    let mut parts = DEFAULTS.clone();
+    parts.insert("commit".to_owned(), result.tool.commit.clone());
+    digest(&parts)
 }
 
 /// Replaces paths, URLs and lists of properties in `settings` with digests, because a history is
@@ -42,5 +72,17 @@ pub(super) fn changed(earlier: &Run, later: &Run) -> Vec<(String, String, String
         all.extend(run.workload_settings.clone());
         all
     });
+    comparable::differing(&before, &after)
+}
+
+/// Returns the settings that only one of the runs has, in the form of [`changed`].
+pub(super) fn added_or_removed(earlier: &Run, later: &Run) -> Vec<(String, String, String)> {
+    let (mut before, mut after) =
+        (earlier.workload_settings.clone(), later.workload_settings.clone());
+    for key in earlier.workload_settings.keys().chain(later.workload_settings.keys()) {
+        for settings in [&mut before, &mut after] {
+            settings.entry(key.clone()).or_insert_with(|| "not set".to_owned());
+        }
+    }
     comparable::differing(&before, &after)
 }

@@ -125,8 +125,9 @@ pub(crate) fn joined(runs: &[Run], same_within: f64, joining: Joining) -> Vec<Tr
             (0..runs.len()).partition(|&at| runs[at].is_rerun());
         trend.reruns = reruns;
         trend.mark_environment(&runs, &counted);
-        trend.mark_settings(&runs, &counted, joining.any_settings);
-        for part in trend.parts(&runs, &counted, joining.any_settings) {
+        let digests = trend.digests(&runs, &counted);
+        trend.mark_settings(&runs, &counted, &digests, joining.any_settings);
+        for part in trend.parts(&counted, &digests, joining.any_settings) {
             trend.analyse(&runs, &part, same_within);
         }
         trend
@@ -136,8 +137,8 @@ pub(crate) fn joined(runs: &[Run], same_within: f64, joining: Joining) -> Vec<Tr
     trends
 }
 
-// In these methods, `runs` has the run of each point, and `counted` has the indexes of the points
-// that are not reruns.
+// In these methods, `runs` has the run of each point, `counted` has the indexes of the points that
+// are not reruns, and `digests` is the result of `Trend::digests`.
 impl Trend {
     /// Returns whether no step or drift was found.
     pub(super) fn is_steady(&self) -> bool {
@@ -160,10 +161,15 @@ impl Trend {
         self.machine_facts = runs.last().map(|run| run.machine_facts.clone()).unwrap_or_default();
     }
 
-    fn mark_settings(&mut self, runs: &[&Run], counted: &[usize], is_allowed: bool) {
-        let digests = self.digests(runs, counted);
+    fn mark_settings(
+        &mut self,
+        runs: &[&Run],
+        counted: &[usize],
+        digests: &[&str],
+        is_allowed: bool,
+    ) {
         // Settings that keep alternating, as those of a matrix's jobs do, would mark every run.
-        let is_marked = !environment::alternates(&digests);
+        let is_marked = !environment::alternates(digests);
         for (pair, digests) in counted.windows(2).zip(digests.windows(2)) {
             if is_marked && digests[0] != digests[1] {
                 let what = settings_change(runs[pair[0]], runs[pair[1]]);
@@ -196,10 +202,10 @@ impl Trend {
 
     /// Divides the counted points into the parts that are searched separately: one for each period
     /// with one method (such as a log layout) and, unless `any_settings`, for each set of settings.
-    fn parts(&self, runs: &[&Run], counted: &[usize], any_settings: bool) -> Vec<Vec<usize>> {
+    fn parts(&self, counted: &[usize], digests: &[&str], any_settings: bool) -> Vec<Vec<usize>> {
         let mut keys = Vec::new();
         let mut parts: Vec<Vec<usize>> = Vec::new();
-        for (&at, digest) in counted.iter().zip(self.digests(runs, counted)) {
+        for (&at, &digest) in counted.iter().zip(digests) {
             let period = self.series.method_changes.partition_point(|change| change.at <= at);
             let key = (period, if any_settings { "" } else { digest });
             match keys.iter().position(|known| *known == key) {

@@ -69,8 +69,17 @@ pub(crate) fn implied() -> Vec<(String, Value)> {
     implied
 }
 
+/// Returns the workload that sets no key, as a result records it.
+pub(crate) fn default_workload() -> Option<Workload> {
+    Some(described::workload(&empty_workload()?))
+}
+
+fn empty_workload() -> Option<workload::Workload> {
+    workload::Workload::from_text(Path::new("defaults"), "name = \"defaults\"").ok()
+}
+
 fn defaults() -> Option<Value> {
-    let empty = workload::Workload::from_text(Path::new("defaults"), "name = \"defaults\"").ok()?;
+    let empty = empty_workload()?;
     let factors = described::factors(&empty, empty.cells().first()?);
     Some(tables(&described::workload(&empty), &factors))
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use clap::Args;
 
 use crate::analysis::compare::comparable::{Kind, SLOWDOWN_KEY};
-use crate::analysis::history::file;
+use crate::analysis::history::file::HistoryFile;
 use crate::analysis::history::gate::{self, Options, Outcome};
 
 use super::super::commit::{self, Commit};
@@ -29,6 +29,11 @@ pub struct Arguments {
     /// records the result
     #[arg(long)]
     require_baseline: bool,
+    /// Number of results that this CI job checks, each with its own `gate` command; they then share
+    /// the job's rate of false alarms
+    #[arg(long, value_name = "N", default_value_t = 1,
+          value_parser = clap::value_parser!(u16).range(1..))]
+    gates_in_job: u16,
     /// Commit to record with the result; by default the one checked out in the current directory,
     /// or else the one that the CI system names
     #[arg(long, value_name = "COMMIT")]
@@ -36,7 +41,7 @@ pub struct Arguments {
 }
 
 pub(super) fn run(arguments: &GateArguments, folder: &Path, new: &Path) -> Result<Exit, Failure> {
-    let Arguments { record, accept, require_baseline, commit } = &arguments.recording;
+    let Arguments { record, accept, require_baseline, gates_in_job, commit } = &arguments.recording;
     let (records, common) = (*record || *accept, &arguments.common);
     if !records && !folder.is_dir() {
         let folder = folder.display();
@@ -56,16 +61,17 @@ pub(super) fn run(arguments: &GateArguments, folder: &Path, new: &Path) -> Resul
     let mut commit = Commit::find(commit.as_deref());
     let mut run = input.run(&commit.name, &common.allow)?;
     run.accepted = *accept;
-    let (earlier, complaints) = file::runs_before(folder, &mut run, |earlier, run| {
-        commit::descendant(earlier, run, &common.allow)
-    })
-    .map_err(|error| Failure::usage(&error))?;
-    complaints.iter().for_each(|complaint| say(&format!("ackmark: {complaint}")));
+    let mut history =
+        HistoryFile::open(folder, &run.entry.workload).map_err(|error| Failure::usage(&error))?;
+    let earlier = history
+        .runs_before(&mut run, |earlier, run| commit::descendant(earlier, run, &common.allow));
+    history.complaints.iter().for_each(|complaint| say(&format!("ackmark: {complaint}")));
     let options = Options {
         limits: super::limits(arguments),
         same_within: common.same_within,
         percentiles: &arguments.percentiles,
         allow: &common.allow,
+        gates: usize::from(*gates_in_job),
     };
     let judgement = gate::judge(&earlier, &run, &options);
     // Print the regression gate's warning on standard error only with `--json`, since the text
@@ -75,7 +81,7 @@ pub(super) fn run(arguments: &GateArguments, folder: &Path, new: &Path) -> Resul
     {
         say(&format!("ackmark: warning: no run in the history is comparable: {warning}"));
     }
-    if records && file::append_run(folder, run).map_err(|error| Failure::failed(&error))? {
+    if records && history.append(run).map_err(|error| Failure::failed(&error))? {
         commit.report_fallback();
     }
     match common.json {

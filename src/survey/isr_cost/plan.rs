@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use toml::{Table, Value};
 
+use crate::analysis::compare::adapted::{HEALTHY_WORKLOADS, OUTAGE_WORKLOADS};
 use crate::config::units::show_duration;
 use crate::harness::runner::session::Method;
 use crate::kafka::types::DurabilityMode;
@@ -121,8 +122,8 @@ impl Kind {
 
     pub(in crate::survey) fn workload_name(self, mode: &str) -> String {
         match self {
-            Kind::Healthy => format!("isr-cost-healthy-{mode}"),
-            Kind::Outages => format!("isr-cost-outages-{mode}"),
+            Kind::Healthy => format!("{HEALTHY_WORKLOADS}{mode}"),
+            Kind::Outages => format!("{OUTAGE_WORKLOADS}{mode}"),
         }
     }
 }

@@ -34,6 +34,8 @@ pub(crate) struct Options<'a> {
     pub(crate) percentiles: &'a [&'static Percentile],
     /// The kinds of difference that do not exclude an earlier run from the baseline.
     pub(crate) allow: &'a [Kind],
+    /// The number of regression gates in the CI job, which share its significance level equally.
+    pub(crate) gates: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -170,6 +172,7 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
         .flat_map(|(_, gated, _)| gated)
         .filter(|metric| !metric.shares_noise)
         .count();
+    let count = count * options.gates;
     let mut figures: Vec<Row> = Vec::new();
     for (cell, gated, earlier) in &planned {
         for metric in gated {
@@ -236,9 +239,9 @@ fn gated(run: &Run, cell: &EntryCell, options: &Options<'_>) -> Vec<GatedMetric>
             shares_noise: false,
             is_single_time: !figure.bigger_is_better,
         };
-        return names.iter().filter_map(|name| find(cell, name)).map(single).collect();
+        return names.iter().filter_map(|name| cell.figure(name)).map(single).collect();
     }
-    let has = |endpoint: &Endpoint| find(cell, &format!("{} p50", endpoint.name())).is_some();
+    let has = |endpoint: &Endpoint| cell.figure(&format!("{} p50", endpoint.name())).is_some();
     let endpoints = [Endpoint::Acknowledged, Endpoint::Consumed, Endpoint::Paused];
     let latencies = endpoints.into_iter().filter(has).flat_map(|endpoint| {
         options.percentiles.iter().map(move |percentile| Metric::Latency(endpoint, percentile))
@@ -278,7 +281,7 @@ fn row(
         metrics,
     });
     let baseline_run = replay(&mut level, &name, earlier);
-    let figure = find(cell, &name);
+    let figure = cell.figure(&name);
     let assessed = figure.and_then(|figure| {
         let sample = sample(run, cell, figure);
         Some((figure, sample, level.assess(&sample)?))
@@ -342,7 +345,7 @@ fn replay<'a>(
 ) -> Option<(&'a Run, &'a EntryCell)> {
     let (mut baseline_run, mut has_failed) = (None, false);
     for &(run, cell) in earlier {
-        let Some(figure) = find(cell, name) else { continue };
+        let Some(figure) = cell.figure(name) else { continue };
         let sample = sample(run, cell, figure);
         let excuse = baseline_run.and_then(|before| run.excuse(cell, figure, before));
         let is_covered = |excuse: &Excuse| {
@@ -369,10 +372,6 @@ fn covers(excuse: &Excuse, figure: &Figure, assessment: &Assessment<'_>) -> bool
 /// Converts a cost (a signed logarithm) back to a value in the unit of `figure`.
 fn value(figure: &Figure, cost: f64) -> f64 {
     (sign(figure) * cost).exp()
-}
-
-fn find<'a>(cell: &'a EntryCell, name: &str) -> Option<&'a Figure> {
-    cell.figures.iter().find(|figure| figure.name == name)
 }
 
 fn sign(figure: &Figure) -> f64 {

@@ -12,12 +12,16 @@ use crate::analysis::history::gate::{Judgement, Options, Outcome, judge};
 use crate::analysis::history::level::MetricGate;
 use crate::analysis::history::model::MetricKind;
 use crate::analysis::history::run::Run;
-use crate::runtime::measure::histogram::PERCENTILES;
+use crate::runtime::measure::histogram::{PERCENTILES, Percentile};
+
+fn options() -> Options<'static> {
+    const JUDGED: &[&Percentile] = &[&PERCENTILES[0], &PERCENTILES[3]];
+    let limits = Limits { max_regression: 0.1, max_tail_regression: 0.25 };
+    Options { limits, same_within: 0.03, percentiles: JUDGED, allow: &[], gates: 1 }
+}
 
 pub(super) fn judged(history: &[Run], run: &Run) -> Judgement {
-    let limits = Limits { max_regression: 0.1, max_tail_regression: 0.25 };
-    let percentiles = &[&PERCENTILES[0], &PERCENTILES[3]];
-    judge(history, run, &Options { limits, same_within: 0.03, percentiles, allow: &[] })
+    judge(history, run, &options())
 }
 
 pub(super) fn run(index: usize, p50_us: f64) -> Run {
@@ -213,6 +217,18 @@ fn a_noisy_figure_is_listed_with_the_change_that_would_fail_it() {
         let run = with_p99(21, 1.0 + share * detectable);
         assert_eq!(judged(&history, &run).decision, Outcome::Judged(decision));
     }
+}
+
+#[test]
+fn the_gates_of_one_job_share_its_false_alarms() {
+    let history: Vec<_> = (0..30).map(|at| run(at, [100.0, 110.0, 91.0][at % 3])).collect();
+    let decision = |gates: usize, p50_us: f64| {
+        judge(&history, &run(30, p50_us), &Options { gates, ..options() }).figures[0]
+            .judged
+            .decision
+    };
+    let decisions = [(1, 129.0), (4, 129.0), (4, 140.0)].map(|(gates, us)| decision(gates, us));
+    assert_eq!(decisions, [Regression, Inconclusive, Regression]);
 }
 
 #[test]

@@ -16,7 +16,7 @@ use crate::runtime::measure::histogram::PERCENTILES;
 pub(super) fn allowing(history: &[Run], run: &Run, allow: &[Kind]) -> Judgement {
     let limits = Limits { max_regression: 0.1, max_tail_regression: 0.25 };
     let percentiles = &[&PERCENTILES[0]];
-    judge(history, run, &Options { limits, same_within: 0.03, percentiles, allow })
+    judge(history, run, &Options { limits, same_within: 0.03, percentiles, allow, gates: 1 })
 }
 
 /// Returns a run that has recorded its settings, its machine and its cluster.
@@ -55,6 +55,7 @@ const PORT: Edit = |run| move_to_port(run, 2);
 const MACHINE: Edit = |run| move_to_machine(run, "B");
 const ADDED_KEY: Edit = |run| set(run, "load.of_a_later_release", "1");
 const VERSION: Edit = |run| run.entry.version = "0.2.0".to_owned();
+const BUILD: Edit = |run| run.build_digest = Some("later".to_owned());
 const DIGEST: Edit = |run| run.entry.cells[0].settings.push('0');
 
 fn edited(edits: &[Edit]) -> Run {
@@ -90,18 +91,21 @@ fn the_change_is_shown_with_what_differs_and_the_named_allow_judges_it() {
 #[test]
 fn only_a_changed_workload_or_cluster_loses_the_baseline() {
     let topic: Edit = |run| set(run, "topic", "orders");
-    let cases: [(&[Edit], bool); 12] = [
+    let cases: [(&[Edit], bool); 15] = [
         (&[MACHINE], false),
-        (&[ADDED_KEY], false),
+        (&[BUILD, ADDED_KEY], false),
+        (&[BUILD, DIGEST], false),
         (&[VERSION, DIGEST], false),
-        (&[MACHINE, ADDED_KEY], false),
+        (&[MACHINE, BUILD, ADDED_KEY], false),
+        (&[ADDED_KEY], true),
+        (&[BUILD, topic], true),
         (&[LINGER], true),
         (&[PORT], true),
         (&[DIGEST], true),
         (&[topic], true),
         (&[MACHINE, LINGER], true),
         (&[MACHINE, PORT], true),
-        (&[ADDED_KEY, LINGER], true),
+        (&[BUILD, ADDED_KEY, LINGER], true),
         (&[VERSION, LINGER], true),
     ];
     for (index, (edits, is_lost)) in cases.into_iter().enumerate() {
@@ -124,8 +128,23 @@ fn a_new_machine_is_expected_although_the_latest_run_is_of_another_job() {
 fn a_line_without_settings_passes_for_an_upgrade_only_until_a_later_line_has_them() {
     let mut history = history();
     history[0].workload_settings.clear();
-    assert!(!judged(&history[..1], &edited(&[LINGER])).has_lost_baseline());
-    assert!(judged(&history, &edited(&[LINGER])).has_lost_baseline());
+    assert!(!judged(&history[..1], &edited(&[BUILD, LINGER])).has_lost_baseline());
+    assert!(judged(&history, &edited(&[BUILD, LINGER])).has_lost_baseline());
+}
+
+#[test]
+fn a_setting_that_takes_its_default_passes_only_on_the_first_run_after_an_upgrade() {
+    let mut history = history();
+    history.iter_mut().for_each(LINGER);
+    let (of_same_build, upgraded) = (edited(&[]), edited(&[BUILD]));
+    assert!(judged(&history, &of_same_build).has_lost_baseline());
+    let judgement = judged(&history, &upgraded);
+    assert_eq!(judgement.decision, Outcome::NotCompared);
+    assert!(!judgement.has_lost_baseline());
+    assert!(judgement.warning().unwrap().ends_with("load.linger was 5ms and is 0s"));
+
+    BUILD(&mut history[9]);
+    assert!(judged(&history, &upgraded).has_lost_baseline());
 }
 
 #[test]
@@ -135,8 +154,11 @@ fn a_setting_that_the_user_adds_to_a_capacity_search_is_no_upgrade() {
     let mut history = history();
     history.iter_mut().for_each(capacity);
     let search = edited(&[capacity, added]);
-    assert!(judged(&history, &search).has_lost_baseline());
+    let judgement = judged(&history, &search);
+    assert!(judgement.has_lost_baseline());
+    assert!(judgement.warning().unwrap().ends_with("--end-to-end-p99 was not set and is 20"));
     history[0].workload_settings.clear();
+    BUILD(&mut history[0]);
     assert!(!judged(&history[..1], &search).has_lost_baseline());
 }
 

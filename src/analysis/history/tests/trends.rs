@@ -3,11 +3,15 @@ use std::path::Path;
 use serde_json::json;
 
 use super::entry;
-use crate::analysis::history::file::{append_run, load_runs, path, runs_before};
+use crate::analysis::history::file::{HistoryError, HistoryFile, load_runs, path};
 use crate::analysis::history::run::Run;
 use crate::analysis::history::{entry::Entry, page, text, trend};
 use crate::analysis::results::folder;
 use crate::analysis::results::schema::RunResult;
+
+fn append_run(folder: &Path, run: Run) -> Result<bool, HistoryError> {
+    HistoryFile::open(folder, &run.entry.workload)?.append(run)
+}
 
 /// Records twenty runs. `each` gives a run's p50 and its value of the machine fact `key`.
 fn history(key: &str, each: impl Fn(usize) -> (f64, &'static str)) -> Vec<Run> {
@@ -114,7 +118,8 @@ fn a_recorded_run_can_be_accepted_later_and_counts_once() {
     let (runs, _) = load_runs(&path(folder.path(), "nightly")).unwrap();
     assert_eq!(runs.iter().map(|run| run.accepted).collect::<Vec<_>>(), [false, true, false]);
     let mut again = run(1);
-    assert_eq!(runs_before(folder.path(), &mut again, |_, _| None).unwrap().0.len(), 1);
+    let history = HistoryFile::open(folder.path(), "nightly").unwrap();
+    assert_eq!(history.runs_before(&mut again, |_, _| None).len(), 1);
     assert!(again.accepted);
 }
 
