@@ -33,6 +33,7 @@ import kafka
 import limits
 import long_run
 import margins
+import nights
 import outages
 import producers
 import published
@@ -79,6 +80,7 @@ FURTHER_PARTS = {
     "long-run": long_run.check,
     "history": history_jobs.check,
     "replay": replay.check,
+    "nights": nights.check,
 }
 ALL_PARTS = PARTS | FURTHER_PARTS
 TRIALS = {
@@ -117,7 +119,7 @@ def new_parser() -> argparse.ArgumentParser:
     add("--kafka", type=Path, default=kafka.JARS, help="holds Apache Kafka's jars")
     add("--set", action="append", default=[], metavar="KEY=VALUE", help="for each workload")
     add("--out", type=Path, default="target", help="keeps surveys and histories")
-    for module in events, hosts, agreement, long_run, history_jobs, replay:
+    for module in events, hosts, agreement, long_run, history_jobs, replay, nights:
         module.add_arguments(parser.add_argument_group(module.__name__.replace("_", "-")))
     return parser
 
