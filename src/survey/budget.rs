@@ -260,6 +260,16 @@ impl Budget {
             + extra
     }
 
+    /// Returns what [`Budget::run_s`] would be without a write cap.
+    pub(super) fn uncapped_run_s(&self, step: Step, runs: usize) -> Option<f64> {
+        let uncapped = Budget {
+            total: Cost { bytes: f64::MAX, ..self.total },
+            run_tenths: 10,
+            ..self.clone()
+        };
+        uncapped.run_s(step, runs, 1.0, 0.0)
+    }
+
     /// Returns the measured seconds of each of the `runs` of `step`. Each run writes `bytes_per_s`,
     /// and together they write another `fixed_bytes`.
     ///

@@ -10,6 +10,7 @@ use serde_json::Value;
 use super::plan::REPLICAS;
 use crate::analysis::statistics::chance_difference;
 use crate::analysis::statistics::median::{lower_median, median};
+use crate::harness::machine::other_work::OtherWork;
 use crate::harness::machine::samplers::write_limit::WriteLimits;
 
 /// The factor by which a short probe may overstate or understate a disk's speed. The value is a
@@ -62,6 +63,9 @@ pub(super) struct Drive {
     /// showed that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) data_copies: Option<f64>,
+    /// The work that the disks did for others before the survey loaded them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) other_work: Vec<OtherWork>,
 }
 
 /// One block device that holds brokers' data.
@@ -115,6 +119,12 @@ pub(super) struct Slowdown {
 impl Drive {
     pub(super) fn amplification(&self) -> f64 {
         self.data_copies.unwrap_or(1.0)
+    }
+
+    /// Returns the other work that may have slowed its disk most.
+    pub(super) fn heaviest_other_work(&self) -> Option<&OtherWork> {
+        let effect = |work: &OtherWork| work.speed_without(self.ceiling_bytes_per_s());
+        self.other_work.iter().max_by(|a, b| effect(a).total_cmp(&effect(b)))
     }
 
     /// Returns whether an IOPS limit explains a speed of `bytes_per_s` for each replica.

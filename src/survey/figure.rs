@@ -77,16 +77,23 @@ impl Figure {
         format!("{}{doubt}{}", number(self.value()), if self.marked { "*" } else { "" })
     }
 
-    /// Formats the value for the summary, which has no legend, so "over" and "roughly" replace the
-    /// marks.
-    pub(super) fn in_words(self) -> String {
-        let is_uncertain = self.few_stalls.unwrap_or(self.too_noisy) || self.marked;
-        let doubt = match (self.lower_bound, is_uncertain) {
+    /// Returns whether the reports show the value with `~`, `?` or `*`, or with an unknown range.
+    pub(super) fn is_uncertain(self) -> bool {
+        self.few_stalls.unwrap_or(self.too_noisy) || self.marked || self.estimate.range.is_none()
+    }
+
+    /// Returns the word that stands before the value in the summary, in place of the reports' marks.
+    pub(super) fn qualifier(self) -> &'static str {
+        match (self.lower_bound, self.is_uncertain()) {
             (true, _) => "over ",
             (false, true) => "roughly ",
             (false, false) => "",
-        };
-        format!("{doubt}{}", number(self.value()))
+        }
+    }
+
+    /// Formats the value for the summary, with its [`Figure::qualifier`].
+    pub(super) fn in_words(self) -> String {
+        format!("{}{}", self.qualifier(), number(self.value()))
     }
 
     /// Formats the value as [`Figure::in_words`] does, but shows the range instead where the value

@@ -25,6 +25,7 @@ mod budget;
 pub(crate) mod capacity;
 pub(crate) mod cluster;
 pub(crate) mod compare;
+mod disks;
 mod drive;
 mod estimate;
 pub(crate) mod existing;

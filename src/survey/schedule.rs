@@ -339,6 +339,15 @@ impl Schedule {
             .map(|account| account.step)
     }
 
+    /// Yields the steps that get fewer repeats than their time allows, for lack of bytes.
+    pub(super) fn short_of_bytes(&self) -> impl Iterator<Item = Step> {
+        let step_bytes_max = self.step_bytes_max();
+        self.accounts
+            .iter()
+            .filter(move |account| account.wanted_bytes(self.allowed.seconds) > step_bytes_max)
+            .map(|account| account.step)
+    }
+
     pub(super) fn is_short_of_bytes(&self) -> bool {
         self.step_bytes_max().is_finite()
     }

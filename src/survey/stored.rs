@@ -1,7 +1,7 @@
 //! Saves and loads a survey. `OUT/survey/TIME` holds `survey.json`, the HTML report and the
 //! workload files. The results are ordinary result folders in `OUT/WORKLOAD/TIME`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -20,6 +20,7 @@ use super::need::{Finding, Need};
 use super::outage::{Outage, Timeline};
 use super::page;
 use super::plan::{Plan, RECORD_BYTES, REPLICAS};
+use super::schedule::Step;
 use super::shares::Share;
 use super::shares::whole::ShareFigures;
 use super::slices::Slice;
@@ -146,6 +147,10 @@ pub(crate) struct Record {
     /// `--need`.
     #[serde(default)]
     pub(super) write_cap: Option<WriteCap>,
+    /// The workloads that ran more briefly or less often than `--budget` allowed, because of
+    /// `--max-write`. Absent with `--need`, in a survey that ended early, and in earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) limited_by_max_write: Option<BTreeSet<String>>,
     /// The verdict as it was stored. An old verdict that was based on short repeats (slices) is
     /// shown unchanged, because the current rules judge only continuous runs.
     #[serde(default, skip_serializing)]
@@ -237,7 +242,15 @@ impl Record {
             foregone: None,
             lowered: None,
             write_cap: None,
+            limited_by_max_write: None,
             summary: StoredSummary::default(),
+        }
+    }
+
+    /// Notes that `--max-write`, and not `--budget`, limits the measurements of `step`.
+    pub(super) fn note_write_cap(&mut self, step: Step) {
+        if let Some(names) = &mut self.limited_by_max_write {
+            names.extend(step.parts().iter().map(|part| part.name().to_owned()));
         }
     }
 

@@ -1,8 +1,10 @@
 //! File systems that break what a durability mode relies on, made here and mounted in a namespace
 //! that ends with the test's thread.
 
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use ackmark::environment::{direct_io, try_flushes};
 use ackmark::faults::loop_disk::enter_mount_namespace;
@@ -88,5 +90,45 @@ fn a_mount_without_barriers_withdraws_the_promise() {
     mounted(&["mkfs.ext4", "-q", "-F"], "ext4", "loop,nobarrier", |point| {
         let doubt = try_flushes(point).unwrap();
         assert!(doubt.contains("nobarrier") || doubt.contains("barrier=0"), "{doubt}");
+    });
+}
+
+#[test]
+fn a_run_warns_of_a_writer_on_its_disk_but_not_of_writes_that_have_ended() {
+    const WORKLOAD: &str = "name = 'small'\n[cluster]\nsegment_bytes = '1MiB'\n\
+        [load]\nwarmup = '0s'\nduration = '200ms'\nrepeats = 1\n\
+        [matrix]\nacks = ['all']\ndurability = ['page-cache']\npartitions = [1]\nrate = [100]\n";
+    mounted(&["mkfs.ext4", "-q", "-F"], "ext4", "loop,noinit_itable", |point| {
+        let home = tempfile::tempdir().unwrap();
+        std::fs::write(home.path().join("small.toml"), WORKLOAD).unwrap();
+        let run = || {
+            let mut command = Command::new(env!("CARGO_BIN_EXE_ackmark"));
+            command.args(["run", "small.toml", "--no-floors", "--data"]).arg(point);
+            command.current_dir(home.path()).output().unwrap()
+        };
+        let (file, bytes) =
+            (std::fs::File::create(point.join("other")).unwrap(), vec![1; 16 << 20]);
+        file.write_all_at(&bytes, 0).unwrap();
+        let after_writes = run();
+
+        let has_ended = AtomicBool::new(false);
+        let beside_writer = std::thread::scope(|scope| {
+            scope.spawn(|| {
+                while !has_ended.load(Ordering::Relaxed) {
+                    file.write_all_at(&bytes[..1 << 20], 0)
+                        .and_then(|()| file.sync_data())
+                        .unwrap();
+                }
+            });
+            let output = run();
+            has_ended.store(true, Ordering::Relaxed);
+            output
+        });
+        for (output, is_warned) in [(after_writes, false), (beside_writer, true)] {
+            assert!(output.status.success(), "{output:?}");
+            let warned = [&output.stderr, &output.stdout]
+                .map(|text| String::from_utf8_lossy(text).contains("busy with other work"));
+            assert_eq!(warned, [is_warned; 2], "{output:?}");
+        }
     });
 }

@@ -50,12 +50,14 @@ fn worst<'a>(cells: &[(&'a str, &'a Cell)], count: usize) -> Vec<Row<'a>> {
 /// there were none.
 pub(super) fn section(result: &RunResult) -> Block {
     let cells: Vec<_> = result.cells.iter().map(|cell| (cell.name.as_str(), cell)).collect();
-    Block::section("Stalls", blocks(&cells, RUN_ROWS))
+    let has_other_work = result.environment["other_work"].is_array();
+    Block::section("Stalls", blocks(&cells, RUN_ROWS, has_other_work))
 }
 
 /// Returns lines about the late records and machine pauses of each labelled cell, followed by a
-/// table of the `rows` worst stalls of all cells.
-pub(crate) fn blocks(cells: &[(&str, &Cell)], rows: usize) -> Vec<Block> {
+/// table of the `rows` worst stalls of all cells. `has_other_work` says whether a disk was busy
+/// before the load, in which case a faster one is not advised.
+pub(crate) fn blocks(cells: &[(&str, &Cell)], rows: usize, has_other_work: bool) -> Vec<Block> {
     let mut lines = Vec::new();
     for &(label, cell) in cells {
         let pauses = cell.pause_cost().map(|cost| format!("machine {}", pauses_text(cost)));
@@ -63,7 +65,7 @@ pub(crate) fn blocks(cells: &[(&str, &Cell)], rows: usize) -> Vec<Block> {
         lines.extend([label, ""].map(str::to_owned).into_iter().zip(texts));
     }
     let lines = (!lines.is_empty()).then_some(Block::Labelled(lines));
-    lines.into_iter().chain(table(cells, rows).map(Block::from)).collect()
+    lines.into_iter().chain(table(cells, rows, has_other_work).map(Block::from)).collect()
 }
 
 /// Lists the percentage of `records` due to each cause, as far as fits in one line, and the
@@ -105,7 +107,7 @@ fn pauses_text(cost: PauseCost) -> String {
 
 /// Returns a table of the `rows` worst stalls of the labelled cells, with advice for each cause, or
 /// `None` if there are no stalls.
-fn table(cells: &[(&str, &Cell)], rows: usize) -> Option<Table> {
+fn table(cells: &[(&str, &Cell)], rows: usize, has_other_work: bool) -> Option<Table> {
     let rows = Some(worst(cells, rows)).filter(|rows| !rows.is_empty())?;
     let mut table = Table::new(&["stall"])
         .numbers(&["at", "lasted", "worst", "records", "broker"])
@@ -128,7 +130,13 @@ fn table(cells: &[(&str, &Cell)], rows: usize) -> Option<Table> {
             stall.stage.as_ref().map(|stage| stage.replace('_', " ")).into(),
             Entry { hint: hint.unwrap_or_default(), ..cause.label().into() },
         ]);
-        let what = if is_planned(cell, stall) { "the workload paused it" } else { cause.advice() };
+        let what = match cause {
+            _ if is_planned(cell, stall) => "the workload paused it",
+            Cause::Device | Cause::SegmentWait if has_other_work => {
+                "repeat without the other work on the disk"
+            }
+            _ => cause.advice(),
+        };
         let line = format!("{}: {what}", cause.label());
         if cause != Cause::Unknown && !advice.contains(&line) {
             advice.push(line);

@@ -16,6 +16,9 @@ pub(crate) struct ClientView {
     pub(crate) leader_changes: Vec<BrokerEvent>,
     /// For each broker that left an ISR, the first time that it did.
     pub(crate) isr_shrinks: Vec<BrokerEvent>,
+    /// The smallest ISR that any partition was seen to have. Earlier releases did not store it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) smallest_isr: Option<SmallestIsr>,
     /// The number of produce responses with a positive `throttle_time_ms`.
     pub(crate) throttled_responses: u64,
     /// The highest `throttle_time_ms` of any produce response, in milliseconds.
@@ -106,6 +109,22 @@ pub(crate) struct BrokerEvent {
     pub(crate) broker: i32,
     /// The time at which the change was seen, in seconds since the measured period began.
     pub(crate) second: u64,
+}
+
+/// The fewest in-sync replicas that a partition had.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct SmallestIsr {
+    /// The number of in-sync replicas.
+    pub(crate) replicas: u32,
+    /// The longest time for which one partition was seen to stay at that number, in milliseconds.
+    pub(crate) longest_ms: u64,
+}
+
+impl SmallestIsr {
+    /// Returns the smaller of two ISRs, or the one that lasted longer if they are equally small.
+    pub(crate) fn worse(self, other: SmallestIsr) -> SmallestIsr {
+        std::cmp::min_by_key(self, other, |isr| (isr.replicas, std::cmp::Reverse(isr.longest_ms)))
+    }
 }
 
 impl ClientView {

@@ -1,5 +1,7 @@
 //! Reads the kernel's version and its preemption, tick, clock, memory and write-back settings.
 
+use std::fs;
+
 use serde_json::{Value, json};
 
 use super::system_calls;
@@ -150,4 +152,10 @@ fn latency_words(command_line: &str) -> String {
 fn memory_bytes(meminfo: &str) -> Option<u64> {
     let kibibytes: u64 = field(meminfo, "MemTotal")?.split_whitespace().next()?.parse().ok()?;
     Some(kibibytes * 1024)
+}
+
+/// Returns whether the kernel thread `name` exists. A container sees no kernel threads.
+pub(super) fn has_thread(name: &str) -> bool {
+    let mut processes = fs::read_dir("/proc").into_iter().flatten().flatten();
+    processes.any(|process| text::read(process.path().join("comm")).as_deref() == Some(name))
 }

@@ -20,6 +20,7 @@ pub(crate) mod host_facts;
 pub mod kernel;
 pub mod limits;
 pub(crate) mod log_sync;
+pub(crate) mod other_work;
 pub(crate) mod owned_folder;
 pub(crate) mod probes;
 pub(crate) mod samplers;
@@ -36,6 +37,7 @@ use serde_json::{Value, json};
 
 use crate::runtime::measure::machine;
 
+use device::identity::{self, DiskIdentity};
 use limits::CpuQuota;
 
 pub use contamination::{Contamination, HostSample, StealLevel};
@@ -123,6 +125,7 @@ impl Environment {
         let mut facts = self.facts_json();
         facts["topology"] = cpu::topology::Topology::capture().to_json();
         facts["free_page_reporting"] = balloon::reports_free_pages().into();
+        facts[identity::KEY] = json!(DiskIdentity::of(&self.filesystem.directory));
         let members = self.device.as_ref().map(DeviceFacts::pool_members);
         if let Some(members) = members.filter(|members| members.len() > 1) {
             facts["pool_members"] = members.into();

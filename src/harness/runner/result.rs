@@ -220,10 +220,11 @@ impl Measurements {
             warnings.extend(storage_facts::warnings(&environment.to_json()));
         }
         warnings.extend(Topology::capture().warnings(workload.cluster.pin));
-        // Warn that threads are not pinned only if there are known to be enough cores for pinning,
-        // which does harm with too few.
         let mut placements =
             self.evidence.iter().flatten().filter_map(|evidence| evidence.placement.as_ref());
+        warnings.extend(placements.clone().find_map(|found| self.devices.numa_warning(found)));
+        // Warn that threads are not pinned only if there are known to be enough cores for pinning,
+        // which does harm with too few.
         if !workload.cluster.pin
             && placements.any(|placement| placement.cores >= placement.cores_needed)
         {

@@ -316,6 +316,7 @@ fn in_folder(
     }
     let deployment = Deployment::Managed { launch, folder: folder.path(), hosts };
     devices::attach(&mut Run::new(settings, deployment, stop, progress, measurements))?;
+    devices::look_for_other_work(&mut Run::new(settings, deployment, stop, progress, measurements));
     let wants_floors = launch.floors && hosts.is_none();
     let before = match wants_floors {
         true => floors_before(workload, folder.path(), stop, progress)?,

@@ -1,4 +1,5 @@
-//! Plans a run on a cluster that has been inspected. Planning changes nothing in the cluster.
+//! Plans a run on a cluster that has been inspected. Planning changes nothing in the cluster, but
+//! `mark_as_shared` and `rule_out_compaction` write single records to an existing topic.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

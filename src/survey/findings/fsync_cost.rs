@@ -42,9 +42,9 @@ pub(in crate::survey) enum Certainty {
 }
 
 impl Certainty {
-    /// Judges the `ratio` of fsync's p50 to the page cache's. `is_noisy` says whether either p50 is
-    /// too noisy.
-    fn of(ratio: Estimate, is_noisy: bool) -> Certainty {
+    /// Judges the `ratio` of fsync's p50 to the page cache's. `is_uncertain` says whether either p50
+    /// is uncertain.
+    fn of(ratio: Estimate, is_uncertain: bool) -> Certainty {
         // A range predicts another survey, so it has twice this survey's variance. Narrow it to
         // this survey's own.
         let own = |bound: f64| ratio.value * (bound / ratio.value).powf(FRAC_1_SQRT_2);
@@ -58,7 +58,7 @@ impl Certainty {
             Certainty::TooFewSlices
         } else if low <= 1.0 {
             Certainty::Undecided
-        } else if is_noisy || ratio.range.is_none() {
+        } else if is_uncertain || ratio.range.is_none() {
             Certainty::Rough
         } else {
             Certainty::Measured
@@ -104,7 +104,7 @@ impl Findings {
             cached_ms: cached.value(),
             certainty: Certainty::of(
                 with_fsync.ratio?.estimate,
-                synced.too_noisy || cached.too_noisy,
+                synced.is_uncertain() || cached.is_uncertain(),
             ),
         })
     }

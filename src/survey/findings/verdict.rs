@@ -135,6 +135,9 @@ pub(in crate::survey) struct UnbrokenRun {
     /// it. Only records that were consumed count.
     #[serde(default)]
     pub(in crate::survey) end_to_end_p99_ms: Option<f64>,
+    /// The longest such time of any consumed record, in milliseconds.
+    #[serde(default)]
+    pub(in crate::survey) end_to_end_worst_ms: Option<f64>,
     #[serde(default)]
     pub(in crate::survey) account: Account,
     /// The throughput that the disk sustained. Null unless a disk was observed at its limit.
@@ -434,6 +437,7 @@ fn described(run: Run<'_>, tail: &Tail<'_>, evidence: Evidence, decision: Decisi
         unseen_late_percent: rolls.and(lateness).map(|lateness| 100.0 * lateness.unseen_share),
         has_few_stalls: tail.is_decided_by_few_stalls(0.99),
         end_to_end_p99_ms: repeat.consumed.percentiles_ns.get("p99").map(|ns| *ns as f64 / 1e6),
+        end_to_end_worst_ms: repeat.consumed.max_ns.map(|ns| ns as f64 / 1e6),
         account: evidence.account.clone(),
         drive_sustained: evidence.sustained,
         evidence,

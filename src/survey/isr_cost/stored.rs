@@ -45,6 +45,9 @@ pub(crate) struct Record {
     #[serde(default)]
     pub(in crate::survey) long_outage: Option<LongOutage>,
     pub(in crate::survey) plan: Plan,
+    /// A description of each disk that the nodes used. Earlier releases did not store it.
+    #[serde(default)]
+    pub(in crate::survey) disks: Vec<String>,
     /// Warnings that put the values in doubt, such as that syncs do not reach the disk.
     #[serde(default)]
     pub(in crate::survey) warnings: Vec<String>,

@@ -96,6 +96,7 @@ fn blocks_after(record: &Record, cut: Cut) -> Vec<Block> {
             short_summary::lines(record, cut),
         ),
     };
+    lines.extend(record.disks.iter().map(|disk| ("Disk", Some(format!("{disk}.")))));
     lines.extend(record.warnings.iter().map(|warning| ("Warning", Some(warning.clone()))));
     lines.push(("Limits", limits(record, cut)));
     let null_test =

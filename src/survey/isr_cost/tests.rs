@@ -58,6 +58,7 @@ fn answer(choices: &Choices, modes: &[&str], commit_ms: f64, events: usize, seed
         modes,
         long_outage: None,
         plan,
+        disks: Vec::new(),
         warnings: Vec::new(),
         notes: Vec::new(),
         results: Vec::new(),

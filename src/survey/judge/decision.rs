@@ -70,7 +70,7 @@ impl Decision {
             sentence: sentences.reduce(|first, second| format!("{first}. Second limit: {second}")),
             remedy: limits
                 .iter()
-                .map(|row| (row.remedy)(run))
+                .map(|row| row.advice(run))
                 .filter(|remedy| !remedy.is_empty())
                 .reduce(joined),
             label: (limits[0].label)(run),
@@ -117,6 +117,7 @@ impl Decision {
 /// once.
 fn joined(first: String, second: String) -> String {
     match second.split_once(", or ") {
+        _ if first == second => first,
         Some((shared, rest)) if first.starts_with(shared) => format!("{first}, or {rest}"),
         _ => format!("{first}; {second}"),
     }

@@ -17,6 +17,7 @@ use crate::analysis::results::client_view::ClientView;
 use crate::analysis::results::observed::NOTHING_DELIVERED;
 use crate::analysis::results::schema::Status;
 use crate::analysis::results::stalls::{Cause, PauseCost, Shares};
+use crate::harness::machine::other_work::OtherWork;
 use crate::kafka::types::DurabilityMode::PageCache;
 use crate::load::client::quotas::{PRODUCE_BYTES, REQUEST_TIME};
 use crate::runtime::measure::stage::Stage;
@@ -120,6 +121,8 @@ pub(in crate::survey) struct Evidence {
     pub(super) response_ms: Option<f64>,
     pub(super) few_producers: Option<FewProducers>,
     pub(in crate::survey) usage: Usage,
+    /// The heaviest work that a disk did for others before the load.
+    pub(super) other_work: Option<OtherWork>,
     /// The duration of one sync on the idle disk, in milliseconds. Zero in `page-cache` mode, which
     /// does not sync.
     pub(in crate::survey) sync_ms: f64,
@@ -273,6 +276,7 @@ impl Evidence {
             drive_share: usage.drive_share().filter(|_| !has_outrun_probes),
             is_drive_throttled: record.drive.is_throttled() && !usage.has_exceeded_write_limit(),
             usage,
+            other_work: record.drive.heaviest_other_work().cloned(),
             sync_ms,
             round_trip_ms,
             cycle: FetchCycle::of(result, cell, mean),

@@ -117,6 +117,7 @@ impl Round {
             drive_share,
             is_drive_throttled: record.drive.is_throttled() && !usage.has_exceeded_write_limit(),
             usage: usage.clone(),
+            other_work: record.drive.heaviest_other_work().cloned(),
             cycle: self.cycle,
             sync_ms: if has_disk { self.sync_ms } else { 0.0 },
             round_trip_ms: self.round_trip_ms,

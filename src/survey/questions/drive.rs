@@ -6,6 +6,7 @@ use super::{counted, system};
 use crate::analysis::statistics::median::median;
 use crate::kafka::types::DurabilityMode;
 use crate::survey::drive::Device;
+use crate::survey::figure::Figure;
 use crate::survey::plan::REPLICAS;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::summary::{capitalised, number};
@@ -56,6 +57,21 @@ pub(in crate::survey) fn gigabytes(record: &Record, written_bytes: f64) -> Strin
     number(written_bytes * record.copies() as f64 / f64::from(REPLICAS) / 1e9)
 }
 
+/// Returns the MB/s of one replica in the probes without syncs, with its range.
+pub(in crate::survey) fn probed_megabytes(record: &Record) -> Option<Figure> {
+    let rounds: Vec<Option<f64>> = match &record.drive.probes[..] {
+        [] => record.disk_bytes_per_s.iter().map(|bytes| Some(bytes / 1e6)).collect(),
+        probes => probes.iter().map(|probe| Some(probe.bytes_per_s / 1e6)).collect(),
+    };
+    Figure::of(&rounds)
+}
+
+/// Returns the word that qualifies the disk's speed if there were too few probes for a range.
+pub(in crate::survey) fn speed_qualifier(record: &Record) -> &'static str {
+    let unranged = probed_megabytes(record).filter(|speed| speed.estimate.range.is_none());
+    unranged.map_or("", Figure::qualifier)
+}
+
 /// Returns the bytes per second of one replica, with a sync after every MiB.
 pub(in crate::survey) fn synced_speed(record: &Record) -> Option<f64> {
     median(record.drive.synced_bytes_per_s.get(DurabilityMode::Fsync.name())?.iter().copied())
@@ -67,7 +83,7 @@ pub(in crate::survey) fn speeds(record: &Record) -> Option<String> {
     if record.drive.is_memory {
         return None;
     }
-    let unsynced = megabytes(record, record.disk_speed()?);
+    let unsynced = speed_qualifier(record).to_owned() + &megabytes(record, record.disk_speed()?);
     let synced =
         synced_speed(record).map(|speed| format!(", {} MB/s with fsync", megabytes(record, speed)));
     let sync = record.drive.sync_ms().map(|ms| format!("; one sync takes {} ms", number(ms)));

@@ -122,11 +122,7 @@ fn burst(record: &Record) -> String {
 }
 
 fn disk_speed(record: &Record, drift: f64) -> Option<String> {
-    let rounds: Vec<Option<f64>> = match &record.drive.probes[..] {
-        [] => record.disk_bytes_per_s.iter().map(|bytes| Some(bytes / 1e6)).collect(),
-        probes => probes.iter().map(|probe| Some(probe.bytes_per_s / 1e6)).collect(),
-    };
-    let each = Figure::of(&rounds)?.widened(drift).quantity(" MB/s");
+    let each = drive::probed_megabytes(record)?.widened(drift).quantity(" MB/s");
     Some(match record.devices {
         1 => format!("Three replicas share the disk. Its own speed, for each: {each}."),
         2 => format!("Two replicas share a disk. The disks' own speed per replica: {each}."),

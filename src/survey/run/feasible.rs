@@ -52,7 +52,17 @@ pub(in crate::survey) fn foregone(need: &Need, record: &Record, run_s: f64) -> O
         let lower = lower_need(record, drive.ceiling_bytes_per_s() / MARGIN);
         let lower = reasons::change(record, need, &lower);
         let advice = format!("{}, or try {lower}", more_bandwidth(record));
-        return Some(Finding::fails(reason).advising(advice));
+        let ceiling = drive.ceiling_bytes_per_s();
+        let may_fit_alone = drive
+            .heaviest_other_work()
+            .is_some_and(|work| need.bytes_per_s <= PROBE_ERROR * work.speed_without(ceiling));
+        let finding = match may_fit_alone && !drive.is_throttled() {
+            true => Finding::inconclusive(format!(
+                "beside other work, the disk writes only {most} MB/s for each of the 3 replicas"
+            )),
+            false => Finding::fails(reason),
+        };
+        return Some(finding.advising(advice));
     }
     // A long linger from a producer's file leaves too few batches for a p99, but run anyway, since
     // they can still show that the load fails.

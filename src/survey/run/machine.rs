@@ -9,6 +9,7 @@ use super::SurveyError;
 use crate::config::workload::Workload;
 use crate::harness::machine::bare::writer::BareLoad;
 use crate::harness::machine::host_facts::HostFacts;
+use crate::harness::machine::other_work::OtherWork;
 use crate::harness::machine::probes::sequential::{Sequential, Written};
 use crate::harness::runner::remote::SharedHosts;
 use crate::harness::runner::session::{Method, Repeats};
@@ -36,6 +37,9 @@ pub(in crate::survey) trait Machine {
     /// Returns the disks that hold the replicas, not yet probed. Volumes on the same disk count as
     /// one.
     fn devices(&self) -> Result<Vec<Device>>;
+    /// Watches the idle disks for a small part of `budget`, and returns the work that they do for
+    /// others.
+    fn other_work(&self, budget: Duration, stop: &AtomicBool) -> Vec<OtherWork>;
     /// Returns the reason why `O_DIRECT` is unavailable, if it is.
     fn no_direct(&self) -> Option<&str>;
     /// Returns the free space in the fullest directory.

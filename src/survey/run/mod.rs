@@ -18,7 +18,7 @@ mod sessions;
 mod sizing;
 mod steps;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -187,7 +187,9 @@ pub(super) fn run_on(
     let drives = machine.devices()?;
     let devices = drives.len();
     let mut probes = Probes::new(machine, write_cap(options, devices)?);
+    let other_work = machine.other_work(request.budget, interrupt);
     let (host, drive) = sizing::probe(options, &mut probes, drives)?;
+    let drive = Drive { other_work, ..drive };
     let steps = plan(request, probes, (&host, drive), devices, started_at)?;
     let mut runner = Runner { request, interrupt, say, steps };
     if let (Some(need), Some(goal)) = (&options.need, options.goal)
@@ -208,6 +210,9 @@ pub(super) fn run_on(
     let record = &mut runner.steps.planner.record;
     if let Some(error) = &error {
         record.note_ending(&with_sources(error));
+    }
+    if error.is_some() || interrupt.load(Ordering::Relaxed) {
+        record.limited_by_max_write = None;
     }
     if interrupt.load(Ordering::Relaxed) {
         let text = "interrupted: only finished rounds are included";
@@ -249,8 +254,13 @@ fn plan<'a>(
         outage: Some(Outage::new(&loads, options.outage, host.round_trip)),
         modes: modes.iter().map(|mode| mode.name().to_owned()).collect(),
         drive,
+        limited_by_max_write: options.need.is_none().then(BTreeSet::new),
         ..Record::new(started_at, total.seconds, plan)
     };
+    // These notes get only the severity `Caveat`, because the summary has the line *Busy* for them.
+    for work in record.drive.other_work.clone() {
+        record.note(work.warning(Severity::Caveat));
+    }
     // A disk that needs a deep queue may sustain the required load even though the probes were
     // slower.
     let peak =
@@ -371,8 +381,16 @@ impl Runner<'_> {
                 total.bytes + 2.0 * schedule.missing_bytes(),
             ));
         }
-        (self.say)(&format!("{} Ctrl-C ends it early.", self.cost(&schedule, &all)));
+        self.introduce(&self.cost(&schedule, &all));
         Ok(Some(schedule))
+    }
+
+    /// Tells the user the survey's `cost`, and any reason to stop it early.
+    fn introduce(&self, cost: &str) {
+        (self.say)(&format!("{cost} Ctrl-C ends it early."));
+        for work in &self.steps.planner.record.drive.other_work {
+            (self.say)(&work.announcement());
+        }
     }
 
     /// Schedules the rounds. If the write cap leaves too little for the first round, the long
@@ -570,6 +588,7 @@ impl Runner<'_> {
             }
             let most = schedule.unit(step).bytes.max(self.steps.planner.fixed_bytes(step));
             if most + last.bytes > self.steps.bytes_left() {
+                self.steps.planner.record.note_write_cap(step);
                 schedule.end(step);
                 continue;
             }
@@ -621,6 +640,7 @@ impl Runner<'_> {
                 format!("--budget left no room for {missed}"),
             ));
         }
+        schedule.short_of_bytes().for_each(|step| self.steps.planner.record.note_write_cap(step));
         if schedule.is_short_of_bytes() {
             self.steps.planner.record.note(Warning::new(
                 Severity::Caveat,

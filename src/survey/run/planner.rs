@@ -178,6 +178,12 @@ impl<'a> Planner<'a> {
             })
     }
 
+    /// Returns whether the write cap makes the long continuous runs of `step` shorter than the time
+    /// budget would.
+    pub(super) fn is_shortened_by_write_cap(&self, step: Step) -> bool {
+        self.run_s(step) < self.budget.uncapped_run_s(step, self.size(step).0)
+    }
+
     pub(super) fn site_of(&self, step: Step) -> Site {
         Site { run_s: self.run_s(step).unwrap_or(self.site.run_s), ..self.sized_site(step) }
     }

@@ -16,6 +16,7 @@ use crate::harness::machine::cpu::topology::Core;
 use crate::harness::machine::host_facts::HostFacts;
 use crate::harness::machine::samplers::monitor::Directory;
 use crate::harness::machine::scratch::{ScratchError, require_writable};
+use crate::survey::disks::LocalDisks;
 use crate::survey::drive::{Drive, Sample};
 use crate::survey::plan::{Host, Plan, REPLICAS};
 use crate::survey::producers::describe;
@@ -30,7 +31,8 @@ pub(super) const ASSUMED_BYTES_PER_S: f64 = 2e9;
 pub(crate) fn preview(request: &Request) -> Result<String, SurveyError> {
     require_directories(request)?;
     let machine = writable_machine(request)?;
-    preview_on(request, &machine, &HostFacts::size(), machine.free_bytes_without_leftovers())
+    let (facts, disks) = (HostFacts::size(), LocalDisks::of(&request.directories));
+    preview_on(request, &machine, (&facts, &disks), machine.free_bytes_without_leftovers())
 }
 
 pub(super) fn require_directories(request: &Request) -> Result<(), SurveyError> {
@@ -49,7 +51,7 @@ pub(super) fn writable_machine(request: &Request) -> Result<RealMachine, SurveyE
 pub(in crate::survey) fn preview_on(
     request: &Request,
     machine: &dyn Machine,
-    facts: &HostFacts,
+    (facts, disks): (&HostFacts, &LocalDisks<'_>),
     free_bytes: u64,
 ) -> Result<String, SurveyError> {
     let options = &request.options;
@@ -96,7 +98,12 @@ pub(in crate::survey) fn preview_on(
     }
     let sizes = Block::Labelled(sizes);
 
-    let of_machine = steps.planner.cuts(&all).into_iter().chain(topology.warnings(is_pinned));
+    let workloads = |step: &Step| steps.planner.workloads(*step, &steps.planner.site);
+    let first = all.iter().flat_map(workloads).map(|(_, workload)| workload).next();
+    let assignments = first.iter().flat_map(|workload| disks.assignments(workload)).collect();
+    let distant = first.and_then(|workload| disks.numa_warning(&workload, &topology.cores));
+    let of_cpus = topology.warnings(is_pinned).into_iter().chain(distant);
+    let of_machine = steps.planner.cuts(&all).into_iter().chain(of_cpus);
     let mut warnings: Vec<String> = of_machine.map(|warning| warning.text).collect();
     warnings.extend(all.iter().filter_map(|step| {
         let shortage = steps.planner.shortage(*step)?;
@@ -117,6 +124,7 @@ pub(in crate::survey) fn preview_on(
     };
     let blocks = [
         Block::section("Sizes", vec![sizes]),
+        Block::section("Disks", vec![Block::List(assignments)]),
         Block::section("CPUs", vec![roles(&plan, is_pinned, &topology.cores)]),
         Block::section("Measurements", vec![Block::List(all.iter().map(cost).collect())]),
         Block::paragraph(format!("{} {assumption}", runner.cost(&schedule, &all))),

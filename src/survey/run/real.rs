@@ -15,6 +15,7 @@ use crate::config::workload::Workload;
 use crate::harness::machine::bare::writer::BareLoad;
 use crate::harness::machine::cpu::topology::{Confinement, Topology};
 use crate::harness::machine::host_facts::{HostFacts, Space, kernel_id};
+use crate::harness::machine::other_work::{self, OtherWork};
 use crate::harness::machine::owned_folder::Leftover;
 use crate::harness::machine::probes::sequential::{Sequential, Written};
 use crate::harness::machine::samplers::interference::WriteMeter;
@@ -23,7 +24,7 @@ use crate::harness::machine::scratch::Scratch;
 use crate::harness::machine::{UringUnavailable, uring_available};
 use crate::harness::machine::{aftermath, direct_io, drop_cached, owned_folder, write_back};
 use crate::harness::runner::interference::Interference;
-use crate::harness::runner::remote::SharedHosts;
+use crate::harness::runner::remote::{self, SharedHosts};
 use crate::harness::runner::run::RunError;
 use crate::harness::runner::session::{Method, Repeats, Session};
 use crate::harness::runner::subject::{LaunchOptions, UnfitError};
@@ -38,6 +39,7 @@ const WATCH_INTERVAL: Duration = Duration::from_millis(20);
 pub(super) struct RealMachine {
     /// The scratch folders on this machine. With remote hosts, these are not measured.
     paths: Vec<PathBuf>,
+    journal_directory: Option<PathBuf>,
     /// The guards that remove `paths` when they are dropped.
     scratch: Vec<Scratch>,
     hosts: Option<SharedHosts>,
@@ -81,6 +83,7 @@ impl RealMachine {
         let started = Instant::now();
         RealMachine {
             paths,
+            journal_directory: request.options.settings.get("journal_directory").map(PathBuf::from),
             scratch: Vec::new(),
             hosts: None,
             no_direct: None,
@@ -188,6 +191,14 @@ impl Machine for RealMachine {
             }
         }
         Ok(devices)
+    }
+
+    fn other_work(&self, budget: Duration, stop: &AtomicBool) -> Vec<OtherWork> {
+        let local: Vec<&PathBuf> = self.paths.iter().chain(&self.journal_directory).collect();
+        match &self.hosts {
+            Some(shared) => remote::other_work(&shared.hosts, budget),
+            None => other_work::find(&local, budget, stop),
+        }
     }
 
     fn free_bytes(&self) -> u64 {

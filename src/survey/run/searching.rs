@@ -67,7 +67,7 @@ impl Runner<'_> {
     pub(super) fn search(self, need: &Need, goal: Goal) -> Result<SurveyRun, SurveyError> {
         self.steps.planner.check(Step::Need)?;
         self.steps.planner.check_locked_memory(&[Step::Need])?;
-        (self.say)(&format!("{} Ctrl-C ends it early.", self.search_cost()));
+        self.introduce(&self.search_cost());
         let probed_bytes = self.steps.written_bytes();
         let series = Series {
             first: Need {

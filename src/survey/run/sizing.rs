@@ -10,8 +10,8 @@ use crate::survey::drive::{Device, Drive};
 use crate::survey::judge::DRIVE_CONGESTED;
 use crate::survey::need::Need;
 use crate::survey::plan::{Host, Plan, Sizes};
-use crate::survey::settings;
 use crate::survey::workloads::BLOCK_BYTES;
+use crate::survey::{disks, settings};
 
 /// Disk probes agree if their speeds are within this factor of the fastest. The disk is probed
 /// until most probes agree. Fitted on a virtual disk.
@@ -37,7 +37,7 @@ pub(super) fn probe(
     devices.iter_mut().zip(&alone).for_each(|(device, per_s)| device.sync_ms = 1e3 / per_s);
     let together = if one_of_each == ALL_REPLICAS { alone } else { probes.syncs(&ALL_REPLICAS)? };
     let mut drive = Drive {
-        environment: facts[0].environment.clone(),
+        environment: disks::environment_of(&facts),
         is_memory: facts
             .iter()
             .any(|host| host.environment["filesystem"]["storage_class"] == "memory"),

@@ -292,6 +292,9 @@ impl<'a> Steps<'a> {
     /// Returns `None` if the workload has no durability mode to measure.
     fn open(&mut self, step: Step, part: Part) -> Result<Option<&mut Open>, SurveyError> {
         if !self.sessions.open.contains_key(&part) {
+            if self.planner.is_shortened_by_write_cap(step) {
+                self.planner.record.note_write_cap(step);
+            }
             let mut site = self.planner.site_of(step);
             if part == Part::Rebuild {
                 site.modes.retain(|mode| !self.failed.iter().any(|name| name == mode.name()));

@@ -1,8 +1,10 @@
 //! Formats the summary's lines on how busy the CPUs, the disk and the network were.
 
 use super::lines::{Line, stacked};
+use crate::harness::machine::other_work::OtherWork;
 use crate::survey::judge::usage::Usage;
 use crate::survey::judge::wait::round_trip_ns;
+use crate::survey::questions::drive::speed_qualifier;
 use crate::survey::stored::{Record, Survey};
 use crate::survey::summary::{number, percent};
 
@@ -74,7 +76,7 @@ fn cpus(usage: &Usage) -> Option<String> {
 fn drive(record: &Record, usage: &Usage) -> Option<String> {
     let megabytes = |bytes: f64| number(bytes / 1e6);
     let speed = usage.drive_bytes_per_s_max?;
-    let most = megabytes(speed);
+    let most = format!("{}{}", speed_qualifier(record), megabytes(speed));
     let Some(written) = usage.drive_bytes_per_s else {
         return Some(format!("can write {most} MB/s; its counters are not visible"));
     };
@@ -87,7 +89,9 @@ fn drive(record: &Record, usage: &Usage) -> Option<String> {
         _ => format!("{copies:.0} copies of the load took"),
     };
     let others = usage.other_write_bytes_per_s + usage.other_read_bytes_per_s;
-    let is_shared = others > DRIVE_FRACTION_SHOWN * speed;
+    let other_work = record.drive.heaviest_other_work();
+    let is_shared =
+        others.max(other_work.map_or(0.0, OtherWork::bytes_per_s)) > DRIVE_FRACTION_SHOWN * speed;
     let share = match record.drive.limiting().and_then(|device| device.write_limits.bytes_per_s) {
         Some(limit) if record.drive.is_throttled() && !usage.has_exceeded_write_limit() => {
             format!("of the {} MB/s allowed", megabytes(limit))
@@ -96,7 +100,7 @@ fn drive(record: &Record, usage: &Usage) -> Option<String> {
         // disk's speed.
         _ if is_shared => "MB/s".to_owned(),
         // Burst credit or a deep queue can make the load faster than the probes.
-        _ if logs > speed && megabytes(logs) != most => {
+        _ if logs > speed && megabytes(logs) != megabytes(speed) => {
             format!("MB/s (probes reached {most} MB/s)")
         }
         _ => format!("of its {most} MB/s"),
@@ -107,6 +111,9 @@ fn drive(record: &Record, usage: &Usage) -> Option<String> {
     } else if ours - logs > DRIVE_FRACTION_SHOWN * ours {
         let rest = megabytes(ours - logs);
         parts.push(match ours - logs <= usage.overhead_max() {
+            _ if other_work.is_some() => {
+                format!("the other work and the load's overhead took {rest} MB/s")
+            }
             true => format!("padding and metadata took {rest} MB/s (less under more load)"),
             false => format!("other writes took {rest} MB/s"),
         });

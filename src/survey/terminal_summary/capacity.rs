@@ -7,7 +7,8 @@ use crate::survey::capacity::bracket::Bracket;
 use crate::survey::capacity::plateau::Plateau;
 use crate::survey::capacity::trial::Trial;
 use crate::survey::capacity::{Capacity, End};
-use crate::survey::findings::verdict::Verdict;
+use crate::survey::figure::Figure;
+use crate::survey::findings::verdict::{ModeVerdict, Verdict};
 use crate::survey::need::Need;
 use crate::survey::questions::capacity::{ending, loads, megabytes};
 use crate::survey::questions::counted;
@@ -24,10 +25,11 @@ pub(super) fn answer(
     let short = capacity.limiting_trial();
     let explanation = short.and_then(|trial| trial.explanation.as_ref());
     let run = verdict.modes.first().and_then(|mode| mode.run.as_ref());
+    let p99 = verdict.modes.first().and_then(ModeVerdict::p99);
 
     let mut top =
         vec![Block::Headline(format!("CAPACITY: {}{}.", loads(capacity), lines::p99_limit(need)))];
-    top.extend(held.map(|trial| holding(need, trial)).map(Block::Paragraph));
+    top.extend(held.map(|trial| holding(need, trial, p99)).map(Block::Paragraph));
     top.extend(short.map(|trial| {
         let result = explanation.map_or(&trial.reason, |explanation| &explanation.result);
         Block::Paragraph(format!("At {} MB/s, {result}.", megabytes(trial.bytes_per_s)))
@@ -98,11 +100,14 @@ pub(super) fn answer(
     (vec![Block::group(top)], lines)
 }
 
-fn holding(need: &Need, trial: &Trial) -> String {
+/// Describes the load that held. `p99` is the value of the report's table, whose doubt applies here
+/// too.
+fn holding(need: &Need, trial: &Trial, p99: Option<Figure>) -> String {
+    let doubt = p99.map_or("", Figure::qualifier);
     let latency = trial
         .p50_ms
         .zip(trial.p99_ms)
-        .map(|(p50, p99)| format!(": p50 {} ms, p99 {} ms", number(p50), number(p99)));
+        .map(|(p50, p99)| format!(": p50 {} ms, p99 {doubt}{} ms", number(p50), number(p99)));
     let read = need
         .end_to_end_p99_ms
         .and(trial.end_to_end_p99_ms)

@@ -6,6 +6,8 @@
 
 mod busy;
 mod capacity;
+mod delay;
+mod doubts;
 mod lines;
 mod modes;
 pub(super) mod particulars;
@@ -13,11 +15,13 @@ mod plain;
 mod shares;
 mod verdict;
 
+use super::disks;
 use super::questions::{cautions, drive, durability, isr, labelled_runs};
 use super::stored::Survey;
 use super::summary::{Section, Summary, Table};
 use crate::analysis::report::document::{self, Block};
 use crate::analysis::report::stalls;
+use crate::harness::machine::other_work::OtherWork;
 
 const WIDTH: usize = 80;
 pub(super) const DETAILS_WIDTH: usize = 100;
@@ -31,10 +35,17 @@ pub(super) fn answer(survey: &Survey, summary: &Summary) -> Vec<Block> {
         (Some(verdict), None) => verdict::answer(survey, verdict),
         (None, _) => plain::answer(survey, &summary.findings),
     };
-    // Warnings about syncs qualify what was tested, so they follow the line *Tested*. They are
-    // never left out.
+    // The disks, their other work and the warnings about syncs qualify what was tested, so they
+    // follow the line *Tested*. They are never left out.
     let of_modes = cautions::of_modes(survey).into_iter().map(|warning| warning.brief().to_owned());
-    lines.insert((lines.len() - 1).min(1), ("Syncs", lines::stacked(of_modes)));
+    let other_work = survey.record.drive.other_work.iter().map(OtherWork::describe);
+    let qualifications = [
+        ("Disk", lines::stacked(disks::describe(drive::environment(survey)))),
+        ("Busy", lines::stacked(other_work)),
+        ("Syncs", lines::stacked(of_modes)),
+    ];
+    let below_tested = (lines.len() - 1).min(1);
+    lines.splice(below_tested..below_tested, qualifications);
     let mut cautions = cautions::decisive(survey);
     if cautions.len() > CAUTIONS_MAX {
         let more = cautions.split_off(CAUTIONS_MAX - 1).len();
@@ -73,7 +84,7 @@ pub(super) fn sections(summary: &Summary) -> impl Iterator<Item = Block> {
 pub(super) fn worst_stalls(survey: &Survey) -> Vec<Block> {
     let runs = labelled_runs(survey);
     let runs: Vec<_> = runs.iter().map(|(label, cell)| (label.as_str(), *cell)).collect();
-    stalls::blocks(&runs, STALL_ROWS)
+    stalls::blocks(&runs, STALL_ROWS, !survey.record.drive.other_work.is_empty())
 }
 
 /// Formats the details that [`render`] leaves out.

@@ -1,45 +1,47 @@
 //! Builds the summary's table for a survey without `--need`: each durability mode under `acks=all`
 //! and `acks=1`.
 
+use super::doubts::Doubts;
 use crate::analysis::report::document::Table;
 use crate::kafka::types::{Acks, DurabilityMode};
 use crate::survey::figure::Figure;
 use crate::survey::findings::Findings;
-use crate::survey::findings::latency::{Latency, Load};
+use crate::survey::findings::latency::Load;
 use crate::survey::questions::{loaded_linger, mode_label, rate_text};
 use crate::survey::stored::Survey;
-use crate::survey::workloads::MODES;
-
-type Column = (&'static str, fn(&Latency) -> Option<Figure>);
-
-const P50: Column = ("p50", |latency| latency.p50);
-const P99: Column = ("p99", |latency| latency.tail.p99);
+use crate::survey::workloads::{MODES, Part};
 
 /// Returns the load whose p99 the table shows. There is room for only one.
 fn tail_load(survey: &Survey) -> Load {
     if survey.cells(Load::Half.slices()).is_empty() { Load::Light } else { Load::Half }
 }
 
-/// Builds the table, with only the columns and rows that were measured.
-pub(super) fn table(survey: &Survey, findings: &Findings) -> Table {
+/// Builds the table, with only the columns and rows that were measured. Also returns the reasons why
+/// any of its values are uncertain.
+pub(super) fn table(survey: &Survey, findings: &Findings) -> (Table, Doubts) {
     let rows = [Acks::All, Acks::Leader].map(|acks| MODES.map(|mode| (acks, mode))).concat();
     let mut table = Table::new(&["", ""]);
     let mut columns = Vec::new();
-    let mut add =
-        |group: &str, heading: &str, of: &dyn Fn(Acks, DurabilityMode) -> Option<Figure>| {
-            let figures: Vec<_> = rows.iter().map(|&(acks, mode)| of(acks, mode)).collect();
-            if figures.iter().any(Option::is_some) {
-                table = std::mem::take(&mut table).group(group, &[heading]);
-                columns.push(figures);
-            }
-        };
+    let mut doubts = Doubts::default();
+    let mut add = |group: &str,
+                   heading: &str,
+                   part: Part,
+                   of: &dyn Fn(Acks, DurabilityMode) -> Option<Figure>| {
+        let figures: Vec<_> = rows.iter().map(|&(acks, mode)| of(acks, mode)).collect();
+        figures.iter().flatten().for_each(|figure| doubts.add(survey, part, *figure));
+        if figures.iter().any(Option::is_some) {
+            table = std::mem::take(&mut table).group(group, &[heading]);
+            columns.push(figures);
+        }
+    };
     for load in Load::MAIN {
         let group = format!("ms at {}", rate_text(survey, load.slices()));
-        for (heading, of) in if load == tail_load(survey) { &[P50, P99][..] } else { &[P50] } {
-            add(&group, heading, &|acks, mode| of(findings.latency(load, mode, acks)?));
+        add(&group, "p50", load.slices(), &|acks, mode| findings.latency(load, mode, acks)?.p50);
+        if let Some(part) = load.unbroken_runs().filter(|_| load == tail_load(survey)) {
+            add(&group, "p99", part, &|acks, mode| findings.latency(load, mode, acks)?.tail.p99);
         }
     }
-    add("maximum", "MB/s", &|acks, mode| {
+    add("maximum", "MB/s", Part::PeakSynced, &|acks, mode| {
         findings.peak(mode).filter(|_| acks == Acks::All)?.megabytes_per_s
     });
     let mut above = None;
@@ -60,15 +62,24 @@ pub(super) fn table(survey: &Survey, findings: &Findings) -> Table {
             table.push(labels.into_iter().chain(figures));
         }
     }
-    table.with_note(note(survey, has_gap))
+    let notes = [note(survey, has_gap), maximum_note(survey, findings), doubts.note()];
+    (table.with_note(notes.into_iter().flatten().collect::<Vec<_>>().join("\n")), doubts)
 }
 
 /// Formats the note below the table: which columns include a linger, and what a dash means.
-fn note(survey: &Survey, has_gap: bool) -> String {
+fn note(survey: &Survey, has_gap: bool) -> Option<String> {
     let half = Load::Half.slices();
     let linger = loaded_linger(survey).filter(|_| survey.result(half).is_some()).map(|linger| {
         format!("The times at {} include up to {linger} of linger.", rate_text(survey, half))
     });
     let gap = has_gap.then(|| "A dash means not measured.".to_owned());
-    linger.into_iter().chain(gap).collect::<Vec<_>>().join(" ")
+    linger.into_iter().chain(gap).reduce(|first, second| format!("{first} {second}"))
+}
+
+/// Says whose maximum the table shows, since a reader would otherwise take it for the disk's.
+fn maximum_note(survey: &Survey, findings: &Findings) -> Option<String> {
+    let brokers = if survey.record.is_fast() { "with preset=fast" } else { "built like Kafka's" };
+    let has_maximum = findings.peaks.iter().any(|peak| peak.megabytes_per_s.is_some());
+    has_maximum
+        .then(|| format!("The maximum is that of brokers {brokers}, and not of the disk alone."))
 }

@@ -1,8 +1,10 @@
 //! Builds the summary of a survey without `--need`.
 
+use super::doubts::Doubts;
 use super::lines::{self, Line, stacked};
 use super::{busy, modes};
 use crate::analysis::report::document::Block;
+use crate::harness::machine::other_work;
 use crate::kafka::types::Acks;
 use crate::kafka::types::DurabilityMode::{DirectDsync, Fsync};
 use crate::runtime::measure::warning::Severity;
@@ -13,17 +15,19 @@ use crate::survey::questions::isr::min_isr_lines;
 use crate::survey::questions::{cautions, drive, rate_text};
 use crate::survey::stored::Survey;
 use crate::survey::summary::number;
+use crate::survey::workloads::Part;
 
 const NEXT: [&str; 2] = [
     "test your own load: repeat with --need RATE --p99 TIME",
     "compare another drive at these loads: add --rates-from THIS_SURVEY",
 ];
 const LONGER: &str = "decide fsync's cost: repeat on a quiet host with a larger --budget";
+const MORE_BYTES: &str = "for more certain values, repeat with a larger --max-write";
 const PLAIN_WRITES_COST_MORE: &str =
     " That is a separate test, and not a part of the brokers' cost.";
 
 pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<Line>) {
-    let table = modes::table(survey, findings);
+    let (table, doubts) = modes::table(survey, findings);
     let mut tested = vec![lines::brokers(survey)];
     if survey.record.modes.iter().any(|mode| mode == DirectDsync.name()) {
         tested.push("O_DIRECT is used with O_DSYNC, which syncs each write".to_owned());
@@ -34,13 +38,14 @@ pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<L
         None => lines.push(("Drive", drive::speeds(&survey.record))),
     }
     lines.extend([
+        ("Fast", fast(survey, findings)),
         ("Slow", drive::slow_drives(&survey.record)),
         lines::burst(survey, None),
         lines::unusual(survey),
         ("Min ISR", outage(survey, findings)),
         ("Long run", long_run(findings)),
         ("Untested", lines::untested_flushes(survey)),
-        ("Next", next_steps(survey, findings)),
+        ("Next", next_steps(survey, findings, doubts)),
     ]);
     (vec![Block::group(cost(survey, findings)), table.into()], lines)
 }
@@ -86,9 +91,8 @@ fn cost(survey: &Survey, findings: &Findings) -> Vec<Block> {
     blocks
 }
 
-/// Returns the next steps. Repeating with a larger budget comes first if the cost of fsync was
-/// undecided.
-fn next_steps(survey: &Survey, findings: &Findings) -> Option<String> {
+/// Returns the next steps. Those that would improve this survey's own values come first.
+fn next_steps(survey: &Survey, findings: &Findings, doubts: Doubts) -> Option<String> {
     // On a RAM disk, or on a volume that syncs every write, the modes do not differ however large
     // the budget is.
     let mut warnings = cautions::of_modes(survey).into_iter();
@@ -96,7 +100,20 @@ fn next_steps(survey: &Survey, findings: &Findings) -> Option<String> {
     let mut costs =
         Load::MAIN.into_iter().filter_map(|load| findings.fsync_cost(load, Acks::All.into()));
     let longer = (may_differ && costs.any(|cost| cost.added_ms().is_none())).then_some(LONGER);
-    stacked(longer.into_iter().chain(NEXT).take(NEXT.len()).map(str::to_owned))
+    let wait = (!survey.record.drive.other_work.is_empty()).then_some(other_work::ADVICE);
+    let repeats = [wait, longer, doubts.has_write_cap.then_some(MORE_BYTES)];
+    stacked(repeats.into_iter().flatten().chain(NEXT).take(NEXT.len()).map(str::to_owned))
+}
+
+/// Says what the preset `fast` reached, if the survey compared it with the defaults.
+fn fast(survey: &Survey, findings: &Findings) -> Option<String> {
+    Some(format!(
+        "with --set\u{a0}preset=fast, fsync's p50 at {} was {} ms instead of {} ms; repeat with \
+         that flag to measure its maximum",
+        rate_text(survey, Part::Preset),
+        findings.presets.fast?.in_words(),
+        findings.presets.default?.in_words()
+    ))
 }
 
 fn limit(findings: &Findings) -> Option<String> {

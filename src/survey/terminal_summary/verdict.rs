@@ -1,9 +1,10 @@
 //! Builds the summary of a survey with `--need`.
 
 use super::lines::{self, Line, stacked};
-use super::{busy, shares};
+use super::{busy, delay, shares};
 use crate::analysis::report::document::Block;
 use crate::kafka::types::cold::ColdSort;
+use crate::survey::figure::Figure;
 use crate::survey::findings::verdict::{ModeVerdict, Verdict};
 use crate::survey::judge::advice::{Change, Effect};
 use crate::survey::judge::outcome::Reason;
@@ -41,6 +42,7 @@ pub(super) fn answer(survey: &Survey, verdict: &Verdict) -> (Vec<Block>, Vec<Lin
     lines.push(shares::line(&survey.record));
     if let Some(explanation) = explanation {
         lines.push(("Limit", explanation.limit_words.clone()));
+        lines.push(("Delay", run.and_then(|run| delay::line(&survey.record, need, run))));
         lines.extend(busy::lines(survey, &explanation.usage));
     }
     lines.extend(lines::problems(survey, need, run, None, explanation));
@@ -74,15 +76,17 @@ fn result(mode: &ModeVerdict) -> &str {
 }
 
 /// Formats the run's latency. Returns `None` if a backlog grew, because latency then only reflects
-/// how long the run lasted.
+/// how long the run lasted. The backlog of an outage ends with it, so that latency is shown.
 fn latency(need: &Need, mode: &ModeVerdict) -> Option<String> {
     let run = mode.run.as_ref()?;
+    let has_backlog = run.evidence.producers.has_grown() || run.evidence.consumers.has_grown();
     match run.decision.reason {
         Reason::Lag(Lag::Producers(_)) if mode.outcome == Outcome::Inconclusive => {}
+        Reason::Lag(_) if delay::had_outage(run) && !has_backlog => {}
         Reason::Lag(_) | Reason::Flaw(_) => return None,
         _ => {}
     }
-    let Some(p99) = mode.p99().map(|figure| figure.marked_if(false).in_words()) else {
+    let Some(p99) = mode.p99().map(Figure::in_words) else {
         return Some(format!(
             "; p50 {} ms, worst {} ms",
             number(run.p50_ms?),

@@ -1,3 +1,4 @@
+mod doubts;
 mod drive;
 mod max_throughput;
 mod one_limit;
@@ -341,11 +342,17 @@ fn survey(part: Part, change: impl FnOnce(&mut Vec<Cell>)) -> Survey {
 
 fn printed_summary(survey: &Survey) -> String {
     let printed = terminal_summary::render(survey, &questions::answer(survey));
+    assert_fits_screen(survey, &printed);
+    printed
+}
+
+/// Asserts the size of a summary. One without a verdict is longer, because of its table's notes.
+fn assert_fits_screen(survey: &Survey, printed: &str) {
+    let lines_max = if survey.record.need.is_some() { 24 } else { 29 };
     assert!(
-        printed.lines().count() < 25 && printed.lines().all(|line| line.len() <= 80),
+        printed.lines().count() <= lines_max && printed.lines().all(|line| line.len() <= 80),
         "{printed}"
     );
-    printed
 }
 
 /// Returns the details that `ackmark report` prints below the summary, on one line.

@@ -8,7 +8,7 @@ use serde_json::json;
 use super::drive::probed;
 use super::verdict::{assert_is, blame, need, observe, symptom_of, verdict};
 use super::{assert_golden, printed_summary, unwrapped};
-use crate::analysis::results::client_view::{BrokerEvent, ClientView, LeaderRecords};
+use crate::analysis::results::client_view::{BrokerEvent, ClientView, LeaderRecords, SmallestIsr};
 use crate::analysis::results::observed::NOTHING_DELIVERED;
 use crate::analysis::results::schema::Status;
 use crate::analysis::results::stalls::Cause;
@@ -194,6 +194,33 @@ fn a_leader_change_is_named_and_a_shrunken_isr_fails() {
         Outcome::Fails,
         &["shrunken ISR: broker 2"],
     );
+}
+
+#[test]
+fn an_outage_shows_the_longest_waits_and_the_min_isr_gate_only_where_it_held_the_consumers() {
+    for (acks, replicas, waited_ms, is_gate_named) in [
+        ("1", 1, 6_500, true),
+        ("1", 2, 6_500, false),
+        // Brokers without the gate serve the consumers as soon as the ISR has shrunk.
+        ("1", 1, 900, false),
+        ("all", 1, 6_500, false),
+    ] {
+        let view = ClientView {
+            isr_shrinks: vec![BrokerEvent { broker: 2, second: 14 }],
+            smallest_isr: Some(SmallestIsr { replicas, longest_ms: 6_000 }),
+            ..ClientView::default()
+        };
+        let mut survey = on(System::Existing, "page-cache", 0, view);
+        survey.record.need.as_mut().unwrap().acks = acks.to_owned();
+        survey.record.cluster.as_mut().unwrap().min_isr = Some(2);
+        survey.results[0].cells[0].repeats[0].consumed.max_ns = Some(waited_ms * 1_000_000);
+        let text = unwrapped(&printed_summary(&survey));
+        assert!(text.starts_with("FAILS") && text.contains("ISR; p50 1.0 ms, p99 "), "{text}");
+        assert!(text.contains(&format!("consumers waited up to {waited_ms} ms")), "{text}");
+        assert_eq!(text.contains("min-ISR gate"), is_gate_named, "{text}");
+    }
+    let calm = on(System::Existing, "page-cache", 0, ClientView::default());
+    assert!(!printed_summary(&calm).contains("Delay"));
 }
 
 #[test]

@@ -35,6 +35,7 @@ fn add(whole: &mut ClientView, part: &ClientView, has_one_topic: bool) {
     }
     add_events(&mut whole.leader_changes, &part.leader_changes);
     add_events(&mut whole.isr_shrinks, &part.isr_shrinks);
+    combine(&mut whole.smallest_isr, part.smallest_isr, |a, b| a.worse(b));
     whole.throttled_responses += part.throttled_responses;
     whole.throttled_fetches += part.throttled_fetches;
     whole.longest_throttle_ms = whole.longest_throttle_ms.max(part.longest_throttle_ms);

@@ -4,6 +4,7 @@
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use std::{fs, iter};
 
@@ -21,7 +22,7 @@ use crate::harness::machine::probes::sequential;
 use crate::harness::machine::samplers::demand::Demand;
 use crate::harness::machine::samplers::interference::{Observation, RunProcesses};
 use crate::harness::machine::samplers::monitor::{Monitor, Request};
-use crate::harness::machine::{cpu_time, direct_io, drop_cached, flushers, write_back};
+use crate::harness::machine::{cpu_time, direct_io, drop_cached, flushers, other_work, write_back};
 use crate::runtime::measure::clock;
 use crate::runtime::measure::threads::Periodic;
 
@@ -46,6 +47,10 @@ pub(crate) enum HostRequest {
     /// it does.
     NoDirect {
         folder: usize,
+    },
+    /// Responds with the result of [`other_work::find`] for the data directories.
+    OtherWork {
+        planned: Duration,
     },
     /// Listens at `address` and sends `greeting` on each connection. Responds with true if the
     /// address is on none of the host's interfaces, as behind NAT.
@@ -165,6 +170,9 @@ impl Agent {
             HostRequest::Space { folder } => json!(Space::of(self.directory(folder)?)),
             HostRequest::NoDirect { folder } => {
                 json!(direct_io(self.directory(folder)?).err().map(|error| error.to_string()))
+            }
+            HostRequest::OtherWork { planned } => {
+                json!(other_work::find(&self.folders, planned, &AtomicBool::new(false)))
             }
             HostRequest::Listen { address, greeting } => self.listen(address, greeting)?.into(),
             HostRequest::CloseListeners => {

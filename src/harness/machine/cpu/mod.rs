@@ -5,6 +5,7 @@ mod arm;
 #[cfg(test)]
 pub(crate) mod examples;
 mod hypervisor;
+pub(crate) mod numa;
 pub(crate) mod placement;
 pub(crate) mod topology;
 

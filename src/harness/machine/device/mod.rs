@@ -1,5 +1,6 @@
 //! The block device behind a directory: its identity, its queue settings and its I/O counters.
 
+pub(crate) mod identity;
 pub(super) mod telemetry;
 #[cfg(test)]
 mod tests;

@@ -64,7 +64,7 @@ impl Sensors {
         Sensors::of(Sysfs::mounted(), &device_node(directory)?)
     }
 
-    fn of(sysfs: Sysfs<'_>, node: &Path) -> Option<Sensors> {
+    pub(super) fn of(sysfs: Sysfs<'_>, node: &Path) -> Option<Sensors> {
         let pool = sysfs.pool(node);
         Some(Sensors {
             name: file_name(&whole_device(node).0),

@@ -172,6 +172,32 @@ impl WriteMeter {
     }
 }
 
+/// Counts the bytes that other processes read from and write to any of the machine's disks.
+#[derive(Debug)]
+pub(crate) struct ProcessTraffic {
+    started: Instant,
+    before: Snapshot,
+}
+
+impl ProcessTraffic {
+    pub(crate) fn start() -> ProcessTraffic {
+        ProcessTraffic {
+            started: Instant::now(),
+            before: Snapshot::take(&Default::default(), None),
+        }
+    }
+
+    /// Returns the name of the process that has read and written most since the start, with the
+    /// bytes per second of all other processes together.
+    pub(crate) fn busiest(&self) -> Option<(String, f64)> {
+        let now = Snapshot::take(&Default::default(), None);
+        let bytes = |process: &Process| process.read_bytes + process.written_bytes;
+        let name = now.largest(&self.before, bytes)?.to_owned();
+        let total = now.increase(&self.before, false, bytes);
+        Some((name, total as f64 / self.started.elapsed().as_secs_f64()))
+    }
+}
+
 impl Watch {
     fn start(
         directories: &[&Path],

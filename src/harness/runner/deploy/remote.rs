@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
@@ -14,6 +15,7 @@ use crate::harness::deployment::monitor::agent::HostRequest;
 use crate::harness::machine::bare::writer::{BareLoad, ReplicaWrites};
 use crate::harness::machine::cpu::topology::Topology;
 use crate::harness::machine::host_facts::{HostFacts, Space, kernel_id};
+use crate::harness::machine::other_work::OtherWork;
 use crate::harness::machine::probes::sequential::{Sequential, Written};
 use crate::harness::machine::samplers::monitor::{Directory, Request};
 use crate::harness::machine::{Environment, Warning};
@@ -22,7 +24,8 @@ use crate::runtime::measure::{storage_facts, warning};
 
 /// The environment keys that describe the load generator's own disk. A run on remote hosts does not
 /// use that disk, so its result omits them.
-const DISK_FACTS: [&str; 5] = ["filesystem", "device", "pool_members", "direct_io", "fingerprint"];
+const DISK_FACTS: [&str; 6] =
+    ["filesystem", "device", "disk", "pool_members", "direct_io", "fingerprint"];
 const LOAD_GENERATOR_MACHINE: &str = "the load generator's machine";
 
 /// Remote hosts that several sessions (runs that advance one repeat at a time) share. `replicas` is
@@ -142,6 +145,20 @@ impl SharedHosts {
     pub(crate) fn delete(&self) -> Result<(), RunError> {
         Ok(self.hosts.all("delete the data", &HostRequest::Remove { prefix: String::new() })?)
     }
+}
+
+/// Watches the disks of all `hosts` at once for other work. A host that does not respond is left
+/// out, since the run reports a lost connection anyway.
+pub(crate) fn other_work(hosts: &Hosts, planned: Duration) -> Vec<OtherWork> {
+    let responses = hosts.each::<Vec<OtherWork>>(&HostRequest::OtherWork { planned });
+    let mut all = Vec::new();
+    for (machine, found) in hosts.machines().iter().zip(responses) {
+        all.extend(found.into_iter().flatten().map(|work| OtherWork {
+            device: format!("{} on {}", work.device, machine.host().address),
+            ..work
+        }));
+    }
+    all
 }
 
 /// The space in a remote data directory, or `None` if the host does not report it.

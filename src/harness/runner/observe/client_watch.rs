@@ -12,7 +12,7 @@ use kafka_protocol::messages::metadata_response::MetadataResponsePartition;
 
 use super::broker_probes::BrokerProbes;
 use crate::analysis::results::client_view::{
-    BrokerEvent, BrokerView, ClientView, LeaderRecords, Refusal,
+    BrokerEvent, BrokerView, ClientView, LeaderRecords, Refusal, SmallestIsr,
 };
 use crate::harness::deployment::System;
 use crate::harness::machine::samplers::send_queues::SendQueues;
@@ -43,7 +43,7 @@ pub(crate) struct ClientWatch {
     late_limit: Duration,
 }
 
-/// When each broker was first seen to lose a leadership or to leave an ISR.
+/// When each broker was first seen to lose a leadership or to leave an ISR, and how small an ISR got.
 #[derive(Default)]
 struct Changes {
     known: BTreeMap<i32, MetadataResponsePartition>,
@@ -52,6 +52,9 @@ struct Changes {
     led: BTreeMap<i32, (u32, BTreeSet<i32>)>,
     deposed: BTreeMap<i32, MonotonicTime>,
     dropped: BTreeMap<i32, MonotonicTime>,
+    /// For each partition with a leader, the size of its ISR and when that size was first seen.
+    sizes: BTreeMap<i32, (u32, MonotonicTime)>,
+    smallest_isr: Option<SmallestIsr>,
 }
 
 impl Changes {
@@ -73,7 +76,22 @@ impl Changes {
                 partition.isr_nodes.iter().filter(|id| **id != partition.leader_id).map(|id| id.0),
             );
         }
+        self.observe_size(&partition, now);
         self.known.insert(partition.partition_index, partition);
+    }
+
+    fn observe_size(&mut self, partition: &MetadataResponsePartition, now: MonotonicTime) {
+        if partition.leader_id.0 < 0 {
+            self.sizes.remove(&partition.partition_index);
+            return;
+        }
+        let replicas = partition.isr_nodes.len() as u32;
+        let size = self.sizes.entry(partition.partition_index).or_insert((replicas, now));
+        if size.0 != replicas {
+            *size = (replicas, now);
+        }
+        let seen = SmallestIsr { replicas, longest_ms: now.since(size.1).as_millis() as u64 };
+        self.smallest_isr = Some(self.smallest_isr.map_or(seen, |known| known.worse(seen)));
     }
 }
 
@@ -127,7 +145,8 @@ impl ClientWatch {
         let producer = &load.producer;
         let probed = self.probes.map(|probes| probes.finish(measured)).unwrap_or_default();
         drop(self.threads);
-        let Changes { led, deposed, dropped, .. } = self.changes.try_recv().unwrap_or_default();
+        let Changes { led, deposed, dropped, smallest_isr, .. } =
+            self.changes.try_recv().unwrap_or_default();
         let event = |(broker, at): (i32, MonotonicTime)| BrokerEvent {
             broker,
             second: at.max(measured.start).since(measured.start).as_secs(),
@@ -173,6 +192,7 @@ impl ClientWatch {
             leaders: leaders.collect(),
             leader_changes: deposed.into_iter().map(event).collect(),
             isr_shrinks: dropped.into_iter().map(event).collect(),
+            smallest_isr,
             throttled_responses: producer.throttle.responses,
             longest_throttle_ms: producer.throttle.longest_ms,
             transit_bytes: (!samples.is_empty())
@@ -205,5 +225,19 @@ mod tests {
         }
         let only_the_first = BTreeMap::from([(1, MonotonicTime(3))]);
         assert_eq!([&changes.deposed, &changes.dropped], [&only_the_first; 2]);
+    }
+
+    #[test]
+    fn the_smallest_isr_is_timed_without_its_breaks_and_only_under_a_leader() {
+        let mut changes = Changes::default();
+        let states: [(i32, i32); 9] =
+            [(1, 3), (1, 1), (1, 1), (1, 2), (1, 1), (1, 1), (1, 1), (-1, 0), (1, 1)];
+        for (second, (leader, replicas)) in (0..).zip(states) {
+            let partition = MetadataResponsePartition::default()
+                .with_leader_id(leader.into())
+                .with_isr_nodes((1..=replicas).map(Into::into).collect());
+            changes.observe(partition, MonotonicTime(second * 1_000_000_000));
+        }
+        assert_eq!(changes.smallest_isr, Some(SmallestIsr { replicas: 1, longest_ms: 2_000 }));
     }
 }

@@ -51,6 +51,10 @@ impl ExpectedDuration {
         expected
     }
 
+    pub(crate) fn time(&self) -> Duration {
+        self.time
+    }
+
     /// Formats the time in seconds, minutes or hours, without the words such as "about" that
     /// `Display` adds.
     pub(crate) fn rounded(&self) -> String {

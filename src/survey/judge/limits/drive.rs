@@ -4,6 +4,7 @@
 use super::tests::{SMALL_WRITES, behind, full, late, lost, stalled};
 use super::{Fact, Grade, Limit, MEASURED, NEIGHBOUR, Recurs, UNKNOWN, cpus, fact, replication};
 use crate::analysis::results::stalls::Cause;
+use crate::harness::machine::other_work;
 use crate::survey::judge::queues::Remainder;
 use crate::survey::judge::shortfall::{Place, Shortfall};
 use crate::survey::judge::wait::Wait;
@@ -24,8 +25,12 @@ pub(super) const ROWS: &[Limit] = &[
     IO_LIMIT_AS_DRIVE,
     IOPS_AS_BANDWIDTH,
     OTHER_WRITER,
+    OTHER_WORK,
     NEIGHBOURS,
 ];
+/// The names of the limits whose remedy is a faster disk.
+pub(super) const SPEED_LIMITS: [&str; 5] =
+    [BANDWIDTH.name, IOPS.name, IDLE_SYNCS.name, Cause::Device.name(), Cause::SegmentWait.name()];
 
 pub(in crate::survey) const FOR_IGNORED_SYNCS: &str =
     "use a directory whose syncs reach the drive; in a container, mount a volume";
@@ -307,6 +312,28 @@ const OTHER_WRITER: Limit = Limit {
     ..NEIGHBOUR
 };
 
+const OTHER_WORK: Limit = Limit {
+    shown_by: fact(
+        "the drive seemed slow, and had enough other work before the load to explain that",
+        has_other_work,
+    ),
+    ruled_out_by: &[AT_IO_LIMIT],
+    explains: Some(|_, row| {
+        (row.place == Place::Drive && row.name != IO_LIMIT.name) || row.name == UNKNOWN.name
+    }),
+    sentence: |_| "other processes or the kernel. They were already using the drive".into(),
+    remedy: |_| other_work::ADVICE.into(),
+    excuse: |_| Some("the load failed while the drive was busy with other work".into()),
+    #[cfg(test)]
+    example: || {
+        full(|seen| {
+            let work = other_work::OtherWork { read_bytes_per_s: 60e6, ..Default::default() };
+            seen.other_work = Some(work);
+        })
+    },
+    ..OTHER_WRITER
+};
+
 const NEIGHBOURS: Limit = Limit {
     shown_by: fact("the drive seemed slow while other processes wrote or read heavily", |run| {
         has_writer(run) || has_reader(run)
@@ -374,6 +401,24 @@ fn have_writes_queued(run: &Shortfall<'_>) -> bool {
     run.is_behind() && replication::waits_for_syncs(run) && is_slow
 }
 
+/// Returns whether the work that the disk did before the load is heavy enough to be the cause.
+fn has_other_work(run: &Shortfall<'_>) -> bool {
+    let seen = run.seen;
+    let Some(work) = &seen.other_work else { return false };
+    let Some(left) = seen.usage.drive_bytes_per_s_max else { return true };
+    // Other work must take 1 % of a disk to move a p99, and half of it to make every record late.
+    // On a full disk, the load must also fit without that work.
+    let required = if BYTES_FULL.holds(run) {
+        let needed = run.record.copies() as f64 * seen.stored_bytes_per_s;
+        needed.max(left / DRIVE_FULL)
+    } else if seen.outside.is_always_late {
+        2.0 * left
+    } else {
+        left / (1.0 - LATE_FRACTION_MAX)
+    };
+    work.speed_without(left) > required
+}
+
 fn has_writer(run: &Shortfall<'_>) -> bool {
     let written = run.seen.usage.other_write_bytes_per_s;
     let speed = run.record.lasting_disk_speed().unwrap_or(0.0);
@@ -397,7 +442,8 @@ fn has_reader(run: &Shortfall<'_>) -> bool {
 }
 
 /// Returns the advice for a load that was not run because the disk probes showed too little
-/// bandwidth: to raise the control group's limit if there is one, or else to use a faster disk.
+/// bandwidth: to raise the control group's limit if there is one, to wait for any other work
+/// on the disk, or else to use a faster disk.
 pub(in crate::survey) fn more_bandwidth(record: &Record) -> &'static str {
     if record.drive.is_throttled() { Cause::DiskLimit.advice() } else { faster_drive(record) }
 }
@@ -407,7 +453,9 @@ fn more_bandwidth_for(run: &Shortfall<'_>) -> &'static str {
 }
 
 fn faster_drive(record: &Record) -> &'static str {
-    if record.copies() > 1 {
+    if !record.drive.other_work.is_empty() {
+        other_work::ADVICE
+    } else if record.copies() > 1 {
         "use a faster drive, or a drive for each broker"
     } else {
         "use a faster drive"

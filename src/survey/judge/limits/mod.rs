@@ -20,6 +20,7 @@ pub(in crate::survey) use self::drive::{FOR_IGNORED_SYNCS, more_bandwidth};
 use super::DRIVE_CONGESTED;
 use super::shortfall::{Place, Shortfall};
 use super::wait::Wait;
+use crate::harness::machine::other_work;
 use crate::survey::summary::number;
 
 const TABLE: [&[Limit]; 6] =
@@ -93,7 +94,7 @@ pub(in crate::survey) struct Limit {
     /// Formats the summary's *Limit* line: the name from `in_words`, a full stop, and the evidence.
     pub(super) sentence: Words,
     /// Formats the advice. The text is empty if nothing is known to help.
-    pub(super) remedy: Words,
+    remedy: Words,
     pub(super) symptom: Words,
     /// Formats the reason why the failure may not be the cluster's fault, which makes the verdict
     /// INCONCLUSIVE.
@@ -153,6 +154,15 @@ impl Limit {
         run.waited_at(self.place)
             && self.shown_by.holds(run)
             && !self.ruled_out_by.iter().any(|fact| fact.holds(run))
+    }
+
+    /// Returns the remedy for `run`. A disk that was busy with other work has not shown what it can
+    /// do, so a faster one is not advised.
+    pub(super) fn advice(&self, run: &Shortfall<'_>) -> String {
+        match run.seen.other_work.is_some() && drive::SPEED_LIMITS.contains(&self.name) {
+            true => other_work::ADVICE.to_owned(),
+            false => (self.remedy)(run),
+        }
     }
 
     /// Returns whether this limit means that the load generator could not send the load, for a

@@ -112,6 +112,11 @@ impl LongWork {
         Ok(work)
     }
 
+    /// Returns a workload with the cluster of both runs.
+    pub(super) fn example(&self) -> Option<Workload> {
+        self.workload(Gate::With, OBSERVING_S).ok()
+    }
+
     fn workload(&self, gate: Gate, after_return_s: f64) -> Result<Workload> {
         let mut workload = self.plan.workload(gate, Duration::from_secs_f64(after_return_s))?;
         workload.cluster.more_data_dirs.clone_from(&self.directories);

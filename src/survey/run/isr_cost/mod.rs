@@ -22,7 +22,10 @@ use crate::analysis::report::document::{self, Block};
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::time;
 use crate::harness::deployment::layout;
+use crate::harness::machine::cpu::topology::Topology;
+use crate::harness::machine::other_work::OtherWork;
 use crate::kafka::types::DurabilityMode;
+use crate::survey::disks::{self, LocalDisks};
 use crate::survey::isr_cost::long_outage::plan::LongChoices;
 use crate::survey::isr_cost::long_outage::stored::LongOutage;
 use crate::survey::isr_cost::plan::{Choices, Kind, Plan, SyncTimes};
@@ -63,6 +66,7 @@ pub(crate) fn preview(request: &Request, job: &Job) -> Result<String> {
         paragraphs.extend(division.plan.impossible().into_iter().map(str::to_owned));
     }
     paragraphs.extend(division.long.as_ref().map(LongWork::describe));
+    paragraphs.extend(planned_disks(request, &division));
     paragraphs.extend(division.notes.iter().cloned());
     paragraphs.push(division.announcement(request.budget));
     paragraphs.push(
@@ -70,6 +74,19 @@ pub(crate) fn preview(request: &Request, job: &Job) -> Result<String> {
     );
     let blocks: Vec<Block> = paragraphs.into_iter().map(Block::paragraph).collect();
     Ok(document::text(&blocks, 80))
+}
+
+/// Says which disk each node gets, and warns if a broker would be pinned far from its disk.
+fn planned_disks(request: &Request, division: &Division) -> Vec<String> {
+    let long = division.long.as_ref().and_then(LongWork::example);
+    let short = division.short.iter().flat_map(|short| &short.modes).flat_map(|mode| mode.works());
+    let Some(workload) = long.iter().chain(short.map(|work| &work.workload)).next() else {
+        return Vec::new();
+    };
+    let disks = LocalDisks::of(&request.directories);
+    let distant = disks.numa_warning(workload, &Topology::capture().cores);
+    let warning = distant.map(|warning| format!("Warning: {}.", warning.text));
+    [disks.assignments(workload).join("\n")].into_iter().chain(warning).collect()
 }
 
 /// Plans on the assumption of fast disks, and refuses what cannot run on this machine before
@@ -116,6 +133,7 @@ pub(crate) fn run(
         return Err(SurveyError::NoDirect(mode.name().to_owned(), why.to_owned()));
     }
     let cap_bytes = write_cap(&request.options, machine.devices()?.len())?;
+    let other_work = machine.other_work(request.budget, interrupt);
     let mut probes = Probes::new(machine, cap_bytes);
     let syncs = match job.only {
         Some(Measurement::LongOutage) => SyncTimes::default(),
@@ -127,6 +145,7 @@ pub(crate) fn run(
     modes.flat_map(|mode| mode.works()).try_for_each(|work| machine.check(&work.workload))?;
     division.notes.iter().for_each(|note| say(note));
     say(&format!("{} Ctrl-C ends it early.", division.announcement(request.budget)));
+    other_work.iter().for_each(|work| say(&work.announcement()));
 
     let mut found = Found {
         written_bytes: probes.written_bytes,
@@ -150,7 +169,15 @@ pub(crate) fn run(
         modes,
         long_outage,
         plan: division.plan,
-        warnings: cautions::of(&results),
+        disks: results
+            .first()
+            .map(|result| disks::describe(&result.environment))
+            .unwrap_or_default(),
+        warnings: other_work
+            .iter()
+            .map(OtherWork::describe)
+            .chain(cautions::of(&results))
+            .collect(),
         notes,
         results: Vec::new(),
     };

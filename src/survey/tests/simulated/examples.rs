@@ -262,6 +262,22 @@ fn a_small_cap_on_writes_shortens_the_unbroken_runs() {
 }
 
 #[test]
+fn an_uncertain_maximum_is_marked_with_the_limit_that_shortened_its_runs() {
+    let case = Case::new(World { bytes_per_s: 1.5e9, cpus: 16.0, ..World::default() }, None);
+    for (flags, limit) in [
+        ("--max-write 20GB", Some("--max-write limited")),
+        ("--budget 30s --max-write 5000GB", Some("; --budget limited")),
+        ("--max-write 5000GB", None),
+    ] {
+        let text = unwrapped(&case.with(flags).run().unwrap().printed);
+        assert_eq!(text.contains("maximum, roughly"), limit.is_some(), "{flags}: {text}");
+        assert!(limit.is_none_or(|limit| text.contains(limit)), "{flags}: {text}");
+        let advises_bytes = text.contains("a larger --max-write");
+        assert_eq!(advises_bytes, flags == "--max-write 20GB", "{flags}: {text}");
+    }
+}
+
+#[test]
 fn probes_that_a_cpu_quota_would_slow_are_left_out() {
     let [free, starved] = [2.0, 0.2].map(|cpus| {
         let case = Case::new(World { cpus, ..World::default() }, None).with("--budget 30s");

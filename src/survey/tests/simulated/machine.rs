@@ -23,7 +23,9 @@ use crate::config::workload::{Preset, Workload};
 use crate::harness::machine::bare::writer::BareLoad;
 use crate::harness::machine::cpu::examples::graviton;
 use crate::harness::machine::cpu::topology::Topology;
+use crate::harness::machine::device::identity::DiskIdentity;
 use crate::harness::machine::host_facts::HostFacts;
+use crate::harness::machine::other_work::OtherWork;
 use crate::harness::machine::probes::sequential::{Sequential, Written};
 use crate::harness::machine::samplers::write_limit::WriteLimits;
 use crate::harness::runner::remote::SharedHosts;
@@ -42,6 +44,7 @@ const KAFKA_WARM_UP_S: f64 = 90.0;
 #[derive(Clone)]
 pub(super) struct Simulated {
     world: World,
+    pub(super) other_work: Vec<OtherWork>,
     pub(super) state: Rc<RefCell<State>>,
 }
 
@@ -80,7 +83,17 @@ impl Simulated {
         let drive =
             DriveState { now_s: began_s, credit_bytes: world.burst_bytes, written_bytes: 0.0 };
         let state = State { drive, began_s, occupied_bytes: 0.0, random, runs: Vec::new() };
-        Simulated { world, state: Rc::new(RefCell::new(state)) }
+        Simulated { world, other_work: Vec::new(), state: Rc::new(RefCell::new(state)) }
+    }
+
+    pub(super) fn disk(&self) -> DiskIdentity {
+        DiskIdentity {
+            device: Some("sim0".to_owned()),
+            model: Some("simulated".to_owned()),
+            capacity_bytes: Some(self.world.free_bytes as u64),
+            mount_point: Some("/data".to_owned()),
+            ..DiskIdentity::default()
+        }
     }
 
     fn occupy(&self, bytes: f64) {
@@ -139,6 +152,10 @@ impl Machine for Simulated {
         Ok(each
             .map(|replicas| Device { replicas: replicas.into(), write_limits, ..Device::default() })
             .collect())
+    }
+
+    fn other_work(&self, _: Duration, _: &AtomicBool) -> Vec<OtherWork> {
+        self.other_work.clone()
     }
 
     fn written_bytes(&self) -> Option<f64> {

@@ -12,18 +12,22 @@ mod machine;
 mod mixing;
 mod model;
 mod observers;
+mod other_work;
 mod running;
 mod scheduler;
 mod shares;
 mod worlds;
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use self::machine::Simulated;
 use self::model::World;
+use crate::harness::machine::other_work::OtherWork;
 use crate::survey::capacity::Goal;
+use crate::survey::disks::LocalDisks;
 use crate::survey::findings::verdict::ModeVerdict;
 use crate::survey::need::Need;
 use crate::survey::run::machine::Machine;
@@ -48,11 +52,15 @@ struct Case {
     is_whole: bool,
     /// The user presses Ctrl-C at the first line of progress that contains these words.
     interrupted_at: Option<&'static str>,
+    /// The work that the survey finds on the idle disk. The world must model its effect.
+    other_work: Vec<OtherWork>,
 }
 
 struct Answer {
     machine: Simulated,
     survey: Survey,
+    /// The lines of progress.
+    said: Vec<String>,
     printed: String,
     /// The verdict on the durability mode that decides the outcome.
     mode: ModeVerdict,
@@ -74,6 +82,7 @@ impl Case {
             settings,
             is_whole: true,
             interrupted_at: None,
+            other_work: Vec::new(),
         }
     }
 
@@ -128,16 +137,21 @@ impl Case {
 
     fn dry_run(&self) -> String {
         let machine = Simulated::new(self.world, self.seed);
-        preview_on(&self.request(), &machine, &machine.facts()[0], machine.free_bytes()).unwrap()
+        let request = self.request();
+        let disks = LocalDisks { directories: &request.directories, disks: vec![machine.disk()] };
+        preview_on(&request, &machine, (&machine.facts()[0], &disks), machine.free_bytes()).unwrap()
     }
 
     /// Runs the survey, and checks the invariants that every survey must keep.
     fn run(&self) -> Result<Answer, SurveyError> {
         let system = self.need.as_ref().map(|need| need.system);
         let request = self.request();
-        let machine = Simulated::new(self.world, self.seed);
+        let mut machine = Simulated::new(self.world, self.seed);
+        machine.other_work.clone_from(&self.other_work);
         let interrupt = AtomicBool::new(false);
+        let said = RefCell::new(Vec::new());
         let outcome = run_on(&machine, &request, &interrupt, &|line| {
+            said.borrow_mut().push(line.to_owned());
             if self.interrupted_at.is_some_and(|words| line.contains(words)) {
                 interrupt.store(true, Ordering::Relaxed);
             }
@@ -157,10 +171,8 @@ impl Case {
         let summary = questions::answer(&survey);
         let printed = terminal_summary::render(&survey, &summary);
         super::one_limit::assert_one_limit(&survey, &summary);
-        assert!(
-            printed.lines().count() < 25 && printed.lines().all(|line| line.len() <= 80),
-            "{printed}"
-        );
+        super::doubts::assert_same_doubts(&survey, &summary);
+        super::assert_fits_screen(&survey, &printed);
         let cap = self.max_write.map_or(250e9 * 3.0 / self.world.copies, |bytes| bytes as f64);
         let written = machine.state.borrow().drive.written_bytes;
         // Without disk counters, a survey cannot see the file system's extra copies, so it may
@@ -170,6 +182,12 @@ impl Case {
         let mode = summary.verdict.and_then(|verdict| {
             verdict.modes.into_iter().find(|mode| verdict.need.is_decided_by(&mode.durability))
         });
-        Ok(Answer { machine, survey, printed, mode: mode.unwrap_or_default() })
+        Ok(Answer {
+            machine,
+            survey,
+            said: said.into_inner(),
+            printed,
+            mode: mode.unwrap_or_default(),
+        })
     }
 }

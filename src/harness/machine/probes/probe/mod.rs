@@ -15,6 +15,7 @@ mod text;
 
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -26,9 +27,11 @@ use super::fio::{self, FioError};
 use super::pattern::{self, Pattern};
 use super::scratch::{Scratch, ScratchError};
 use crate::harness::machine::filesystem::{NotEnoughSpace, require_free_space};
+use crate::harness::machine::other_work::{self, OtherWork};
 use crate::harness::machine::{
     Contamination, DeviceCounters, DirectIo, Environment, HostSample, SyncPath,
 };
+use crate::runtime::measure::warning::Severity;
 
 pub use bandwidth::Bandwidth;
 pub use cell::{FioCell, PacedCell, ProbeCell};
@@ -81,6 +84,7 @@ pub(crate) struct Report {
     probe: Probe,
     /// The latencies of appends in each syncing mode, ordered by write size and mode.
     appends: Vec<ProbeCell>,
+    other_work: Vec<OtherWork>,
 }
 
 /// The results of probing a directory.
@@ -132,15 +136,27 @@ pub enum ProbeError {
 /// Probes `directory` with overwrites, and compares with fio if `with_fio` is set.
 pub fn probe(directory: &Path, with_fio: bool) -> Result<Probe, ProbeError> {
     let settings = Settings { with_fio, ..Settings::default() };
-    Ok(measure(directory, settings, false)?.probe)
+    Ok(measure(directory, settings, None)?.probe)
 }
 
-/// Probes `directory` with appends and overwrites.
-pub(crate) fn report(directory: &Path, settings: Settings) -> Result<Report, ProbeError> {
-    measure(directory, settings, true)
+/// Probes `directory` with appends and overwrites. Any warning of other work on its disk is passed
+/// to `say` before the first write.
+pub(crate) fn report(
+    directory: &Path,
+    settings: Settings,
+    say: &dyn Fn(&str),
+) -> Result<Report, ProbeError> {
+    measure(directory, settings, Some(say))
 }
 
-fn measure(directory: &Path, settings: Settings, with_appends: bool) -> Result<Report, ProbeError> {
+/// Runs the probe. Without `say`, it measures only what a [`Probe`] can hold, which leaves out the
+/// appends and the other work.
+fn measure(
+    directory: &Path,
+    settings: Settings,
+    say: Option<&dyn Fn(&str)>,
+) -> Result<Report, ProbeError> {
+    let with_appends = say.is_some();
     let Settings { with_fio, row_duration, .. } = settings;
     let fio_version = match with_fio {
         true => Some(fio::version().ok_or(FioError::NotInstalled)?),
@@ -149,6 +165,12 @@ fn measure(directory: &Path, settings: Settings, with_appends: bool) -> Result<R
     require_free_space(directory, SPACE_BYTES)?;
     let scratch = Scratch::create(directory)?;
     let environment = Environment::capture(directory);
+    let mut other_work = Vec::new();
+    if let Some(say) = say {
+        let planned = settings.latency_duration_max();
+        other_work = other_work::find(&[directory], planned, &AtomicBool::new(false));
+        other_work.iter().for_each(|work| say(&work.announcement()));
+    }
     let (host, device) = (HostSample::sample(), DeviceCounters::sample(directory));
     let sync_path = environment.sync_path();
     let site = Site { directory, path: scratch.path().join("file"), with_fio, sync_path };
@@ -189,7 +211,7 @@ fn measure(directory: &Path, settings: Settings, with_appends: bool) -> Result<R
         device_counters: sent,
         contamination: HostSample::sample().since(&host),
     };
-    Ok(Report { probe, appends })
+    Ok(Report { probe, appends, other_work })
 }
 
 impl Settings {
@@ -208,16 +230,26 @@ impl Settings {
 }
 
 impl Report {
-    /// Returns the JSON object of the [`Probe`], with the additional key `appends`.
+    /// Returns the JSON object of the [`Probe`], with the additional keys `appends` and
+    /// `other_work`.
     pub(crate) fn to_json(&self) -> Value {
         let mut json = self.probe.to_json();
         json["appends"] = self.appends.iter().map(ProbeCell::to_json).collect();
+        json["other_work"] = json!(self.other_work);
+        if let Some(warnings) = json["warnings"].as_array_mut() {
+            let typed = |message: String| json!({ "code": "other_work", "message": message });
+            warnings.extend(self.other_work_warnings().map(typed));
+        }
         json
     }
 
     /// Returns all findings as text, ending with a newline.
     pub(crate) fn to_text(&self) -> String {
-        text::render(&self.probe, &self.appends)
+        text::render(&self.probe, &self.appends, self.other_work_warnings().collect())
+    }
+
+    fn other_work_warnings(&self) -> impl Iterator<Item = String> {
+        self.other_work.iter().map(|work| work.warning(Severity::Distortion).text)
     }
 }
 
@@ -250,7 +282,7 @@ impl Probe {
 
     /// Returns all results as text, ending with a newline.
     pub fn to_text(&self) -> String {
-        text::render(self, &[])
+        text::render(self, &[], Vec::new())
     }
 }
 

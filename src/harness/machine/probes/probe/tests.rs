@@ -39,7 +39,7 @@ fn a_directory_that_is_not_there_is_named() {
 fn a_chosen_size_is_appended_and_overwritten_and_the_answer_comes_first() {
     let directory = tempfile::tempdir_in("/dev/shm").unwrap();
     let settings = Settings { write_bytes: Some(100_000), ..Settings::default() };
-    let report = report(directory.path(), settings).unwrap();
+    let report = report(directory.path(), settings, &|_| {}).unwrap();
     assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0);
 
     let json = report.to_json();

@@ -4,10 +4,12 @@
 use super::cell::size;
 use super::{Probe, ProbeCell, headline};
 use crate::analysis::report::document::{self, Block, Table, UNLIMITED};
+use crate::harness::machine::device::identity::DiskIdentity;
 use crate::harness::machine::text::shown;
 use crate::harness::machine::{DeviceFacts, Environment};
 
-pub(super) fn render(probe: &Probe, appends: &[ProbeCell]) -> String {
+/// Renders the results. `other_work` has the warnings of other work on the disk, which come first.
+pub(super) fn render(probe: &Probe, appends: &[ProbeCell], other_work: Vec<String>) -> String {
     let tight = |pattern: &str, cells: &[ProbeCell]| {
         let mut table = Table::new(&["mode"])
             .numbers(&["length", "IOPS", "write p50", "p99", "sync p50", "p99", "both p50", "p99"])
@@ -26,7 +28,7 @@ pub(super) fn render(probe: &Probe, appends: &[ProbeCell]) -> String {
     let missing_p99 = headline::missing_p99(appends.iter().chain(&probe.cells));
     let blocks = [
         headline::of(appends, &probe.cells),
-        Block::Warnings(warnings(probe, appends)),
+        Block::Warnings([other_work, warnings(probe, appends)].concat()),
         tight("Appends to a new, preallocated file", appends),
         tight("Overwrites of a zero-filled file", &probe.cells),
         Block::note(missing_p99.unwrap_or_default()),
@@ -57,6 +59,7 @@ fn facts(environment: &Environment) -> Block {
         |bytes: Option<u64>| shown(bytes.map(|bytes| format!("{:.1} GiB", bytes as f64 / 1.074e9)));
     let rows = [
         ("directory", files.directory.display().to_string()),
+        ("disk", DiskIdentity::of(&files.directory).describe()),
         (
             "file system",
             format!(

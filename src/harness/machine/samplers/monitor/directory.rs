@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::Sensors;
+use crate::harness::machine::device::identity::{self, DiskIdentity};
 use crate::harness::machine::filesystem::device_number;
 use crate::harness::machine::probes::pattern::{Pattern, PatternFile};
 use crate::harness::machine::samplers::write_limit::WriteLimits;
@@ -79,6 +80,7 @@ impl Directory {
             "device": text::json(device.as_ref().map(DeviceFacts::to_json)),
             "capacity_bytes": text::json(capacity_bytes),
             "write_through_devices": write_through,
+            identity::KEY: DiskIdentity::of(folder),
         });
         if speed {
             let time = |bytes| text::json(synced_write_ns(folder, bytes).ok().flatten());

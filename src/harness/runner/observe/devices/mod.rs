@@ -13,18 +13,25 @@ use std::sync::{Arc, Mutex, PoisonError};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::analysis::results::observed::evidence::PlacementEvidence;
 use crate::config::workload::Workload;
 use crate::harness::deployment::child::ChildError;
 use crate::harness::deployment::embedded::ClusterError;
 use crate::harness::deployment::layout::{self, Slot};
 use crate::harness::deployment::monitor::Connection;
+use crate::harness::machine::cpu::numa::{self, Seat};
+use crate::harness::machine::cpu::topology::{Core, Topology};
+use crate::harness::machine::device::identity::DiskIdentity;
+use crate::harness::machine::other_work::{self, OtherWork};
 use crate::harness::machine::samplers::monitor::{Directory, Monitor, Request};
 use crate::harness::runner::deploy::deployment::Deployment;
+use crate::harness::runner::deploy::remote;
 use crate::harness::runner::load::Run;
+use crate::harness::runner::plan::duration::ExpectedDuration;
 use crate::harness::runner::plan::subject::RunFolder;
 use crate::harness::runner::run::RunError;
 use crate::runtime::measure::storage_facts;
-use crate::runtime::measure::warning::Warning;
+use crate::runtime::measure::warning::{Severity, Warning};
 
 pub(crate) use precondition::precondition;
 
@@ -39,6 +46,7 @@ const JOURNALS: &str = "journals";
 pub(crate) struct Devices {
     hosts: Vec<Host>,
     folders: Vec<RunFolder>,
+    other_work: Vec<OtherWork>,
 }
 
 #[derive(Clone)]
@@ -47,6 +55,7 @@ struct Host {
     name: Option<String>,
     connection: Arc<Mutex<Connection>>,
     volumes: Vec<Volume>,
+    cores: Vec<Core>,
 }
 
 /// A data directory that at least one node or the journals use.
@@ -69,7 +78,8 @@ impl Volume {
 
 impl Host {
     fn new(name: Option<String>, connection: Connection) -> Host {
-        Host { name, connection: Arc::new(Mutex::new(connection)), volumes: Vec::new() }
+        let connection = Arc::new(Mutex::new(connection));
+        Host { name, connection, volumes: Vec::new(), cores: Vec::new() }
     }
 
     fn call<T: DeserializeOwned>(&self, request: &Request) -> io::Result<T> {
@@ -136,6 +146,7 @@ pub(crate) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
         for (index, machine) in hosts.machines().iter().enumerate() {
             let (remote, connection) = (machine.host(), Connection::Remote(machine.remote.clone()));
             let mut host = Host::new(Some(remote.address.to_string()), connection);
+            host.cores.clone_from(&machine.facts.topology.cores);
             let slots: Vec<&Slot> = slots.iter().filter(|slot| slot.host == index).collect();
             warnings.extend(host.assign(&remote.directories(), &slots));
             devices.hosts.push(host);
@@ -146,6 +157,7 @@ pub(crate) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
             folders.push(devices.make_folder(directory, folder)?);
         }
         let mut host = Host::new(None, Connection::Local(Monitor::new(folders)));
+        host.cores = Topology::capture().cores;
         let directories = launch.data_dirs(workload);
         warnings.extend(
             host.assign(&directories, &layout::slots(cluster, 1).iter().collect::<Vec<_>>()),
@@ -181,7 +193,49 @@ pub(crate) fn attach(run: &mut Run<'_>) -> Result<(), RunError> {
     Ok(())
 }
 
+/// Watches the disks before the run loads them, and warns of other work at once and in the result.
+/// A `Session` does not call this, because its caller watches the disks once for all sessions.
+pub(crate) fn look_for_other_work(run: &mut Run<'_>) {
+    let Deployment::Managed { launch, hosts, .. } = run.deployment else { return };
+    let workload = &run.settings.workload;
+    let planned = ExpectedDuration::of([workload], false).time();
+    let found = match hosts {
+        Some(hosts) => remote::other_work(hosts, planned),
+        None => {
+            let mut directories = launch.data_dirs(workload);
+            directories.extend(workload.cluster.journal_directory.as_deref());
+            other_work::find(&directories, planned, run.stop)
+        }
+    };
+    for work in &found {
+        run.progress.note(&work.announcement());
+        run.measurements.warnings.push(work.warning(Severity::Distortion));
+    }
+    run.measurements.devices.other_work = found;
+}
+
 impl Devices {
+    /// Returns a warning if `placement` has a broker on another NUMA node than its disk.
+    pub(crate) fn numa_warning(&self, placement: &PlacementEvidence) -> Option<Warning> {
+        let disks: Vec<(&Host, &Volume, DiskIdentity)> = self
+            .volumes()
+            .filter_map(|(host, volume)| {
+                Some((host, volume, DiskIdentity::stored(&volume.probe.facts)?))
+            })
+            .collect();
+        let mut seats = Vec::new();
+        for (host, volume, disk) in &disks {
+            for node in volume.nodes.iter().filter(|node| node.starts_with("broker")) {
+                let broker =
+                    host.name.as_ref().map_or(node.clone(), |host| format!("{node}@{host}"));
+                if let Some(cpus) = placement.cpus.get(&broker) {
+                    seats.push(Seat { broker, cpus, cores: &host.cores, disk });
+                }
+            }
+        }
+        numa::warning(&seats)
+    }
+
     fn volumes(&self) -> impl Iterator<Item = (&Host, &Volume)> {
         self.hosts.iter().flat_map(|host| host.volumes.iter().map(move |volume| (host, volume)))
     }
@@ -265,15 +319,22 @@ impl Devices {
         self.hosts.iter().map(of_host).fold(None, Option::or)
     }
 
-    /// Returns `environment` with the facts of each data directory added under `data_directories`.
+    /// Returns `environment` with the facts of each data directory added under `data_directories`,
+    /// and any other work on their disks under `other_work`.
     pub(crate) fn added_to(&self, mut environment: Value) -> Value {
-        let described = |(_, volume): (&Host, &Volume)| {
+        let described = |(host, volume): (&Host, &Volume)| {
             let mut facts = volume.probe.facts.clone();
             facts["path"] = json!(volume.path);
             facts["nodes"] = json!(volume.nodes);
+            if let Some(name) = &host.name {
+                facts["host"] = json!(name);
+            }
             facts
         };
         environment["data_directories"] = self.volumes().map(described).collect();
+        if !self.other_work.is_empty() {
+            environment["other_work"] = json!(self.other_work);
+        }
         environment
     }
 }
