@@ -318,8 +318,14 @@ const OTHER_WORK: Limit = Limit {
         has_other_work,
     ),
     ruled_out_by: &[AT_IO_LIMIT],
-    explains: Some(|_, row| {
-        (row.place == Place::Drive && row.name != IO_LIMIT.name) || row.name == UNKNOWN.name
+    explains: Some(|run, row| match row.place {
+        Place::Drive if row.name == IO_LIMIT.name => false,
+        Place::Drive => {
+            let work = run.seen.other_work.as_ref();
+            work.is_some_and(|work| work.written_bytes_per_s > OTHER_WRITES.limit)
+                || may_reads_explain(run)
+        }
+        _ => row.name == UNKNOWN.name,
     }),
     sentence: |_| "other processes or the kernel. They were already using the drive".into(),
     remedy: |_| other_work::ADVICE.into(),
@@ -340,13 +346,7 @@ const NEIGHBOURS: Limit = Limit {
     }),
     ruled_out_by: &[AT_IO_LIMIT],
     explains: Some(|run, row| match row.place {
-        // A reader adds no dirty pages and no files, so it does not explain the stalls that those
-        // cause.
-        Place::Drive => {
-            has_writer(run)
-                || matches!(run.pause(), None | Some(Cause::Device))
-                || BYTES_FULL.holds(run)
-        }
+        Place::Drive => has_writer(run) || may_reads_explain(run),
         // A follower's appends to the page cache can wait behind another process's dirty pages.
         Place::Replication => row.grade == Grade::Likely && has_writer(run),
         _ => row.name == UNKNOWN.name,
@@ -417,6 +417,12 @@ fn has_other_work(run: &Shortfall<'_>) -> bool {
         left / (1.0 - LATE_FRACTION_MAX)
     };
     work.speed_without(left) > required
+}
+
+/// Returns whether another process's reads could have caused the delay. A reader adds no dirty pages
+/// and no files, so it does not explain the stalls that those cause.
+fn may_reads_explain(run: &Shortfall<'_>) -> bool {
+    matches!(run.pause(), None | Some(Cause::Device)) || BYTES_FULL.holds(run)
 }
 
 fn has_writer(run: &Shortfall<'_>) -> bool {
