@@ -34,7 +34,7 @@ impl LocalDisks<'_> {
             let here = slots.iter().filter(|slot| slot.directory(self.disks.len()) == index);
             let nodes: Vec<&str> = here.map(|slot| slot.name.as_str()).collect();
             let nodes = if nodes.is_empty() { "no node".to_owned() } else { nodes.join(", ") };
-            format!("{} gets {nodes}: {}.", directory.display(), disk.describe())
+            format!("{} holds the data of {nodes}: {}.", directory.display(), disk.describe())
         };
         self.directories.iter().zip(&self.disks).enumerate().map(sentence).collect()
     }
@@ -120,8 +120,9 @@ mod tests {
         assert_eq!(
             local.assignments(&workload(true)),
             [
-                "/a/data gets broker-1, broker-3, controller: a (unknown model) is mounted at /a.",
-                "/b/data gets broker-2: b (unknown model) is mounted at /b.",
+                "/a/data holds the data of broker-1, broker-3, controller: a (unknown model) is \
+                 mounted at /a.",
+                "/b/data holds the data of broker-2: b (unknown model) is mounted at /b.",
             ]
         );
         let cores = server(16).cores;

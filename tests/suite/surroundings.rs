@@ -95,7 +95,7 @@ fn a_mount_without_barriers_withdraws_the_promise() {
 
 #[test]
 fn a_run_warns_of_a_writer_on_its_disk_but_not_of_writes_that_have_ended() {
-    const WORKLOAD: &str = "name = 'small'\n[cluster]\nsegment_bytes = '1MiB'\n\
+    const WORKLOAD: &str = "name = 'small'\n[cluster]\nsegment_bytes = '2MiB'\n\
         [load]\nwarmup = '0s'\nduration = '200ms'\nrepeats = 1\n\
         [matrix]\nacks = ['all']\ndurability = ['page-cache']\npartitions = [1]\nrate = [100]\n";
     mounted(&["mkfs.ext4", "-q", "-F"], "ext4", "loop,noinit_itable", |point| {
