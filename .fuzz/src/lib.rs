@@ -195,7 +195,7 @@ pub fn objects(bytes: &[u8]) -> Verdict {
 pub fn results(bytes: &[u8]) -> Verdict {
     let result = results::folder::parse(Path::new("result.json"), bytes.to_vec()).map_err(words)?;
     let report = report::terminal::render(&result);
-    let table_title = report.lines().find(|line| line.contains(" cells x "));
+    let table_title = report.lines().find(|line| line.contains(" of settings), "));
     Ok(table_title.unwrap_or_default().to_owned())
 }
 

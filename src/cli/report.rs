@@ -217,11 +217,19 @@ fn bars_of(result: &RunResult) -> Vec<Bar> {
     bars.map(named).collect()
 }
 
-/// Returns the terminal report of `result`: its tables and, where they apply, the comparison of
-/// ackmark with Kafka and the bounds on the latency that the min-ISR gate adds while every ISR is
-/// full.
+/// Returns the whole terminal report of `result`.
 pub fn on_terminal(result: &RunResult) -> String {
-    let mut text = terminal::render(result);
+    with_comparisons(terminal::render(result), result)
+}
+
+/// Returns the short terminal report that ends a run.
+pub(super) fn brief(result: &RunResult) -> String {
+    with_comparisons(terminal::brief(result), result)
+}
+
+/// Appends to `text`, where they apply to `result`, the comparison of ackmark with Kafka and the
+/// bounds on the latency that the min-ISR gate adds while every ISR is full.
+fn with_comparisons(mut text: String, result: &RunResult) -> String {
     for part in [systems::text(result, SEED), within::text(result, SEED)] {
         if !part.is_empty() {
             text = format!("{text}\n{part}");

@@ -1,6 +1,5 @@
 //! `ackmark run`: starts a cluster, measures a workload on it, and stores and prints the result.
 
-use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::time::SystemTime;
@@ -238,14 +237,11 @@ pub fn finish(out: &Path, folder_name: &str, result: &RunResult) -> Result<Exit,
     let folder = store(out, folder_name, result)?;
     // A printing error is returned only later, so that the result's location is reported in any
     // case.
-    let printed = super::print(&match io::stdout().is_terminal() {
-        true => format!(
-            "{}\nThe whole report: ackmark report {}\n",
-            terminal::brief(result),
-            quoted(&folder)
-        ),
-        false => super::report::on_terminal(result),
-    });
+    let printed = super::print(&format!(
+        "{}\nFor the whole report, with the causes of the latency, run: ackmark report {}\n",
+        super::report::brief(result),
+        quoted(&folder)
+    ));
     write_page(&folder, result);
     // Scripts read the result's folder from the last line on standard error.
     super::say(&format!("stored in {}", folder.display()));

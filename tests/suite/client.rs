@@ -34,6 +34,13 @@ pub fn ackmark(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_ackmark")).args(arguments).output().unwrap()
 }
 
+/// What `ackmark report` prints of the result in `folder`.
+pub fn report(folder: &std::path::Path) -> String {
+    let output = ackmark(&["report", folder.to_str().unwrap()]);
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
 /// Runs an operator's command against a broker; it must succeed. Gives its standard output.
 pub fn command(bootstrap: SocketAddr, arguments: &[&str]) -> String {
     let bootstrap = bootstrap.to_string();

@@ -230,10 +230,11 @@ fn a_run_on_three_hosts_loses_nothing_and_says_how_sure_it_is() {
     let fault =
         "[[fault]]\nkind = \"pause\"\ntarget = \"follower\"\nat = \"300ms\"\nfor = \"200ms\"\n";
     let output = run(&mut lab.driving(&workload("2s", fault)));
-    let [said, report] =
+    let [said, brief] =
         [output.stderr, output.stdout].map(|text| String::from_utf8_lossy(&text).into_owned());
-    assert_eq!(output.status.code(), Some(0), "{said}\n{report}");
+    assert_eq!(output.status.code(), Some(0), "{said}\n{brief}");
     let result = folder::load(&lab.stored("t")).unwrap();
+    let report = crate::client::report(&lab.stored("t"));
     let [cell] = &result.cells[..] else { panic!("one cell") };
 
     let check = cell.repeats[0].check.as_ref().expect("it was audited");

@@ -32,7 +32,9 @@ fn followers_read_objects_of_a_service_and_none_is_left_there() {
     let is_of_run = |key: &String| key.split('/').any(|part| part.starts_with("ackmark-run-"));
     assert!(!stored.is_empty() && stored.iter().all(is_of_run), "{stored:?}");
     assert_eq!(service.keys(), [""; 0]);
-    for told in [&serde_json::to_string(&result).unwrap(), &ended.output, &ended.errors] {
+    for told in
+        [&serde_json::to_string(&result).unwrap(), &ended.output, &ended.report(), &ended.errors]
+    {
         assert!(!told.contains(SECRET) && !told.contains(KEY_ID));
     }
 }

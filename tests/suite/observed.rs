@@ -15,8 +15,9 @@ use crate::s3_service::{KEY_ID, READ_ONLY_BUCKET, SECRET, Service};
 
 const RUN: [&str; 2] = ["run", "--no-floors"];
 
-/// Exit status, the report with its lines joined, and the only cell.
-fn measure(command: &[&str], cluster: &str, matrix: &str) -> (Option<i32>, String, Cell) {
+/// Exit status, what the command printed and the whole report with their lines joined, and the only
+/// cell.
+fn measure(command: &[&str], cluster: &str, matrix: &str) -> (Option<i32>, [String; 2], Cell) {
     let directory = tempfile::tempdir().unwrap();
     let workload = format!(
         "name = \"t\"\n[cluster]\nsegment_bytes = \"2MiB\"\n{cluster}\n[load]\nwarmup = \"100ms\"\n\
@@ -32,14 +33,14 @@ fn measure(command: &[&str], cluster: &str, matrix: &str) -> (Option<i32>, Strin
         .unwrap();
     let stored = fs::read_dir(directory.path().join("results/t")).into_iter().flatten().next();
     let stored = stored.unwrap_or_else(|| panic!("{output:?}")).unwrap().path();
-    let report = String::from_utf8_lossy(&output.stdout);
-    let report = report.split_whitespace().collect::<Vec<_>>().join(" ");
-    (output.status.code(), report, folder::load(&stored).unwrap().cells.remove(0))
+    let texts = [String::from_utf8_lossy(&output.stdout).into(), crate::client::report(&stored)];
+    let texts = texts.map(|text| text.split_whitespace().collect::<Vec<_>>().join(" "));
+    (output.status.code(), texts, folder::load(&stored).unwrap().cells.remove(0))
 }
 
 #[test]
 fn a_run_confirms_its_factors_and_records_its_sockets_and_cpus() {
-    let (status, report, cell) = measure(&RUN, "pin = true", "connections = [12]");
+    let (status, [_, report], cell) = measure(&RUN, "pin = true", "connections = [12]");
     assert_eq!(status, Some(0), "{report}");
     let factors = "acks durability system engine fetch_pipeline serve_followers commit_route \
                    commit_pipeline_depth replication shards idle hwm_gate isr_wait isr_expand \
@@ -63,7 +64,7 @@ fn a_run_confirms_its_factors_and_records_its_sockets_and_cpus() {
 fn a_bucket_that_refuses_writes_makes_the_run_invalid_and_has_no_price() {
     let url = Service::start().url(READ_ONLY_BUCKET);
     let cluster = format!("zones = \"a,b,c\"\nreplication = \"remote-wal\"\nbuckets = \"{url}\"");
-    let (status, report, _) = measure(&RUN, &cluster, "");
+    let (status, [brief, report], _) = measure(&RUN, &cluster, "");
     assert_eq!(status, Some(3), "{report}");
     for words in [
         "100.0 % of replicated bytes fell back",
@@ -72,7 +73,7 @@ fn a_bucket_that_refuses_writes_makes_the_run_invalid_and_has_no_price() {
         "AccessDenied",
         "clean-up failed",
     ] {
-        assert!(report.contains(words), "{words}: {report}");
+        assert!(brief.contains(words), "{words}: {brief}");
     }
     assert!(!report.contains('$'), "{report}");
 }
@@ -81,7 +82,7 @@ fn a_bucket_that_refuses_writes_makes_the_run_invalid_and_has_no_price() {
 fn driven_brokers_that_run_otherwise_than_the_workload_says_mark_the_row() {
     let cluster = Cluster::start(Shape::plain(DurabilityMode::PageCache));
     let command = ["drive", "--bootstrap", &cluster.address(1).to_string()];
-    let (_, report, cell) = measure(&command, "", "durability = [\"fsync\"]");
+    let (_, [report, _], cell) = measure(&command, "", "durability = [\"fsync\"]");
     assert_eq!(cell.factors.system, "ackmark");
     assert!(report.contains("fsync ! ?"), "{report}");
     assert!(report.contains("durability: asked for fsync, observed page-cache"), "{report}");

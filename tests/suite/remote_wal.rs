@@ -437,7 +437,8 @@ fn a_workload_sets_both_ways_side_by_side() {
         ["object_open", "put", "get"].iter().all(|part| floor.parts_ns.contains_key(*part))
     };
     assert!(!waits_for_objects(0) && waits_for_objects(1));
-    assert!(ended.output.contains("requests to the object store"), "{}", ended.output);
-    let words = ended.output.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert_eq!(words.matches("from the measured traffic").count(), 2, "{}", ended.output);
+    let report = ended.report();
+    assert!(report.contains("requests to the object store"), "{report}");
+    let words = report.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert_eq!(words.matches("from the measured traffic").count(), 2, "{report}");
 }

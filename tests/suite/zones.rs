@@ -64,7 +64,8 @@ fn a_result_says_what_crossed_zones() {
         // Whoever leads, the two followers are elsewhere; the controller is in the first zone.
         assert!(crossed(&result, index, Purpose::Controller) > 0, "{:?}", cell.traffic);
     }
-    assert!(ended.output.contains("bytes that crossed zones"), "{}", ended.output);
+    let report = ended.report();
+    assert!(report.contains("bytes that crossed zones"), "{report}");
 }
 
 /// Only lower bounds hold beside other load. Timers may be set 0.1 ms early in each direction.

@@ -6,8 +6,26 @@ use super::topics::{self, conclusion, overview, warnings};
 use super::{origin, outages};
 use crate::analysis::results::schema::RunResult;
 
-const COLUMNS: &str = "ack: until the response; commit: until the ISR has the record; x: p50 relative to \
-     page-cache, or to the hardware floor";
+/// The meanings of the columns of the table of cells.
+const COLUMNS: [(&str, &str); 5] = [
+    (
+        "ack",
+        "the time from when a record was due to be sent until the producer had its acknowledgement",
+    ),
+    (
+        "commit",
+        "the time from when a record was due until all in-sync replicas had it, so that it could be consumed",
+    ),
+    ("got/asked", "the rate that was achieved, and the rate that the workload asked for"),
+    (
+        "x page-cache",
+        "the ack p50, divided by that of the same settings with the durability page-cache (no syncs)",
+    ),
+    (
+        "x floor",
+        "the ack p50 from the actual send, divided by the time that disk and network need without a broker",
+    ),
+];
 
 /// Renders one table of the outages of all `results`, followed by caveats about its values. The
 /// text is empty if there were no outages.
@@ -41,13 +59,14 @@ pub fn render(result: &RunResult) -> String {
     around_table(result, topics, warnings::of(result))
 }
 
-/// Renders a short report that has only the conclusion, the main table, the injected events and the
-/// warnings about the values. On a terminal, the whole report would scroll the conclusion out of
-/// view.
+/// Renders the short report that ends a run: the conclusion, the table of cells, the tables of the
+/// events, the audit and all warnings.
 pub(crate) fn brief(result: &RunResult) -> String {
     let mut topics = vec![outages::section(&[result])];
-    topics.extend(topics::of_events(result));
-    around_table(result, topics, warnings::of_measurements(result))
+    topics.extend(topics::findings(result));
+    let mut warnings = warnings::of(result);
+    warnings.extend(warnings::bursts(result));
+    around_table(result, topics, warnings)
 }
 
 /// Lays out a conclusion and the blank line below it. The text is empty if the `blocks` are.
@@ -60,13 +79,15 @@ fn around_table(result: &RunResult, topics: Vec<Block>, warnings: Vec<String>) -
     let conclusion = titled_conclusion(&result.workload.name, conclusion::of(result));
     let heading = Block::group(vec![
         Block::paragraph(format!("{}: {}", result.workload.name, overview::shape(result))),
+        Block::note(overview::setup(result)),
         Block::note(origin::host(result)),
         overview::status(result),
     ]);
     // Each cell stays on one line, however many factors vary.
     let top = document::text(&[heading, overview::table(result, None)], UNLIMITED);
-    let mut rest = vec![overview::legend(result)];
+    let columns = COLUMNS.map(|(column, meaning)| (format!("{column}:"), meaning.to_owned()));
+    let mut rest = vec![Block::Labelled(columns.into()), overview::legend(result)];
     rest.extend(topics);
     rest.push(Block::section("warnings", vec![Block::Warnings(warnings)]));
-    format!("{conclusion}{top}{COLUMNS}\n\n{}", document::text(&rest, WIDTH))
+    format!("{conclusion}{top}\n{}", document::text(&rest, WIDTH))
 }

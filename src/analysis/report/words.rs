@@ -1,4 +1,4 @@
-//! Capitalises and pluralises words for the reports.
+//! Capitalises, pluralises and lists words for the reports.
 
 /// Returns `text` with its first letter in upper case.
 pub(crate) fn capitalised(text: &str) -> String {
@@ -9,4 +9,14 @@ pub(crate) fn capitalised(text: &str) -> String {
 /// Returns `count` with `noun` in the singular or the plural, such as `3 runs`.
 pub(crate) fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+/// Joins `items` as `a`, `a and b` or `a, b and c`.
+pub(crate) fn listed(items: &[impl AsRef<str>]) -> String {
+    let items: Vec<&str> = items.iter().map(AsRef::as_ref).collect();
+    match &items[..] {
+        [] => String::new(),
+        [only] => (*only).to_owned(),
+        [first @ .., last] => format!("{} and {last}", first.join(", ")),
+    }
 }

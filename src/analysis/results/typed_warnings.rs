@@ -6,32 +6,15 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::schema::RunResult;
-use crate::runtime::measure::warning::{Severity, Warning};
+use crate::runtime::measure::warning::Warning;
 
 const KEY: &str = "typed_warnings";
-
-/// Releases up to 2afb42f6 stored no severities. These phrases identify those of their warnings that
-/// would now have [`Severity::Setup`].
-const STORED_SETUP_PHRASES: [&str; 4] = [
-    "has a volatile write cache",
-    "is a virtual disk",
-    "is not an NVMe device",
-    "are injected in the broker",
-];
 
 impl RunResult {
     /// Returns the run's warnings with their severities. The list is empty for a result of a
     /// release that stored no severities.
     pub(crate) fn typed_warnings(&self) -> Vec<Warning> {
         Vec::deserialize(&self.environment[KEY]).unwrap_or_default()
-    }
-
-    /// Returns whether the warning with this `text` only describes the setup.
-    pub(crate) fn is_setup_warning(&self, text: &str) -> bool {
-        match self.typed_warnings().iter().find(|warning| warning.text == text) {
-            Some(warning) => warning.severity == Severity::Setup,
-            None => STORED_SETUP_PHRASES.iter().any(|phrase| text.contains(phrase)),
-        }
     }
 
     /// Adds those of `warnings` that the result does not have yet.
@@ -59,23 +42,5 @@ impl RunResult {
             environment.remove(KEY);
         }
         typed
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_phrase_marks_a_setup_warning_only_if_no_severity_is_stored() {
-        let stored = include_str!("../../../fixtures/results/v2/paced.json");
-        let mut result: RunResult = serde_json::from_str(stored).unwrap();
-        let (rotating, lost) = ("sdb rotates", "sdc is a virtual disk that lost a write");
-        assert!(!result.is_setup_warning(rotating) && result.is_setup_warning(lost));
-        result.add_warnings([
-            Warning::new(Severity::Setup, rotating),
-            Warning::new(Severity::Caveat, lost),
-        ]);
-        assert!(result.is_setup_warning(rotating) && !result.is_setup_warning(lost));
     }
 }

@@ -47,6 +47,13 @@ pub(super) fn warnings(cell: &schema::Cell) -> Vec<String> {
     warnings
 }
 
+impl schema::Cell {
+    /// Returns whether the cell has the warning that it did not sustain its target rate.
+    pub(crate) fn is_overloaded(&self) -> bool {
+        self.warnings.iter().any(|warning| warning == OVERLOADED)
+    }
+}
+
 impl schema::Counts {
     /// Returns the failed records per second. They lower the achieved rate but build no backlog, so
     /// they are not counted as overload.

@@ -352,7 +352,7 @@ fn floors_before(
     stop: &AtomicBool,
     progress: &Progress,
 ) -> Result<RunFloors, FloorError> {
-    progress.note("measuring the floor of this machine");
+    progress.note("measuring the floor of this machine: disk and network latency without a broker");
     match RunFloors::measure(workload, folder, stop) {
         Err(_) if stop.load(Ordering::Relaxed) => Ok(RunFloors::default()),
         measured => measured,

@@ -116,6 +116,11 @@ impl Ended {
         folder::load(&results[0]).unwrap_or_else(|error| panic!("{error}"))
     }
 
+    /// What `ackmark report` prints of the result.
+    pub fn report(&self) -> String {
+        crate::client::report(&self.results()[0])
+    }
+
     fn assert_data_is_gone(&self) {
         let left = fs::read_dir(self.folder.path().join("data")).expect("it was ours").count();
         assert_eq!(left, 0, "the run's folder is removed");
@@ -175,8 +180,11 @@ fn a_complete_run_is_stored_with_everything_it_measured() {
         assert_eq!(isr.events.len(), 2, "one leadership, one wait for the first commit: {isr:?}");
         assert_eq!(cell.repeats[0].nodes.len(), 5, "controller, three brokers, driver");
     }
-    assert!(ended.output.contains("where the ack p50 went"), "{}", ended.output);
-    assert!(ended.output.starts_with("conclusion of t\n"), "{}", ended.output);
+    let (brief, report) = (&ended.output, ended.report());
+    assert!(report.contains("where the ack p50 went"), "{report}");
+    assert!(!brief.contains("where the ack p50 went"), "a pipe gets the brief report: {brief}");
+    assert!(brief.starts_with("conclusion of t\nThe time until a write is ack"), "{brief}");
+    assert!(brief.lines().last().unwrap().contains("ackmark report out/t/"), "{brief}");
     let mut last_lines = ended.errors.lines().rev();
     assert!(last_lines.next().unwrap().starts_with("stored in "), "{}", ended.errors);
     let page = last_lines.next().and_then(|line| line.strip_prefix("report in "));

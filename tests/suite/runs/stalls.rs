@@ -20,7 +20,8 @@ fn a_paused_broker_is_named_in_the_result_and_the_reports() {
          matrix = { acks = 'all', durability = 'page-cache', rate = '200/s' }");
     let stopped = stalls.iter().find(|stall| stall.cause == "broker_stopped");
     assert_eq!(stopped.and_then(|stall| stall.broker), Some(2), "{stalls:?}");
-    assert!(ended.output.contains("stopped broker: the workload paused it"), "{}", ended.output);
+    let report = ended.report();
+    assert!(report.contains("stopped broker: the workload paused it"), "{report}");
     let page = html::render(&[Source { name: "t", result: &ended.result() }]);
     assert!(page.contains(">A</span>") && page.contains(", stopped broker"), "no flag");
 }

@@ -22,7 +22,8 @@ fn each_cell_reports_the_layout_it_ran_with_and_what_was_written() {
     .after("measuring the floor again", |_| {});
     assert_eq!(ended.status, Some(0), "{}", ended.errors);
     assert_eq!(journals.path().read_dir().expect("it stays").count(), 0);
-    assert!(ended.output.contains("storage of all brokers"), "{}", ended.output);
+    let report = ended.report();
+    assert!(report.contains("storage of all brokers"), "{report}");
     for (cell, layout) in ended.result().cells.iter().zip(["segments", "journal"]) {
         let storage = cell.storage.as_ref().expect("brokers report");
         assert_eq!(storage.log_layout, layout);
@@ -55,7 +56,8 @@ fn the_brokers_of_each_cell_run_with_its_preset() {
     )
     .after("measuring the floor again", |_| {});
     assert_eq!(ended.status, Some(0), "{}", ended.errors);
-    assert!(ended.output.contains("fetch_pipeline=pipelined"), "{}", ended.output);
+    let report = ended.report();
+    assert!(report.contains("fetch_pipeline=pipelined"), "{report}");
     let result = ended.result();
     let reported = result.cells.iter().map(|cell| {
         let pipeline = cell.observation("fetch_pipeline").and_then(|it| it.observed.as_deref());

@@ -80,7 +80,7 @@ pub(crate) fn article(index: usize, source: &Source<'_>) -> String {
     let (result, run) = (source.result, format!("r{index}"));
     let sections = sections(&run, result);
     let mut blocks = vec![
-        Block::paragraph(overview::shape(result)),
+        Block::paragraph(format!("{}; {}", overview::shape(result), overview::setup(result))),
         Block::note(format!("{} · {}", started_at(result), origin::host(result))),
         Block::note(source.name),
         overview::status(result),

@@ -8,6 +8,7 @@ use super::figure::micros;
 use super::groups::{Entry, Group, Slice};
 use super::ladder::{is_synced, p};
 use crate::analysis::report::numbers;
+use crate::analysis::report::words::listed;
 
 /// The maximum number of stages that the sentence on the latency's breakdown names.
 const STAGES_NAMED: usize = 2;
@@ -155,15 +156,6 @@ fn scaling(knees: &[(&str, u64)]) -> Option<String> {
     let clauses: Vec<String> = clauses.iter().map(clause).collect();
     let lead = "Beyond the knee, latency grows faster than throughput. The knee in records/s is";
     (!clauses.is_empty()).then(|| format!("{lead} {}.", clauses.join("; ")))
-}
-
-/// Joins `names` as `a`, `a and b` or `a, b and c`.
-fn listed(names: &[&str]) -> String {
-    match names {
-        [] => String::new(),
-        [only] => (*only).to_owned(),
-        [first @ .., last] => format!("{} and {last}", first.join(", ")),
-    }
 }
 
 /// Returns a warning sentence if cells of `group` are incomplete or had failed records.

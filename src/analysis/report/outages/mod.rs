@@ -61,7 +61,7 @@ struct Row<'a> {
 /// each event. It is empty if there were no outages.
 pub(crate) fn section(results: &[&RunResult]) -> Block {
     let groups: Vec<_> = results.iter().copied().flat_map(groups).collect();
-    let differences = Block::from(differences::table(&groups));
+    let differences = differences::table(&groups);
     let title = if differences.is_empty() { "" } else { TOTALS };
     let mut blocks = vec![differences, table(&groups).titled(title).into()];
     blocks.extend(groups.iter().map(pictures::of));
@@ -284,7 +284,7 @@ fn time(outages: &[&Outage], figure_ns: &dyn Fn(&Outage) -> Option<u64>) -> Entr
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::analysis::report::document::{WIDTH, page, text};
+    use crate::analysis::report::document::{UNLIMITED, WIDTH, page, text};
     use crate::analysis::results::folder;
     use crate::analysis::results::outages::{Causes, HoldUp, ONE_FOLLOWER};
     use crate::analysis::results::rule_costs::tests::Model;
@@ -352,7 +352,7 @@ mod tests {
     #[test]
     fn a_rule_s_largest_cost_names_its_conditions_and_says_why_it_is_undecided() {
         let wait = |events: usize| {
-            let results = [(1.0, "0s"), (21.0, "20ms")].map(|(commit_ms, delay)| {
+            let results = [(1.0, "0s"), (61.0, "60ms")].map(|(commit_ms, delay)| {
                 let mut result = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
                 let mut model = Model::new(200.0, commit_ms, 1);
                 result.cells =
@@ -367,11 +367,33 @@ mod tests {
             rule_sentences(&results.each_ref()).remove(1)
         };
         let (decided, undecided) = (wait(12), wait(3));
-        assert!(decided.starts_with("The controller wait adds up to 2"), "{decided}");
+        assert!(decided.starts_with("The controller wait adds up to 6"), "{decided}");
         assert!(undecided.contains("undecided, with 3 of the 10 events"), "{undecided}");
         for sentence in [decided, undecided] {
-            assert!(sentence.ends_with(" (commit delay 20ms)."), "{sentence}");
+            assert!(sentence.ends_with(" (commit delay 60ms)."), "{sentence}");
         }
+    }
+
+    #[test]
+    fn a_difference_without_an_interval_is_shown_only_from_a_tenth_of_the_outage() {
+        let report = |fraction: f64, events: usize| {
+            let mut result = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
+            let mut model = Model::new(200.0, fraction * 200.0, 1);
+            result.cells = [Variant::Kip966, Variant::NoWait]
+                .map(|variant| model.outage_cell(variant, "1", events))
+                .into();
+            let words = text(&[section(&[&result])], UNLIMITED);
+            let rows = words.lines().filter(|line| line.starts_with("controller wait"));
+            (rows.collect::<String>(), words.clone(), rule_sentences(&[&result]).remove(0))
+        };
+        let (rows, words, sentence) = report(0.09, 3);
+        assert!(rows.is_empty() && words.contains("left out where it has no"), "{words}");
+        assert!(sentence.ends_with("is under a tenth of the outage."), "{sentence}");
+        let (rows, words, sentence) = report(0.11, 3);
+        assert!(rows.contains("(no interval)") && words.contains("left out where"), "{words}");
+        assert!(sentence.contains("Its largest estimate is"), "{sentence}");
+        let (rows, words, _) = report(0.01, 12);
+        assert!(!rows.is_empty() && !words.contains("left out where"), "{words}");
     }
 
     #[test]

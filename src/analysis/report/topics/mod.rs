@@ -54,14 +54,17 @@ pub(super) fn details(result: &RunResult) -> Vec<Block> {
     ]
 }
 
-/// Returns the report sections that hold the main findings of a run with faults or a consumer
-/// group: rebalances, failovers and the audit of the records. They are a subset of [`details`].
-pub(super) fn of_events(result: &RunResult) -> Vec<Block> {
-    let mut topics = vec![rebalance::section(result)];
-    if !result.workload.fault.is_empty() {
-        topics.extend([notes::failovers(result), audit::section(result)]);
-    }
-    topics
+/// Returns those of the [`details`] that `ackmark run` prints: the tables of a sweep and of the
+/// events that occurred, and the audit. A plain run has none of them.
+pub(super) fn findings(result: &RunResult) -> Vec<Block> {
+    vec![
+        sweeps::section(result),
+        rebalance::section(result),
+        readers::section(result),
+        notes::failovers(result),
+        audit::section(result),
+        isr::changes(result),
+    ]
 }
 
 /// Returns a section of labelled paragraphs followed by `note`. It is empty if there are no

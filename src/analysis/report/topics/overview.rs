@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::{Varying, listing, merged};
 use crate::analysis::report::document::{Block, Entry};
+use crate::analysis::report::words::listed;
 use crate::analysis::report::{entries, numbers};
 use crate::analysis::results::schema::{Cell, RunResult, Status};
 use crate::kafka::types::cold::ColdCollect;
@@ -23,16 +24,39 @@ const COLUMNS: [&str; 9] = [
     "x\nfloor",
 ];
 
-/// Describes the workload in one line.
+/// The stored `duration` of a load that runs until it reaches a steady state.
+pub(super) const UNTIL_STEADY: &str = "steady";
+
+/// Says how many cells were measured, how often and for how long.
 pub(crate) fn shape(result: &RunResult) -> String {
-    let workload = &result.workload;
-    let setting = |table: &BTreeMap<String, Value>, key: &str| {
-        table.get(key).map_or("unknown".to_owned(), shown)
+    let load = &result.workload.load;
+    let own = result.cells.iter().filter_map(|cell| cell.observation("load.duration"));
+    let mut durations = vec![setting(load, "duration")];
+    durations.extend(own.map(|duration| duration.asked.clone()));
+    durations.dedup();
+    let length = match durations.join(" or ") {
+        duration if duration == UNTIL_STEADY => "until a steady state".to_owned(),
+        duration => format!("for {duration}"),
     };
+    let repeats = match setting(load, "repeats") {
+        count if count == "1" => "once".to_owned(),
+        count => format!("{count} times"),
+    };
+    match result.cells.len() {
+        1 => format!("1 cell (combination of settings), measured {repeats} {length}"),
+        all => format!("{all} cells (combinations of settings), each measured {repeats} {length}"),
+    }
+}
+
+/// Describes the topic's replication, the kind of load and the brokers in one line.
+pub(crate) fn setup(result: &RunResult) -> String {
+    let workload = &result.workload;
     let load = match result.cells.first().map(|cell| cell.factors.load_mode.as_str()) {
         Some("closed") => "closed loop".to_owned(),
         Some("max") => "maximum throughput".to_owned(),
-        _ => format!("open loop, {} arrivals", setting(&workload.load, "arrival")),
+        _ => {
+            format!("records sent on a {} schedule (open loop)", setting(&workload.load, "arrival"))
+        }
     };
     let engines: BTreeSet<&str> =
         result.cells.iter().map(|cell| cell.factors.engine.as_str()).cold_collect();
@@ -41,20 +65,17 @@ pub(crate) fn shape(result: &RunResult) -> String {
         Some(system) if result.cells.iter().all(|cell| cell.factors.system != "ackmark") => {
             format!("system {system}")
         }
-        _ => format!("engine {}", engines.join(if engines.len() > 2 { ", " } else { " and " })),
+        _ => format!("I/O engine {}", listed(&engines)),
     };
-    let own = result.cells.iter().filter_map(|cell| cell.observation("load.duration"));
-    let mut durations = vec![setting(&workload.load, "duration")];
-    durations.extend(own.map(|duration| duration.asked.clone()));
-    durations.dedup();
     format!(
-        "{} cells x {} repeats of {}, RF {}, min ISR {}, {load}, {subject}",
-        result.cells.len(),
-        setting(&workload.load, "repeats"),
-        durations.join(" or "),
+        "replication factor {}, min ISR {}, {load}, {subject}",
         setting(&workload.cluster, "replication_factor"),
         setting(&workload.cluster, "min_isr"),
     )
+}
+
+fn setting(table: &BTreeMap<String, Value>, key: &str) -> String {
+    table.get(key).map_or("unknown".to_owned(), shown)
 }
 
 /// Returns a headline that says why a run is partial. It is empty for a complete run.
@@ -150,7 +171,7 @@ fn sample_legend(result: &RunResult) -> String {
     if parts.is_empty() {
         return String::new();
     }
-    format!("n/a: {}; the smallest sample has {fewest}", parts.join(", "))
+    format!("n/a: too few samples ({}; the smallest sample has {fewest})", parts.join(", "))
 }
 
 /// Formats the value of a setting or of a fact about the host as text.

@@ -1,7 +1,10 @@
 use super::*;
 use crate::analysis::report::document::{WIDTH, text};
 use crate::analysis::report::entries::statistic;
+use crate::analysis::report::terminal;
 use crate::analysis::results::schema::{Check, ErrorCount, Event, Latency};
+use crate::analysis::results::stalls::Pauses;
+use crate::analysis::results::steady::{SteadyState, SteadyWindow};
 
 #[test]
 fn a_percentile_without_samples_enough_says_how_many_it_needs() {
@@ -75,14 +78,51 @@ fn the_floor_legend_explains_only_the_symbols_in_use() {
 }
 
 #[test]
-fn the_brief_report_begins_with_the_conclusion_and_keeps_the_warnings_on_figures() {
+fn the_brief_report_begins_with_the_ack_latency_and_keeps_every_warning() {
     let stored = include_str!("../../../../fixtures/results/v2/paced.json");
     let result: RunResult = serde_json::from_str(stored).unwrap();
-    let brief = crate::analysis::report::terminal::brief(&result);
-    assert!(brief.lines().count() <= 22, "{brief}");
-    let start = "conclusion of paced\n  acks=1    The ack p50 is 2.12 ms with page-cache and ";
-    assert!(brief.starts_with(start) && brief.contains("! oversubscribed"), "{brief}");
-    assert!(!brief.contains("volatile") && !brief.contains("peak memory"), "{brief}");
+    let brief = terminal::brief(&result);
+    assert!(brief.lines().count() <= 40, "{brief}");
+    assert!(brief.starts_with("conclusion of paced\nThe time until a write is ack"), "{brief}");
+    let words = brief.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(!result.warnings.is_empty());
+    assert!(warnings::of(&result).iter().all(|warning| words.contains(warning)), "{brief}");
+    for section in ["where the ack p50 went", "floors\n", "peak memory"] {
+        assert!(terminal::render(&result).contains(section) && !brief.contains(section), "{brief}");
+    }
+}
+
+#[test]
+fn the_brief_report_warns_of_a_burst_and_of_pauses_in_place_of_their_sections() {
+    let brief = |reasons: &[&str], paused_ns: u64| {
+        let mut result = twins(|cell| {
+            let latency = &mut cell.latency.acknowledged;
+            latency.percentiles_ns.insert("p99".to_owned(), 900_000_000);
+            let unpaused_histogram_v2_deflate_base64 =
+                latency.histogram_v2_deflate_base64.clone().unwrap();
+            let pauses =
+                Pauses { watched_ns: 1_000_000, paused_ns, unpaused_histogram_v2_deflate_base64 };
+            let window = SteadyWindow { pauses: Some(pauses), ..SteadyWindow::default() };
+            let reasons = reasons.iter().map(|reason| (*reason).to_owned()).collect();
+            cell.steady_state = Some(SteadyState::new(window, &[], reasons));
+        });
+        result.cells[0].steady_state = None;
+        terminal::brief(&result).split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    let calm = brief(&[], 0);
+    assert!(!calm.contains("steady") && !calm.contains("pause"), "{calm}");
+    let doubtful = brief(&["began before write-back"], 20_000);
+    let unpaused =
+        numbers::latency(twins(|_| {}).cells[0].latency.acknowledged.percentiles_ns["p99"]);
+    for words in [
+        "not shown to reach a steady state",
+        "paused for up to 2.0 % of the time",
+        &format!("raised the ack p99 from {unpaused} to 900 ms"),
+        "p99 without pauses",
+        &format!("900 ms {unpaused}"),
+    ] {
+        assert!(doubtful.contains(words), "{words}: {doubtful}");
+    }
 }
 
 #[test]

@@ -4,6 +4,8 @@
 use std::collections::BTreeMap;
 
 use super::expected_errors;
+use super::overview::UNTIL_STEADY;
+use crate::analysis::report::numbers;
 use crate::analysis::results::schema::{Cell, Repeat, RunResult, Status};
 
 /// The CPU steal in a repeat, in percent, above which the report warns (spec/measurement.md M40).
@@ -12,12 +14,6 @@ const STEAL_PERCENT_NOTED: f64 = 1.0;
 /// The maximum number of cells that a warning names. More cells are only counted.
 const NAMED_MAX: usize = 3;
 
-/// Returns the warnings that may put a measurement in doubt, which are all except those that only
-/// describe the setup.
-pub(crate) fn of_measurements(result: &RunResult) -> Vec<String> {
-    of(result).into_iter().filter(|text| !result.is_setup_warning(text)).collect()
-}
-
 /// Returns all warnings about `result`, beginning with those stored for the whole run.
 pub fn of(result: &RunResult) -> Vec<String> {
     let mut warnings = result.warnings.clone();
@@ -25,6 +21,7 @@ pub fn of(result: &RunResult) -> Vec<String> {
     warnings.extend(of_cells(result));
     warnings.extend(steal(result));
     warnings.extend(throttled(result));
+    warnings.extend(pauses(result));
     warnings.extend(clock(result));
     warnings.extend(overflow(result));
     warnings.extend(repeats(result));
@@ -93,6 +90,40 @@ fn throttled(result: &RunResult) -> Option<String> {
         repeats_of(count),
         throttled_us / 1e3
     ))
+}
+
+/// Returns a warning if the whole machine paused during a cell, and names the worst cell.
+fn pauses(result: &RunResult) -> Option<String> {
+    let costs = result.cells.iter().filter_map(|cell| Some((cell, cell.pause_cost()?)));
+    let (cell, cost) = costs.max_by(|a, b| a.1.time_share.total_cmp(&b.1.time_share))?;
+    let raised = cost.p99_ns.filter(|[all_ns, unpaused_ns]| unpaused_ns < all_ns);
+    let effect = match raised.map(|both| both.map(numbers::latency)) {
+        Some([all, unpaused]) if all != unpaused => {
+            format!("which raised the ack p99 from {unpaused} to {all}")
+        }
+        _ => "which may have raised the highest latencies".to_owned(),
+    };
+    Some(format!(
+        "the whole machine paused for up to {:.1} % of the time ({}), {effect}",
+        100.0 * cost.time_share,
+        cell.name
+    ))
+}
+
+/// Returns a warning about the cells that measured only a burst. It stands in for the section
+/// "burst or steady" where that is left out. A load that was to reach a steady state, and did not,
+/// has a stored warning.
+pub(crate) fn bursts(result: &RunResult) -> Option<String> {
+    let is_burst =
+        |cell: &&Cell| cell.steady_state.as_ref().is_some_and(|state| !state.reasons.is_empty());
+    let cells: Vec<&Cell> = result.cells.iter().filter(is_burst).collect();
+    let is_stored = result.workload.load.get("duration").is_some_and(|value| value == UNTIL_STEADY);
+    (!cells.is_empty() && !is_stored).then(|| {
+        format!(
+            "{}: the load was not shown to reach a steady state, so a longer load may be slower",
+            whose(&cells, result.cells.len())
+        )
+    })
 }
 
 fn repeats_of(count: usize) -> String {

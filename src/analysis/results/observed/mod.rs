@@ -234,7 +234,7 @@ pub(crate) fn apply(
     {
         cell.warnings.retain(|warning| warning != OVERLOADED);
     }
-    let is_overloaded = cell.warnings.iter().any(|warning| warning == OVERLOADED);
+    let is_overloaded = cell.is_overloaded();
     let marked = cell.observed.iter().filter(|seen| seen.is_marked());
     let unsaid = marked.filter(|seen| !(is_overloaded && seen.factor == "rate"));
     cell.warnings.extend(unsaid.map(Observation::warning));

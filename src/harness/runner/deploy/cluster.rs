@@ -65,8 +65,10 @@ impl<'a> Run<'a> {
             Deployment::Managed { launch, folder, .. } => (launch, folder),
         };
         let name = format!("repeat-{repeat}-block-{index}");
-        self.progress
-            .note(&format!("starting {name} ({})", describe(&self.settings.workload, block)));
+        self.progress.note(&format!(
+            "starting a new cluster ({})",
+            describe(&self.settings.workload, block)
+        ));
         let plan = self.plan(launch, folder.join(name), block);
         // Ignore a lack of space here. It is reported later, before a load that needs the space.
         let _ = self.make_room(2 * self.settings.workload.planned_bytes());
@@ -305,8 +307,10 @@ fn describe(workload: &Workload, block: &Block) -> String {
         SystemKind::Ackmark => {
             let engine = workload.engine_of(&block.cells[0]).name();
             match workload.preset_of(&block.cells[0]) {
-                Preset::Default => format!("{}, {engine}", block.durability),
-                preset => format!("{}, {engine}, preset {}", block.durability, preset.name()),
+                Preset::Default => format!("{}, I/O engine {engine}", block.durability),
+                preset => {
+                    format!("{}, I/O engine {engine}, preset {}", block.durability, preset.name())
+                }
             }
         }
         SystemKind::Kafka => "Apache Kafka".to_owned(),

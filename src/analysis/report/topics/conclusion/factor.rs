@@ -56,7 +56,8 @@ fn sides<'a>(cells: &[&'a Cell]) -> Option<Vec<Side<'a>>> {
     candidates.find_map(|factor| labelled(&|own| factor.words(own))).or_else(|| labelled(&rate))
 }
 
-fn rate(factors: &Factors) -> Option<String> {
+/// Words the target rate of a cell with `factors`, or returns `None` if it has none.
+pub(super) fn rate(factors: &Factors) -> Option<String> {
     match (factors.rate_percent, factors.rate_per_s) {
         (Some(percent), _) => Some(format!("{percent} % of the sustained rate")),
         (None, rate) => Some(format!("{} records/s", numbers::count(rate? as f64))),

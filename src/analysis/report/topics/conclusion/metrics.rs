@@ -43,29 +43,27 @@ impl Metric {
     }
 }
 
-/// Returns the metrics that may apply to `result`, the most telling first. Faults show in the tail and
-/// at the consumer, and hardly in the median.
-pub(super) fn of(result: &RunResult) -> Vec<Metric> {
-    let ack_p99 = Metric { unpaused: unpaused_ack_p99, ..acknowledged("p99") };
+/// Returns the p50 and the p99 of the acknowledgement latency.
+pub(super) fn acknowledgement() -> [Metric; 2] {
+    [acknowledged("p50"), Metric { unpaused: unpaused_ack_p99, ..acknowledged("p99") }]
+}
+
+/// Returns the metrics that may follow the acknowledgement latency, the most telling first.
+pub(super) fn others(result: &RunResult) -> Vec<Metric> {
     if result.workload.fault.is_empty() {
-        return vec![rebalance(), throughput(), acknowledged("p50"), ack_p99];
+        return vec![rebalance(), throughput()];
     }
-    let mut metrics: Vec<Metric> =
-        lost_records(result).into_iter().chain(consumer_throughput(result)).collect();
-    metrics.extend([rebalance(), failover(), throughput(), consumed("p99"), ack_p99]);
-    metrics.extend([consumed("p50"), acknowledged("p50")]);
+    let mut metrics: Vec<Metric> = consumer_throughput(result).into_iter().collect();
+    metrics.extend([rebalance(), failover(), throughput()]);
+    // If a fault took a node away, the end-to-end p99 only repeats the length of that fault.
+    if !result.cells.iter().any(has_lost_a_node) {
+        metrics.push(consumed("p99"));
+    }
     metrics
 }
 
-/// Returns how many metrics the conclusion of `result` states for each group of cells that it
-/// compares. `comparisons` is the number of such groups. A run without faults gets few, to leave
-/// room for the main table on a terminal of 24 lines.
-pub(super) fn count_shown(result: &RunResult, comparisons: usize) -> usize {
-    match (result.workload.fault.is_empty(), comparisons) {
-        (true, 0 | 1) => 2,
-        (true, _) => 1,
-        (false, _) => 3,
-    }
+fn has_lost_a_node(cell: &Cell) -> bool {
+    !cell.outages().is_empty() || cell.repeats.iter().any(|repeat| !repeat.failovers.is_empty())
 }
 
 fn repeats<'a>(cell: &'a Cell, only: Option<&'a Repeat>) -> &'a [Repeat] {
@@ -123,7 +121,7 @@ fn rebalance() -> Metric {
 }
 
 /// Returns the metric of lost records, or `None` if no cell lost any.
-fn lost_records(result: &RunResult) -> Option<Metric> {
+pub(super) fn lost_records(result: &RunResult) -> Option<Metric> {
     let subject = "The number of acknowledged records that were lost";
     let metric = Metric::new(subject, numbers::count, |cell, only| {
         let checks = repeats(cell, only).iter().filter_map(|repeat| repeat.check.as_ref());

@@ -1,12 +1,12 @@
 //! The conclusion with which a run's report begins.
 //!
-//! If one `factor` (a setting that the workload varies) tells all cells (combinations of settings)
-//! apart, or all cells with the same `acks`, the conclusion compares that factor's values, and
-//! `metrics` chooses what is compared. If some cells switch off the min-ISR gate or the wait for
-//! the controller, the conclusion first says what that rule adds to an outage. If neither applies,
-//! it gives the range over all cells.
+//! After any loss of records, it gives the acknowledgement's `latency`. If some cells switch off the
+//! min-ISR gate or the wait for the controller, it then says what that rule adds to an outage. The
+//! other `metrics` that apply come last. They are compared by the `factor` (a setting that the
+//! workload varies) that tells the cells apart, or else given as a range over all cells.
 
 mod factor;
+mod latency;
 mod metrics;
 #[cfg(test)]
 mod tests;
@@ -14,12 +14,10 @@ mod tests;
 use self::factor::{Comparison, Side};
 use self::metrics::Metric;
 use crate::analysis::report::document::Block;
+use crate::analysis::report::words::listed;
 use crate::analysis::report::{numbers, outages};
 use crate::analysis::results::schema::{Cell, RunResult, Status};
 
-/// The largest number of values of a factor for which the conclusion compares several metrics. With
-/// more values, it compares only one.
-const SIDES_IN_ALL_METRICS_MAX: usize = 3;
 /// The largest number of values of a factor that the conclusion names. With more, it names only the
 /// first, and those with the lowest and the highest measurement.
 const SIDES_NAMED_MAX: usize = 6;
@@ -29,13 +27,14 @@ const DECIMAL_RATIO_MIN: f64 = 0.1;
 
 /// Returns the parts of the conclusion, the most important first.
 pub(crate) fn of(result: &RunResult) -> Vec<Block> {
-    let mut answers: Vec<Block> =
-        outages::rule_sentences(&[result]).into_iter().map(Block::Paragraph).collect();
-    answers.extend(factor_compared(result));
-    if answers.is_empty() {
-        answers.push(ranges(result));
+    if complete_cells(result).is_empty() {
+        return vec![broken_guarantee(result), Block::paragraph("No cell ran to completion.")];
     }
-    [broken_guarantee(result)].into_iter().chain(answers).chain([limits(result)]).collect()
+    let losses = stated(result, metrics::lost_records(result).as_slice());
+    let mut blocks = vec![broken_guarantee(result), losses, latency::of(result)];
+    blocks.extend(outages::rule_sentences(&[result]).into_iter().map(Block::Paragraph));
+    blocks.extend([stated(result, &metrics::others(result)), limits(result)]);
+    blocks
 }
 
 /// Returns the conclusion of workloads that were run as one set and share a table of events.
@@ -58,16 +57,25 @@ fn is_complete(cell: &Cell) -> bool {
     cell.status == Status::Complete
 }
 
+fn complete_cells(result: &RunResult) -> Vec<&Cell> {
+    result.cells.iter().filter(|cell| is_complete(cell)).collect()
+}
+
+/// Writes a sentence about each of `metrics` that has a value in a complete cell.
+fn stated(result: &RunResult, metrics: &[Metric]) -> Block {
+    factor_compared(result, metrics).unwrap_or_else(|| {
+        let cells = complete_cells(result);
+        Block::Paragraph(sentences(metrics, |metric| range(metric, &cells)))
+    })
+}
+
 /// Compares the cells by the factor that tells them apart. Returns `None` unless one factor has a
 /// different value in every cell, or in every cell with the same `acks`.
-fn factor_compared(result: &RunResult) -> Option<Block> {
-    let comparisons = factor::comparisons(&result.cells);
-    let (metrics, count) = (metrics::of(result), metrics::count_shown(result, comparisons.len()));
+fn factor_compared(result: &RunResult, metrics: &[Metric]) -> Option<Block> {
     let mut paragraphs = Vec::new();
-    for Comparison { condition, mut sides } in comparisons {
+    for Comparison { condition, mut sides } in factor::comparisons(&result.cells) {
         sides.retain(|side| is_complete(side.cell));
-        let count = if sides.len() > SIDES_IN_ALL_METRICS_MAX { 1 } else { count };
-        let text = sentences(&metrics, count, |metric| compared(metric, &sides));
+        let text = sentences(metrics, |metric| compared(metric, &sides));
         paragraphs.extend((!text.is_empty()).then_some((condition, text)));
     }
     match &paragraphs[..] {
@@ -77,33 +85,20 @@ fn factor_compared(result: &RunResult) -> Option<Block> {
     }
 }
 
-fn ranges(result: &RunResult) -> Block {
-    let cells: Vec<&Cell> = result.cells.iter().filter(|cell| is_complete(cell)).collect();
-    if cells.is_empty() {
-        return Block::paragraph("No cell ran to completion.");
-    }
-    let (metrics, count) = (metrics::of(result), metrics::count_shown(result, 0));
-    Block::Paragraph(sentences(&metrics, count, |metric| range(metric, &cells)))
-}
-
-/// Writes a sentence about each of the first `count` metrics for which `predicate` returns the rest
-/// of the sentence.
-fn sentences(
-    metrics: &[Metric],
-    count: usize,
-    predicate: impl Fn(&Metric) -> Option<String>,
-) -> String {
+/// Writes a sentence about each of `metrics` for which `predicate` returns the rest of the
+/// sentence.
+fn sentences(metrics: &[Metric], predicate: impl Fn(&Metric) -> Option<String>) -> String {
     let sentence = |metric: &Metric| Some(format!("{} {}.", metric.subject, predicate(metric)?));
-    metrics.iter().filter_map(sentence).take(count).collect::<Vec<_>>().join(" ")
+    metrics.iter().filter_map(sentence).collect::<Vec<_>>().join(" ")
 }
 
 /// Words the value of `metric` for each of `sides` (one value of the varied setting, with its
-/// measurements), adding its ratio to the first side's value where `has_fair_ratio` allows. Returns
+/// measurements), adding its ratio to the first side's value where that is fair. Returns
 /// `None` if no side has a value.
 fn compared(metric: &Metric, sides: &[Side<'_>]) -> Option<String> {
     let mut values: Vec<(f64, &Side<'_>)> =
         sides.iter().filter_map(|side| Some((metric.of_cell(side.cell)?, side))).collect();
-    let &(first_value, first) = values.first()?;
+    let &(_, first) = values.first()?;
     if values.len() > SIDES_NAMED_MAX {
         let (lowest, highest) = extremes(&values)?;
         let named = [first, lowest.1, highest.1];
@@ -112,19 +107,29 @@ fn compared(metric: &Metric, sides: &[Side<'_>]) -> Option<String> {
     let mut phrases = Vec::new();
     for (value, side) in values {
         let mut phrase = format!("{} with {}", shown(metric, value, side.cell), side.label);
-        let is_fair = has_fair_ratio(metric, [first.cell, side.cell]);
-        if !phrases.is_empty() && is_fair && value > 0.0 && first_value > 0.0 {
-            let is_noise = repeats_overlap(metric, [first.cell, side.cell]);
-            let doubt = if is_noise { ", but the repeats overlap" } else { "" };
-            phrase.push_str(&format!(" ({}{doubt})", ratio(value / first_value)));
+        if !phrases.is_empty()
+            && let Some((ratio, doubt)) = ratio_between(metric, first.cell, side.cell)
+        {
+            phrase.push_str(&format!(" ({ratio} as high as with {}){doubt}", first.label));
         }
         phrases.push(phrase);
     }
-    let last = phrases.pop()?;
-    Some(match phrases.is_empty() {
-        true => format!("is {last}"),
-        false => format!("is {} and {last}", phrases.join(", ")),
-    })
+    Some(format!("is {}", listed(&phrases)))
+}
+
+/// Words the ratio of `metric` in `cell` to that in `first`, such as `2.00 times`, and adds a remark
+/// if the difference may be noise. Returns `None` if the ratio is unknown or not fair.
+fn ratio_between(metric: &Metric, first: &Cell, cell: &Cell) -> Option<(String, &'static str)> {
+    let value =
+        |cell: &Cell| metric.of_cell(cell).filter(|value| is_complete(cell) && *value > 0.0);
+    let ratio = value(cell)? / value(first)?;
+    let words = match ratio < DECIMAL_RATIO_MIN {
+        true => format!("1/{:.0}", ratio.recip()),
+        false => format!("{} times", numbers::significant(ratio)),
+    };
+    let is_noise = repeats_overlap(metric, [first, cell]);
+    let doubt = if is_noise { " (which may be noise, since the repeats overlap)" } else { "" };
+    has_fair_ratio(metric, [first, cell]).then_some((words, doubt))
 }
 
 /// Returns whether the ratio of `metric` between the two `cells` may be stated: they ran on the
@@ -134,13 +139,6 @@ fn compared(metric: &Metric, sides: &[Side<'_>]) -> Option<String> {
 fn has_fair_ratio(metric: &Metric, cells: [&Cell; 2]) -> bool {
     let is_sound = |cell: &Cell| (metric.unpaused)(cell).is_none();
     cells[0].factors.system == cells[1].factors.system && cells.into_iter().all(is_sound)
-}
-
-fn ratio(to_first: f64) -> String {
-    match to_first < DECIMAL_RATIO_MIN {
-        true => format!("1/{:.0} of the first", to_first.recip()),
-        false => format!("{} times the first", numbers::significant(to_first)),
-    }
 }
 
 /// Returns whether both cells have several repeats and the ranges of their values overlap.
@@ -173,10 +171,17 @@ fn extremes<T: Copy>(values: &[(f64, T)]) -> Option<((f64, T), (f64, T))> {
 }
 
 fn shown(metric: &Metric, value: f64, cell: &Cell) -> String {
-    let mark = if cell.marks().is_empty() { "" } else { " [?]" };
     let unpaused = (metric.unpaused)(cell)
         .map(|unpaused| format!(" [{} without the machine's pauses]", (metric.show)(unpaused)));
-    format!("{}{mark}{}", (metric.show)(value), unpaused.unwrap_or_default())
+    format!("{}{}{}", (metric.show)(value), doubts(cell), unpaused.unwrap_or_default())
+}
+
+/// Returns the marks that follow a value of `cell` if the cell did not sustain its load, or did not
+/// run as labelled.
+fn doubts(cell: &Cell) -> String {
+    let overloaded = if cell.is_overloaded() { " [overloaded]" } else { "" };
+    let mislabelled = if cell.marks().is_empty() { "" } else { " [?]" };
+    format!("{overloaded}{mislabelled}")
 }
 
 /// Says how many cells the conclusion leaves out as partial, and how many it marks because they did
@@ -187,7 +192,7 @@ fn limits(result: &RunResult) -> Block {
     let marked = complete.iter().filter(|cell| !cell.marks().is_empty()).count();
     let all = result.cells.len();
     let mut notes = Vec::new();
-    if !partial.is_empty() && !complete.is_empty() {
+    if !partial.is_empty() {
         notes.push(format!("This leaves out the partial cells ({} of {all}).", partial.len()));
     }
     if marked > 0 {
