@@ -7,6 +7,7 @@
 use super::estimate::{Estimate, ROUNDS_MIN};
 use super::slices::Slice;
 use crate::analysis::statistics::bootstrap;
+use crate::analysis::statistics::pooled::Pooled;
 use crate::runtime::measure::histogram::LatencyHistogram;
 
 /// The fewest batches that must lie beyond a percentile for it to be reported. Derived from
@@ -17,11 +18,10 @@ const BEYOND_MIN: f64 = 10.0;
 const MISSING_NS: u64 = u64::MAX;
 
 pub(super) struct Pool {
-    /// The histogram buckets of all slices, slowest first, as latency in nanoseconds, slice index
-    /// and record count.
-    buckets: Vec<(u64, usize, u64)>,
-    /// The number of records in each slice.
-    totals: Vec<u64>,
+    /// The latencies of each slice's records, in nanoseconds.
+    records: Pooled,
+    /// The latency of the slowest acknowledged record, in nanoseconds.
+    slowest_ns: Option<u64>,
     batches: u64,
     missing: u64,
     /// The number of unacknowledged records that were still waiting when the run ended, and the
@@ -31,20 +31,19 @@ pub(super) struct Pool {
 
 impl Pool {
     pub(super) fn of<'a>(slices: impl IntoIterator<Item = &'a Slice>) -> Pool {
-        let mut pool =
-            Pool { buckets: Vec::new(), totals: Vec::new(), batches: 0, missing: 0, waiting: None };
-        for (index, slice) in slices.into_iter().enumerate() {
+        let (mut histograms, mut slowest_ns) = (Vec::new(), None);
+        let (mut batches, mut missing) = (0, 0);
+        for slice in slices {
             let stored = slice.latency.histogram_v2_deflate_base64.as_deref();
             let histogram = stored.and_then(|text| LatencyHistogram::from_base64(text).ok());
             let mut buckets = histogram.map(|histogram| histogram.buckets()).unwrap_or_default();
+            slowest_ns = Option::max(slowest_ns, buckets.last().map(|(ns, _)| *ns));
             buckets.push((MISSING_NS, slice.missing_records));
-            pool.totals.push(buckets.iter().map(|(_, records)| records).sum());
-            pool.buckets.extend(buckets.into_iter().map(|(ns, records)| (ns, index, records)));
-            pool.missing += slice.missing_records;
-            pool.batches += slice.latency.events() + slice.missing_records;
+            histograms.push(buckets);
+            missing += slice.missing_records;
+            batches += slice.latency.events() + slice.missing_records;
         }
-        pool.buckets.sort_unstable_by(|a, b| b.cmp(a));
-        pool
+        Pool { records: Pooled::new(&histograms), slowest_ns, batches, missing, waiting: None }
     }
 
     /// Builds the pool of latencies of one long continuous run. Unacknowledged records other than
@@ -65,12 +64,11 @@ impl Pool {
     }
 
     pub(super) fn share_above(&self, limit_ms: f64) -> f64 {
-        let late = self.buckets.iter().take_while(|(ns, ..)| *ns as f64 / 1e6 > limit_ms);
-        self.share(late.map(|(.., records)| records).sum())
+        self.share(self.records.count_above(|ns| ns as f64 / 1e6 > limit_ms))
     }
 
     fn share(&self, records: u64) -> f64 {
-        records as f64 / self.totals.iter().sum::<u64>().max(1) as f64
+        records as f64 / self.records.sample_count().max(1) as f64
     }
 
     /// Returns whether there are enough batches to report `quantile`.
@@ -87,25 +85,19 @@ impl Pool {
     /// [unacknowledged](Pool::is_unanswered_at) records, the result is a lower bound, taken from
     /// the slowest acknowledged record and from how long the others had waited.
     pub(super) fn quantile_ms(&self, quantile: f64) -> Option<f64> {
-        let beyond = (1.0 - quantile) * self.totals.iter().sum::<u64>() as f64;
+        let beyond = (1.0 - quantile) * self.records.sample_count() as f64;
         // Assume the best case, in which the waiting records were the last to be scheduled.
         let waited_ms =
             self.waiting.map(|(records, per_s)| 1e3 * (records as f64 - beyond) / per_s);
-        let answered_ms = self.weighted_ms(quantile, &vec![1; self.totals.len()]);
+        let answered_ms = self.weighted_ms(quantile, &vec![1; self.records.histogram_count()]);
         answered_ms.into_iter().chain(waited_ms.filter(|ms| *ms > 0.0)).reduce(f64::max)
     }
 
     /// Returns the latency at `quantile` when each slice is counted as many times as its entry in
-    /// `weights`.
+    /// `weights`. The slowest acknowledged record stands in for the unacknowledged ones.
     fn weighted_ms(&self, quantile: f64, weights: &[u64]) -> Option<f64> {
-        let all: u64 = self.totals.iter().zip(weights).map(|(total, weight)| total * weight).sum();
-        let allowed = ((1.0 - quantile) * all as f64 + 1e-6) as u64;
-        let mut slower = 0;
-        let (ns, ..) = self.buckets.iter().find(|(ns, slice, records)| {
-            slower += records * weights[*slice];
-            slower > allowed && *ns != MISSING_NS
-        })?;
-        Some(*ns as f64 / 1e6)
+        let ns = self.records.quantile(quantile, weights)?;
+        Some(ns.min(self.slowest_ns?) as f64 / 1e6)
     }
 
     /// Estimates the latency at `quantile`, in milliseconds. As in [`Estimate::of`], the range is
@@ -115,7 +107,7 @@ impl Pool {
             return None;
         }
         let value = self.quantile_ms(quantile)?;
-        let rounds = self.totals.len();
+        let rounds = self.records.histogram_count();
         let figure = |weights: &[u64]| self.weighted_ms(quantile, weights).unwrap_or(value);
         let (low, high) = bootstrap::prediction_interval(rounds, &figure);
         let range = (rounds >= ROUNDS_MIN).then_some((low.min(value), high.max(value)));

@@ -5,6 +5,7 @@
 //! their samples; percentiles are never averaged (spec/measurement.md M18).
 
 use crate::analysis::results::schema::{Cell, Latency, Repeat, Status};
+use crate::analysis::statistics::pooled::Pooled;
 use crate::runtime::measure::histogram::{HistogramError, LatencyHistogram};
 
 /// One of the latency distributions that a repeat records. A record's latency runs from its
@@ -161,9 +162,7 @@ fn histogram(
 /// any selection of them.
 #[derive(Clone, Debug)]
 pub struct Blocks {
-    values_ns: Vec<u64>,
-    /// For each block, the number of samples at or below each of `values_ns`.
-    cumulative: Vec<Vec<u64>>,
+    pooled: Pooled,
     /// The number of independent events in all blocks.
     event_count: u64,
 }
@@ -171,29 +170,25 @@ pub struct Blocks {
 impl Blocks {
     /// Puts blocks on a common grid. Blocks without samples stay: they count as blocks.
     pub fn new(blocks: &[Block]) -> Blocks {
-        let counts = || blocks.iter().map(|block| &block.counts);
-        let mut values_ns: Vec<u64> = counts().flatten().map(|(value, _)| *value).collect();
-        values_ns.sort_unstable();
-        values_ns.dedup();
-        let cumulative = counts().map(|block| cumulate(&values_ns, block)).collect();
+        let counts: Vec<&Counts> = blocks.iter().map(|block| &block.counts).collect();
         let event_count = blocks.iter().map(|block| block.events).sum();
-        Blocks { values_ns, cumulative, event_count }
+        Blocks { pooled: Pooled::new(&counts), event_count }
     }
 
     /// Returns the number of blocks.
     pub fn len(&self) -> usize {
-        self.cumulative.len()
+        self.pooled.histogram_count()
     }
 
     /// Returns whether there is no block.
     pub fn is_empty(&self) -> bool {
-        self.cumulative.is_empty()
+        self.len() == 0
     }
 
     /// Returns the number of samples in all blocks.
     #[deprecated(note = "use `event_count` to decide which percentiles are supported")]
     pub fn sample_count(&self) -> u64 {
-        self.cumulative.iter().filter_map(|block| block.last()).sum()
+        self.pooled.sample_count()
     }
 
     /// Returns the number of independent events in all blocks. This number, not the sample count,
@@ -206,31 +201,10 @@ impl Blocks {
     /// in nanoseconds, or `None` if there are no samples. A block that is picked twice counts
     /// twice.
     pub fn quantile(&self, quantile: f64, picks: &[usize]) -> Option<u64> {
-        let below = |at: usize| picks.iter().map(|block| self.cumulative[*block][at]).sum::<u64>();
-        let last = self.values_ns.len().checked_sub(1)?;
-        let count = below(last);
-        if count == 0 {
-            return None;
+        let mut weights = vec![0; self.len()];
+        for block in picks {
+            weights[*block] += 1;
         }
-        // The factor keeps 0.9999 * 100_000 from being rounded up past its rank.
-        let rank = ((quantile * count as f64 * (1.0 - 1e-12)).ceil() as u64).max(1);
-        let (mut low, mut high) = (0, last);
-        while low < high {
-            let middle = low.midpoint(high);
-            if below(middle) < rank { low = middle + 1 } else { high = middle }
-        }
-        Some(self.values_ns[low])
+        self.pooled.quantile(quantile, &weights)
     }
-}
-
-fn cumulate(values_ns: &[u64], block: &Counts) -> Vec<u64> {
-    let mut rest = block.iter().peekable();
-    let mut total = 0;
-    let up_to = |value: &u64| {
-        while let Some((_, count)) = rest.next_if(|(at, _)| at <= value) {
-            total += count;
-        }
-        total
-    };
-    values_ns.iter().map(up_to).collect()
 }

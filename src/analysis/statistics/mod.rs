@@ -5,6 +5,7 @@
 //!   p99.
 //! - [`biweight`] is for many short rounds, of which a few may have stalled.
 //! - [`poisson_sum`] is for a total that a few large events make up, such as late records.
+//! - [`pooled`] gives the quantiles of several histograms together.
 
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -12,6 +13,7 @@ pub(crate) mod biweight;
 pub mod bootstrap;
 pub(crate) mod median;
 pub(crate) mod poisson_sum;
+pub(crate) mod pooled;
 
 use statrs::distribution::{ContinuousCDF, StudentsT};
 use statrs::statistics::Statistics;

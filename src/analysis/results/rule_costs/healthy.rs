@@ -9,7 +9,7 @@ use crate::analysis::results::outages::Side;
 use crate::analysis::results::schema::{Cell, Latency, Repeat, Status};
 use crate::analysis::statistics::bootstrap::prediction_interval;
 use crate::analysis::statistics::median::{median, median_interval};
-use crate::kafka::types::cold::ColdSort;
+use crate::analysis::statistics::pooled::Pooled;
 use crate::runtime::measure::histogram::{LatencyHistogram, Percentile};
 
 /// Returns whether a pause of the machine touched this repeat of `cell`.
@@ -58,11 +58,12 @@ pub(crate) fn added_to_p99(client: Client, cells: [&Cell; 2]) -> Option<Added> {
     let [with, without] = [0, 1].map(|side| {
         let slices: Vec<&Latency> = pairs.iter().map(|pair| pair[side]).collect();
         let samples: u64 = slices.iter().map(|latency| latency.events()).sum();
-        Pool::of(&slices).filter(|_| samples >= p99.samples_min)
+        pooled(&slices).filter(|_| samples >= p99.samples_min)
     });
     let (with, without) = (with?, without?);
     let difference_ms = |weights: &[u64]| {
-        with.quantile_ms(p99.quantile, weights) - without.quantile_ms(p99.quantile, weights)
+        let p99_ms = |side: &Pooled| side.quantile(p99.quantile, weights).unwrap_or(0) as f64 / 1e6;
+        p99_ms(&with) - p99_ms(&without)
     };
     // A few short repeats decide a p99, and a plain bootstrap over them would give too narrow an
     // interval.
@@ -72,36 +73,11 @@ pub(crate) fn added_to_p99(client: Client, cells: [&Cell; 2]) -> Option<Added> {
     Some(Added::new(Statistic::P99, Some(added_ms), Some(interval_ms), pairs.len()))
 }
 
-/// The pooled samples of several slices (short repeats), from which a quantile can be computed with
-/// a different weight for each slice.
-struct Pool {
-    /// The histogram buckets of all slices, slowest first. Each has its latency in ns, its count
-    /// and the index of its slice.
-    buckets: Vec<(u64, u64, usize)>,
-    /// The number of samples in each slice.
-    counts: Vec<u64>,
-}
-
-impl Pool {
-    fn of(slices: &[&Latency]) -> Option<Pool> {
-        let mut buckets = Vec::new();
-        for (slice, latency) in slices.iter().enumerate() {
-            let stored = latency.histogram_v2_deflate_base64.as_ref()?;
-            let own = LatencyHistogram::from_base64(stored).ok()?.buckets();
-            buckets.extend(own.into_iter().map(|(ns, count)| (ns, count, slice)));
-        }
-        buckets.cold_sort_by_key(|(ns, ..)| u64::MAX - ns);
-        Some(Pool { buckets, counts: slices.iter().map(|latency| latency.count).collect() })
-    }
-
-    fn quantile_ms(&self, quantile: f64, weights: &[u64]) -> f64 {
-        let total: u64 =
-            self.counts.iter().zip(weights).map(|(count, weight)| count * weight).sum();
-        let mut seen = 0;
-        let bucket = self.buckets.iter().find(|(_, count, slice)| {
-            seen += count * weights[*slice];
-            seen as f64 > (1.0 - quantile) * total as f64
-        });
-        bucket.map_or(0.0, |(ns, ..)| *ns as f64 / 1e6)
-    }
+/// Pools the histograms of `slices`. Returns `None` if one of them is absent or damaged.
+fn pooled(slices: &[&Latency]) -> Option<Pooled> {
+    let buckets = |latency: &&Latency| {
+        let stored = latency.histogram_v2_deflate_base64.as_ref()?;
+        Some(LatencyHistogram::from_base64(stored).ok()?.buckets())
+    };
+    Some(Pooled::new(&slices.iter().map(buckets).collect::<Option<Vec<_>>>()?))
 }
