@@ -19,6 +19,7 @@ pub mod node_file;
 mod read;
 pub(crate) mod setup;
 mod space;
+pub(crate) mod spelling;
 pub mod storage;
 mod typed;
 pub mod workload;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 
 use crate::cli::say;
+use crate::config::spelling;
 use crate::harness::deployment::kafka::{Jars, TOOL_OPTIONS};
 
 /// The maximum edit distance at which a known key is suggested for a misspelt one.
@@ -57,9 +58,7 @@ impl BrokerKeys {
     /// Returns the known key that is closest to the misspelt key `typed`, if one is close enough.
     pub(super) fn nearest(&self, typed: &str) -> Option<&str> {
         let typed = typed.to_ascii_lowercase().replace(['_', '-'], ".");
-        let near = self.0.keys().filter(|key| key.len().abs_diff(typed.len()) <= EDITS_MAX);
-        let (count, key) = near.map(|key| (strsim::levenshtein(&typed, key), key)).min()?;
-        (count <= EDITS_MAX).then_some(key)
+        spelling::nearest(&typed, self.0.keys().map(|key| (key, key.as_str())), EDITS_MAX)
     }
 
     /// Returns a message that says what `key` allows if Kafka would refuse `value`, and otherwise

@@ -15,8 +15,13 @@ use crate::config::setup::keys::{self, Role};
 use crate::config::setup::producers::{
     IN_FLIGHT_MAX, JAVA_IN_FLIGHT, JAVA_LINGER, LIBRDKAFKA_BATCH_BYTES, Producers,
 };
+use crate::config::spelling;
 use crate::config::units::{self, Scalar};
 use crate::config::workload::{Client, Codec, STICKY_MS_MAX};
+
+/// The most edits by which an unknown key may differ from a supported one to count as misspelt.
+/// With more, the keys of an application's other libraries would count too.
+const EDITS_MAX: usize = 1;
 
 /// The range of `batch.size`, in bytes, that the load generator supports with `--need`.
 pub(super) const BATCH_BYTES: RangeInclusive<u64> = 128..=1 << 20;
@@ -76,11 +81,13 @@ fn intended_key(name: &str) -> Option<&'static str> {
         .into_iter()
         .flat_map(|(_, client)| client.keys())
         .filter(|key| key.role == Role::Applied);
-    applied.flat_map(|key| key.names.iter().copied()).find(|known| {
+    let names: Vec<&'static str> = applied.flat_map(|key| key.names.iter().copied()).collect();
+    let prefixed = names.iter().copied().find(|known| {
         words.contains(&format!(".{known}."))
             || words.ends_with(&format!(".{}.", known.replace('.', "")))
-            || (name.len().abs_diff(known.len()) <= 1 && strsim::osa_distance(name, known) <= 1)
-    })
+    });
+    prefixed
+        .or_else(|| spelling::nearest(name, names.iter().map(|&known| (known, known)), EDITS_MAX))
 }
 
 /// The producer settings that the flags or a file have requested. `None` means that neither has set

@@ -10,13 +10,12 @@ use serde_json::Value;
 use toml::de::{DeTable, DeValue};
 
 use super::json_schema;
+use crate::config::spelling;
 
 /// The table name that stands for the top level of a file.
 const TOP_LEVEL: &str = "";
 
-/// The most edits by which a suggested key may differ from the written one. At most one edit is
-/// allowed for every three letters of the shorter key, so that short words do not resemble every
-/// short key.
+/// The most edits by which a suggested key may differ from the written one.
 const EDITS_MAX: usize = 2;
 
 /// The most keys that a message lists. For a larger table, it says where the keys are listed.
@@ -174,18 +173,19 @@ impl KnownKeys {
     /// Returns the path of the key that is closest to the normalised key `written`, if one is close
     /// enough. Among equally close keys, one in `own_table` is preferred.
     fn nearest(&self, own_table: &str, written: &str) -> Option<String> {
-        let mut candidates: Vec<(usize, bool, String)> = Vec::new();
+        let mut candidates: Vec<(bool, String, String)> = Vec::new();
         for (table, keys) in &self.0 {
             for key in keys {
                 // The written key may include its table, as in `clusters.brokers`.
                 let full = path(table, key);
-                let distances = [edits(written, key), edits(written, &normalised(&full))];
-                if let Some(distance) = distances.into_iter().flatten().min() {
-                    candidates.push((distance, table != own_table, full));
+                for known in [key.clone(), normalised(&full)] {
+                    candidates.push((table != own_table, full.clone(), known));
                 }
             }
         }
-        candidates.into_iter().min().map(|(_, _, full)| full)
+        candidates.sort_unstable();
+        let candidates = candidates.into_iter().map(|(_, full, known)| (known, full));
+        spelling::nearest(written, candidates, EDITS_MAX)
     }
 }
 
@@ -227,17 +227,6 @@ fn dotted_key(name: &str, value: &DeValue<'_>) -> String {
 fn kafka_equivalent(key: &str) -> Option<(&'static str, &'static str)> {
     let written = normalised(key);
     KAFKA_NAMES.iter().copied().find(|(kafka_name, _)| normalised(kafka_name) == written)
-}
-
-/// Returns the number of edits from `written` to `known`, unless it is too high for a typo.
-fn edits(written: &str, known: &str) -> Option<usize> {
-    let limit = EDITS_MAX.min(written.len().min(known.len()) / 3);
-    // Comparing the lengths first bounds the work for a very long key.
-    if written.len().abs_diff(known.len()) > limit {
-        return None;
-    }
-    let distance = strsim::osa_distance(written, known);
-    (distance <= limit).then_some(distance)
 }
 
 /// Returns `key` in lower case, with `_` in place of dots and hyphens.
