@@ -1,6 +1,6 @@
 //! `ackmark compare`: compares two stored results, surveys or `isr-cost` runs.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
@@ -8,14 +8,13 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use crate::analysis::compare::comparable::{self, Kind, Obstacle};
 use crate::analysis::compare::report::{self, Options};
 use crate::analysis::compare::{pairing, text};
-use crate::analysis::results::folder;
 use crate::analysis::results::schema::RunResult;
 use crate::survey;
-use crate::survey::isr_cost::stored::is_isr_cost;
-use crate::survey::stored::{Survey, is_survey};
+use crate::survey::stored::Survey;
 
 use super::exit::{Exit, Failure};
 use super::share;
+use super::stored::{Stored, whole_survey};
 
 /// Compare two results: the ratio of each percentile with its confidence interval
 ///
@@ -67,27 +66,45 @@ fn kind_parser() -> impl TypedValueParser<Value = Kind> {
 
 /// Runs `ackmark compare`.
 pub fn run(arguments: &CompareArguments) -> Result<Exit, Failure> {
-    if is_isr_cost(&arguments.base) || is_isr_cost(&arguments.new) {
-        let CompareArguments { base, new, html, common } = arguments;
-        return super::isr_cost::compare([base, new], html.as_deref(), common);
+    let CompareArguments { base, new, html, common } = arguments;
+    match (Stored::load(base)?, Stored::load(new)?) {
+        (Stored::Run(one), Stored::Run(other)) => compare_runs(arguments, *one, &other),
+        (
+            Stored::Survey(one) | Stored::Share(one),
+            Stored::Survey(other) | Stored::Share(other),
+        ) => compare_surveys(arguments, &whole_survey(*one, base)?, &whole_survey(*other, new)?),
+        (Stored::IsrCost(one), Stored::IsrCost(other)) => super::isr_cost::compare(
+            [(base.as_path(), *one), (new.as_path(), *other)],
+            html.as_deref(),
+            common,
+        ),
+        (one, other) => Err(Failure::unusable(format!(
+            "{} is {}, but {} is {}; BASE and NEW must be of the same kind",
+            base.display(),
+            one.kind(),
+            new.display(),
+            other.kind()
+        ))),
     }
-    if is_survey(&arguments.base) || is_survey(&arguments.new) {
-        return compare_surveys(arguments);
-    }
+}
+
+fn compare_runs(
+    arguments: &CompareArguments,
+    base: RunResult,
+    new: &RunResult,
+) -> Result<Exit, Failure> {
     if arguments.html.is_some() {
         let message = "--html: BASE and NEW must be surveys; for an HTML report of two results, use \
              `ackmark report BASE NEW --html FILE`";
         return Err(Failure::unusable(message.to_owned()));
     }
-    let base = load(&arguments.base)?;
-    let new = load(&arguments.new)?;
     super::sync_warnings::of_results(&arguments.base, [&base]);
-    super::sync_warnings::of_results(&arguments.new, [&new]);
+    super::sync_warnings::of_results(&arguments.new, [new]);
     let common = &arguments.common;
-    let (base, allowed) = paired(base, &new, &common.allow)?;
+    let (base, allowed) = paired(base, new, &common.allow)?;
     let options = Options::everything(common.same_within, common.seed);
     let mut report =
-        report::compare(&base, &new, &options).map_err(|error| Failure::usage(&error))?;
+        report::compare(&base, new, &options).map_err(|error| Failure::usage(&error))?;
     report.allowed = allowed;
     match common.json {
         true => print_json(&report)?,
@@ -98,25 +115,21 @@ pub fn run(arguments: &CompareArguments) -> Result<Exit, Failure> {
 
 /// Compares two surveys. Different hosts are allowed, since comparing them is the usual purpose.
 fn compare_surveys(
-    CompareArguments { base, new, html, common }: &CompareArguments,
+    arguments: &CompareArguments,
+    base: &Survey,
+    new: &Survey,
 ) -> Result<Exit, Failure> {
-    let load = |path: &Path| Survey::load(path).map_err(|error| Failure::usage(&error));
-    let folders = [base, new].map(|path| path.display().to_string());
-    let (base, new) = (load(base)?, load(new)?);
-    let comparison = survey::compare::compare(&base, &new, common.same_within).of_folders(folders);
-    if let Some(file) = html {
-        return super::report::deliver(file, &comparison.page(&base, &new));
+    let common = &arguments.common;
+    let folders = [&arguments.base, &arguments.new].map(|path| path.display().to_string());
+    let comparison = survey::compare::compare(base, new, common.same_within).of_folders(folders);
+    if let Some(file) = &arguments.html {
+        return super::report::deliver(file, &comparison.page(base, new));
     }
     match common.json {
         true => print_json(&comparison)?,
         false => super::print(&comparison.text())?,
     }
     Ok(Exit::Done)
-}
-
-/// Loads a stored result. An unreadable one is a usage error.
-pub fn load(path: &Path) -> Result<RunResult, Failure> {
-    folder::load(path).map_err(|error| Failure::usage(&error))
 }
 
 /// Returns `base` as it is compared with `new`, and the differences as [`allowed`] does. Under

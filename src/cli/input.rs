@@ -10,16 +10,18 @@ use crate::analysis::results::capacity::CapacityFigure;
 use crate::analysis::results::rule_costs::Variant;
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::single_values::SingleValues;
-use crate::survey::{self, isr_cost, stored};
+use crate::survey::{isr_cost, stored};
 
-use super::compare;
 use super::exit::Failure;
+use super::stored::{Stored, load_run, whole_survey};
 
 /// The start of the names of the workloads in which `isr-cost` measures its long outage. Their
 /// lengths differ from run to run, so their own metrics are neither recorded nor judged.
 const LONG_OUTAGE_WORKLOADS: &str = "isr-cost-long-outage";
 
 pub(super) struct Input {
+    /// The kind of the stored result, as messages name it.
+    pub(super) kind: &'static str,
     /// The results, each with its path. There is at least one.
     pub(super) results: Vec<(PathBuf, RunResult)>,
     /// Whether the input is a survey or an `isr-cost` run. The results of two such inputs are
@@ -40,30 +42,27 @@ pub(super) struct Input {
 impl Input {
     /// Loads the input at `path`, and warns if its syncs may not have reached the disk.
     pub(super) fn load(path: &Path) -> Result<Input, Failure> {
-        if isr_cost::stored::is_isr_cost(path) {
-            return Input::of_isr_cost(path);
-        }
-        let input = Input::of_run_or_survey(path)?;
-        super::sync_warnings::of_results(path, input.results.iter().map(|(_, result)| result));
-        Ok(input)
-    }
-
-    fn of_run_or_survey(path: &Path) -> Result<Input, Failure> {
-        let of_survey = survey::latency_results(path);
-        let is_survey = of_survey.is_some();
-        let paths = of_survey.unwrap_or_else(|| vec![path.to_owned()]);
-        if paths.is_empty() {
-            let survey = stored::Survey::load(path).map_err(|error| Failure::usage(&error))?;
-            return Err(no_results(path, &survey));
-        }
-        let record = if is_survey { stored::Record::load(path).ok() } else { None };
-        let capacity = record.and_then(|record| record.capacity_figure()).transpose();
-        let capacity =
-            capacity.map_err(|why| Failure::invalid(format!("{}: {why}", path.display())))?;
-        let results =
-            paths.into_iter().map(|path| compare::load(&path).map(|result| (path, result)));
-        let results = results.collect::<Result<_, _>>()?;
+        let loaded = Stored::load(path)?;
+        let kind = loaded.kind();
+        let (results, is_survey, capacity) = match loaded {
+            Stored::IsrCost(record) => return Input::of_isr_cost(&record, path, kind),
+            Stored::Run(result) => (vec![(path.to_owned(), *result)], false, None),
+            Stored::Survey(record) | Stored::Share(record) => {
+                let paths = record.latency_results(path);
+                if paths.is_empty() {
+                    return Err(no_results(path, &whole_survey(*record, path)?));
+                }
+                let capacity = record.capacity_figure().transpose();
+                let capacity = capacity
+                    .map_err(|why| Failure::invalid(format!("{}: {why}", path.display())))?;
+                let results =
+                    paths.into_iter().map(|path| load_run(&path).map(|result| (path, result)));
+                (results.collect::<Result<Vec<_>, _>>()?, true, capacity)
+            }
+        };
+        super::sync_warnings::of_results(path, results.iter().map(|(_, result)| result));
         Ok(Input {
+            kind,
             results,
             is_survey,
             history: stored::NAME,
@@ -76,13 +75,15 @@ impl Input {
     /// Loads the results of an `isr-cost` run, keeping only the cells that ran under KIP-966's
     /// rules. The other cells are controls with a rule switched off, so their changes do not affect
     /// users.
-    fn of_isr_cost(path: &Path) -> Result<Input, Failure> {
-        let record =
-            isr_cost::stored::Record::load(path).map_err(|error| Failure::usage(&error))?;
+    fn of_isr_cost(
+        record: &isr_cost::stored::Record,
+        path: &Path,
+        kind: &'static str,
+    ) -> Result<Input, Failure> {
         let long_outage = record.long_outage_values();
         let (mut results, mut of_long_outage) = (Vec::new(), None);
         for path in record.result_paths(path) {
-            let mut result = compare::load(&path)?;
+            let mut result = load_run(&path)?;
             if is_long_outage(&result) {
                 of_long_outage.get_or_insert((path, result));
                 continue;
@@ -100,6 +101,7 @@ impl Input {
             return Err(Failure::unusable(format!("{}: names no results", path.display())));
         }
         Ok(Input {
+            kind,
             results,
             is_survey: true,
             history: isr_cost::stored::NAME,

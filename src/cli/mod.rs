@@ -46,6 +46,7 @@ mod share;
 mod signals;
 mod simulate;
 mod spacing;
+mod stored;
 mod survey;
 mod sync_warnings;
 mod torture;

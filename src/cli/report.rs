@@ -9,17 +9,17 @@ use crate::analysis::cpu_model::trial;
 use crate::analysis::report::bars::{self, Bar};
 use crate::analysis::report::html::{self, Source};
 use crate::analysis::report::{rebalance, scale, terminal};
-use crate::analysis::results::folder::{self, WriteError};
+use crate::analysis::results::folder::WriteError;
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::{omb, percentiles};
 use crate::runtime::measure::atomic_file;
-use crate::survey::isr_cost::stored::is_isr_cost;
 use crate::survey::need::Outcome;
 use crate::survey::shares::whole::{self, StoredShare};
-use crate::survey::stored::{Record, Survey, is_survey};
+use crate::survey::stored::Survey;
 use crate::survey::{page, questions, terminal_summary};
 
 use super::exit::{Exit, Failure};
+use super::stored::{Stored, whole_survey};
 
 /// Show results as tables or as a self-contained HTML report
 #[derive(Debug, Args)]
@@ -56,29 +56,56 @@ pub struct ReportArguments {
 
 /// Runs `ackmark report`.
 pub fn run(arguments: &ReportArguments) -> Result<Exit, Failure> {
-    if let ReportArguments { hgrm: None, omb: None, bars: false, results, html, .. } = arguments {
-        if let [path] = &results[..]
-            && is_isr_cost(path)
-        {
-            return super::isr_cost::report(path, html.as_deref());
-        }
-        if results.iter().any(|path| is_share(path)) {
-            return report_shares(arguments);
-        }
-        if let [path] = &results[..]
-            && is_survey(path)
-        {
-            return report_survey(path, arguments);
+    let paths = &arguments.results;
+    let loaded: Vec<_> = paths.iter().map(|path| Stored::load(path)).collect();
+    let flag = flag_for_workloads(arguments);
+    if flag.is_none() && loaded.iter().any(|stored| matches!(stored, Ok(Stored::Share(_)))) {
+        return report_shares(&load_shares(paths, loaded)?, arguments);
+    }
+    let is_alone = flag.is_none() && paths.len() == 1;
+    let mut results = Vec::new();
+    for (path, stored) in paths.iter().zip(loaded) {
+        match stored? {
+            Stored::Run(result) => results.push(*result),
+            Stored::Survey(record) if is_alone => {
+                return report_survey(&whole_survey(*record, path)?, arguments);
+            }
+            Stored::IsrCost(record) if is_alone => {
+                return super::isr_cost::report(*record, path, arguments.html.as_deref());
+            }
+            other => return Err(refusal(path, &other, flag)),
         }
     }
-    let load = |path: &PathBuf| folder::load(path).map_err(|error| Failure::usage(&error));
-    let results: Vec<RunResult> =
-        arguments.results.iter().map(load).collect::<Result<_, Failure>>()?;
+    report_runs(&results, arguments)
+}
+
+/// Returns the flag among `arguments` that applies only to the results of workloads, if any.
+fn flag_for_workloads(arguments: &ReportArguments) -> Option<&'static str> {
+    let flags = [
+        ("--hgrm", arguments.hgrm.is_some()),
+        ("--omb", arguments.omb.is_some()),
+        ("--bars", arguments.bars),
+    ];
+    flags.into_iter().find_map(|(flag, is_given)| is_given.then_some(flag))
+}
+
+/// Explains why the result at `path` cannot be reported with `flag` or, without one, together with
+/// other results.
+fn refusal(path: &Path, stored: &Stored, flag: Option<&str>) -> Failure {
+    let reason = match flag {
+        Some(flag) => format!("but {flag} takes the result of a workload (results/NAME/TIME)"),
+        None => "which must be reported alone; `ackmark compare` shows two side by side".to_owned(),
+    };
+    Failure::unusable(format!("{} is {}, {reason}", path.display(), stored.kind()))
+}
+
+/// Prints or exports the `results` of workloads, or writes their HTML report.
+fn report_runs(results: &[RunResult], arguments: &ReportArguments) -> Result<Exit, Failure> {
     if let Some(folder) = &arguments.hgrm {
-        return write_cells("--hgrm", "distributions", folder, &results, percentiles::write);
+        return write_cells("--hgrm", "distributions", folder, results, percentiles::write);
     }
     if let Some(folder) = &arguments.omb {
-        return write_cells("--omb", "cells", folder, &results, omb::write);
+        return write_cells("--omb", "cells", folder, results, omb::write);
     }
     if arguments.bars {
         super::print(&bars::table(&results.iter().flat_map(bars_of).collect::<Vec<_>>()))?;
@@ -86,12 +113,12 @@ pub fn run(arguments: &ReportArguments) -> Result<Exit, Failure> {
     }
     let Some(file) = &arguments.html else {
         let events =
-            Some(terminal::events(&results)).filter(|table| results.len() > 1 && !table.is_empty());
+            Some(terminal::events(results)).filter(|table| results.len() > 1 && !table.is_empty());
         let tables: Vec<_> = events.into_iter().chain(results.iter().map(on_terminal)).collect();
         super::print(&tables.join("\n"))?;
         return Ok(Exit::Done);
     };
-    deliver(file, &page_of(&arguments.results, &results))
+    deliver(file, &page_of(&arguments.results, results))
 }
 
 /// Returns the HTML report of `results`, each labelled with its path from `paths`.
@@ -103,17 +130,16 @@ pub(super) fn page_of(paths: &[PathBuf], results: &[RunResult]) -> String {
 }
 
 /// Prints a survey's summary and findings, or writes its HTML report.
-fn report_survey(path: &Path, arguments: &ReportArguments) -> Result<Exit, Failure> {
-    let survey = Survey::load(path).map_err(|error| Failure::usage(&error))?;
-    let summary = questions::answer(&survey);
+fn report_survey(survey: &Survey, arguments: &ReportArguments) -> Result<Exit, Failure> {
+    let summary = questions::answer(survey);
     if let Some(file) = &arguments.html {
-        return deliver(file, &page::render(&survey, &summary));
+        return deliver(file, &page::render(survey, &summary));
     }
     let mut parts = vec![
-        terminal_summary::render(&survey, &summary),
-        terminal_summary::details(&survey, &summary),
+        terminal_summary::render(survey, &summary),
+        terminal_summary::details(survey, &summary),
     ];
-    parts.extend(workload_reports(&survey, arguments.details));
+    parts.extend(workload_reports(survey, arguments.details));
     super::print(&parts.join("\n")).map(|()| Exit::Done)
 }
 
@@ -126,22 +152,17 @@ fn workload_reports(survey: &Survey, has_details: bool) -> Vec<String> {
     vec!["Add --details for the percentiles, stages and errors of each workload.\n".to_owned()]
 }
 
-fn is_share(path: &Path) -> bool {
-    is_survey(path) && Record::load(path).is_ok_and(|record| record.share().is_some())
-}
-
 /// Reports the verdict on a load that several `drive --share` processes sent together. If the
 /// result of only one process was found, its own measurements follow the verdict.
-fn report_shares(arguments: &ReportArguments) -> Result<Exit, Failure> {
-    let shares = load_shares(&arguments.results)?;
-    let whole = whole::join(&shares)
+fn report_shares(shares: &[StoredShare], arguments: &ReportArguments) -> Result<Exit, Failure> {
+    let whole = whole::join(shares)
         .map_err(|error| Failure::unusable(format!("a share has a damaged histogram: {error}")))?;
     let summary = questions::answer(&whole);
     if let Some(file) = &arguments.html {
         deliver(file, &page::render(&whole, &summary))?;
     } else {
         let mut parts = vec![terminal_summary::render(&whole, &summary)];
-        if let [StoredShare { survey, .. }] = &shares[..] {
+        if let [StoredShare { survey, .. }] = shares {
             parts.push("The measurements below are those of this share alone.\n".to_owned());
             parts.push(terminal_summary::details(survey, &questions::answer(survey)));
             parts.extend(workload_reports(survey, arguments.details));
@@ -158,16 +179,28 @@ fn report_shares(arguments: &ReportArguments) -> Result<Exit, Failure> {
     })
 }
 
-/// Loads the results that `drive --share` processes stored at `paths`. An absent or empty folder,
-/// which a killed process leaves, is reported and skipped.
-fn load_shares(paths: &[PathBuf]) -> Result<Vec<StoredShare>, Failure> {
+/// Returns the results of `drive --share` processes, given what was `loaded` from each of `paths`.
+/// An absent or empty folder, which a killed process leaves, is reported and skipped.
+fn load_shares(
+    paths: &[PathBuf],
+    loaded: Vec<Result<Stored, Failure>>,
+) -> Result<Vec<StoredShare>, Failure> {
     let mut shares = Vec::new();
-    for path in paths {
+    for (path, stored) in paths.iter().zip(loaded) {
         if !path.exists() || path.read_dir().is_ok_and(|mut entries| entries.next().is_none()) {
             super::say(&format!("{}: no share is stored there", path.display()));
             continue;
         }
-        let survey = Survey::load(path).map_err(|error| Failure::usage(&error))?;
+        let survey = match stored? {
+            Stored::Share(record) => whole_survey(*record, path)?,
+            other => {
+                return Err(Failure::unusable(format!(
+                    "{} is {}, but must be a run with --share, like the others",
+                    path.display(),
+                    other.kind()
+                )));
+            }
+        };
         let share = StoredShare::new(survey)
             .map_err(|problem| Failure::unusable(format!("{}: {problem}", path.display())))?;
         shares.push(share);

@@ -42,6 +42,7 @@ pub(crate) mod plan;
 mod pool;
 mod producers;
 pub(crate) mod questions;
+mod record_file;
 mod results;
 mod rolls;
 pub(crate) mod run;
@@ -60,5 +61,4 @@ mod tests;
 mod warning;
 pub(crate) mod workloads;
 
-pub(crate) use self::results::latency_results;
 pub(crate) use self::warning::of_syncs as sync_warnings;

@@ -20,13 +20,14 @@ use super::need::{Finding, Need};
 use super::outage::{Outage, Timeline};
 use super::page;
 use super::plan::{Plan, RECORD_BYTES, REPLICAS};
+use super::record_file::{ReadError, RecordFile};
 use super::shares::Share;
 use super::shares::whole::ShareFigures;
 use super::slices::Slice;
 use super::summary::Summary;
 use super::system::{Profile, System};
 use super::workloads::Part;
-use crate::analysis::results::folder::{self, LoadError, WriteError};
+use crate::analysis::results::folder::{self, WriteError};
 use crate::analysis::results::schema::{Cell, RunResult};
 use crate::analysis::statistics::median::median;
 use crate::config::secrets;
@@ -37,7 +38,13 @@ use crate::runtime::measure::warning::Warning;
 /// The folder of all surveys below `OUT`.
 pub(crate) const NAME: &str = "survey";
 pub(crate) const PAGE_FILE: &str = "survey.html";
-const RECORD_FILE: &str = "survey.json";
+pub(crate) static RECORD_FILE: RecordFile = RecordFile {
+    kind: "a survey",
+    folder: NAME,
+    name: "survey.json",
+    version_key: "survey_version",
+    version: VERSION,
+};
 /// The file for the result of the load that failed in a capacity search. That result is kept out of
 /// `OUT/WORKLOAD`, so that trends do not include it.
 const FAILING_RUN_FILE: &str = "failing-run.json";
@@ -179,27 +186,6 @@ pub(super) struct StoredSummary {
 pub(crate) struct Survey {
     pub(super) record: Record,
     pub(crate) results: Vec<RunResult>,
-}
-
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum ReadError {
-    #[error("cannot read {}; a survey is a folder such as results/survey/TIME", .0.display())]
-    Io(PathBuf, #[source] io::Error),
-    #[error("{}: not a survey", .0.display())]
-    Format(PathBuf, #[source] serde_json::Error),
-    #[error("{}: survey_version = {found}: must be {VERSION}", file.display())]
-    Version { file: PathBuf, found: u32 },
-    #[error(transparent)]
-    Result(#[from] LoadError),
-}
-
-/// Returns whether `path` is a survey's folder or its `survey.json`.
-pub(crate) fn is_survey(path: &Path) -> bool {
-    path.join(RECORD_FILE).exists() || (path.ends_with(RECORD_FILE) && Record::load(path).is_ok())
-}
-
-fn record_file(path: &Path) -> PathBuf {
-    if path.is_dir() { path.join(RECORD_FILE) } else { path.to_owned() }
 }
 
 impl Record {
@@ -363,14 +349,26 @@ impl Record {
     }
 
     pub(crate) fn load(path: &Path) -> Result<Record, ReadError> {
-        let file = record_file(path);
-        let opened = fs::File::open(&file).map_err(|error| ReadError::Io(file.clone(), error))?;
+        let (of, file) = (&RECORD_FILE, RECORD_FILE.path(path));
+        let opened = fs::File::open(&file).map_err(|source| ReadError::Io {
+            of,
+            file: file.clone(),
+            source,
+        })?;
         let reader = io::BufReader::new(io::Read::take(opened, RECORD_BYTES_MAX));
         match serde_json::from_reader::<_, Record>(reader) {
             Ok(record) if record.survey_version == VERSION => Ok(record),
-            Ok(record) => Err(ReadError::Version { file, found: record.survey_version }),
-            Err(error) => Err(ReadError::Format(file, error)),
+            Ok(record) => Err(ReadError::Version { of, file, found: record.survey_version }),
+            Err(source) => Err(ReadError::Format { of, file, source }),
         }
+    }
+
+    /// Loads the results of the survey's workloads, given the `path` that this record was loaded
+    /// from.
+    pub(crate) fn with_results(self, path: &Path) -> Result<Survey, ReadError> {
+        let file = RECORD_FILE.path(path);
+        let results = self.results.iter().map(|name| folder::load(&file.with_file_name(name)));
+        Ok(Survey { results: results.collect::<Result<_, _>>()?, record: self })
     }
 }
 
@@ -406,11 +404,9 @@ impl Survey {
         self.record.foregone.as_ref().map(|finding| finding.reason.as_str())
     }
 
+    #[cfg(test)]
     pub(crate) fn load(path: &Path) -> Result<Survey, ReadError> {
-        let record = Record::load(path)?;
-        let file = record_file(path);
-        let results = record.results.iter().map(|name| folder::load(&file.with_file_name(name)));
-        Ok(Survey { results: results.collect::<Result<_, _>>()?, record })
+        Record::load(path)?.with_results(path)
     }
 
     /// Stores the survey and its results below `out`, and returns the survey's folder. `workloads`
@@ -447,7 +443,7 @@ impl Survey {
         }
         write(PAGE_FILE, Ok(page::render(self, summary)))?;
         let json = serde_json::to_string_pretty(&Document { record: &self.record, summary });
-        write(RECORD_FILE, json.map_err(io::Error::other))?;
+        write(RECORD_FILE.name, json.map_err(io::Error::other))?;
         Ok(own)
     }
 

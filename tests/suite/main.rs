@@ -62,6 +62,7 @@ mod schemas;
 #[path = "../support/seccomp.rs"]
 mod seccomp;
 mod secrets;
+mod stored_kinds;
 mod surroundings;
 mod survey;
 mod survey_reports;

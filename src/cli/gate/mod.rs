@@ -214,6 +214,13 @@ fn compare_surveys(
         }
     }
     let Some(mut report) = report::joined(reports, &options(arguments)) else {
+        if base.kind != new.kind {
+            return Err(Failure::unusable(format!(
+                "BASE is {} and NEW is {}, and they have no cell in common; give two results of \
+                 the same kind",
+                base.kind, new.kind
+            )));
+        }
         let [base, new] = [base, new].map(|input| {
             input
                 .results

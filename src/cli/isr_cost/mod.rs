@@ -17,7 +17,7 @@ use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::time;
 use crate::harness::runner::reason::with_sources;
 use crate::survey::isr_cost::compare::Comparison;
-use crate::survey::isr_cost::stored::{self, IsrCost, Record};
+use crate::survey::isr_cost::stored::{self, Record};
 use crate::survey::isr_cost::{page, summary};
 use crate::survey::run::isr_cost::{self, IsrCostRun};
 
@@ -83,26 +83,27 @@ pub fn run(arguments: &IsrCostArguments) -> Result<Exit, Failure> {
     }
 }
 
-/// Runs `ackmark report` on the stored `isr-cost` run at `path`.
-pub(super) fn report(path: &Path, html: Option<&Path>) -> Result<Exit, Failure> {
-    let answer = IsrCost::load(path).map_err(|error| Failure::usage(&error))?;
+/// Runs `ackmark report` on the stored `isr-cost` run whose `record` was loaded from `path`.
+pub(super) fn report(record: Record, path: &Path, html: Option<&Path>) -> Result<Exit, Failure> {
+    let answer = record.with_results(path).map_err(|error| Failure::usage(&error))?;
     match html {
         Some(file) => deliver(file, &page::render(&answer)),
         None => print(&summary::with_every_value(&answer.record)).map(|()| Exit::Done),
     }
 }
 
-/// Runs `ackmark compare` on two stored `isr-cost` runs.
+/// Runs `ackmark compare` on two stored `isr-cost` runs, each given by its path and its record.
 pub(super) fn compare(
-    paths: [&Path; 2],
+    sides: [(&Path, Record); 2],
     html: Option<&Path>,
     common: &Common,
 ) -> Result<Exit, Failure> {
+    let paths = sides.each_ref().map(|(path, _)| *path);
     // The workloads' results supply the warnings of an earlier release, but need not be there.
-    let load =
-        |path| IsrCost::load(path).map(|answer| answer.record).or_else(|_| Record::load(path));
-    let [base, new] = paths.map(|path| load(path).map_err(|error| Failure::usage(&error)));
-    let comparison = Comparison::new(paths, [&base?, &new?], common.same_within);
+    let [base, new] = sides.map(|(path, record)| {
+        record.clone().with_results(path).map_or(record, |answer| answer.record)
+    });
+    let comparison = Comparison::new(paths, [&base, &new], common.same_within);
     match html {
         Some(file) => return deliver(file, &comparison.page()),
         None if common.json => print_json(&comparison)?,

@@ -13,16 +13,23 @@ use serde::{Deserialize, Serialize};
 use super::long_outage::stored::LongOutage;
 use super::plan::{Kind, Plan, Situation};
 use super::{cautions, page};
-use crate::analysis::results::folder::{self, LoadError, WriteError};
+use crate::analysis::results::folder::{self, WriteError};
 use crate::analysis::results::rule_costs::{Added, Client, Rule, Statistic};
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::single_values::SingleValues;
 use crate::runtime::measure::atomic_file;
+use crate::survey::record_file::{ReadError, RecordFile};
 
 /// The folder of all `isr-cost` results below `OUT`, which is also the name of their history.
 pub(crate) const NAME: &str = "isr-cost";
 pub(crate) const PAGE_FILE: &str = "isr-cost.html";
-const RECORD_FILE: &str = "isr-cost.json";
+pub(crate) static RECORD_FILE: RecordFile = RecordFile {
+    kind: "a result of isr-cost",
+    folder: NAME,
+    name: "isr-cost.json",
+    version_key: "isr_cost_version",
+    version: VERSION,
+};
 /// The most bytes that are read from `isr-cost.json`, which normally has about 30 kB.
 const RECORD_BYTES_MAX: u64 = 16 << 20;
 pub(in crate::survey) const VERSION: u32 = 1;
@@ -145,30 +152,9 @@ pub(crate) struct IsrCost {
     pub(crate) results: Vec<RunResult>,
 }
 
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum ReadError {
-    #[error("cannot read {}; a result of isr-cost is a folder such as results/isr-cost/TIME", .0.display())]
-    Io(PathBuf, #[source] io::Error),
-    #[error("{}: not a result of isr-cost", .0.display())]
-    Format(PathBuf, #[source] serde_json::Error),
-    #[error("{}: isr_cost_version = {found}: must be {VERSION}", file.display())]
-    Version { file: PathBuf, found: u32 },
-    #[error(transparent)]
-    Result(#[from] LoadError),
-}
-
 /// Returns the JSON Schema (draft 7) of `isr-cost.json`, which tolerates unknown keys.
 pub(crate) fn json_schema() -> serde_json::Value {
     SchemaSettings::draft07().into_generator().into_root_schema_for::<Record>().to_value()
-}
-
-/// Returns whether `path` is the folder of an `isr-cost` result, or its `isr-cost.json`.
-pub(crate) fn is_isr_cost(path: &Path) -> bool {
-    path.join(RECORD_FILE).exists() || (path.ends_with(RECORD_FILE) && Record::load(path).is_ok())
-}
-
-fn record_file(path: &Path) -> PathBuf {
-    if path.is_dir() { path.join(RECORD_FILE) } else { path.to_owned() }
 }
 
 impl Record {
@@ -177,22 +163,33 @@ impl Record {
         struct Versioned {
             isr_cost_version: u32,
         }
-        let file = record_file(path);
+        let (of, file) = (&RECORD_FILE, RECORD_FILE.path(path));
         let text = fs::File::open(&file)
             .and_then(|opened| io::read_to_string(io::Read::take(opened, RECORD_BYTES_MAX)))
-            .map_err(|error| ReadError::Io(file.clone(), error))?;
-        let malformed = |error| ReadError::Format(file.clone(), error);
+            .map_err(|source| ReadError::Io { of, file: file.clone(), source })?;
+        let malformed = |source| ReadError::Format { of, file: file.clone(), source };
         match serde_json::from_str::<Versioned>(&text).map_err(malformed)?.isr_cost_version {
             VERSION => serde_json::from_str(&text).map_err(malformed),
-            found => Err(ReadError::Version { file, found }),
+            found => Err(ReadError::Version { of, file, found }),
         }
     }
 
     /// Returns the folders of the workloads' results, given the `path` that this record was loaded
     /// from.
     pub(crate) fn result_paths(&self, path: &Path) -> Vec<PathBuf> {
-        let file = record_file(path);
+        let file = RECORD_FILE.path(path);
         self.results.iter().map(|name| file.with_file_name(name)).collect()
+    }
+
+    /// Loads the workloads' results, given the `path` that this record was loaded from.
+    pub(crate) fn with_results(mut self, path: &Path) -> Result<IsrCost, ReadError> {
+        let results = self.result_paths(path).into_iter().map(|path| folder::load(&path));
+        let results: Vec<RunResult> = results.collect::<Result<_, _>>()?;
+        // Release 4a7a1b85 stored the warnings only in the workloads' results.
+        if self.findings.healthy.is_empty() && self.long_outage.is_none() {
+            self.warnings = cautions::of(&results);
+        }
+        Ok(IsrCost { record: self, results })
     }
 
     /// Returns the keys of `[cluster]` and `[load]` that the flags set.
@@ -212,17 +209,6 @@ impl Record {
 }
 
 impl IsrCost {
-    pub(crate) fn load(path: &Path) -> Result<IsrCost, ReadError> {
-        let mut record = Record::load(path)?;
-        let results = record.result_paths(path).into_iter().map(|path| folder::load(&path));
-        let results: Vec<RunResult> = results.collect::<Result<_, _>>()?;
-        // Release 4a7a1b85 stored the warnings only in the workloads' results.
-        if record.findings.healthy.is_empty() && record.long_outage.is_none() {
-            record.warnings = cautions::of(&results);
-        }
-        Ok(IsrCost { record, results })
-    }
-
     /// Stores everything below `out`, and returns the folder of this result.
     pub(crate) fn save(&mut self, out: &Path, time: &str) -> Result<PathBuf, WriteError> {
         self.record.results.clear();
@@ -242,7 +228,10 @@ impl IsrCost {
             write(&format!("{name}.toml"), Ok(text))?;
         }
         write(PAGE_FILE, Ok(page::render(self)))?;
-        write(RECORD_FILE, serde_json::to_string_pretty(&self.record).map_err(io::Error::other))?;
+        write(
+            RECORD_FILE.name,
+            serde_json::to_string_pretty(&self.record).map_err(io::Error::other),
+        )?;
         Ok(own)
     }
 

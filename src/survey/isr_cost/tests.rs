@@ -253,7 +253,7 @@ fn an_answer_is_stored_whole_and_its_page_opens_with_the_picture() {
     let out = tempfile::tempdir().unwrap();
     let mut answer = answer(&choices(3, 2, &[]), &["page-cache"], 1.0, 10, 1);
     let folder = answer.save(out.path(), "now").unwrap();
-    let loaded = IsrCost::load(&folder).unwrap();
+    let loaded = Record::load(&folder).unwrap().with_results(&folder).unwrap();
     assert_eq!(summary::render(&loaded.record), summary::render(&answer.record));
     assert!(folder.join("isr-cost-outages-page-cache.toml").exists());
     let page = page::render(&loaded);

@@ -1,0 +1,61 @@
+//! Recognises and loads the stored results that `report`, `compare`, `gate` and `trend` take.
+
+use std::path::Path;
+
+use crate::analysis::results::folder;
+use crate::analysis::results::schema::RunResult;
+use crate::survey::isr_cost::stored as isr_cost;
+use crate::survey::stored as survey;
+
+use super::exit::Failure;
+
+/// A stored result of any kind. A record only names the results of its workloads, since a command
+/// may need just some of them.
+pub(super) enum Stored {
+    /// The result of one workload.
+    Run(Box<RunResult>),
+    /// A survey, a verdict or a capacity search.
+    Survey(Box<survey::Record>),
+    /// The verdict of one of the processes that sent a load together (`drive --share`).
+    Share(Box<survey::Record>),
+    IsrCost(Box<isr_cost::Record>),
+}
+
+impl Stored {
+    /// Loads the folder or the JSON file at `path`. An unreadable one is a usage error.
+    pub(super) fn load(path: &Path) -> Result<Stored, Failure> {
+        let run = || load_run(path).map(|result| Stored::Run(Box::new(result)));
+        let record = if isr_cost::RECORD_FILE.is_at(path) {
+            isr_cost::Record::load(path).map(|record| Stored::IsrCost(Box::new(record)))
+        } else if survey::RECORD_FILE.is_at(path) {
+            survey::Record::load(path).map(|record| match record.share() {
+                Some(_) => Stored::Share(Box::new(record)),
+                None => Stored::Survey(Box::new(record)),
+            })
+        } else {
+            return run();
+        };
+        // A user may have copied the result of a workload to a file with a record's name.
+        record.or_else(|error| run().map_err(|_| Failure::usage(&error)))
+    }
+
+    /// Names the kind of this result for a message.
+    pub(super) fn kind(&self) -> &'static str {
+        match self {
+            Stored::Run(_) => "the result of a workload",
+            Stored::Survey(_) => survey::RECORD_FILE.kind,
+            Stored::Share(_) => "one share of a load (drive --share)",
+            Stored::IsrCost(_) => isr_cost::RECORD_FILE.kind,
+        }
+    }
+}
+
+/// Loads the result of a workload. An unreadable one is a usage error.
+pub(super) fn load_run(path: &Path) -> Result<RunResult, Failure> {
+    folder::load(path).map_err(|error| Failure::usage(&error))
+}
+
+/// Loads the results of the workloads of the survey whose `record` was loaded from `path`.
+pub(super) fn whole_survey(record: survey::Record, path: &Path) -> Result<survey::Survey, Failure> {
+    record.with_results(path).map_err(|error| Failure::usage(&error))
+}
