@@ -74,7 +74,7 @@ pub enum Sync {
 }
 
 /// How a shard (a broker's event-loop thread) issues the write and the sync of a group of batches
-/// that are committed together (`commit.route`).
+/// that are committed together (`commit_route`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CommitRoute {
     /// `async`: one asynchronous write without a sync; the `direct` mode only.
@@ -134,8 +134,9 @@ impl DurabilityMode {
         )
     }
 
-    /// Returns how segments are prepared: zero-filled wherever a sync or O_DIRECT would otherwise
-    /// pay for extent metadata (spec/io.md finding 2).
+    /// Returns how `PartitionLog::open` and `Floors::measure` prepare their files: zero-filled
+    /// wherever a sync or O_DIRECT would otherwise pay for extent metadata (spec/io.md finding 2).
+    /// Brokers follow their key `segment_preparation` instead.
     pub fn preparation(self) -> FilePreparation {
         match self {
             DurabilityMode::PageCache | DurabilityMode::PageCacheFlush(_) => {

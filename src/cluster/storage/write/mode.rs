@@ -85,7 +85,7 @@ fn route_problem(config: &LogConfig) -> Option<String> {
     }
     let names: Vec<_> = allowed.iter().map(|route| route.name()).collect();
     let (route, mode) = (config.commit_route.name(), config.durability);
-    Some(format!("commit.route = {route}: durability mode {mode} takes {}", names.join(", ")))
+    Some(format!("commit_route = {route}: durability mode {mode} takes {}", names.join(", ")))
 }
 
 fn flush_problem(config: &LogConfig) -> Option<String> {
@@ -150,7 +150,7 @@ mod tests {
             .expect_err("a dsync write is not this mode");
         assert_eq!(
             error.to_string(),
-            "commit.route = async-dsync: durability mode direct-fsync takes linked-fsync, \
+            "commit_route = async-dsync: durability mode direct-fsync takes linked-fsync, \
              blocking-helper, inline"
         );
     }

@@ -22,8 +22,9 @@ use crate::kafka::protocol::group::{Generation, GroupPartition, MemberId};
 use crate::kafka::protocol::partition::RequestId;
 use crate::kafka::types::{ErrorCode, MonotonicTime};
 
-/// What a group needs while it handles one input: the current time, the coordinator's settings, and
-/// the list that collects responses and appends.
+/// What a group needs while it handles one input: the current time, the coordinator's settings, the
+/// topics that exist (if they are known), the id of the last append, and the list that collects
+/// responses and appends.
 pub(super) struct Scope<'a> {
     pub(super) now: MonotonicTime,
     pub(super) settings: &'a Settings,
