@@ -22,7 +22,10 @@ NULL_COST_MAX_S = 1.0
 PREDICTION_TOLERANCE = 0.3
 PREDICTED_OUTAGE_S = 60
 LIGHT = ("--rate=1MB/s",)
-HEAVY = ("--rate=50MB/s", "--durability=page-cache")
+# Four JVMs that have just started sustain about twice this load on two CPUs.
+HEAVY = ("--rate=15MB/s", "--durability=page-cache")
+# O_DIRECT is the control for whatever the page cache adds to the catching up.
+PREDICTED_MODES = ("fsync", "direct-dsync")
 READS = "acks-1-reads"
 
 
@@ -97,19 +100,27 @@ def null(harness: Harness) -> Iterator[Row]:
     yield Row("1 MB/s, the gate in both runs", "no cost", reported, largest_s <= NULL_COST_MAX_S)
 
 
-def prediction(harness: Harness) -> Iterator[Row]:
+def predict(harness: Harness, mode: str) -> Iterator[Row]:
     """Applies the summary's rules for another length of outage to the default one."""
-    usual = long_outage(harness)
-    longer = long_outage(harness, f"--long-outage={PREDICTED_OUTAGE_S}s", "--budget=10m")
+    durability = f"--durability={mode}"
+    usual = long_outage(harness, durability)
+    longer = long_outage(
+        harness, durability, f"--long-outage={PREDICTED_OUTAGE_S}s", "--budget=10m"
+    )
     rate = usual["rate_bytes_per_s"]
     per_second = rate / (usual["copy_bytes_per_s"] - rate)
     for name, predicted_s, truth_s in (
         ("the readers' worst latency", PREDICTED_OUTAGE_S, costs_s(longer, "with_ms")[READS]),
         ("catching up", PREDICTED_OUTAGE_S * per_second, catch_up_s(longer)),
     ):
-        condition = f"{name} in {PREDICTED_OUTAGE_S} s, predicted from 20 s"
+        condition = f"{mode}, {name} in {PREDICTED_OUTAGE_S} s, predicted from 20 s"
         is_met = is_near(predicted_s, truth_s, PREDICTION_TOLERANCE)
         yield Row(condition, f"{truth_s:.0f} s", f"{predicted_s:.0f} s", is_met)
+
+
+def prediction(harness: Harness) -> Iterator[Row]:
+    for mode in PREDICTED_MODES:
+        yield from predict(harness, mode)
 
 
 TRIALS = {

@@ -1,5 +1,6 @@
 //! Collects the warnings that a reader must know before trusting the values of `isr-cost`.
 
+use super::long_outage::findings::copying_doubt;
 use crate::analysis::results::schema::{Cell, RunResult};
 use crate::runtime::measure::warning::{Severity, Warning};
 use crate::survey::questions::cautions::{disturbed, is_common, power_loss_doubt};
@@ -23,6 +24,7 @@ pub(in crate::survey) fn of(results: &[RunResult]) -> Vec<String> {
     let mut warnings: Vec<Warning> = results.iter().flat_map(warning::of_result).collect();
     warnings.extend(power_loss_doubt(results, results.iter().any(is_in_memory)));
     for result in results {
+        warnings.extend(copying_doubt(result));
         warnings.extend(busy(&result.cells).into_iter().map(|what| {
             Warning::new(Severity::Distortion, format!("the machine was busy: {what}"))
         }));

@@ -23,18 +23,16 @@ fn mentionable(record: &Record) -> Vec<&Cost> {
         .collect()
 }
 
-/// Says what the wait for the controller adds to an ISR change, if that was found to be a cost.
-pub(super) fn controller_wait(record: &Record) -> Option<String> {
+/// Returns the range of milliseconds that the wait for the controller adds to an ISR change, if that
+/// was found to be a cost.
+pub(super) fn controller_wait_ms(record: &Record) -> Option<String> {
     let is_wait = |cost: &&Cost| {
         (cost.rule, cost.statistic, cost.added.finding)
             == (Rule::ControllerWait, Statistic::Held, Finding::Cost)
     };
     let waits_ms: Vec<f64> =
         mentionable(record).into_iter().filter(is_wait).map(added_ms).collect();
-    (!waits_ms.is_empty()).then(|| {
-        let ms = span(waits_ms.into_iter());
-        format!("The wait for the controller adds {ms} ms to each ISR change.")
-    })
+    (!waits_ms.is_empty()).then(|| span(waits_ms.into_iter()))
 }
 
 /// Says what the two rules cost with all replicas in sync, if that was measured often enough.

@@ -120,13 +120,12 @@ fn joined(sentences: impl IntoIterator<Item = Option<String>>) -> Option<String>
 }
 
 fn long_headline(record: &Record, long: &LongOutage) -> String {
-    let wait = headline::controller_wait(record).or_else(|| long.on_rejoining());
+    let wait = long.on_controller(headline::controller_wait_ms(record));
     joined([Some(long.headline()), wait, headline::in_sync(record)]).unwrap_or_default()
 }
 
 fn long_lines(record: &Record, long: &LongOutage, cut: Cut) -> Vec<Line> {
     let plan = &record.plan;
-    let rejoining = long.on_rejoining().filter(|_| headline::controller_wait(record).is_some());
     let tested = [
         Some(long.tested(plan.replication_factor, plan.min_isr)),
         short_summary::conditions(record),
@@ -134,7 +133,6 @@ fn long_lines(record: &Record, long: &LongOutage, cut: Cut) -> Vec<Line> {
     vec![
         ("Scaling", Some(long.scaling()).filter(|_| cut < Cut::Explanations)),
         ("Healthy", short_summary::healthy(record, long.mode()).or_else(|| long.healthy())),
-        ("Commit", rejoining),
         ("Advice", long.advice().filter(|_| cut < Cut::Advice)),
         ("Tested", joined(tested)),
     ]

@@ -310,7 +310,7 @@ fn a_summary_with_a_long_outage_fits_and_keeps_every_warning() {
     for (modes, outage_s, speed, system, phrase) in [
         (&["fsync"][..], 60, 3.0, System::Ackmark, "other partitions wait 30 s instead of 8.5 s"),
         (&["fsync"], 20, 0.5, System::Ackmark, "wait at least 20 s"),
-        (&[], 20, 3.0, System::Ackmark, "Rejoining the ISR waited 1.2 to 2.6 ms"),
+        (&[], 20, 3.0, System::Ackmark, "2.6 ms to an ISR change during the catching up."),
         (&[], 300, 9.0, System::Kafka, "Min ISR 1 stood in"),
     ] {
         let mut record = with_long_outage(modes, outage_s, speed, system).record;

@@ -88,7 +88,7 @@ pub struct HoldUp {
     /// nanoseconds; 0 if no record was late.
     pub held_ns: u64,
     /// The total length of the other periods in which late records were waiting, in nanoseconds.
-    /// It is absent if there were none, and in the results of earlier releases.
+    /// The field is absent if there were none, and in the results of earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) held_again_ns: Option<u64>,
     /// The part of `held_ns` that came after the outage's first fault had ended, in nanoseconds.

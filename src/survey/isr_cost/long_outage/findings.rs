@@ -10,6 +10,8 @@ use crate::analysis::results::schema::{Repeat, RunResult};
 use crate::analysis::statistics::median::lower_median;
 use crate::config::workload::Workload;
 use crate::harness::runner::session::WRITE_CAP_REACHED;
+use crate::runtime::measure::storage_facts::free_page_reporting;
+use crate::runtime::measure::warning::{Severity, Warning};
 use crate::survey::need::RECORDS_PER_S_MIN;
 use crate::survey::plan::two_digits;
 use crate::survey::system::System;
@@ -123,6 +125,16 @@ fn ms(ns: u64) -> f64 {
     (ns / 1_000) as f64 / 1e3
 }
 
+/// Warns if `result` has a long outage whose followers copied into memory that the hypervisor had
+/// taken back. Faulting that memory in can halve the copying rate, and how much of it a run gets is
+/// a matter of chance.
+pub(in crate::survey::isr_cost) fn copying_doubt(result: &RunResult) -> Option<Warning> {
+    Event::find(result)?;
+    let is_buffered = result.cells.iter().any(|cell| !cell.factors.durability.starts_with("direct"));
+    let cause = free_page_reporting(&result.environment).filter(|_| is_buffered)?;
+    Some(Warning::new(Severity::Distortion, format!("{cause}, so the copying rate varies")))
+}
+
 /// Says that the load was not sustained before the pause, and names a rate that leaves the
 /// followers as much again for catching up.
 fn not_sustained(plan: &LongPlan, repeat: &Repeat) -> String {
@@ -130,8 +142,12 @@ fn not_sustained(plan: &LongPlan, repeat: &Repeat) -> String {
     let read_bytes = repeat.counts.consumed_records as f64 * f64::from(plan.load.record_bytes);
     let sustained = (read_bytes / repeat.measured_s.max(1e-3)).min(wanted);
     let advised = if sustained > 0.0 { sustained / 2.0 } else { wanted / 10.0 };
+    let cold_start = match plan.load.system {
+        System::Kafka => ", while Kafka's JVMs had only just started",
+        _ => "",
+    };
     format!(
-        "only {} MB/s of {} MB/s reached the readers before any follower stopped{}",
+        "only {} MB/s of {} MB/s reached the readers before any follower stopped{cold_start}{}",
         megabytes(sustained),
         wanted / 1e6,
         rate_advice(plan, advised)

@@ -95,13 +95,22 @@ impl LongOutage {
         }
     }
 
-    /// Says how long the leader waited for the controller when the followers rejoined.
-    pub(in crate::survey::isr_cost) fn on_rejoining(&self) -> Option<String> {
-        let wait = self.controller_wait_ms?;
-        Some(format!(
-            "Rejoining the ISR waited {} ms for the controller.",
-            span([wait.shortest, wait.longest].into_iter())
-        ))
+    /// Says how long the leader waited for the controller when the followers rejoined, beside the
+    /// wait at the light load of the short measurement, `light_ms`.
+    pub(in crate::survey::isr_cost) fn on_controller(
+        &self,
+        light_ms: Option<String>,
+    ) -> Option<String> {
+        let rejoining = self.controller_wait_ms.map(|wait| {
+            let ms = span([wait.shortest, wait.longest].into_iter());
+            format!("{ms} ms to an ISR change during the catching up")
+        });
+        let waits = match (rejoining, light_ms) {
+            (Some(rejoining), Some(ms)) => format!("{rejoining}, and {ms} ms at light load"),
+            (Some(rejoining), None) => rejoining,
+            (None, ms) => format!("{} ms to an ISR change at light load", ms?),
+        };
+        Some(format!("The wait for the controller adds {waits}."))
     }
 
     /// Returns each client's worst latency and late time. Unless `is_whole`, the row for `acks=all`
@@ -139,9 +148,9 @@ impl LongOutage {
             None => "Try a lower --rate.".to_owned(),
         };
         format!(
-            "With the gate, readers wait for the whole outage, and other partitions for up to {} \
-             (request.timeout.ms). {catching_up} Without the gate, both wait until the followers \
-             leave the ISR ({} here), and readers may stall again when they return.",
+            "With the gate, readers wait for the whole outage. Other partitions do too, or until a \
+             request times out after {}. {catching_up} Without the gate, both wait until the \
+             followers leave the ISR ({} here), and readers may stall again when they return.",
             set_seconds(self.request_timeout_ms),
             seconds(self.detection_ms),
         )

@@ -12,6 +12,7 @@ use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::steady::{SteadyState, SteadyWindow};
 use crate::harness::runner::session::WRITE_CAP_REACHED;
 use crate::kafka::types::HwmGate;
+use crate::survey::isr_cost::cautions;
 use crate::survey::isr_cost::plan::Choices;
 use crate::survey::isr_cost::tests::choices;
 use crate::survey::system::System;
@@ -104,7 +105,7 @@ fn the_two_workloads_differ_only_in_the_gate_and_keep_kafka_s_timeouts() {
     let [with, mut without] = workloads(&choices(5, 3, &settings), System::Ackmark);
     let cluster = &with.cluster;
     assert_eq!(
-        [cluster.session_timeout, cluster.replica_lag_time_max].map(|it| it.as_secs()),
+        [cluster.session_timeout, cluster.replica_lag_time_max].map(|time| time.as_secs()),
         [9, 30]
     );
     assert_eq!((cluster.retention_bytes, with.load.linger.as_millis()), (None, 2));
@@ -175,6 +176,20 @@ fn followers_that_did_not_catch_up_get_their_copying_rate_from_the_records_read(
         assert_eq!(found.catch_up_ms, None);
         assert!(found.headline().contains(phrase), "{}", found.headline());
     }
+}
+
+#[test]
+fn free_page_reporting_puts_only_a_buffered_long_outage_in_doubt() {
+    let is_doubted = |mode: &str, is_reporting: bool, has_outage: bool| {
+        let mut result = result(&plan(20, System::Ackmark), Gate::With, 3.0);
+        result.environment["free_page_reporting"] = is_reporting.into();
+        result.cells[0].factors.durability = mode.to_owned();
+        result.cells[0].steady_state.take_if(|_| !has_outage);
+        cautions::of(&[result]).iter().any(|text| text.ends_with("the copying rate varies"))
+    };
+    assert!(is_doubted("fsync", true, true) && is_doubted("page-cache", true, true));
+    assert!(!is_doubted("direct-dsync", true, true));
+    assert!(!is_doubted("fsync", false, true) && !is_doubted("fsync", true, false));
 }
 
 #[test]
