@@ -18,10 +18,15 @@ const SHOWN: [Severity; 5] = [
 ];
 
 /// Returns each warning about `results` once, the most important first.
-pub(in crate::survey) fn of(results: &[RunResult]) -> Vec<String> {
+pub(super) fn of(results: &[RunResult]) -> Vec<String> {
+    ranked(Vec::new(), results)
+}
+
+/// Returns each of `warnings` and each warning about `results` once, the most important first.
+pub(in crate::survey) fn ranked(mut warnings: Vec<Warning>, results: &[RunResult]) -> Vec<String> {
     let is_in_memory =
         |result: &RunResult| result.environment["filesystem"]["storage_class"] == "memory";
-    let mut warnings: Vec<Warning> = results.iter().flat_map(warning::of_result).collect();
+    warnings.extend(results.iter().flat_map(warning::of_result));
     warnings.extend(power_loss_doubt(results, results.iter().any(is_in_memory)));
     for result in results {
         warnings.extend(copying_doubt(result));

@@ -5,6 +5,7 @@ use super::long_outage::stored::LongOutage;
 use super::stored::Record;
 use super::{headline, short_summary};
 use crate::analysis::report::document::{self, Block};
+use crate::survey::questions::counted;
 
 const WIDTH: usize = 80;
 /// The most lines of the summary. With the line for the HTML report's path, they are 30.
@@ -22,13 +23,16 @@ pub(super) enum Cut {
     OneRow,
     /// The advice on what to do next is dropped.
     Advice,
+    /// Several disks are counted instead of described.
+    Disks,
     /// The general explanations are dropped.
     Explanations,
     /// The whole table is dropped, which only many warnings make necessary.
     Table,
 }
 
-/// Returns the summary as text of at most 29 lines of 80 columns.
+/// Returns the summary as text of at most 29 lines of 80 columns. If every [`Cut`] leaves it longer,
+/// the least important warnings are counted instead of shown.
 pub(crate) fn render(record: &Record) -> String {
     let cuts = [
         Cut::Nothing,
@@ -36,10 +40,25 @@ pub(crate) fn render(record: &Record) -> String {
         Cut::BothBlankLines,
         Cut::OneRow,
         Cut::Advice,
+        Cut::Disks,
         Cut::Explanations,
+        Cut::Table,
     ];
-    let mut texts = cuts.into_iter().map(|cut| text(record, cut));
-    texts.find(|text| text.lines().count() <= LINES_MAX).unwrap_or_else(|| text(record, Cut::Table))
+    let shortened = |count: usize| text(&with_first_warnings(record, count), Cut::Table);
+    let whole = cuts.into_iter().map(|cut| text(record, cut));
+    let mut texts = whole.chain((1..record.warnings.len()).rev().map(&shortened));
+    texts.find(|text| text.lines().count() <= LINES_MAX).unwrap_or_else(|| shortened(1))
+}
+
+/// Returns `record` with at most `count` of its warnings, and a line that counts the others.
+fn with_first_warnings(record: &Record, count: usize) -> Record {
+    let mut record = record.clone();
+    let others = record.warnings.len().saturating_sub(count);
+    if others > 0 {
+        record.warnings.truncate(count);
+        record.warnings.push(format!("the report lists {}", counted(others, "more warning")));
+    }
+    record
 }
 
 fn text(record: &Record, cut: Cut) -> String {
@@ -96,7 +115,12 @@ fn blocks_after(record: &Record, cut: Cut) -> Vec<Block> {
             short_summary::lines(record, cut),
         ),
     };
-    lines.extend(record.disks.iter().map(|disk| ("Disk", Some(format!("{disk}.")))));
+    if cut >= Cut::Disks && record.disks.len() > 1 {
+        let disks = counted(record.disks.len(), "disk");
+        lines.push(("Disk", Some(format!("The nodes used {disks}, which the report describes."))));
+    } else {
+        lines.extend(record.disks.iter().map(|disk| ("Disk", Some(format!("{disk}.")))));
+    }
     lines.extend(record.warnings.iter().map(|warning| ("Warning", Some(warning.clone()))));
     lines.push(("Limits", limits(record, cut)));
     let null_test =

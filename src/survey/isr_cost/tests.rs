@@ -326,6 +326,42 @@ fn a_summary_with_a_long_outage_fits_and_keeps_every_warning() {
 }
 
 #[test]
+fn four_busy_disks_do_not_overflow_the_summary_or_displace_the_warning_about_syncs() {
+    let disk = "broker-1: nvme1n1 (SAMSUNG MZQL23T8HCLS-00A07, 3841 GB) is mounted at /mnt/nvme1";
+    let busy = |index: usize| {
+        let text = format!(
+            "md{index} was busy with other work before the load (a RAID resync, 3 % done): \
+             200 MB/s were read and 200 MB/s written, which took 95 % of the disk's time"
+        );
+        Warning::new(Severity::Distortion, text)
+    };
+    let mut warnings: Vec<Warning> = (0..10).map(busy).collect();
+    warnings.push(Warning::new(Severity::LessDurable, "mounted with nobarrier"));
+    let warnings = cautions::ranked(warnings, &[]);
+
+    let mut long = with_long_outage(&["page-cache", "fsync"], 20, 3.0, System::Ackmark).record;
+    long.disks = vec![disk.to_owned(); 4];
+    long.warnings = warnings[..2].to_vec();
+    let text = words(&summary::render(&long));
+    for kept in ["Each second of outage adds", "time late, s", "4 disks", "md0 was busy"] {
+        assert!(text.contains(kept), "{kept}\n{text}");
+    }
+
+    let short = Record { long_outage: None, ..long.clone() };
+    for mut record in [long, short] {
+        for count in 1..=warnings.len() {
+            record.warnings = warnings[..count].to_vec();
+            let text = summary::render(&record);
+            assert_fits(&text);
+            assert!(text.contains("nobarrier"), "{text}");
+        }
+        assert!(summary::render(&record).contains("more warnings"));
+        let report = summary::with_every_value(&record);
+        assert!(report.contains("md9") && report.matches("SAMSUNG").count() == 4, "{report}");
+    }
+}
+
+#[test]
 fn a_comparison_shows_the_long_outages_that_the_runs_have() {
     let [slow, fast] =
         [2.0, 5.0].map(|speed| with_long_outage(&[], 20, speed, System::Ackmark).record);

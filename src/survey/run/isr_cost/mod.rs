@@ -23,8 +23,8 @@ use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::time;
 use crate::harness::deployment::layout;
 use crate::harness::machine::cpu::topology::Topology;
-use crate::harness::machine::other_work::OtherWork;
 use crate::kafka::types::DurabilityMode;
+use crate::runtime::measure::warning::Severity;
 use crate::survey::disks::{self, LocalDisks};
 use crate::survey::isr_cost::long_outage::plan::LongChoices;
 use crate::survey::isr_cost::long_outage::stored::LongOutage;
@@ -162,6 +162,7 @@ pub(crate) fn run(
     if interrupt.load(Ordering::Relaxed) {
         notes.insert(0, "The run was interrupted, so only its finished rounds count.".to_owned());
     }
+    let of_disks = other_work.iter().map(|work| work.warning(Severity::Distortion)).collect();
     let record = Record {
         isr_cost_version: VERSION,
         started_at,
@@ -173,11 +174,7 @@ pub(crate) fn run(
             .first()
             .map(|result| disks::describe(&result.environment))
             .unwrap_or_default(),
-        warnings: other_work
-            .iter()
-            .map(OtherWork::describe)
-            .chain(cautions::of(&results))
-            .collect(),
+        warnings: cautions::ranked(of_disks, &results),
         notes,
         results: Vec::new(),
     };
