@@ -189,7 +189,8 @@ impl Record {
         let results = self.result_paths(path).into_iter().map(|path| folder::load(&path));
         let results: Vec<RunResult> = results.collect::<Result<_, _>>()?;
         // Release 4a7a1b85 stored the warnings only in the workloads' results.
-        if self.findings.healthy.is_empty() && self.long_outage.is_none() {
+        let has_new_values = !self.findings.healthy.is_empty() || self.long_outage.is_some();
+        if self.warnings.is_empty() && !has_new_values {
             self.warnings = cautions::of(&results);
         }
         Ok(IsrCost { record: self, results })

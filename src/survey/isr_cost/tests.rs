@@ -271,6 +271,17 @@ fn an_answer_is_stored_whole_and_its_page_opens_with_the_picture() {
 }
 
 #[test]
+fn a_run_that_ended_before_its_healthy_rounds_keeps_its_stored_warnings() {
+    let out = tempfile::tempdir().unwrap();
+    let mut answer = answer(&choices(3, 2, &[]), &["page-cache"], 1.0, 10, 1);
+    answer.record.findings.healthy.clear();
+    answer.record.warnings = vec!["md0 was busy with other work".to_owned()];
+    let folder = answer.save(out.path(), "now").unwrap();
+    let loaded = Record::load(&folder).unwrap().with_results(&folder).unwrap();
+    assert_eq!(loaded.record.warnings, answer.record.warnings);
+}
+
+#[test]
 fn a_comparison_finds_a_slower_controller_and_no_change_in_a_repeated_run() {
     let record = |settings: &[(&str, &str)], commit_ms, seed| {
         answer(&choices(3, 2, settings), &["page-cache"], commit_ms, 14, seed).record
