@@ -163,6 +163,7 @@ fn bad_input_is_refused_and_a_dry_run_is_planned_without_writing() {
             0,
             "This measures page cache, then fsync, then the long outage.",
         ),
+        ("--dry-run --rate 1MB/s --durability O_DIRECT", 0, "In the long outage, two followers"),
         ("--dry-run --only short-outages", 0, "then fsync. It takes up to 3m"),
         ("--dry-run --only short-outages --rate 1MB/s", 0, "--rate has no effect"),
         ("--dry-run --budget 3m", 0, "The long outage was left out: "),

@@ -12,6 +12,7 @@ use crate::config::units::show_duration;
 use crate::config::workload::Workload;
 use crate::harness::runner::reason::with_sources;
 use crate::harness::runner::session::Repeats;
+use crate::kafka::types::DurabilityMode;
 use crate::survey::budget::Budget;
 use crate::survey::drive::{Drive, Sample};
 use crate::survey::isr_cost::long_outage::findings::{self, Event, Unusable};
@@ -84,10 +85,13 @@ impl LongWork {
             allocated_bytes: 0.0,
         };
         let workload = work.workload(Gate::With, OBSERVING_S).map_err(described)?;
-        // Only a trial write can check `O_DIRECT`, and a dry run makes none.
-        if !work.plan.mode.is_direct() {
-            machine.check(&workload).map_err(described)?;
+        // Only a trial write can check `O_DIRECT`, and a dry run makes none. The other checks, such
+        // as that of the locked memory for all shards, do not depend on the mode.
+        let mut buffered = workload.clone();
+        if work.plan.mode.is_direct() {
+            buffered.matrix.durabilities = vec![DurabilityMode::Fsync];
         }
+        machine.check(&buffered).map_err(described)?;
         let scale = f64::from(replicas) / f64::from(REPLICAS);
         let needed_bytes = scale * memory::needed_bytes(Part::Need, 1, &workload) as f64;
         if needed_bytes > host.memory_bytes as f64 {
