@@ -19,6 +19,7 @@ use crate::survey::isr_cost::long_outage::findings::{self, Event, Unusable};
 use crate::survey::isr_cost::long_outage::plan::{Gate, LongPlan, SEGMENT_BYTES_MIN, Threads};
 use crate::survey::isr_cost::long_outage::stored::LongOutage;
 use crate::survey::memory;
+use crate::survey::need::RECORDS_PER_S_MIN;
 use crate::survey::plan::{Host, Plan, REPLICAS, Sizes};
 use crate::survey::questions::mode_label;
 use crate::survey::run::machine::{Machine, Result};
@@ -76,14 +77,9 @@ impl LongWork {
         let described = |error: SurveyError| with_sources(&error);
         let devices = machine.devices().map_err(described)?.len() as u32;
         let replicas = plan.replication_factor;
-        let mut work = LongWork {
-            plan,
-            directories: request.directories[1..].to_vec(),
-            until_return: Cost::default(),
-            bytes_per_s: 0.0,
-            disk_fraction: f64::from(replicas.div_ceil(devices.max(1))) / f64::from(replicas),
-            allocated_bytes: 0.0,
-        };
+        let disk_fraction = f64::from(replicas.div_ceil(devices.max(1))) / f64::from(replicas);
+        let directories = request.directories[1..].to_vec();
+        let work = LongWork::estimated(plan, directories, disk_fraction).map_err(described)?;
         let workload = work.workload(Gate::With, OBSERVING_S).map_err(described)?;
         // Only a trial write can check `O_DIRECT`, and a dry run makes none. The other checks, such
         // as that of the locked memory for all shards, do not depend on the mode.
@@ -101,16 +97,36 @@ impl LongWork {
                 number(host.memory_bytes as f64 / 1e9)
             ));
         }
-        let load = cost::of_cell(&workload, &workload.cells()[0], f64::INFINITY);
+        Ok(work)
+    }
+
+    /// Estimates the time, the writes and the space that one run of `plan` takes.
+    fn estimated(
+        plan: LongPlan,
+        directories: Vec<PathBuf>,
+        disk_fraction: f64,
+    ) -> Result<LongWork> {
+        let (replicas, partitions) = (f64::from(plan.replication_factor), plan.load.partitions);
         let (load_s, is_kafka) =
-            (work.plan.until_return().as_secs_f64(), job.long.system == System::Kafka);
+            (plan.until_return().as_secs_f64(), plan.load.system == System::Kafka);
+        let mut work = LongWork {
+            plan,
+            directories,
+            until_return: Cost::default(),
+            bytes_per_s: 0.0,
+            disk_fraction,
+            allocated_bytes: 0.0,
+        };
+        let workload = work.workload(Gate::With, OBSERVING_S)?;
+        let scale = replicas / f64::from(REPLICAS);
+        let load = cost::of_cell(&workload, &workload.cells()[0], f64::INFINITY);
         work.bytes_per_s = scale * load.bytes / cost::load_s(&workload);
         work.until_return = Cost {
             seconds: load_s + if is_kafka { KAFKA_OVERHEAD_S } else { OVERHEAD_S },
             bytes: load_s * work.bytes_per_s + scale * cost::fixed_bytes(&workload),
         };
         if !is_kafka {
-            let logs = f64::from(replicas) * f64::from(job.long.partitions);
+            let logs = replicas * f64::from(partitions);
             work.allocated_bytes = logs * SEGMENTS_AHEAD * workload.cluster.segment_bytes as f64;
         }
         Ok(work)
@@ -167,8 +183,7 @@ impl LongWork {
             ));
         }
         let lower_rate =
-            |fraction: f64| findings::rate_advice(&self.plan, fraction * load.bytes_per_s);
-        // Padding and allocation do not shrink with the rate, so the advice leaves a margin.
+            |fraction: f64| self.rate_advice(fraction * load.bytes_per_s, left.bytes, free_bytes);
         if least.bytes > left.bytes {
             return Err(format!(
                 "it needs a --max-write of about {}GB{}",
@@ -193,6 +208,24 @@ impl LongWork {
             ));
         }
         Ok(())
+    }
+
+    /// Advises a rate of at most `bytes_per_s` at which both runs fit into `cap_bytes` of writes and
+    /// into `free_bytes`. Padding and allocation do not shrink in proportion to the rate, so the rate
+    /// is halved until its estimate fits. The text is empty if no rate does.
+    fn rate_advice(&self, bytes_per_s: f64, cap_bytes: f64, free_bytes: u64) -> String {
+        let fits = |rate: &f64| {
+            let mut plan = self.plan.clone();
+            plan.load.bytes_per_s = *rate;
+            LongWork::estimated(plan, Vec::new(), self.disk_fraction).is_ok_and(|work| {
+                let space_bytes = work.space_bytes(work.after_return_s(CATCH_UP_LEAST));
+                work.least().bytes <= cap_bytes && space_bytes <= free_bytes as f64
+            })
+        };
+        let least = RECORDS_PER_S_MIN * f64::from(self.plan.load.record_bytes);
+        let halved = std::iter::successors(Some(bytes_per_s), |rate| Some(rate / 2.0));
+        let rate = halved.take_while(|rate| *rate >= least).find(fits);
+        rate.map(|rate| findings::rate_advice(&self.plan, rate)).unwrap_or_default()
     }
 
     /// Returns the free space that the fullest disk needs for a run that lasts for `after_return_s`

@@ -72,6 +72,8 @@ fn what_leaves_the_long_outage_out_is_an_error_if_only_it_was_selected() {
     for (budget_s, room, phrase) in [
         (90, AMPLE, "needs a --budget of at least"),
         (300, Room { cap_bytes: 10e9, ..AMPLE }, "needs a --max-write of about"),
+        (300, Room { cap_bytes: 5e9, ..AMPLE }, "; try --rate "),
+        (300, Room { cap_bytes: 2e9, ..AMPLE }, "; try --rate "),
         (300, Room { free_bytes: 8_000_000_000, ..AMPLE }, "GB of free space, but DIR has 8.0 GB"),
     ] {
         let division = divided(&job(None), budget_s, room).unwrap();
