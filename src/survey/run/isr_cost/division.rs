@@ -45,6 +45,11 @@ pub(super) fn refusal(reason: &str) -> SurveyError {
     SurveyError::Unfit(format!("the long outage cannot be measured: {reason}"))
 }
 
+/// Returns the seconds that the short measurement gets before the long outage gets any.
+fn time_needed_s(short: &Schedule) -> f64 {
+    SHORT_TIME.as_secs_f64().max(SHORT_MARGIN * short.least().seconds)
+}
+
 impl Division {
     /// Plans the measurements of `job`. `long` is the long outage, or the reason why it cannot run.
     /// Fails if the short measurement does not fit, or the long outage if it alone was selected.
@@ -57,6 +62,7 @@ impl Division {
     ) -> Result<Division> {
         let total = Cost { seconds: request.budget.as_secs_f64(), bytes: room.cap_bytes };
         let allowed = Cost { seconds: total.seconds - FIXED_S / 2.0, ..total };
+        let long_s = long.as_ref().map_or(0.0, |work| work.least().seconds);
         let fitting = |spent: Cost| {
             let work = long?;
             work.check(spent, total.less(spent), room.free_bytes).map(|()| work)
@@ -73,8 +79,15 @@ impl Division {
             true => schedule(request.budget)?,
             false => schedule(SHORT_TIME).or_else(|_| schedule(request.budget))?,
         };
-        let needed_s = SHORT_TIME.as_secs_f64().max(SHORT_MARGIN * short.least().seconds);
-        let spent = Cost { seconds: needed_s, bytes: short.bytes_in(needed_s) };
+        let needed_s = time_needed_s(&short);
+        let mut spent = Cost { seconds: needed_s, bytes: short.bytes_in(needed_s) };
+        // The budget that the long outage asks for may also admit fsync to the short measurement,
+        // which then needs more time.
+        if needed_s + long_s > total.seconds
+            && let Ok(larger) = schedule(Duration::from_secs_f64((needed_s + long_s).ceil()))
+        {
+            spent.seconds = needed_s.max(time_needed_s(&larger));
+        }
         let mut notes = short.notes.clone();
         let long = match job.only {
             Some(_) => None,

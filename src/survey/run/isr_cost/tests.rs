@@ -68,6 +68,17 @@ fn without_a_budget_the_short_measurement_keeps_its_three_minutes() {
 }
 
 #[test]
+fn the_budget_that_a_note_names_has_room_for_the_long_outage() {
+    let mut job = Job { has_budget: false, ..job(None) };
+    job.choices.outage = Some(Duration::from_millis(500));
+    job.long.outage = Duration::from_secs(60);
+    let notes = divided(&job, 300, AMPLE).unwrap().notes;
+    let (_, budget) = notes.last().unwrap().split_once("--budget of at least ").unwrap();
+    job.has_budget = true;
+    assert!(parts(&job, budget.trim_end_matches("s.").parse().unwrap()).1, "{notes:?}");
+}
+
+#[test]
 fn what_leaves_the_long_outage_out_is_an_error_if_only_it_was_selected() {
     for (budget_s, room, phrase) in [
         (90, AMPLE, "needs a --budget of at least"),
