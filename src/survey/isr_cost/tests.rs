@@ -271,6 +271,17 @@ fn an_answer_is_stored_whole_and_its_page_opens_with_the_picture() {
 }
 
 #[test]
+fn a_run_that_ended_before_its_healthy_rounds_keeps_its_stored_warnings() {
+    let out = tempfile::tempdir().unwrap();
+    let mut answer = answer(&choices(3, 2, &[]), &["page-cache"], 1.0, 10, 1);
+    answer.record.findings.healthy.clear();
+    answer.record.warnings = vec!["md0 was busy with other work".to_owned()];
+    let folder = answer.save(out.path(), "now").unwrap();
+    let loaded = Record::load(&folder).unwrap().with_results(&folder).unwrap();
+    assert_eq!(loaded.record.warnings, answer.record.warnings);
+}
+
+#[test]
 fn a_comparison_finds_a_slower_controller_and_no_change_in_a_repeated_run() {
     let record = |settings: &[(&str, &str)], commit_ms, seed| {
         answer(&choices(3, 2, settings), &["page-cache"], commit_ms, 14, seed).record
@@ -322,6 +333,42 @@ fn a_summary_with_a_long_outage_fits_and_keeps_every_warning() {
             assert_eq!(text.matches("Warning").count(), count);
             assert!(words(&text).contains(phrase), "{phrase}\n{text}");
         }
+    }
+}
+
+#[test]
+fn four_busy_disks_do_not_overflow_the_summary_or_displace_the_warning_about_syncs() {
+    let disk = "broker-1: nvme1n1 (SAMSUNG MZQL23T8HCLS-00A07, 3841 GB) is mounted at /mnt/nvme1";
+    let busy = |index: usize| {
+        let text = format!(
+            "md{index} was busy with other work before the load (a RAID resync, 3 % done): \
+             200 MB/s were read and 200 MB/s written, which took 95 % of the disk's time"
+        );
+        Warning::new(Severity::Distortion, text)
+    };
+    let mut warnings: Vec<Warning> = (0..10).map(busy).collect();
+    warnings.push(Warning::new(Severity::LessDurable, "mounted with nobarrier"));
+    let warnings = cautions::ranked(warnings, &[]);
+
+    let mut long = with_long_outage(&["page-cache", "fsync"], 20, 3.0, System::Ackmark).record;
+    long.disks = vec![disk.to_owned(); 4];
+    long.warnings = warnings[..2].to_vec();
+    let text = words(&summary::render(&long));
+    for kept in ["Each second of outage adds", "time late, s", "4 disks", "md0 was busy"] {
+        assert!(text.contains(kept), "{kept}\n{text}");
+    }
+
+    let short = Record { long_outage: None, ..long.clone() };
+    for mut record in [long, short] {
+        for count in 1..=warnings.len() {
+            record.warnings = warnings[..count].to_vec();
+            let text = summary::render(&record);
+            assert_fits(&text);
+            assert!(text.contains("nobarrier"), "{text}");
+        }
+        assert!(summary::render(&record).contains("more warnings"));
+        let report = summary::with_every_value(&record);
+        assert!(report.contains("md9") && report.matches("SAMSUNG").count() == 4, "{report}");
     }
 }
 

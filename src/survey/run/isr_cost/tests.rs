@@ -68,10 +68,23 @@ fn without_a_budget_the_short_measurement_keeps_its_three_minutes() {
 }
 
 #[test]
+fn the_budget_that_a_note_names_has_room_for_the_long_outage() {
+    let mut job = Job { has_budget: false, ..job(None) };
+    job.choices.outage = Some(Duration::from_millis(500));
+    job.long.outage = Duration::from_secs(60);
+    let notes = divided(&job, 300, AMPLE).unwrap().notes;
+    let (_, budget) = notes.last().unwrap().split_once("--budget of at least ").unwrap();
+    job.has_budget = true;
+    assert!(parts(&job, budget.trim_end_matches("s.").parse().unwrap()).1, "{notes:?}");
+}
+
+#[test]
 fn what_leaves_the_long_outage_out_is_an_error_if_only_it_was_selected() {
     for (budget_s, room, phrase) in [
         (90, AMPLE, "needs a --budget of at least"),
         (300, Room { cap_bytes: 10e9, ..AMPLE }, "needs a --max-write of about"),
+        (300, Room { cap_bytes: 5e9, ..AMPLE }, "; try --rate "),
+        (300, Room { cap_bytes: 2e9, ..AMPLE }, "; try --rate "),
         (300, Room { free_bytes: 8_000_000_000, ..AMPLE }, "GB of free space, but DIR has 8.0 GB"),
     ] {
         let division = divided(&job(None), budget_s, room).unwrap();
