@@ -23,6 +23,8 @@ const CAPACITY_WORKLOAD: &str = "capacity";
 const ISR_COST_WORKLOAD: &str = "isr-cost";
 /// The setting that lists the workload keys that the user set for `isr-cost`.
 const USER_SETTINGS: &str = "--set";
+/// The value of [`USER_SETTINGS`] if the user set no key.
+const NO_USER_SETTINGS: &str = "empty";
 
 /// One line of a history file. Lines of earlier releases lack some or all of the fields after
 /// `entry`.
@@ -167,7 +169,7 @@ impl Run {
     pub(crate) fn add_user_settings(&mut self, chosen: &BTreeMap<String, String>) {
         let chosen = settings::publishable(chosen.clone());
         let pairs: Vec<_> = chosen.iter().map(|(key, value)| format!("{key} {value}")).collect();
-        let listed = if pairs.is_empty() { "empty".to_owned() } else { pairs.join(", ") };
+        let listed = if pairs.is_empty() { NO_USER_SETTINGS.to_owned() } else { pairs.join(", ") };
         self.workload_settings.insert(USER_SETTINGS.to_owned(), listed);
     }
 
@@ -204,9 +206,21 @@ impl Run {
             adapted::SETTINGS.contains(&key)
                 || self.single_values.keys().any(|cell| key.starts_with(cell.as_str()))
         };
-        self.entry.workload == ISR_COST_WORKLOAD
-            && !self.single_values.contains_key(name)
-            && settings::changed(earlier, self).iter().all(|(key, ..)| is_irrelevant(key))
+        if self.entry.workload != ISR_COST_WORKLOAD || self.single_values.contains_key(name) {
+            return false;
+        }
+        let changed = settings::changed(earlier, self);
+        let [then, now] = [earlier, self].map(|run| run.workload_settings.get(USER_SETTINGS));
+        // The lines of earlier releases list neither the user's keys nor those of the matrix, such
+        // as `commit_delay`, so they need other evidence that the user changed nothing. That is a
+        // cell with the same settings, or a visible adaptation in a run that sets no key.
+        let is_unchanged = |cell: &EntryCell| {
+            earlier.cell(&cell.name).is_some_and(|before| before.settings == cell.settings)
+        };
+        let has_evidence = (then.is_some() && now.is_some())
+            || self.entry.cells.iter().any(is_unchanged)
+            || (!changed.is_empty() && now.is_some_and(|keys| keys == NO_USER_SETTINGS));
+        has_evidence && changed.iter().all(|(key, ..)| is_irrelevant(key))
     }
 
     /// Returns whether the run measured an older commit than an earlier run of its series, and was

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::gate::judged;
 use super::mismatch::{described, set};
 use crate::analysis::compare::gate::Decision::{self, Inconclusive, NotJudged, Pass, Regression};
-use crate::analysis::history::entry::Figure;
+use crate::analysis::history::entry::{EntryCell, Figure};
 use crate::analysis::history::export::Format;
 use crate::analysis::history::gate::Outcome;
 use crate::analysis::history::run::Run;
@@ -68,6 +68,43 @@ fn a_setting_that_the_user_changed_is_no_adaptation() {
     for run in [own_lag, lingering] {
         assert!(judged(&history(), &run).has_lost_baseline());
     }
+}
+
+/// Returns `run` as a release recorded it that listed neither the user's keys nor the matrix.
+fn as_released(mut run: Run) -> Run {
+    run.workload_settings.retain(|key, _| key != "--set" && !key.starts_with("matrix."));
+    run
+}
+
+fn with_commit_delay(index: usize) -> Run {
+    let mut run = outages(index, 1_000.0, &[("commit_delay", "20ms")]);
+    set(&mut run, "matrix.commit_delay", "20ms");
+    run
+}
+
+#[test]
+fn a_setting_that_a_released_line_does_not_list_is_no_adaptation() {
+    let mut runs: Vec<Run> = history().into_iter().map(as_released).collect();
+    assert_eq!(judged(&runs, &with_commit_delay(10)).decision, Outcome::NotCompared);
+
+    runs.extend((10..16).map(with_commit_delay).map(as_released));
+    let trends = trend::of(&runs, 0.03);
+    assert_eq!(trends.iter().filter(|trend| trend.series.figure == WAIT).count(), 2);
+    assert_eq!(judged(&runs[10..], &outages(16, 100.0, &[])).decision, Outcome::NotCompared);
+}
+
+#[test]
+fn an_unchanged_cell_shows_that_only_the_outages_of_a_released_line_were_shorter() {
+    let with_healthy_cell = |mut run: Run| {
+        let name = "isr-cost-healthy-fsync: acks=all fsync".to_owned();
+        let cell = EntryCell { name, ..outages(0, 100.0, &[]).entry.cells.remove(0) };
+        run.entry.cells.push(cell);
+        run
+    };
+    let runs: Vec<Run> = history().into_iter().map(as_released).map(with_healthy_cell).collect();
+    let mut slow = with_healthy_cell(outages(10, 1_000.0, &[]));
+    slow.entry.cells[0].settings.push_str("longer");
+    assert_eq!(decision(&runs, &slow, WAIT), Some(Regression));
 }
 
 #[test]
