@@ -86,19 +86,6 @@ pub(super) struct Recorded<'a> {
     pub(super) has_failed: bool,
 }
 
-/// The standard errors that the repeats give a typical run of the baseline, and a new run.
-#[derive(Clone, Copy)]
-struct Errors {
-    typical: f64,
-    own: f64,
-}
-
-impl Errors {
-    fn of_all_runs(error: f64) -> Errors {
-        Errors { typical: error, own: error }
-    }
-}
-
 #[derive(Clone, Default)]
 pub(super) struct Baseline<'a> {
     /// The latest runs of the current baseline that did not fail.
@@ -204,21 +191,19 @@ impl<'a> Baseline<'a> {
     /// rises with the distance.
     pub(super) fn chance(&self, sample: &Sample<'_>, rules: &Rules) -> f64 {
         let excess = sample.cost - self.level;
-        let mut errors = self.errors(sample);
-        if self.is_short() {
-            let all = self.runs.iter().chain([sample]).filter_map(|run| run.error);
-            let smallest = all.reduce(f64::min).unwrap_or(0.0);
-            // One disturbed repeat inflates the standard error of a median, but hardly moves the
-            // median. A few runs have no typical error that is safe from that.
-            errors = match rules.kind {
-                MetricKind::Median if excess.abs() < OWN_ERRORS_MIN * errors.own => return 0.5,
-                MetricKind::Median => Errors::of_all_runs(smallest),
-                MetricKind::Outage => Errors::of_all_runs(OUTAGE_ERROR_FRACTION * smallest),
-                MetricKind::FewEvents => errors,
-            };
-        }
-        let Variance { value, freedom } = self.observed.with_prior(rules.kind, errors.typical);
-        let standard_error = self.standard_error(value, errors);
+        let (typical, own) = self.errors(sample);
+        // One disturbed repeat inflates the standard error of a median, but hardly moves the
+        // median. A few runs have no typical error that is safe from that.
+        let all = self.runs.iter().chain([sample]).filter_map(|run| run.error);
+        let smallest = all.reduce(f64::min).unwrap_or(0.0);
+        let [typical, own] = match (self.is_short(), rules.kind) {
+            (true, MetricKind::Median) if excess.abs() < OWN_ERRORS_MIN * own => return 0.5,
+            (true, MetricKind::Median) => [smallest; 2],
+            (true, MetricKind::Outage) => [OUTAGE_ERROR_FRACTION * smallest; 2],
+            (true, MetricKind::FewEvents) | (false, _) => [typical, own],
+        };
+        let Variance { value, freedom } = self.observed.with_prior(rules.kind, typical);
+        let standard_error = self.standard_error(value, (typical, own));
         let estimate = Estimate { log: excess.abs(), standard_error, freedom };
         estimate.probability_above(0.0).max(self.fraction_reaching(excess, rules))
     }
@@ -270,17 +255,18 @@ impl<'a> Baseline<'a> {
 
     /// Returns the standard error of the difference between a run and the baseline, given the
     /// `variance` between runs. A run whose repeats scatter more than that has its own variance.
-    fn standard_error(&self, variance: f64, errors: Errors) -> f64 {
+    fn standard_error(&self, variance: f64, (typical, own): (f64, f64)) -> f64 {
         let runs = self.runs.len();
         let of_median = if runs > 2 { std::f64::consts::FRAC_PI_2 } else { 1.0 };
-        let of_level = variance.max(errors.typical.powi(2)) * of_median / runs as f64;
-        let of_run = variance.max(errors.own.powi(2));
+        let of_level = variance.max(typical.powi(2)) * of_median / runs as f64;
+        let of_run = variance.max(own.powi(2));
         (of_run + of_level).sqrt().max(ERROR_MIN)
     }
 
-    fn errors(&self, sample: &Sample<'_>) -> Errors {
+    /// Returns the standard errors that the repeats give a typical run of the baseline, and `sample`.
+    fn errors(&self, sample: &Sample<'_>) -> (f64, f64) {
         let earlier: Vec<f64> = self.runs.iter().map(|run| run.error.unwrap_or(0.0)).collect();
-        Errors { typical: median(&earlier), own: sample.error.unwrap_or(0.0) }
+        (median(&earlier), sample.error.unwrap_or(0.0))
     }
 }
 
