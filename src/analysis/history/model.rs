@@ -6,6 +6,8 @@
 //! `n` runs, in which it has `PRIOR_FREEDOM / n` degrees of freedom against their `n - 1`. A new
 //! run is tested against the baseline by Student's t, one-sided, with the sum of these degrees of
 //! freedom. The job's significance level is divided among its metrics (Bonferroni).
+//! [`Baseline::chance`](super::baseline::Baseline::chance) applies the model, and chooses the
+//! standard errors differently in a short history.
 //!
 //! The floors and the prior's weight were tuned on real runs of `ci-replication` and on the public
 //! histories that [`level`](super::level) names. `tests/model.rs` checks them on generated noise,
