@@ -14,6 +14,7 @@ use crate::analysis::results::described;
 use crate::config::cells::Cell;
 use crate::config::workload::Workload;
 use crate::harness::machine::bare::writer::BareLoad;
+use crate::harness::machine::other_work;
 use crate::harness::runner::session::{Method, Repeats};
 use crate::survey::drive::SLOW_SAMPLES;
 use crate::survey::findings::Findings;
@@ -396,6 +397,7 @@ impl<'a> Steps<'a> {
         }
         let finished = sessions.iter_mut().filter_map(|(part, Open { session, site, .. })| {
             let mut result = session.result()?;
+            other_work::record(&record.drive.other_work, &mut result.environment);
             producers::continue_series(&record, &mut result);
             if let (Part::Need, Some((_, narrow))) = (part, &narrow) {
                 result.continue_series_of(&described::workload(narrow));

@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use self::counters::{Activity, Disks};
 use super::filesystem::write_back;
@@ -26,6 +27,8 @@ use crate::runtime::measure::warning::{Severity, Warning};
 
 /// The advice that replaces any advice to get a faster disk.
 pub(crate) const ADVICE: &str = "repeat once the other work on the disk has ended";
+/// The key under which a result's environment lists the other work, if there was any.
+pub(crate) const KEY: &str = "other_work";
 
 /// The first look takes this fraction of the time that the command is expected to take, within
 /// `LOOK_MIN` and `LOOK_MAX`. A longer look also finds work that comes in rarer bursts.
@@ -95,6 +98,13 @@ impl OtherWork {
     /// Returns the line that tells the user at the start, while stopping early still saves time.
     pub(crate) fn announcement(&self) -> String {
         format!("Warning: {}.", self.warning(Severity::Distortion).text)
+    }
+}
+
+/// Adds any `found` work to a result's `environment`, so that its report advises no faster disk.
+pub(crate) fn record(found: &[OtherWork], environment: &mut Value) {
+    if !found.is_empty() {
+        environment[KEY] = json!(found);
     }
 }
 

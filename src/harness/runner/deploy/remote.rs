@@ -15,7 +15,7 @@ use crate::harness::deployment::monitor::agent::HostRequest;
 use crate::harness::machine::bare::writer::{BareLoad, ReplicaWrites};
 use crate::harness::machine::cpu::topology::Topology;
 use crate::harness::machine::host_facts::{HostFacts, Space, kernel_id};
-use crate::harness::machine::other_work::OtherWork;
+use crate::harness::machine::other_work::{self, OtherWork};
 use crate::harness::machine::probes::sequential::{Sequential, Written};
 use crate::harness::machine::samplers::monitor::{Directory, Request};
 use crate::harness::machine::{Environment, Warning};
@@ -189,11 +189,7 @@ pub(crate) fn describe(
         .map(|(at, machine)| (machine, nodes(at).iter().sum::<usize>()));
     let used: Vec<(&Machine, usize)> = used.filter(|(_, nodes)| *nodes > 0).collect();
 
-    let mut environment = used[0].0.facts.environment.clone();
-    let mut own: Map<String, Value> = result.environment.as_object().cloned().unwrap_or_default();
-    own.retain(|key, _| !DISK_FACTS.contains(&key.as_str()));
-    environment["data_directories"] = own.remove("data_directories").unwrap_or_default();
-    environment["driver"] = own.into();
+    let mut environment = joined(&used[0].0.facts.environment, &result.environment);
     let described = |(machine, _): &(&Machine, usize)| {
         let mut facts = machine.facts.environment.clone();
         facts["address"] = json!(machine.host().address);
@@ -224,6 +220,20 @@ pub(crate) fn describe(
     result.add_warnings(kept.into_iter().chain(warnings));
 }
 
+/// Returns the environment of the first `host`, with the facts about the data directories that the
+/// run `recorded`. The other recorded facts are about the load generator, and go below `driver`.
+fn joined(host: &Value, recorded: &Value) -> Value {
+    let mut environment = host.clone();
+    let mut own: Map<String, Value> = recorded.as_object().cloned().unwrap_or_default();
+    own.retain(|key, _| !DISK_FACTS.contains(&key.as_str()));
+    environment["data_directories"] = own.remove("data_directories").unwrap_or_default();
+    if let Some(work) = own.remove(other_work::KEY) {
+        environment[other_work::KEY] = work;
+    }
+    environment["driver"] = own.into();
+    environment
+}
+
 /// Returns the hosts' warnings, each once and naming the hosts that it applies to. `used` pairs
 /// each host with its number of nodes.
 fn host_warnings(used: &[(&Machine, usize)], is_pinned: bool) -> Vec<warning::Warning> {
@@ -252,4 +262,22 @@ fn host_warnings(used: &[(&Machine, usize)], is_pinned: bool) -> Vec<warning::Wa
         }
     }
     hosts_of.into_iter().map(|(warning, hosts)| warning.on(&hosts.join(", "))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_work_on_the_hosts_disks_is_not_filed_under_the_load_generator() {
+        let recorded =
+            json!({ "cpu": "local", "disk": {}, "data_directories": [], "other_work": [1] });
+        let expected = json!({
+            "cpu": "remote",
+            "data_directories": [],
+            "other_work": [1],
+            "driver": { "cpu": "local" },
+        });
+        assert_eq!(joined(&json!({ "cpu": "remote" }), &recorded), expected);
+    }
 }

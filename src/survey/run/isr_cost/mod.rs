@@ -23,7 +23,7 @@ use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::time;
 use crate::harness::deployment::layout;
 use crate::harness::machine::cpu::topology::Topology;
-use crate::harness::machine::other_work::OtherWork;
+use crate::harness::machine::other_work::{self, OtherWork};
 use crate::kafka::types::DurabilityMode;
 use crate::survey::disks::{self, LocalDisks};
 use crate::survey::isr_cost::long_outage::plan::LongChoices;
@@ -155,7 +155,10 @@ pub(crate) fn run(
     let measured = found
         .measure_short(&division, request.budget, machine, interrupt, say)
         .and_then(|()| found.measure_long(&division, machine, interrupt, say));
-    let Found { modes, results, long_outage, mut notes, .. } = found;
+    let Found { modes, mut results, long_outage, mut notes, .. } = found;
+    for result in &mut results {
+        other_work::record(&other_work, &mut result.environment);
+    }
     // The signal that interrupted the run may have killed its nodes too, which is then no error.
     let error = measured.err().filter(|_| !interrupt.load(Ordering::Relaxed));
     notes.extend(error.iter().map(|_| "The run ended early with an error.".to_owned()));

@@ -57,5 +57,8 @@ fn every_kind_of_survey_warns_of_other_work_before_its_first_load() {
         let answer = beside(80.0, 0.4, case).run().unwrap();
         assert!(answer.said[1].starts_with(&format!("Warning: {NAMED}")), "{:?}", answer.said);
         assert!(unwrapped(&answer.printed).contains(NAMED), "{}", answer.printed);
+        for result in &answer.survey.results {
+            assert_eq!(result.environment["other_work"][0]["device"], "sim0");
+        }
     }
 }

@@ -332,9 +332,7 @@ impl Devices {
             facts
         };
         environment["data_directories"] = self.volumes().map(described).collect();
-        if !self.other_work.is_empty() {
-            environment["other_work"] = json!(self.other_work);
-        }
+        other_work::record(&self.other_work, &mut environment);
         environment
     }
 }
