@@ -9,6 +9,7 @@ use crate::survey::questions::{answer, mode_label};
 use crate::survey::stored::Survey;
 use crate::survey::summary::{Entry, Summary, number};
 use crate::survey::terminal_summary;
+use crate::survey::workloads::Part;
 
 /// A value of the report, in the form in which the summary would state it without any doubt.
 struct Value {
@@ -57,24 +58,47 @@ fn summary_rows(printed: &str) -> Vec<(&str, &str, Vec<&str>)> {
     rows
 }
 
+/// Asserts that each bare number in the `printed` summary's table is the report's value for the same
+/// row and column, and that the report does not doubt it. Returns the number of doubted values in
+/// those rows of the report.
+fn assert_same_table(
+    survey: &Survey,
+    printed: &str,
+    latencies: &[Value],
+    maxima: &[Value],
+) -> usize {
+    let mut rows = Vec::new();
+    for (mode, acks, entries) in summary_rows(printed) {
+        let label = format!("{mode}, {acks}");
+        let of_row = latencies.iter().filter(|value| value.row == label);
+        let maximum = maxima.iter().filter(|value| value.row == mode && value.column == "MB/s");
+        let own: Vec<&Value> = of_row.chain(maximum.filter(|_| acks == "acks=all")).collect();
+        rows.push((label, entries, own));
+    }
+    let reported: Vec<&Value> = rows.iter().flat_map(|(_, _, own)| own.iter().copied()).collect();
+    // The summary has the p99 of only one load, and no empty columns.
+    let tail = if survey.cells(Part::Half).is_empty() { "light, p99" } else { "half, p99" };
+    let mut columns = vec!["light, p50", "light, p99", "half, p50", "half, p99", "MB/s"];
+    columns.retain(|column| *column == tail || !column.ends_with("p99"));
+    columns.retain(|column| reported.iter().any(|value| value.column == *column));
+    for (label, entries, own) in &rows {
+        assert_eq!(entries.len(), columns.len(), "{label}: {columns:?}\n{printed}");
+        for (entry, column) in entries.iter().zip(&columns) {
+            let value = own.iter().find(|value| value.column == *column);
+            let is_sure = value.is_some_and(|value| value.number == *entry && !value.is_doubted);
+            assert!(is_sure || entry.parse::<f64>().is_err(), "{label}: {column}\n{printed}");
+        }
+    }
+    reported.iter().filter(|value| value.is_doubted).count()
+}
+
 /// Asserts that the summary states no value bare that the report doubts, and returns how many
 /// doubted values it checked.
 pub(super) fn assert_same_doubts(survey: &Survey, summary: &Summary) -> usize {
     let printed = document::text(&terminal_summary::answer(survey, summary), 200);
     let text = unwrapped(&printed);
     let [latencies, maxima] = ["latency_ms", "throughput"].map(|id| values(summary, id));
-    let mut checked = 0;
-    for (mode, acks, entries) in summary_rows(&printed) {
-        let label = format!("{mode}, {acks}");
-        let of_row = latencies.iter().filter(|value| value.row == label);
-        let maximum = maxima.iter().filter(|value| value.row == mode && value.column == "MB/s");
-        let own: Vec<&Value> = of_row.chain(maximum.filter(|_| acks == "acks=all")).collect();
-        checked += own.iter().filter(|value| value.is_doubted).count();
-        for bare in entries.iter().filter(|entry| entry.parse::<f64>().is_ok()) {
-            let is_sure = own.iter().any(|value| value.number == *bare && !value.is_doubted);
-            assert!(is_sure, "{label}: {bare}\n{printed}");
-        }
-    }
+    let mut checked = assert_same_table(survey, &printed, &latencies, &maxima);
 
     let deciding =
         summary.verdict.as_ref().and_then(|verdict| verdict.deciding_modes().first().copied());
