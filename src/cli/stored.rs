@@ -25,14 +25,24 @@ impl Stored {
     /// Loads the folder or the JSON file at `path`. An unreadable one is a usage error.
     pub(super) fn load(path: &Path) -> Result<Stored, Failure> {
         let run = || load_run(path).map(|result| Stored::Run(Box::new(result)));
-        let record = if isr_cost::RECORD_FILE.is_at(path) {
-            isr_cost::Record::load(path).map(|record| Stored::IsrCost(Box::new(record)))
-        } else if survey::RECORD_FILE.is_at(path) {
+        let of_isr_cost =
+            || isr_cost::Record::load(path).map(|record| Stored::IsrCost(Box::new(record)));
+        let of_survey = || {
             survey::Record::load(path).map(|record| match record.share() {
                 Some(_) => Stored::Share(Box::new(record)),
                 None => Stored::Survey(Box::new(record)),
             })
+        };
+        let record = if isr_cost::RECORD_FILE.is_at(path) {
+            of_isr_cost()
+        } else if survey::RECORD_FILE.is_at(path) {
+            of_survey()
+        } else if path.is_file() {
+            // A user may have copied a record to a file with another name.
+            return run()
+                .or_else(|failure| of_isr_cost().or_else(|_| of_survey()).map_err(|_| failure));
         } else {
+            // A pipe can be read only once.
             return run();
         };
         // A user may have copied the result of a workload to a file with a record's name.

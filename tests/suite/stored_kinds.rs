@@ -92,3 +92,21 @@ fn a_file_with_a_record_s_name_is_a_damaged_record_unless_it_holds_a_result() {
         assert_answered(&["report", &file]);
     }
 }
+
+#[test]
+fn a_record_under_another_name_is_compared_with_a_stored_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let copy = folder.path().join("baseline.json").display().to_string();
+    fs::copy(format!("{}/isr-cost.json", ISR_COST.0), &copy).unwrap();
+    assert_answered(&["compare", &copy, ISR_COST.0]);
+
+    // The record names its results by relative paths, which do not lead from the copy to them.
+    let text = fs::read(format!("{}/survey.json", SURVEY.0)).unwrap();
+    let mut record: serde_json::Value = serde_json::from_slice(&text).unwrap();
+    let original = fs::canonicalize(SURVEY.0).unwrap();
+    for name in record["results"].as_array_mut().unwrap() {
+        *name = original.join(name.as_str().unwrap()).display().to_string().into();
+    }
+    fs::write(&copy, record.to_string()).unwrap();
+    assert_answered(&["compare", SURVEY.0, &copy]);
+}
