@@ -201,9 +201,9 @@ impl Blocks {
     /// in nanoseconds, or `None` if there are no samples. A block that is picked twice counts
     /// twice.
     pub fn quantile(&self, quantile: f64, picks: &[usize]) -> Option<u64> {
-        let mut weights = vec![0; self.len()];
+        let mut weights = vec![0_u64; self.len()];
         for block in picks {
-            weights[*block] += 1;
+            *weights.get_mut(*block)? += 1;
         }
         self.pooled.quantile(quantile, &weights)
     }

@@ -335,6 +335,7 @@ fn pooled_percentiles_are_those_of_all_samples() {
     assert_eq!(grid.quantile(0.0, &all), Some(10));
     assert_eq!(grid.quantile(0.5, &[1, 1, 0]), Some(10), "20 of 110 lie above");
     assert_eq!(grid.quantile(0.5, &[2]), None);
+    assert_eq!(Blocks::new(&[]).quantile(0.5, &all), None);
     assert_eq!(
         Endpoint::ALL.map(Endpoint::name),
         ["acknowledged", "committed", "consumed", "paused"]
