@@ -2,7 +2,7 @@
 
 use super::factor::{self, Comparison};
 use super::metrics::{self, Metric};
-use super::{complete_cells, doubts, ratio_between, shown, stated};
+use super::{complete_cells, doubts, is_complete, ratio_between, shown, stated};
 use crate::analysis::report::document::{Block, Table};
 use crate::analysis::report::words::listed;
 use crate::analysis::results::schema::{Cell, RunResult};
@@ -115,12 +115,15 @@ fn entry(metric: &Metric, cell: &Cell) -> String {
     }
 }
 
-/// Compares `p50` between the first value of a factor and its other values. Returns `None` if the
-/// factor has too many values, or if no ratio is fair.
+/// Compares `p50` between the first value of a factor that has one and the factor's other values.
+/// Returns `None` if the factor has too many values, or if no ratio is fair.
 fn ratios(comparison: &Comparison<'_>, p50: &Metric) -> Option<Block> {
-    let (first, others) = comparison.sides.split_first()?;
-    let phrases: Vec<String> = others
+    let mut sides = comparison
+        .sides
         .iter()
+        .filter(|side| is_complete(side.cell) && p50.of_cell(side.cell).is_some());
+    let first = sides.next()?;
+    let phrases: Vec<String> = sides
         .filter_map(|side| {
             let (ratio, doubt) = ratio_between(p50, first.cell, side.cell)?;
             Some(format!("{ratio} as high with {}{}{doubt}", side.label, doubts(side.cell)))

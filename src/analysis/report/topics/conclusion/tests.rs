@@ -58,7 +58,16 @@ fn several_cells_get_a_table_of_the_ack_latency_and_one_factor_gets_its_ratio() 
         let percentiles = &mut cell.latency.acknowledged.percentiles_ns;
         percentiles.extend((index > 0).then(|| ("p99".to_owned(), 1_000_000 * index as u64)));
     });
-    expect![[r#""#]].assert_eq(&text(&[Block::group(of(&result))], UNLIMITED));
+    expect![[r#"
+        The time until a write is acknowledged (ack) for records of 1KiB at 2000 records/s:
+                                   acks=1         acks=all
+        settings     p50              p99     p50      p99
+        gated     100 us  too few samples  300 us  2.00 ms
+        ungated   200 us          1.00 ms  400 us  3.00 ms
+        Compared with hwm.gate=kip966, the p50 of acks=1 is 2.00 times as high with hwm.gate=legacy.
+        Compared with hwm.gate=kip966, the p50 of acks=all is 1.33 times as high with hwm.gate=legacy.
+    "#]]
+    .assert_eq(&text(&[Block::group(of(&result))], UNLIMITED));
 }
 
 #[test]
@@ -73,6 +82,19 @@ fn a_ratio_names_the_factor_s_values() {
         }
     });
     assert!(concluded(&presets).contains("2.00 times as high with preset=fast"));
+}
+
+#[test]
+fn a_ratio_refers_to_the_first_cell_that_has_a_p50() {
+    let result = result_of(3, |index, cell| {
+        cell.factors.acks = ["0", "1", "all"][index].to_owned();
+        if index == 0 {
+            cell.latency.acknowledged.count = 0;
+            cell.latency.acknowledged.percentiles_ns.clear();
+        }
+    });
+    let expected = "Compared with acks=1, the p50 is 1.50 times as high with acks=all.";
+    assert!(concluded(&result).ends_with(expected), "{}", concluded(&result));
 }
 
 #[test]
