@@ -5,6 +5,7 @@ use crate::analysis::report::terminal;
 use crate::analysis::results::schema::{Check, ErrorCount, Event, Latency};
 use crate::analysis::results::stalls::Pauses;
 use crate::analysis::results::steady::{SteadyState, SteadyWindow};
+use crate::analysis::results::traffic::Flow;
 
 #[test]
 fn a_percentile_without_samples_enough_says_how_many_it_needs() {
@@ -123,6 +124,18 @@ fn the_brief_report_warns_of_a_burst_and_of_pauses_in_place_of_their_sections() 
     ] {
         assert!(doubtful.contains(words), "{words}: {doubtful}");
     }
+}
+
+#[test]
+fn the_brief_report_warns_of_damaged_slices() {
+    let brief = |messages: u64| {
+        let purpose = "damaged".to_owned();
+        let flow = Flow { purpose, from_zone: None, to_zone: None, messages, bytes: 0 };
+        let result = twins(|cell| cell.traffic.push(flow));
+        terminal::brief(&result).split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    assert!(!brief(0).contains("damaged"), "{}", brief(0));
+    assert!(brief(1).contains("rejected 1 damaged slice from"), "{}", brief(1));
 }
 
 #[test]

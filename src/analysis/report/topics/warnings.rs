@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 
 use super::expected_errors;
 use super::overview::UNTIL_STEADY;
-use crate::analysis::report::numbers;
+use crate::analysis::report::words::counted;
+use crate::analysis::report::{numbers, traffic};
 use crate::analysis::results::schema::{Cell, Repeat, RunResult, Status};
+use crate::analysis::results::traffic::Purpose;
 
 /// The CPU steal in a repeat, in percent, above which the report warns (spec/measurement.md M40).
 const STEAL_PERCENT_NOTED: f64 = 1.0;
@@ -22,6 +24,7 @@ pub fn of(result: &RunResult) -> Vec<String> {
     warnings.extend(steal(result));
     warnings.extend(throttled(result));
     warnings.extend(pauses(result));
+    warnings.extend(damaged_slices(result));
     warnings.extend(clock(result));
     warnings.extend(overflow(result));
     warnings.extend(repeats(result));
@@ -122,6 +125,20 @@ pub(crate) fn bursts(result: &RunResult) -> Option<String> {
         format!(
             "{}: the load was not shown to reach a steady state, so a longer load may be slower",
             whose(&cells, result.cells.len())
+        )
+    })
+}
+
+/// Returns a warning if followers rejected data that they read from the object store.
+fn damaged_slices(result: &RunResult) -> Option<String> {
+    let of_cell = |cell: &Cell| traffic::messages(cell, Purpose::Damaged);
+    let cells: Vec<&Cell> = result.cells.iter().filter(|cell| of_cell(cell) > 0).collect();
+    let total: u64 = cells.iter().map(|cell| of_cell(cell)).sum();
+    (total > 0).then(|| {
+        format!(
+            "{}: followers rejected {} from the object store",
+            whose(&cells, result.cells.len()),
+            counted(total as usize, "damaged slice")
         )
     })
 }
