@@ -119,6 +119,7 @@ probe: build
 # measure the maximum replicated throughput, and the memory that it takes
 throughput: build
 	$(ACKMARK) run fixtures/workloads/throughput.toml --data "$(DATA)" --out "$(OUT)"
+	@$(ACKMARK) report "$$(ls -d "$(OUT)"/throughput/* | tail -n 1)" | sed -n '/^peak memory/,/^$$/p'
 
 # compare ackmark with Apache Kafka in interleaved runs, into results/vs-kafka; QUICK=1 for a short run
 compare-kafka: build kafka
