@@ -73,6 +73,13 @@ fn two_results_get_an_answer_or_a_message_that_names_their_kinds() {
         }
         let gate = ["gate", "--baseline", base.0, new.0, "--allow=debug-build"];
         match base == new {
+            // The stored share has no metric that can be judged.
+            true if base == SHARE => {
+                let output = ackmark(&gate);
+                let printed = String::from_utf8_lossy(&output.stdout);
+                assert_eq!(output.status.code(), Some(3), "{output:?}");
+                assert!(printed.contains("NOTHING could be judged"), "{printed}");
+            }
             true => assert_answered(&gate),
             false => assert_refused(&gate, &[base.1, new.1]),
         }
