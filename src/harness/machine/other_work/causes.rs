@@ -2,9 +2,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use super::counters::{Activity, Disks};
 use crate::harness::machine::kernel::has_thread;
+use crate::harness::machine::samplers::cpu_ticks::TICKS_PER_S;
 use crate::harness::machine::text;
 use crate::runtime::measure::block_device::stack::{Sysfs, file_name, whole_device};
 
@@ -12,6 +14,9 @@ use crate::runtime::measure::block_device::stack::{Sysfs, file_name, whole_devic
 /// is small because mirrors and journals multiply a process's writes.
 const PROCESS_FRACTION_MIN: f64 = 0.1;
 const LAZY_INITIALISATION: &str = "ext4's lazy initialisation of inode tables";
+/// ext4 begins its lazy initialisation at a random time up to five seconds after the mount. One more
+/// second allows for the block bitmaps, which it reads first.
+const LAZY_START_MAX: Duration = Duration::from_secs(6);
 
 /// Describes the maintenance that sysfs reports for an md array or a btrfs file system on any of
 /// `disks`. That need not be the array or the file system that holds the directory.
@@ -54,8 +59,27 @@ fn raid_progress(md: &Path) -> Option<String> {
 /// Returns whether the kernel may be zeroing the inode tables of a new ext4 file system on `disks`.
 /// One thread does that for all file systems, and nothing shows which one it is working on.
 pub(super) fn may_be_lazy(sysfs: Sysfs<'_>, disks: &Disks) -> bool {
-    let mut mounted = entries(&sysfs.0.join("fs/ext4"));
-    mounted.any(|device| lies_on(sysfs, &file_name(&device), disks)) && has_thread("ext4lazyinit")
+    !ext4_on(sysfs, disks).is_empty() && has_thread("ext4lazyinit")
+}
+
+/// Returns whether an ext4 file system on `disks` was mounted so recently that its lazy
+/// initialisation may not have begun. The thread of its journal is as old as the mount.
+pub(super) fn is_newly_mounted(sysfs: Sysfs<'_>, procfs: &Path, disks: &Disks) -> bool {
+    let age_s = |file_system: &PathBuf| {
+        let thread = text::read(file_system.join("journal_task"))?;
+        let stat = text::read(procfs.join(thread).join("stat"))?;
+        // The start time is the twentieth field after the thread's name.
+        let started: f64 = stat.rsplit_once(')')?.1.split_whitespace().nth(19)?.parse().ok()?;
+        let uptime = text::read(procfs.join("uptime"))?;
+        Some(uptime.split_whitespace().next()?.parse::<f64>().ok()? - started / TICKS_PER_S)
+    };
+    ext4_on(sysfs, disks).iter().filter_map(age_s).any(|age_s| age_s < LAZY_START_MAX.as_secs_f64())
+}
+
+/// Returns the directory in sysfs of each mounted ext4 file system on `disks`.
+fn ext4_on(sysfs: Sysfs<'_>, disks: &Disks) -> Vec<PathBuf> {
+    let mounted = entries(&sysfs.0.join("fs/ext4"));
+    mounted.filter(|device| lies_on(sysfs, &file_name(device), disks)).collect()
 }
 
 /// Names the likely causes of `activity`. `process` has the name of the process that read and wrote

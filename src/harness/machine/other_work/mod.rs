@@ -38,6 +38,9 @@ const LOOK_MAX: Duration = Duration::from_secs(2);
 /// The shortest second look, which tells lasting work from a single burst. md limits the speed of a
 /// resync by the second, so a shorter look could fall between two of its bursts.
 const SECOND_LOOK_MIN: Duration = Duration::from_secs(1);
+/// The most of a command's expected time that is spent waiting for a new file system to begin its
+/// initialisation.
+const MOUNT_WAIT_FRACTION: f64 = 0.25;
 const STOP_POLL: Duration = Duration::from_millis(20);
 /// The smallest fraction of a disk's time that other work is assumed to leave to the load.
 const TIME_LEFT_MIN: f64 = 0.1;
@@ -118,6 +121,7 @@ pub(crate) fn find(
     stop: &AtomicBool,
 ) -> Vec<OtherWork> {
     let all = Disks::of_all(directories);
+    wait_for_new_mounts(&all, planned.mul_f64(MOUNT_WAIT_FRACTION), stop);
     // Ignore a failed sync, which the run's own syncs report.
     let sync = || directories.iter().for_each(|directory| _ = write_back(directory.as_ref()));
     let found = watch(Sysfs::mounted(), all, planned, &mut |disks, length| {
@@ -138,6 +142,19 @@ pub(crate) fn find(
         disks.iter().enumerate().map(activity).collect()
     });
     if stop.load(Ordering::Relaxed) { Vec::new() } else { found }
+}
+
+/// Waits for at most `limit` until every ext4 file system that is about to initialise itself has
+/// begun.
+fn wait_for_new_mounts(all: &[Disks], limit: Duration, stop: &AtomicBool) {
+    let (sysfs, began) = (Sysfs::mounted(), Instant::now());
+    let is_pending = |disks: &Disks| {
+        causes::is_newly_mounted(sysfs, Path::new("/proc"), disks)
+            && causes::may_be_lazy(sysfs, disks)
+    };
+    while began.elapsed() < limit && !stop.load(Ordering::Relaxed) && all.iter().any(is_pending) {
+        thread::sleep(STOP_POLL);
+    }
 }
 
 /// Watches each group of disks for the given time, and returns what each did.

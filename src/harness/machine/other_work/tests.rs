@@ -127,6 +127,27 @@ fn a_process_is_named_only_if_it_moved_enough_and_lazy_initialisation_only_for_w
 }
 
 #[test]
+fn only_a_file_system_on_the_same_disks_with_a_young_journal_is_newly_mounted() {
+    let stat = "7 (jbd2/md0-8) S 2 0 0 0 -1 2359360 0 0 0 0 0 0 0 0 20 0 1 0 10000 0 0";
+    for (name, journal, uptime_s, is_new) in [
+        ("md0", "7", 105.9, true),
+        ("md0", "7", 106.1, false),
+        ("md0", "<none>", 100.0, false),
+        ("sdc", "7", 100.0, false),
+    ] {
+        let tree = sysfs_tree(&format!(
+            "{MIRRORS}fs/ext4/md0/journal_task = {journal}\n\
+             proc/7/stat = {stat}\nproc/uptime = {uptime_s} 1.0"
+        ));
+        let sysfs = Sysfs(tree.path());
+        let nodes = sysfs.drives(&sysfs.by_name(name).unwrap()).unwrap().into_iter().collect();
+        let disks = Disks { name: name.to_owned(), nodes };
+        let found = causes::is_newly_mounted(sysfs, &tree.path().join("proc"), &disks);
+        assert_eq!(found, is_new, "{name} {journal} {uptime_s}");
+    }
+}
+
+#[test]
 fn a_directory_in_memory_has_no_disk_to_watch() {
     assert!(Disks::of_all(&["/dev/shm"]).is_empty());
 }

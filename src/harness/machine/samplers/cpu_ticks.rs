@@ -8,7 +8,7 @@ use crate::harness::machine::text;
 
 /// The clock ticks per second in /proc/stat (`USER_HZ`). The value is 100 on every architecture
 /// that has io_uring, except Alpha.
-pub(super) const TICKS_PER_S: f64 = 100.0;
+pub(in crate::harness::machine) const TICKS_PER_S: f64 = 100.0;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct CpuTicks {
