@@ -116,7 +116,7 @@ fn the_brief_report_warns_of_a_burst_and_of_pauses_in_place_of_their_sections() 
     let unpaused =
         numbers::latency(twins(|_| {}).cells[0].latency.acknowledged.percentiles_ns["p99"]);
     for words in [
-        "not shown to reach a steady state",
+        "does not show that the latency is steady",
         "paused for up to 2.0 % of the time",
         &format!("raised the ack p99 from {unpaused} to 900 ms"),
         "p99 without pauses",

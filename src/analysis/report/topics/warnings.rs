@@ -123,7 +123,7 @@ pub(crate) fn bursts(result: &RunResult) -> Option<String> {
     let is_stored = result.workload.load.get("duration").is_some_and(|value| value == UNTIL_STEADY);
     (!cells.is_empty() && !is_stored).then(|| {
         format!(
-            "{}: the load was not shown to reach a steady state, so a longer load may be slower",
+            "{}: this run does not show that the latency is steady, so a longer load may be slower",
             whose(&cells, result.cells.len())
         )
     })
