@@ -12,7 +12,7 @@ pub(super) mod reasons;
 pub(super) mod rolls;
 mod scale;
 pub(super) mod system;
-mod throughput;
+pub(super) mod throughput;
 pub(super) mod verdict;
 
 use super::figure::Figure;

@@ -112,6 +112,13 @@ pub(super) fn section(record: &Record, findings: &Findings) -> Section {
     Section { question, answers, tables, method: METHOD.to_owned() }
 }
 
+/// Returns whether the tables mark a share of the CPU time at `peak` as uncertain.
+pub(in crate::survey) fn doubts_cpu_time(peak: &Peak, drift: f64) -> bool {
+    let [_, _, brokers, load_generator, _, machine] = shares(&peak.rounds, drift);
+    let is_doubted = |entry| matches!(entry, Entry::Figure(figure) if figure.is_uncertain());
+    [brokers, load_generator, machine].into_iter().any(is_doubted)
+}
+
 fn burst(record: &Record) -> String {
     let has_kept_speed = !record.drive.is_memory && record.drive.slowdown().is_none();
     let Some(probe) = record.drive.probes.last().filter(|_| has_kept_speed) else {

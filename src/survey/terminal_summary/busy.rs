@@ -12,13 +12,15 @@ use crate::survey::summary::{number, percent};
 const CPU_FRACTION_SHOWN: f64 = 0.02;
 const DRIVE_FRACTION_SHOWN: f64 = 0.15;
 
-pub(super) fn lines(survey: &Survey, usage: &Usage) -> Vec<Line> {
+/// Returns the lines about `usage`. `is_rough` says that the report doubts its shares of CPU time.
+pub(super) fn lines(survey: &Survey, usage: &Usage, is_rough: bool) -> Vec<Line> {
+    let doubt = if is_rough { "roughly " } else { "" };
     let record = &survey.record;
     let subject =
         if record.shares().is_empty() { "load generator" } else { "busiest load generator" };
-    let generator = usage
-        .load_generator
-        .map(|share| format!("the {subject} used {} of one CPU", percent(share * usage.cpus)));
+    let generator = usage.load_generator.map(|share| {
+        format!("the {subject} used {doubt}{} of one CPU", percent(share * usage.cpus))
+    });
     if let Some(cluster) = &record.cluster {
         let hidden = match cluster.round_trip_ms.map(number) {
             Some(ms) => {
@@ -29,11 +31,14 @@ pub(super) fn lines(survey: &Survey, usage: &Usage) -> Vec<Line> {
         return vec![("Usage", stacked(generator.into_iter().chain([hidden])))];
     }
     if !survey.is_on_hosts() {
-        return vec![("CPUs", cpus(usage)), ("Drive", drive(record, usage))];
+        return vec![
+            ("CPUs", cpus(usage).map(|text| format!("{doubt}{text}"))),
+            ("Drive", drive(record, usage)),
+        ];
     }
-    let brokers = usage
-        .brokers
-        .map(|share| format!("the busiest broker used {} of its host's CPUs", percent(share)));
+    let brokers = usage.brokers.map(|share| {
+        format!("the busiest broker used {doubt}{} of its host's CPUs", percent(share))
+    });
     let network = format!(
         "{} MB/s to the leaders, and twice that to their followers; round trips of up to {} ms",
         number(usage.sent_bytes_per_s / 1e6),

@@ -59,7 +59,7 @@ pub(super) fn answer(
             trial
                 .explanation
                 .iter()
-                .flat_map(|explanation| busy::lines(survey, &explanation.usage)),
+                .flat_map(|explanation| busy::lines(survey, &explanation.usage, false)),
         );
     }
     let view = short.and_then(|trial| trial.client_view.as_ref());

@@ -12,7 +12,7 @@ use crate::survey::findings::Findings;
 use crate::survey::findings::fsync_cost::{Certainty, FsyncCost};
 use crate::survey::findings::latency::{Load, Writer};
 use crate::survey::questions::isr::min_isr_lines;
-use crate::survey::questions::{cautions, drive, rate_text};
+use crate::survey::questions::{cautions, drive, rate_text, throughput};
 use crate::survey::stored::Survey;
 use crate::survey::summary::number;
 use crate::survey::workloads::Part;
@@ -33,8 +33,11 @@ pub(super) fn answer(survey: &Survey, findings: &Findings) -> (Vec<Block>, Vec<L
         tested.push("O_DIRECT is used with O_DSYNC, which syncs each write".to_owned());
     }
     let mut lines = vec![("Tested", stacked(tested)), ("Limit", limit(findings))];
-    match findings.peak(Fsync).and_then(|peak| peak.typical()) {
-        Some((round, _)) => lines.extend(busy::lines(survey, &round.usage)),
+    match findings.peak(Fsync).and_then(|peak| Some((peak, peak.typical()?))) {
+        Some((peak, (round, _))) => {
+            let is_rough = throughput::doubts_cpu_time(peak, findings.drift);
+            lines.extend(busy::lines(survey, &round.usage, is_rough));
+        }
         None => lines.push(("Drive", drive::speeds(&survey.record))),
     }
     lines.extend([

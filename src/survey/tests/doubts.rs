@@ -120,6 +120,16 @@ pub(super) fn assert_same_doubts(survey: &Survey, summary: &Summary) -> usize {
         }
     }
 
+    let shares = ["evidence_percent", "machine_cpu_percent"].map(|id| values(summary, id));
+    let doubts_cpus = shares.iter().flatten().any(|value| {
+        value.row == "fsync" && value.column.starts_with("all CPUs") && value.is_doubted
+    });
+    let cpus = printed.lines().find(|line| line.starts_with("CPUs "));
+    if let Some(cpus) = cpus.filter(|_| doubts_cpus && summary.verdict.is_none()) {
+        assert!(cpus.contains("roughly"), "{printed}");
+        checked += 1;
+    }
+
     let is_doubted = |mode: &str, column: &str| {
         let row = format!("{mode}, acks=all");
         latencies.iter().any(|value| value.row == row && value.column == column && value.is_doubted)

@@ -130,7 +130,8 @@ fn ms(ns: u64) -> f64 {
 /// a matter of chance.
 pub(in crate::survey::isr_cost) fn copying_doubt(result: &RunResult) -> Option<Warning> {
     Event::find(result)?;
-    let is_buffered = result.cells.iter().any(|cell| !cell.factors.durability.starts_with("direct"));
+    let is_buffered =
+        result.cells.iter().any(|cell| !cell.factors.durability.starts_with("direct"));
     let cause = free_page_reporting(&result.environment).filter(|_| is_buffered)?;
     Some(Warning::new(Severity::Distortion, format!("{cause}, so the copying rate varies")))
 }
