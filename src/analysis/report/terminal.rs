@@ -23,7 +23,7 @@ const COLUMNS: [(&str, &str); 5] = [
     ),
     (
         "x floor",
-        "the ack p50 from the actual send, divided by the time that disk and network need without a broker",
+        "the p50 from sending a record to its ack, divided by the floor (disk and network without a broker)",
     ),
 ];
 

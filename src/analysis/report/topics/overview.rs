@@ -136,13 +136,22 @@ pub(crate) fn legend(result: &RunResult) -> Block {
     let explain = |has_mark: fn(&Cell) -> bool, meaning: &str| {
         Block::note(if result.cells.iter().any(has_mark) { meaning } else { "" })
     };
-    let mislabelled = merged(result, &|cell| Some(cell.marks().join(", ")));
+    let mislabelled = merged(result, &|cell| {
+        let marks = cell.marks();
+        (!marks.is_empty()).then(|| format!("did not run with the requested {}", settings(&marks)))
+    });
     Block::group(vec![
         Block::note(sample_legend(result)),
         explain(|cell| cell.power_loss_doubt.is_some(), "!: not shown to survive power loss"),
         explain(|cell| cell.status == Status::Partial, "*: partial"),
-        listing("?: did not run as labelled; the causes are under \"warnings\"", mislabelled, ""),
+        listing("?: a setting did not take effect; the warnings say why", mislabelled, ""),
     ])
+}
+
+/// Names the workload's `keys`, as in "settings `pin` and `engine`".
+pub(super) fn settings(keys: &[&str]) -> String {
+    let quoted: Vec<String> = keys.iter().map(|key| format!("`{key}`")).collect();
+    format!("setting{} {}", if keys.len() == 1 { "" } else { "s" }, listed(&quoted))
 }
 
 /// Explains entries such as `n/a (10k)`. The text is empty if the table has none.

@@ -173,5 +173,6 @@ pub(super) fn pin(context: &Context<'_>) -> Observation {
         true => format!("too few cores, {needed} needed and {cores} available"),
         false => "an affinity was changed from outside".to_owned(),
     };
-    context.found(Verdict::Differs, "shared cores", format!("{cause} (CPUs: {cpus})"))
+    let detail = format!("{cause} (the CPU numbers of each process: {cpus})");
+    context.found(Verdict::Differs, "shared cores", detail)
 }

@@ -103,6 +103,11 @@ impl Observation {
     pub(crate) fn warning(&self) -> String {
         let Observation { factor, asked, detail, .. } = self;
         match &self.observed {
+            Some(_) if self.verdict >= Verdict::Differs && factor == "pin" && asked == "true" => {
+                format!(
+                    "pin = true asks for a core for each process, but some shared one: {detail}"
+                )
+            }
             Some(observed) if self.verdict >= Verdict::Differs => {
                 format!("{factor}: asked for {asked}, observed {observed}: {detail}")
             }

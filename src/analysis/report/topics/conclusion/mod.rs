@@ -11,8 +11,11 @@ mod metrics;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
+
 use self::factor::{Comparison, Side};
 use self::metrics::Metric;
+use super::overview;
 use crate::analysis::report::document::Block;
 use crate::analysis::report::words::listed;
 use crate::analysis::report::{numbers, outages};
@@ -184,21 +187,21 @@ fn doubts(cell: &Cell) -> String {
     format!("{overloaded}{mislabelled}")
 }
 
-/// Says how many cells the conclusion leaves out as partial, and how many it marks because they did
-/// not run as labelled.
+/// Says how many cells the conclusion leaves out as partial, and which settings did not take
+/// effect in the others.
 fn limits(result: &RunResult) -> Block {
     let (complete, partial): (Vec<&Cell>, Vec<&Cell>) =
         result.cells.iter().partition(|cell| is_complete(cell));
-    let marked = complete.iter().filter(|cell| !cell.marks().is_empty()).count();
+    let marked: BTreeSet<&str> = complete.iter().flat_map(|cell| cell.marks()).collect();
     let all = result.cells.len();
     let mut notes = Vec::new();
     if !partial.is_empty() {
         notes.push(format!("This leaves out the partial cells ({} of {all}).", partial.len()));
     }
-    if marked > 0 {
+    if !marked.is_empty() {
         notes.push(format!(
-            "The cells that did not run as labelled ({marked} of {all}) have a question mark; the \
-             warnings give the causes."
+            "[?] marks values for which the workload's {} did not take effect; the warnings say why.",
+            overview::settings(&Vec::from_iter(marked))
         ));
     }
     Block::Note(notes.join(" "))

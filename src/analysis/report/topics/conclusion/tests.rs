@@ -220,8 +220,8 @@ fn partial_cells_are_left_out_and_mislabelled_ones_are_marked() {
     result.cells[1].status = Status::Partial;
     let conclusion = concluded(&result);
     assert!(conclusion.starts_with("The ack p50 is 100 us [?] and "), "{conclusion}");
-    let limits = "with cell 0. This leaves out the partial cells (1 of 2). The cells that did not run \
-                  as labelled (1 of 2) have a question mark; the warnings give the causes.";
+    let limits = "with cell 0. This leaves out the partial cells (1 of 2). [?] marks values for which \
+                  the workload's setting `engine` did not take effect; the warnings say why.";
     assert!(conclusion.ends_with(limits), "{conclusion}");
     result.cells[0].status = Status::Partial;
     assert_eq!(concluded(&result), "No cell ran to completion.");
