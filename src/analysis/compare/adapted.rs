@@ -1,6 +1,7 @@
 //! Keeps results of `isr-cost` comparable although that command lengthens its own workloads when
 //! syncs are slow. Otherwise a much slower disk would escape the regression gate.
 
+use crate::analysis::results::rule_costs::{HEALTHY_WORKLOADS, OUTAGE_WORKLOADS};
 use crate::analysis::results::schema::RunResult;
 
 use super::comparable::{Kind, Obstacle, differing, settings};
@@ -8,11 +9,6 @@ use super::outages;
 use super::report::Report;
 use super::verdict::Verdict;
 
-/// The starts of the names of the workloads that `isr-cost` runs with all replicas in sync, and with
-/// outages. Stored results and histories tell these workloads apart only by their names, so the
-/// values must not change.
-pub(crate) const HEALTHY_WORKLOADS: &str = "isr-cost-healthy-";
-pub(crate) const OUTAGE_WORKLOADS: &str = "isr-cost-outages-";
 /// The settings that `isr-cost` adapts.
 pub(crate) const SETTINGS: [&str; 5] = [
     "cluster.replica_fetch_backoff",

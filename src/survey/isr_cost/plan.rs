@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use toml::{Table, Value};
 
-use crate::analysis::compare::adapted::{HEALTHY_WORKLOADS, OUTAGE_WORKLOADS};
+use crate::analysis::results::rule_costs::{HEALTHY_WORKLOADS, OUTAGE_WORKLOADS};
 use crate::config::units::show_duration;
 use crate::harness::runner::session::Method;
 use crate::kafka::types::DurabilityMode;

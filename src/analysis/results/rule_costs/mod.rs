@@ -15,6 +15,11 @@ use super::outages::Side;
 use super::schema::{Cell, Factors};
 use crate::analysis::statistics::joint_widening;
 
+/// The starts of the names of the workloads that `isr-cost` runs with all replicas in sync, and with
+/// outages. Stored results and histories tell these workloads apart only by their names, so the
+/// values must not change.
+pub(crate) const HEALTHY_WORKLOADS: &str = "isr-cost-healthy-";
+pub(crate) const OUTAGE_WORKLOADS: &str = "isr-cost-outages-";
 /// The minimum number of outages, or of short measurement slices, both with and without a rule,
 /// from which a conclusion about the rule's cost is drawn.
 pub(crate) const EVENTS_MIN: usize = 10;
