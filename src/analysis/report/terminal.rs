@@ -23,7 +23,7 @@ const COLUMNS: [(&str, &str); 5] = [
     ),
     (
         "x floor",
-        "the p50 from sending a record to its ack, divided by the floor (disk and network without a broker)",
+        "the latency, divided by that of the same round trips and disk write without a broker (1 = no overhead)",
     ),
 ];
 

@@ -168,8 +168,7 @@ impl fmt::Display for Warning {
             }
             Warning::VolatileWriteCache { device } => write!(
                 f,
-                "{device} has a volatile write cache: in the durability mode `direct` (O_DIRECT \
-                 without a flush), a power failure can lose writes"
+                "{device} has a volatile write cache, so only flushed writes survive a power failure"
             ),
             Warning::WriteThrough { device } => {
                 f.write_str(&storage_facts::write_through(&[device.as_str()]).text)

@@ -69,19 +69,19 @@ pub(crate) fn missing_journal(environment: &Value) -> Option<String> {
     let filesystem = &environment["filesystem"];
     let kind = filesystem["kind"].as_str()?;
     (filesystem["has_journal"] == false)
-        .then(|| format!("this {kind} has no journal, which changes what fsync costs"))
+        .then(|| format!("this {kind} has no journal, which usually makes fsync faster"))
 }
 
 pub(crate) fn free_page_reporting(environment: &Value) -> Option<String> {
     (environment["free_page_reporting"] == true)
-        .then(|| "the hypervisor's free page reporting slows buffered writes".to_owned())
+        .then(|| "the hypervisor takes free memory back, which slows page-cache writes".to_owned())
 }
 
 /// Returns the warnings about a host's settings that change what a durability mode (such as page
 /// cache or fsync) costs.
 pub(crate) fn warnings(environment: &Value) -> impl Iterator<Item = Warning> + use<> {
     let write_back = unusual_write_back(environment, f64::INFINITY, f64::INFINITY).map(|list| {
-        format!("unusual write-back settings change what the page cache costs: {list}")
+        format!("page-cache latency may differ with default write-back settings: {list}")
     });
     missing_journal(environment)
         .into_iter()

@@ -112,11 +112,12 @@ fn the_brief_report_warns_of_a_burst_and_of_pauses_in_place_of_their_sections() 
     };
     let calm = brief(&[], 0);
     assert!(!calm.contains("steady") && !calm.contains("pause"), "{calm}");
+    assert!(brief(&["shorter than 5 rounds of 1m"], 0).contains("too short to check"));
     let doubtful = brief(&["began before write-back"], 20_000);
     let unpaused =
         numbers::latency(twins(|_| {}).cells[0].latency.acknowledged.percentiles_ns["p99"]);
     for words in [
-        "does not show that the latency is steady",
+        "no steady state was confirmed",
         "paused for up to 2.0 % of the time",
         &format!("raised the ack p99 from {unpaused} to 900 ms"),
         "p99 without pauses",

@@ -121,9 +121,15 @@ pub(crate) fn bursts(result: &RunResult) -> Option<String> {
         |cell: &&Cell| cell.steady_state.as_ref().is_some_and(|state| !state.reasons.is_empty());
     let cells: Vec<&Cell> = result.cells.iter().filter(is_burst).collect();
     let is_stored = result.workload.load.get("duration").is_some_and(|value| value == UNTIL_STEADY);
+    let mut reasons =
+        cells.iter().flat_map(|cell| &cell.steady_state).flat_map(|state| &state.reasons);
+    let cause = match reasons.all(|reason| reason.starts_with("shorter than")) {
+        true => "the measurements were too short to check for a steady state",
+        false => "no steady state was confirmed",
+    };
     (!cells.is_empty() && !is_stored).then(|| {
         format!(
-            "{}: this run does not show that the latency is steady, so a longer load may be slower",
+            "{}: {cause}, so the latency may rise in a longer run",
             whose(&cells, result.cells.len())
         )
     })

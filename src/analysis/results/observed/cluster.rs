@@ -162,10 +162,10 @@ pub(super) fn pin(context: &Context<'_>) -> Observation {
     let Some(placement) = &context.evidence.placement else {
         return context.unobserved("the nodes' processes could not be inspected");
     };
-    let of_process =
-        |(name, cpus): (&String, &Vec<usize>)| format!("{name} {}", cpu_list::show(cpus));
-    let cpus = placement.cpus.iter().map(of_process).collect::<Vec<_>>().join("; ");
     if !context.workload.cluster.pin || !placement.shares_cores {
+        let of_process =
+            |(name, cpus): (&String, &Vec<usize>)| format!("{name} {}", cpu_list::show(cpus));
+        let cpus = placement.cpus.iter().map(of_process).collect::<Vec<_>>().join("; ");
         return context.compared(!placement.shares_cores, format!("CPUs: {cpus}"));
     }
     let (cores, needed) = (placement.cores, placement.cores_needed);
@@ -173,6 +173,10 @@ pub(super) fn pin(context: &Context<'_>) -> Observation {
         true => format!("too few cores, {needed} needed and {cores} available"),
         false => "an affinity was changed from outside".to_owned(),
     };
-    let detail = format!("{cause} (the CPU numbers of each process: {cpus})");
+    let placed = placement.cpus.iter().map(|(name, cpus)| {
+        let name = if name == "driver" { "load generator" } else { name };
+        format!("{name} on CPU {}", cpu_list::show(cpus))
+    });
+    let detail = format!("{cause} ({})", placed.collect::<Vec<_>>().join("; "));
     context.found(Verdict::Differs, "shared cores", detail)
 }

@@ -227,7 +227,7 @@ fn each_departure_is_marked_with_its_cause() {
             "[cluster]\npin = true",
             |_, _| {},
             "pin",
-            "5 needed and 3 available (the CPU numbers of each process: broker-1 0-1,3;",
+            "5 needed and 3 available (broker-1 on CPU 0-1,3;",
         ),
         ("[matrix]\nisr_wait = [\"controller\", \"none\"]", |_, _| {}, "isr_wait", "compare noise"),
         (

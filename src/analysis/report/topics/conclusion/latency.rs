@@ -110,7 +110,7 @@ fn table(cells: &[&Cell], rows: &[Row<'_>], percentiles: &[Metric; 2]) -> Table 
 
 fn entry(metric: &Metric, cell: &Cell) -> String {
     match metric.of_cell(cell) {
-        Some(value) => (metric.show)(value) + &doubts(cell),
+        Some(value) => (metric.show)(value) + &doubts(&[cell]),
         None => "too few samples".to_owned(),
     }
 }
@@ -126,7 +126,8 @@ fn ratios(comparison: &Comparison<'_>, p50: &Metric) -> Option<Block> {
     let phrases: Vec<String> = sides
         .filter_map(|side| {
             let (ratio, doubt) = ratio_between(p50, first.cell, side.cell)?;
-            Some(format!("{ratio} as high with {}{}{doubt}", side.label, doubts(side.cell)))
+            let marks = doubts(&[first.cell, side.cell]);
+            Some(format!("{ratio}{marks} as high with {}{doubt}", side.label))
         })
         .collect();
     if phrases.is_empty() || comparison.sides.len() > RATIO_SIDES_MAX {
@@ -137,9 +138,8 @@ fn ratios(comparison: &Comparison<'_>, p50: &Metric) -> Option<Block> {
         condition => format!("the p50 of {condition}"),
     };
     Some(Block::Paragraph(format!(
-        "Compared with {}{}, {subject} is {}.",
+        "Compared with {}, {subject} is {}.",
         first.label,
-        doubts(first.cell),
         listed(&phrases)
     )))
 }

@@ -19,6 +19,7 @@ use super::overview;
 use crate::analysis::report::document::Block;
 use crate::analysis::report::words::listed;
 use crate::analysis::report::{numbers, outages};
+use crate::analysis::results::measured::rounded;
 use crate::analysis::results::schema::{Cell, RunResult, Status};
 
 /// The largest number of values of a factor that the conclusion names. With more, it names only the
@@ -126,9 +127,10 @@ fn ratio_between(metric: &Metric, first: &Cell, cell: &Cell) -> Option<(String, 
     let value =
         |cell: &Cell| metric.of_cell(cell).filter(|value| is_complete(cell) && *value > 0.0);
     let ratio = value(cell)? / value(first)?;
+    // The table shows the stored ratio, so this one is rounded in the same steps.
     let words = match ratio < DECIMAL_RATIO_MIN {
         true => format!("1/{:.0}", ratio.recip()),
-        false => format!("{} times", numbers::significant(ratio)),
+        false => format!("{} times", numbers::significant(rounded(ratio))),
     };
     let is_noise = repeats_overlap(metric, [first, cell]);
     let doubt = if is_noise { " (which may be noise, since the repeats overlap)" } else { "" };
@@ -176,14 +178,15 @@ fn extremes<T: Copy>(values: &[(f64, T)]) -> Option<((f64, T), (f64, T))> {
 fn shown(metric: &Metric, value: f64, cell: &Cell) -> String {
     let unpaused = (metric.unpaused)(cell)
         .map(|unpaused| format!(" [{} without the machine's pauses]", (metric.show)(unpaused)));
-    format!("{}{}{}", (metric.show)(value), doubts(cell), unpaused.unwrap_or_default())
+    format!("{}{}{}", (metric.show)(value), doubts(&[cell]), unpaused.unwrap_or_default())
 }
 
-/// Returns the marks that follow a value of `cell` if the cell did not sustain its load, or did not
-/// run as labelled.
-fn doubts(cell: &Cell) -> String {
-    let overloaded = if cell.is_overloaded() { " [overloaded]" } else { "" };
-    let mislabelled = if cell.marks().is_empty() { "" } else { " [?]" };
+/// Returns the marks that follow a value from `cells` if one of them did not sustain its load, or
+/// did not run as labelled.
+fn doubts(cells: &[&Cell]) -> String {
+    let overloaded =
+        if cells.iter().any(|cell| cell.is_overloaded()) { " [overloaded]" } else { "" };
+    let mislabelled = if cells.iter().all(|cell| cell.marks().is_empty()) { "" } else { " [?]" };
     format!("{overloaded}{mislabelled}")
 }
 

@@ -209,7 +209,7 @@ fn another_system_has_no_ratio_and_a_mislabelled_cell_has_a_marked_one() {
     mislabelled.cells[1].observed.push(Observation { verdict: Verdict::Differs, ..confirmed });
     let conclusion = concluded(&mislabelled);
     assert!(conclusion.contains("cell 1 200 us [?]"), "{conclusion}");
-    assert!(conclusion.contains("2.00 times as high with hwm.gate=legacy [?]"), "{conclusion}");
+    assert!(conclusion.contains("2.00 times [?] as high with hwm.gate=legacy"), "{conclusion}");
 }
 
 #[test]
