@@ -118,20 +118,19 @@ def predict(harness: Harness, mode: str) -> Iterator[Row]:
         yield Row(condition, f"{truth_s:.0f} s", f"{predicted_s:.0f} s", is_met)
 
 
-def prediction(harness: Harness) -> Iterator[Row]:
-    for mode in PREDICTED_MODES:
-        yield from predict(harness, mode)
-
-
 TRIALS = {
     "catch-up": catch_up,
     "light-kafka": light_kafka,
     "heavy-kafka": heavy_kafka,
     "null-test": null,
-    "prediction": prediction,
 }
 
 
 def check(harness: Harness) -> Iterator[Row]:
     for name in harness.chosen(TRIALS):
         yield from measured(name, TRIALS[name](harness))
+
+
+def check_predictions(harness: Harness) -> Iterator[Row]:
+    for mode in harness.chosen(PREDICTED_MODES):
+        yield from measured(mode, predict(harness, mode))

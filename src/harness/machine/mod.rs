@@ -29,6 +29,7 @@ mod system_calls;
 mod tests;
 mod text;
 pub mod uring;
+pub(crate) mod warm_memory;
 pub mod warnings;
 
 use std::path::Path;

@@ -9,6 +9,7 @@ use crate::analysis::results::outages::{HoldUp, Outage};
 use crate::analysis::results::schema::{Repeat, RunResult};
 use crate::analysis::statistics::median::lower_median;
 use crate::config::workload::Workload;
+use crate::harness::machine::warm_memory;
 use crate::harness::runner::session::WRITE_CAP_REACHED;
 use crate::runtime::measure::storage_facts::free_page_reporting;
 use crate::runtime::measure::warning::{Severity, Warning};
@@ -125,14 +126,19 @@ fn ms(ns: u64) -> f64 {
     (ns / 1_000) as f64 / 1e3
 }
 
-/// Warns if `result` has a long outage whose followers copied into memory that the hypervisor had
-/// taken back. Faulting that memory in can halve the copying rate, and how much of it a run gets is
+/// Warns if `result` has a long outage whose page cache outgrew the memory that was kept from the
+/// hypervisor. Faulting that memory in can halve the copying rate, and how much of it a run gets is
 /// a matter of chance.
 pub(in crate::survey::isr_cost) fn copying_doubt(result: &RunResult) -> Option<Warning> {
-    Event::find(result)?;
-    let is_buffered =
-        result.cells.iter().any(|cell| !cell.factors.durability.starts_with("direct"));
-    let cause = free_page_reporting(&result.environment).filter(|_| is_buffered)?;
+    let Event { outage, details, .. } = Event::find(result)?;
+    let factors = &result.cells.first()?.factors;
+    let replicas = result.workload.cluster.get("replication_factor")?.as_f64()?;
+    let bytes_per_s = replicas * factors.rate_per_s? as f64 * factors.record_bytes as f64;
+    let caught_up_ns = 1_000 * outage.at_us + outage.fault_ns + details.late_after_return_ns;
+    let cached_bytes = bytes_per_s * caught_up_ns as f64 / 1e9;
+    let is_warm = result.environment[warm_memory::KEY].as_f64() >= Some(cached_bytes);
+    let is_buffered = !factors.durability.starts_with("direct");
+    let cause = free_page_reporting(&result.environment).filter(|_| is_buffered && !is_warm)?;
     Some(Warning::new(Severity::Distortion, format!("{cause}, so the copying rate varies")))
 }
 
