@@ -87,7 +87,7 @@ fn unusual_names_only_what_the_run_met() {
     assert!(!summary("page-cache", 100_000_000).contains("Unusual"));
     let heavy = summary("page-cache", 5_000_000_000);
     assert!(
-        heavy.contains("vm.dirty_background_ratio=5") && heavy.contains("free page"),
+        heavy.contains("vm.dirty_background_ratio=5") && heavy.contains("takes free memory back"),
         "{heavy}"
     );
     assert!(!heavy.contains("honours flushes"), "{heavy}");

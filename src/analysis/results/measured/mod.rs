@@ -406,7 +406,7 @@ fn repeat(measured: &Measured) -> schema::Repeat {
 }
 
 /// Rounds to three decimals.
-pub(in crate::analysis) fn rounded(value: f64) -> f64 {
+pub(crate) fn rounded(value: f64) -> f64 {
     (value * 1e3).round() / 1e3
 }
 
