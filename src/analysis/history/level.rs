@@ -26,7 +26,7 @@ use crate::analysis::compare::steal::Rise;
 
 use super::baseline::{Baseline, ERROR_MIN, Recorded, Rules, Sample, WINDOW};
 use super::changes::SEGMENT_MIN;
-use super::model;
+use super::model::{self, MetricKind};
 
 /// A slowdown counts as lasting, and fails whatever the noise, if this many of the latest
 /// [`LASTING_WINDOW`] runs are worse than the baseline by more than the limit. Both values were
@@ -73,6 +73,8 @@ pub(super) struct Assessment<'a> {
     /// Whether the run fails only against the best earlier baseline, which `level` and `runs` then
     /// describe.
     pub(super) has_crept: bool,
+    /// Whether the run is significantly slower than the baseline, even if it does not fail yet.
+    has_stepped: bool,
     /// The rise in CPU steal over the baseline's, if the run is slow and the rise can explain it.
     pub(super) steal: Option<Rise>,
 }
@@ -134,7 +136,11 @@ impl<'a> MetricGate<'a> {
             && ((steal.is_none() || self.is_failing()) && is_significant()
                 || self.lasts(sample, baseline.level));
         let crept_from = self.best.filter(|best| !has_stepped && self.lasts(sample, best.bound));
-        let decision = if has_stepped || crept_from.is_some() {
+        let has_crept = crept_from.is_some();
+        // A few stalls multiply a value that a few events decide, and a short history cannot show
+        // how often that happens. Such a value fails only from its second slow run on.
+        let may_be_stalls = rules.kind == MetricKind::FewEvents && baseline.is_short();
+        let decision = if has_stepped && (!may_be_stalls || self.is_failing()) || has_crept {
             Decision::Regression
         } else if baseline.rules_out_regression(sample, rules) {
             Decision::Pass
@@ -145,11 +151,11 @@ impl<'a> MetricGate<'a> {
             Some(best) => (best.level, best.runs, Some(best.commit)),
             None => (baseline.level, baseline.runs.len(), self.slow_since(sample)),
         };
-        let (noise, has_crept) = (baseline.noise(), crept_from.is_some());
-        Some(Assessment { decision, level, runs, noise, since, has_crept, steal })
+        let noise = baseline.noise();
+        Some(Assessment { decision, level, runs, noise, since, has_crept, has_stepped, steal })
     }
 
-    /// Returns whether the latest run failed.
+    /// Returns whether the latest run was significantly slower than the baseline.
     pub(super) fn is_failing(&self) -> bool {
         self.pending.last().is_some_and(|run| run.has_failed)
     }
@@ -223,8 +229,7 @@ impl<'a> MetricGate<'a> {
             self.evidence = evidence.clamp(0.0, EVIDENCE_MAX * self.threshold());
         }
         self.costs.push(sample.cost);
-        let has_failed = assessment.decision == Decision::Regression && !assessment.has_crept;
-        self.pending.push(Recorded { sample, has_failed });
+        self.pending.push(Recorded { sample, has_failed: assessment.has_stepped });
         match side {
             Side::Within => self.settle(),
             Side::Fast if self.has_improved() => {

@@ -24,7 +24,7 @@ const METRICS_MIN: usize = 100;
 const PRIOR_FREEDOM: f64 = 90.0;
 
 /// The kinds of metric that differ in how much they vary between runs.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum MetricKind {
     /// A rate, or a latency percentile below the p95.
     Median,

@@ -7,7 +7,7 @@ use rand_distr::{Distribution, StandardNormal, StudentT};
 use super::gate::{job, jobs, judged, run, steady};
 use crate::analysis::compare::gate::Decision::{Inconclusive, Pass, Regression};
 use crate::analysis::history::baseline::{Rules, Sample};
-use crate::analysis::history::changes::median;
+use crate::analysis::history::changes::{RUNS_MIN, median};
 use crate::analysis::history::entry::Figure;
 use crate::analysis::history::level::MetricGate;
 use crate::analysis::history::model::MetricKind::{self, FewEvents, Median, Outage};
@@ -97,17 +97,31 @@ fn fails(gate: &MetricGate<'_>, sample: &Sample<'_>) -> bool {
 }
 
 /// Returns the percentage of unchanged runs that fail, and the lowest percentage of the runs slowed
-/// by `factor` that fail in any of the third to sixth runs.
+/// by `factor` that fail in any of the third to sixth runs. A value that a few events decide never
+/// fails at once in such a history, so it stays slow and must fail by the eleventh run.
 fn error_rates(kind: MetricKind, draw: Draw, factor: f64) -> (f64, f64) {
     let mut random = ChaCha8Rng::seed_from_u64(8);
     let (mut caught, mut false_alarms) = ([0; RUNS], 0);
     for _ in 0..HISTORIES {
-        let mut gate = MetricGate::new(rules(kind));
+        let (mut gate, mut earlier) = (MetricGate::new(rules(kind)), Vec::new());
         for caught in &mut caught {
             let run = draw(&mut random);
-            *caught += usize::from(fails(&gate, &Sample { cost: run.cost + factor.ln(), ..run }));
+            let slowed = |run: Sample<'static>| Sample { cost: run.cost + factor.ln(), ..run };
+            *caught += usize::from(if kind == FewEvents {
+                let mut gate = MetricGate::new(rules(kind));
+                earlier.iter().for_each(|run| gate.add(*run, false));
+                (earlier.len()..=RUNS_MIN).any(|_| {
+                    let run = slowed(draw(&mut random));
+                    let has_failed = fails(&gate, &run);
+                    gate.add(run, false);
+                    has_failed
+                })
+            } else {
+                fails(&gate, &slowed(run))
+            });
             false_alarms += usize::from(fails(&gate, &run));
             gate.add(run, false);
+            earlier.push(run);
         }
     }
     let percent = |count: usize| 100.0 * count as f64 / HISTORIES as f64;
@@ -192,8 +206,6 @@ fn scattered_repeats_and_scattered_runs_both_raise_the_threshold() {
 
 #[test]
 fn a_slow_tail_fails_unless_a_stalled_repeat_explains_it() {
-    let mut gate = MetricGate::new(rules(FewEvents));
-    gate.add(sample(0.0, Some(0.02)), false);
     for (factor, error, expected) in [
         (2.5, 0.38, false),
         (4.1, 0.77, false),
@@ -201,7 +213,22 @@ fn a_slow_tail_fails_unless_a_stalled_repeat_explains_it() {
         (3.0, 0.1, true),
         (30.0, 0.5, true),
     ] {
-        assert_eq!(fails(&gate, &sample(f64::ln(factor), Some(error))), expected, "{factor}");
+        let mut gate = MetricGate::new(rules(FewEvents));
+        let (usual, slow) = (sample(0.0, Some(0.02)), sample(f64::ln(factor), Some(error)));
+        [usual, slow].into_iter().for_each(|run| gate.add(run, false));
+        assert_eq!(fails(&gate, &slow), expected, "{factor}");
+    }
+}
+
+#[test]
+fn a_single_night_of_stalls_fails_a_tail_only_in_a_long_history() {
+    let (usual, stalled) = (sample(0.0, Some(0.01)), sample(3_f64.ln(), Some(0.17)));
+    for (runs, fails_at_once) in [(1, false), (2, false), (9, false), (10, true)] {
+        let mut gate = MetricGate::new(rules(FewEvents));
+        (0..runs).for_each(|_| gate.add(usual, false));
+        assert_eq!(fails(&gate, &stalled), fails_at_once, "{runs}");
+        gate.add(stalled, false);
+        assert!(fails(&gate, &stalled) && !fails(&gate, &usual), "{runs}");
     }
 }
 
@@ -313,6 +340,9 @@ fn the_cost_of_a_single_outage_needs_a_larger_slowdown_than_a_median_cost() {
     };
     let mut medians = steady_outages(1, "controller wait", 1.0);
     assert_eq!(job(&mut medians, with_outage(1, "controller wait", 2.0)), Regression);
-    assert_eq!(job(&mut vec![once(0, 1.0)], once(1, 2.0)), Inconclusive);
-    assert_eq!(job(&mut vec![once(0, 1.0)], once(1, 3.0)), Regression);
+    for (value_ms, second) in [(2.0, Inconclusive), (3.0, Regression)] {
+        let mut history = vec![once(0, 1.0)];
+        let decisions = [1, 2].map(|index| job(&mut history, once(index, value_ms)));
+        assert_eq!(decisions, [Inconclusive, second], "{value_ms}");
+    }
 }
