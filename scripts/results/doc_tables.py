@@ -141,6 +141,9 @@ def benchmark(name: str, results: Path) -> str | None:
 def screen(folder: Path, paragraphs: int | None = None) -> str:
     """What a command printed, or its first paragraphs."""
     body = (folder / OUTPUT).read_text().split("\n", 2)[2].strip("\n")
+    if paragraphs:
+        # A summary that is at its limit of lines has no empty line below its table.
+        body = re.sub(r"\n+Scaling ", "\n\nScaling ", body)
     text = "\n\n".join(body.split("\n\n")[:paragraphs])
     return f"```text\n{text}\n```\n"
 

@@ -194,7 +194,7 @@ def run_survey(options: argparse.Namespace, out: Path, command_name: str = "surv
         raise NotMeasured(f"its page has no section {title!r}")
     charts = out.parent / "charts.html"
     charts.write_text(chart_page(page, title))
-    bundle(pages[0].with_suffix(".json"), out)
+    bundle(pages[0].with_suffix(".json"), out, options.data)
     # The HTML report and the workload files are staged, but not published.
     (out.parent / "run").rename(out / SURVEY_FOLDER)
     picture = out / f"{command_name}.png"
