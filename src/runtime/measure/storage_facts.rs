@@ -81,7 +81,7 @@ pub(crate) fn free_page_reporting(environment: &Value) -> Option<String> {
 /// cache or fsync) costs.
 pub(crate) fn warnings(environment: &Value) -> impl Iterator<Item = Warning> + use<> {
     let write_back = unusual_write_back(environment, f64::INFINITY, f64::INFINITY).map(|list| {
-        format!("page-cache latency may differ with default write-back settings: {list}")
+        format!("unusual write-back settings can change page-cache latency: {list}")
     });
     missing_journal(environment)
         .into_iter()
