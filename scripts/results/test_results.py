@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
+import bundle
 import doc_tables
 import measure
 import plan
@@ -187,7 +188,7 @@ class Results(unittest.TestCase):
         self.assertRegex(measure.chart_page(page.read_text()), r'<section>\s*<h2 id="chart">')
 
     def test_the_readmes_two_results_are_published_so_that_report_opens_them(self) -> None:
-        options = argparse.Namespace(chromium="true", quick=True, data=".")
+        options = argparse.Namespace(chromium="true", quick=True, data=self.folder)
         for name, fixture in (plan.SURVEY, "surveys"), (plan.ISR_COST, "isr-costs"):
             command, stage = Path(name).name, self.folder / fixture
             out, run = stage / name, stage / "experiments/run"
@@ -208,6 +209,11 @@ class Results(unittest.TestCase):
             self.assertEqual(subprocess.check_output(report), expected)
             self.assertIn(b"<svg", subprocess.check_output([*report, "--html=-"]))
             self.assertFalse(stale.exists())
+
+    def test_a_published_result_does_not_name_the_data_directory(self) -> None:
+        result = {"directory": f"{self.folder.resolve()}/probe", "device": "/dev/vda"}
+        renamed = bundle.without_path(result, self.folder)
+        self.assertEqual(renamed, {"directory": "DIR/probe", "device": "/dev/vda"})
 
     def test_every_table_is_in_the_docs_once(self) -> None:
         text = "".join(page.read_text() for page in doc_tables.PAGES)
