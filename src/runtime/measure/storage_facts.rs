@@ -80,9 +80,8 @@ pub(crate) fn free_page_reporting(environment: &Value) -> Option<String> {
 /// Returns the warnings about a host's settings that change what a durability mode (such as page
 /// cache or fsync) costs.
 pub(crate) fn warnings(environment: &Value) -> impl Iterator<Item = Warning> + use<> {
-    let write_back = unusual_write_back(environment, f64::INFINITY, f64::INFINITY).map(|list| {
-        format!("unusual write-back settings can change page-cache latency: {list}")
-    });
+    let write_back = unusual_write_back(environment, f64::INFINITY, f64::INFINITY)
+        .map(|list| format!("unusual write-back settings can change page-cache latency: {list}"));
     missing_journal(environment)
         .into_iter()
         .chain(write_back)
