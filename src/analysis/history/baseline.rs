@@ -79,7 +79,7 @@ pub(super) struct Sample<'a> {
     pub(super) commit: &'a str,
 }
 
-/// A run's sample, and whether the run failed the regression gate.
+/// A run's sample, and whether the run was significantly slower than its baseline.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Recorded<'a> {
     pub(super) sample: Sample<'a>,

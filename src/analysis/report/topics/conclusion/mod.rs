@@ -204,7 +204,7 @@ fn limits(result: &RunResult) -> Block {
     if !marked.is_empty() {
         notes.push(format!(
             "[?] marks values for which the workload's {} did not take effect; the warnings say why.",
-            overview::settings(&Vec::from_iter(marked))
+            overview::settings(&marked.into_iter().collect::<Vec<_>>())
         ));
     }
     Block::Note(notes.join(" "))
