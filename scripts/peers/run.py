@@ -95,9 +95,10 @@ def page(outcomes, kafka):
         alike.setdefault((client, own, other), []).append(feature)
     rows = "".join(f"| {client} | {'; '.join(features)} | {own} | {other} |\n"
                    for (client, own, other), features in alike.items())
-    return (f"# Clients that work\n\nWritten by `UPDATE_EXPECT=1 make test-peers`, which tries each "
-            f"on three brokers of ackmark and on three of {kafka}: {versions()}; Kafka's tools are "
-            f"its own release's.\n\n| client | features | ackmark | Kafka |\n|---|---|---|---|\n{rows}")
+    return (f"# Clients that work\n\n`UPDATE_EXPECT=1 make test-peers` writes this page. It runs each "
+            f"client against three of ackmark's brokers and against three brokers of {kafka}. The "
+            f"clients are {versions()}, and the command-line tools of that Kafka release."
+            f"\n\n| client | features | ackmark | Kafka |\n|---|---|---|---|\n{rows}")
 
 
 def main():

@@ -92,17 +92,23 @@ mod tests {
         for (_, client) in Client::ALL {
             page += &format!("\n## {}\n", client.label());
             for (role, lead) in [
-                (Role::Applied, "Applied to the load"),
+                (Role::Applied, "These keys are applied to the load"),
                 (
                     Role::Unmodelled,
-                    "Not applied; the summary lists any that differ from the default",
+                    "These keys are not applied. The verdict's summary names those that your \
+                     configuration changes",
                 ),
-                (Role::Timeout, "Not applied; the summary lists any that are set below 30 s"),
-                (Role::Harmless, "Ignored, because they do not affect the load"),
+                (
+                    Role::Timeout,
+                    "These timeouts are not applied. The verdict's summary names those that your \
+                     configuration sets below 30 s",
+                ),
+                (Role::Harmless, "These keys are ignored, because they do not affect the load"),
                 (
                     Role::Connection,
-                    "Connection and login settings, which do not affect the load. `--command-config` reads \
-                     [some of them](running-clusters.md#tls-and-sasl), but Kerberos is not supported",
+                    "These keys concern the connection and the login, and do not affect the load. \
+                     `--command-config` reads [some of them](running-clusters.md#tls-and-sasl), but \
+                     Kerberos is not supported",
                 ),
             ] {
                 let keys = client.keys().iter().filter(|key| key.role == role).map(|key| {
