@@ -56,6 +56,7 @@ impl Row {
         let entries = [("default", values::json(&default)), ("description", meaning.into())];
         let schema = values::with(schema, entries);
         let default_shown = match default {
+            Scalar::Text(text) if text.is_empty() => "empty".to_owned(),
             Scalar::Text(text) => format!("`{text}`"),
             other => other.to_string(),
         };
