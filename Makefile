@@ -168,7 +168,7 @@ target/seaweedfs/bin/weed:
 model-check: experiment-model
 	$(ACKMARK) model $(if $(QUICK),target/quick-experiments,results/experiments)/model --at rate=1M/s --at partitions=100000
 
-# measure the published results again (about 100 minutes); resumes if interrupted; ONLY="NAME...", QUICK=1
+# measure the published results again (about 90 minutes); resumes if interrupted; ONLY="NAME...", QUICK=1
 results: build kafka $(WEED)
 	$(MEASURE) $(ONLY)
 

@@ -147,13 +147,13 @@ def steps() -> list[Step]:
     """The published measurements."""
     return [
         Step(SURVEY, SURVEY_SECONDS + 10),
-        Step("experiments/request", 240, command=("scripts/bench_request.py",)),
-        Step("experiments/clients", 290, command=(*CLIENTS, "peers", "crowd")),
-        Step("experiments/stream", 720, command=(*STREAM, "max", "p50")),
-        # These seven do not fit into the ninety minutes of the others.
+        Step("experiments/request", 440, command=("scripts/bench_request.py",)),
+        Step("experiments/clients", 390, command=(*CLIENTS, "peers", "crowd")),
+        # These eight do not fit into the ninety minutes of the others.
+        Step("experiments/stream", 1090, command=(*STREAM, "max", "p50"), only_when_named=True),
         Step(ISR_COST, ISR_COST_SECONDS + 5, only_when_named=True),
-        Step("experiments/verdict-cost", 570, command=(*CLIENTS, *VERDICT_COST), only_when_named=True),
-        Step("experiments/memory-stream", 180, command=(*STREAM, "memory"), only_when_named=True),
+        Step("experiments/verdict-cost", 710, command=(*CLIENTS, *VERDICT_COST), only_when_named=True),
+        Step("experiments/memory-stream", 230, command=(*STREAM, "memory"), only_when_named=True),
         Step("experiments/one-stream", 120, command=(*STREAM, *ONE_PARTITION), only_when_named=True),
         Step(PROFILE, 200, command=("scripts/profile_stream.py",), only_when_named=True),
         Step("experiments/tail-stream", 450, command=(*STREAM, *SHORT_TAIL), only_when_named=True),
