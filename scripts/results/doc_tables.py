@@ -117,13 +117,13 @@ def origin(output: str) -> str:
 
 def benchmark_caption(outputs: dict[str, str]) -> str:
     """Links each stored output, by its folder, and says where and on what host it was measured."""
-    links: dict[str, list[str]] = {}
+    captions = []
     for folder, output in outputs.items():
         # The work of the shards is counted, and not timed.
         host = "" if folder == plan.SHARDS else f" {targets.host(output)}"
         link = f"../../{PUBLISHED.relative_to(ROOT)}/{folder}/{OUTPUT}"
-        links.setdefault(f"{origin(output)}.{host}", []).append(f"[{Path(folder).name}]({link})")
-    return "\n".join(f"Output of {', '.join(own)}: {text}\n" for text, own in links.items())
+        captions.append(f"Output of [{Path(folder).name}]({link}): {origin(output)}.{host}\n")
+    return "\n".join(captions)
 
 
 def benchmark(name: str, results: Path) -> str | None:

@@ -22,7 +22,7 @@ import seaweedfs
 from abridge import NOTE, abridge
 from stored import OUTPUT, PUBLISHED, RESULT, ROOT, figure_lines, load, program
 
-BASELINE = "baselines/xeon-2cpu-virtio-ext4/default"
+BASELINE = "baselines/epyc-2cpu-virtio-ext4/default"
 
 
 def script(name: str) -> dict[str, Any]:
