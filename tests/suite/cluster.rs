@@ -24,7 +24,6 @@ use ackmark::measure::clocks::Clocks;
 use ackmark::measure::isr::IsrEvent;
 use ackmark::record;
 use ackmark::storage::default_route;
-use ackmark::system::child::free_addresses;
 use ackmark::types::{
     Acks, BrokerId, CommitRoute, DurabilityMode, EngineKind, LogLayout, Offset, PartitionId,
     Replication, StorePlace,
@@ -34,6 +33,7 @@ use kafka_protocol::messages::MetadataRequest;
 
 use crate::client;
 use crate::metrics::Metrics;
+use crate::ports::HeldPorts;
 
 const BROKERS: i32 = 3;
 const CONTROLLER_ID: i32 = 100;
@@ -153,6 +153,7 @@ pub struct Cluster {
     directory: tempfile::TempDir,
     shape: Shape,
     metrics: SocketAddr,
+    _ports: HeldPorts,
     controllers: Vec<Process>,
     brokers: Vec<Process>,
 }
@@ -169,10 +170,9 @@ impl Cluster {
     pub fn start(shape: Shape) -> Cluster {
         // Not in /tmp: that may be a tmpfs, which has no disk for the direct modes.
         let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-        // Voters must know each other's ports before any listens. Connections on this host start
-        // from 127.0.0.1, so none takes a port of this address while its node is down.
-        let mut addresses =
-            free_addresses(Ipv4Addr::new(127, 0, 0, 100), shape.controllers + 1).unwrap();
+        // Voters must know each other's ports before any listens.
+        let ports = HeldPorts::new(Ipv4Addr::new(127, 0, 0, 100), shape.controllers + 1);
+        let mut addresses = ports.addresses();
         let metrics = addresses.remove(0);
         let controllers = (0..shape.controllers).map(|index| {
             let config = directory.path().join(format!("controller-{index}.toml"));
@@ -182,7 +182,8 @@ impl Cluster {
             Process::start("controller", &config)
         });
         let controllers = controllers.collect();
-        let mut cluster = Cluster { directory, shape, metrics, controllers, brokers: Vec::new() };
+        let mut cluster =
+            Cluster { directory, shape, metrics, _ports: ports, controllers, brokers: Vec::new() };
         (0..BROKERS).for_each(|_| cluster.start_broker());
         cluster.wait_until_complete();
         cluster

@@ -43,6 +43,7 @@ mod moves;
 mod object_store;
 mod observed;
 mod overload;
+mod ports;
 mod probe;
 mod producer_config;
 mod published;

@@ -10,7 +10,6 @@ use ackmark::history::{self, entry::Entry};
 use ackmark::record::{self, BatchBuilder};
 use ackmark::results::folder;
 use ackmark::storage::StoredBatches;
-use ackmark::system::child::free_addresses;
 use ackmark::system::kept::{LocalCluster, Plan};
 use ackmark::types::{Acks, Offset, PartitionId};
 use rustix::process::{Pid, Signal, kill_process};
@@ -18,6 +17,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::client::{ackmark, fetch, produce, produce_to, try_command_json, wait_for};
+use crate::ports::HeldPorts;
 use crate::runs::Run;
 
 const RELEASES: [&str; 10] = [
@@ -72,14 +72,27 @@ fn with_extension(folder: &Path, extension: &str) -> BTreeSet<PathBuf> {
     children(folder).filter(|file| file.extension().is_some_and(|it| it == extension)).collect()
 }
 
+/// The folder of a release's cluster, with the ports that its nodes were moved to.
+struct Unpacked {
+    folder: TempDir,
+    _ports: HeldPorts,
+}
+
+impl Unpacked {
+    fn path(&self) -> &Path {
+        self.folder.path()
+    }
+}
+
 /// Unpacks a cluster and moves its nodes to free ports.
-fn unpack(release: &str, name: &str) -> TempDir {
+fn unpack(release: &str, name: &str) -> Unpacked {
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let archive = fixture(release, &format!("{name}.tar.gz"));
     let tar = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder.path()).status();
     assert!(tar.unwrap().success());
     let files = with_extension(folder.path(), "toml");
-    let mut free = free_addresses(Ipv4Addr::LOCALHOST, files.len()).unwrap();
+    let ports = HeldPorts::new(Ipv4Addr::LOCALHOST, files.len());
+    let mut free = ports.addresses();
     let mut moved = BTreeMap::new();
     for file in files {
         let mut text = String::new();
@@ -95,7 +108,7 @@ fn unpack(release: &str, name: &str) -> TempDir {
         // has yet to fetch.
         fs::write(file, text.replace("snapshot_interval_entries = 8\n", "")).unwrap();
     }
-    folder
+    Unpacked { folder, _ports: ports }
 }
 
 /// Prints the node logs in a folder if the test fails.
@@ -117,7 +130,7 @@ struct Upgraded {
 }
 
 impl Upgraded {
-    fn start(folder: &TempDir) -> Upgraded {
+    fn start(folder: &Unpacked) -> Upgraded {
         let (executable, folder) = (env!("CARGO_BIN_EXE_ackmark").into(), folder.path().into());
         let plan = Plan { executable, folder, brokers: 3, controllers: 1, port: 0 };
         Upgraded { local: LocalCluster::start(&plan).unwrap(), _logs: NodeLogs(plan.folder) }

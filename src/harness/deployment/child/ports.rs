@@ -1,7 +1,8 @@
 //! Chooses ports for nodes whose address must be known in advance and survive a restart.
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -11,27 +12,36 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// # Errors
 /// No port is available.
 pub fn free_addresses(ip: Ipv4Addr, count: usize) -> io::Result<Vec<SocketAddr>> {
-    listeners(ip, count)?.iter().map(TcpListener::local_addr).collect()
+    listeners(ip, count)?.into_iter().map(release).collect()
 }
 
 /// Finds free addresses like [`free_addresses`], and leaves their ports in `TIME_WAIT`. For a
 /// minute the kernel then assigns them to no other process, such as a concurrent run. Binding them
 /// requires `SO_REUSEADDR`.
 pub(crate) fn reserve_addresses(ip: Ipv4Addr, count: usize) -> io::Result<Vec<SocketAddr>> {
-    let reserve = |listener: &TcpListener| {
+    let reserve = |listener: TcpListener| {
         let address = listener.local_addr()?;
         // The end that closes first keeps its port in TIME_WAIT. If this fails, the port is still
         // free, and the node reports whatever is wrong with the network.
         if let Ok(_client) = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
             drop(listener.accept());
         }
-        Ok(address)
+        release(listener)
     };
-    listeners(ip, count)?.iter().map(reserve).collect()
+    listeners(ip, count)?.into_iter().map(reserve).collect()
 }
 
 fn listeners(ip: Ipv4Addr, count: usize) -> io::Result<Vec<TcpListener>> {
     (0..count).map(|_| TcpListener::bind((ip, 0))).collect()
+}
+
+/// Stops `listener` and returns its address. Closing the socket is not enough, because a child
+/// process that another thread is starting has a copy of its descriptor until `exec`.
+fn release(listener: TcpListener) -> io::Result<SocketAddr> {
+    let address = listener.local_addr()?;
+    // If the kernel refuses the shutdown, closing the last copy still frees the port.
+    let _ = TcpStream::from(OwnedFd::from(listener)).shutdown(Shutdown::Both);
+    Ok(address)
 }
 
 #[cfg(test)]
@@ -44,6 +54,14 @@ mod tests {
     fn free_addresses_differ() {
         let found = free_addresses(Ipv4Addr::LOCALHOST, 8).unwrap();
         assert_eq!(found.iter().collect::<BTreeSet<_>>().len(), 8, "{found:?}");
+    }
+
+    #[test]
+    fn a_released_address_can_be_bound_while_a_copy_of_its_listener_is_open() {
+        let listener = TcpListener::bind((Ipv4Addr::new(127, 0, 0, 110), 0)).unwrap();
+        let _inherited = listener.try_clone().unwrap();
+        assert!(TcpListener::bind(listener.local_addr().unwrap()).is_err());
+        TcpListener::bind(release(listener).unwrap()).unwrap();
     }
 
     #[test]

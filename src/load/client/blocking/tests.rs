@@ -31,9 +31,10 @@ fn every_address_of_a_name_is_tried() {
 
 #[test]
 fn an_address_that_refuses_is_said_to_refuse() {
-    let free = TcpListener::bind("127.0.0.1:0")
-        .and_then(|listener| listener.local_addr())
-        .expect("a port");
+    // This socket keeps its port from other tests, and never listens.
+    let bound = tokio::net::TcpSocket::new_v4().expect("a socket");
+    bound.bind(([127, 0, 0, 1], 0).into()).expect("a port");
+    let free = bound.local_addr().expect("it is bound");
     for name in [free.to_string(), format!("localhost:{}", free.port())] {
         let said = Client::connect(&name, TIMEOUT).expect_err("nobody listens").to_string();
         assert!(said.starts_with(&format!("connect to {name}: ")), "{said}");

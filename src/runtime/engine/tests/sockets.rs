@@ -1,7 +1,7 @@
 //! Tests of connections: receiving and sending frames, backpressure, and how connections end.
 
 use std::io::{Read, Write};
-use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpStream};
 use std::thread;
 use std::time::Duration;
 
@@ -206,9 +206,10 @@ pub(super) fn closes_only_the_connection_with_a_bad_length(engine: Run) {
 
 pub(super) fn tells_that_a_connect_was_refused(engine: Run) {
     let mut host = Host::start(engine);
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let address = listener.local_addr().unwrap();
-    drop(listener);
+    // This socket keeps its port from other tests, and never listens.
+    let bound = tokio::net::TcpSocket::new_v4().unwrap();
+    bound.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+    let address = bound.local_addr().unwrap();
     let connection = host.call(move |_, io| io.connect(address));
     let reason = closed(&mut host, connection);
     let CloseReason::Error(error) = reason else { panic!("{reason:?}") };

@@ -7,6 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use tokio::net::TcpSocket;
+
 use super::process::{CLUSTER, Client, Process, config};
 use crate::cluster::node::controller::metadata_log;
 use crate::cluster::node::controller::metadata_log::MetadataLog;
@@ -20,6 +22,9 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 pub(super) struct Trio {
     dir: tempfile::TempDir,
     addresses: [SocketAddr; 3],
+    /// Sockets that are bound to `addresses` and never listen, so that no other test is given a
+    /// voter's port while the voter is down.
+    _ports: [TcpSocket; 3],
     /// One link for each ordered pair of voters, keyed by `(from, to)`.
     links: Vec<((usize, usize), Link)>,
     voters: [Option<Process>; 3],
@@ -28,16 +33,20 @@ pub(super) struct Trio {
 
 impl Trio {
     pub(super) fn start(snapshot_interval_entries: u64) -> Trio {
-        // Outgoing connections on this host use 127.0.0.1 as their source, so none can take a
-        // voter's port on this address while the voter is down.
-        let held = [(); 3].map(|()| TcpListener::bind("127.0.0.100:0").unwrap());
-        let addresses = held.map(|listener| listener.local_addr().unwrap());
+        let ports = [(); 3].map(|()| {
+            let socket = TcpSocket::new_v4().unwrap();
+            socket.bind("127.0.0.100:0".parse().unwrap()).unwrap();
+            socket.set_reuseaddr(true).unwrap();
+            socket
+        });
+        let addresses = ports.each_ref().map(|socket| socket.local_addr().unwrap());
         let pairs = (0..3).flat_map(|from| (0..3).map(move |to| (from, to)));
         let links = pairs.filter(|(from, to)| from != to);
         let links = links.map(|(from, to)| ((from, to), Link::to(addresses[to]))).collect();
         let dir = tempfile::tempdir().unwrap();
         let voters = [None, None, None];
-        let mut trio = Trio { dir, addresses, links, voters, snapshot_interval_entries };
+        let mut trio =
+            Trio { dir, addresses, _ports: ports, links, voters, snapshot_interval_entries };
         (0..3).for_each(|voter| trio.restart(voter));
         trio
     }
