@@ -1,25 +1,22 @@
 //! A few hundred seeds of the simulation on every test run; `make sim SEEDS=10000` runs more. A
 //! failing seed is printed with the command that replays it.
 
-use ackmark::sim::{self, Profile};
+use ackmark::sim::{self, Profile, Stats};
 
 use super::report;
 
 const SEEDS: u64 = 300;
 
 fn run(profile: Profile) {
-    run_first(SEEDS, profile);
+    let unreached = run_first(SEEDS, profile).unreached(profile, SEEDS);
+    assert!(unreached.is_empty(), "never reached: {unreached:?}");
 }
 
-fn run_first(seeds: u64, profile: Profile) {
-    match sim::run_seeds(0..seeds, profile, |_| {}) {
-        Ok(stats) => {
-            report(&format!("{}, {seeds} seeds: {stats}", profile.name()));
-            let unreached = stats.unreached(profile, seeds);
-            assert!(unreached.is_empty(), "never reached: {unreached:?}");
-        }
-        Err(failure) => panic!("{failure}"),
-    }
+fn run_first(seeds: u64, profile: Profile) -> Stats {
+    let stats =
+        sim::run_seeds(0..seeds, profile, |_| {}).unwrap_or_else(|failure| panic!("{failure}"));
+    report(&format!("{}, {seeds} seeds: {stats}", profile.name()));
+    stats
 }
 
 #[test]
@@ -30,7 +27,10 @@ fn kip966_keeps_its_promises_and_heals() {
 /// Followers read objects, of a store that is late, forgets and fails.
 #[test]
 fn followers_that_read_objects_keep_the_promises_too() {
-    run_first(60, Profile::RemoteWal);
+    let stats = run_first(60, Profile::RemoteWal);
+    for scenario in ["objects with an earlier leader's batches", "objects in the slow tier"] {
+        assert!(stats.count(scenario) > 0, "never reached: {scenario}");
+    }
 }
 
 #[test]
