@@ -205,8 +205,13 @@ fn fault_of(
     let role = units::choice(&MemberRole::ALL);
     let at = source.needed_in(start, "fault.at", &raw.at, units::duration)?;
     let every = source.or("fault.every", &raw.every, None, lasts)?;
-    let times = every
-        .map_or(1, |every| load.duration.saturating_sub(at).as_nanos().div_ceil(every.as_nanos()));
+    let during = load.duration.saturating_sub(at);
+    if let (Some(every), Some(written)) = (every, &raw.every) {
+        super::limits::check_repetitions(every, during).map_err(|problem| {
+            source.refused("fault.every", written.span(), written.get_ref(), problem)
+        })?;
+    }
+    let times = every.map_or(1, |every| during.as_nanos().div_ceil(every.as_nanos()));
     let lasts = match kind.needs_an_end() {
         true => {
             Some(source.needed_in(start, "fault.for", &raw.lasts, units::duration_above_zero)?)

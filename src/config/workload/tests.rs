@@ -118,6 +118,22 @@ fn quick_sees_each_repeated_fault_three_times_and_a_single_one_to_its_end() {
 }
 
 #[test]
+fn a_fault_on_group_members_repeats_no_more_often_than_one_on_nodes() {
+    for target in ["leader", "group-member", "group-leader"] {
+        let repeated = |every: &str| {
+            read(&format!(
+                "name = \"n\"\n[load]\nduration = \"101s\"\n[group]\nmembers = 2\n[[fault]]\n\
+                 kind = \"kill\"\ntarget = \"{target}\"\nat = \"1s\"\nevery = \"{every}\"\n\
+                 for = \"500us\"\n"
+            ))
+        };
+        repeated("1ms").expect("100,000 repetitions");
+        let said = repeated("999us").expect_err("too many repetitions").to_string();
+        assert!(said.contains("fault.every = \"999us\": must be at least 1ms"), "{said}");
+    }
+}
+
+#[test]
 fn the_controller_path_is_chosen_by_the_workload() {
     let plain = read("name = \"n\"").expect("a good workload").cluster;
     assert_eq!((plain.controllers, plain.election), (1, ElectionConfig::plain()));
