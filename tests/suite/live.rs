@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::{Ipv4Addr, TcpStream};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use ackmark::results::folder;
 use ackmark::results::schema::{RunResult, Status};
 use serde_json::Value;
+use tokio::net::TcpSocket;
 
 /// Longer than anything here takes, however busy the machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -176,13 +177,20 @@ fn results(folder: &Path) -> Vec<PathBuf> {
     entries.map(|entry| entry.unwrap().path()).collect()
 }
 
+/// The probe never listens, because a child that another test is starting may keep a copy of it.
+fn is_free(port: u16) -> bool {
+    let probe = TcpSocket::new_v4().unwrap();
+    probe.set_reuseaddr(true).unwrap();
+    probe.bind((Ipv4Addr::LOCALHOST, port).into()).is_ok()
+}
+
 /// Five ports in a row that are free, below those that connections are given.
 fn free_ports() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let spread = u16::try_from(std::process::id() % 1_000).unwrap() * 20;
     loop {
         let base = 10_000 + (spread + NEXT.fetch_add(5, Ordering::Relaxed)) % 20_000;
-        if (base..base + 5).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok()) {
+        if (base..base + 5).all(is_free) {
             return base;
         }
     }

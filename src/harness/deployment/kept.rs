@@ -23,7 +23,9 @@ use crate::config::node_file::NewNode;
 use crate::kafka::types::{BrokerId, DurabilityMode};
 use crate::load::client::cluster_view::unfenced;
 
-use super::child::{Child, ChildError, Launch, START_TIMEOUT, reserve_addresses, stop_all};
+use super::child::{
+    Child, ChildError, Launch, START_TIMEOUT, release_port, reserve_addresses, stop_all,
+};
 
 /// The timeout of a metadata request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -346,7 +348,7 @@ fn addresses(plan: &Plan) -> io::Result<(Vec<SocketAddr>, Vec<SocketAddr>)> {
         // Check the ports before any file is written, so that the command can be repeated with
         // another port.
         let free = |address| match TcpListener::bind(address) {
-            Ok(_) => Ok(address),
+            Ok(listener) => release_port(listener),
             Err(error) => {
                 Err(io::Error::new(error.kind(), format!("listen on {address}: {error}")))
             }

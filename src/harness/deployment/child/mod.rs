@@ -28,7 +28,7 @@ use self::stdout::Stdout;
 use self::words::StderrTail;
 
 pub use self::ports::free_addresses;
-pub(crate) use self::ports::reserve_addresses;
+pub(crate) use self::ports::{release_port, reserve_addresses};
 #[doc(hidden)]
 pub use self::{START_TIMEOUT as START_PATIENCE, STOP_TIMEOUT as STOP_PATIENCE};
 

@@ -12,7 +12,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// # Errors
 /// No port is available.
 pub fn free_addresses(ip: Ipv4Addr, count: usize) -> io::Result<Vec<SocketAddr>> {
-    listeners(ip, count)?.into_iter().map(release).collect()
+    listeners(ip, count)?.into_iter().map(release_port).collect()
 }
 
 /// Finds free addresses like [`free_addresses`], and leaves their ports in `TIME_WAIT`. For a
@@ -26,7 +26,7 @@ pub(crate) fn reserve_addresses(ip: Ipv4Addr, count: usize) -> io::Result<Vec<So
         if let Ok(_client) = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT) {
             drop(listener.accept());
         }
-        release(listener)
+        release_port(listener)
     };
     listeners(ip, count)?.into_iter().map(reserve).collect()
 }
@@ -37,7 +37,7 @@ fn listeners(ip: Ipv4Addr, count: usize) -> io::Result<Vec<TcpListener>> {
 
 /// Stops `listener` and returns its address. Closing the socket is not enough, because a child
 /// process that another thread is starting has a copy of its descriptor until `exec`.
-fn release(listener: TcpListener) -> io::Result<SocketAddr> {
+pub(crate) fn release_port(listener: TcpListener) -> io::Result<SocketAddr> {
     let address = listener.local_addr()?;
     // If the kernel refuses the shutdown, closing the last copy still frees the port.
     let _ = TcpStream::from(OwnedFd::from(listener)).shutdown(Shutdown::Both);
@@ -61,7 +61,7 @@ mod tests {
         let listener = TcpListener::bind((Ipv4Addr::new(127, 0, 0, 110), 0)).unwrap();
         let _inherited = listener.try_clone().unwrap();
         assert!(TcpListener::bind(listener.local_addr().unwrap()).is_err());
-        TcpListener::bind(release(listener).unwrap()).unwrap();
+        TcpListener::bind(release_port(listener).unwrap()).unwrap();
     }
 
     #[test]
