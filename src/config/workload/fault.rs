@@ -254,6 +254,21 @@ pub(super) struct RawFault {
     to: Field,
 }
 
+impl RawFault {
+    /// Refuses an interval `every` at which the fault would repeat too often within `during`.
+    pub(super) fn check_repetitions(
+        &self,
+        source: &Source<'_>,
+        every: Option<Duration>,
+        during: Duration,
+    ) -> Result<(), ConfigError> {
+        let (Some(every), Some(written)) = (every, &self.every) else { return Ok(()) };
+        super::limits::check_repetitions(every, during).map_err(|problem| {
+            source.refused("fault.every", written.span(), written.get_ref(), problem)
+        })
+    }
+}
+
 /// Parses and checks the `[[fault]]` tables. `has_group` says whether there is a group coordinator
 /// to target, and `has_store` whether there are buckets.
 pub(super) fn faults<'a>(
@@ -330,11 +345,7 @@ fn read(
         let problem = "a repeated fault needs a fault.for that is shorter than fault.every";
         return Err(source.refused("fault.every", written.span(), written.get_ref(), problem));
     }
-    if let (Some(every), Some(written)) = (fault.every, &raw.every) {
-        super::limits::check_repetitions(every, load.duration.saturating_sub(fault.at)).map_err(
-            |problem| source.refused("fault.every", written.span(), written.get_ref(), problem),
-        )?;
-    }
+    raw.check_repetitions(source, fault.every, load.duration.saturating_sub(fault.at))?;
     Ok(fault)
 }
 

@@ -206,11 +206,7 @@ fn fault_of(
     let at = source.needed_in(start, "fault.at", &raw.at, units::duration)?;
     let every = source.or("fault.every", &raw.every, None, lasts)?;
     let during = load.duration.saturating_sub(at);
-    if let (Some(every), Some(written)) = (every, &raw.every) {
-        super::limits::check_repetitions(every, during).map_err(|problem| {
-            source.refused("fault.every", written.span(), written.get_ref(), problem)
-        })?;
-    }
+    raw.check_repetitions(source, every, during)?;
     let times = every.map_or(1, |every| during.as_nanos().div_ceil(every.as_nanos()));
     let lasts = match kind.needs_an_end() {
         true => {
