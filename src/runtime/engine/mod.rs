@@ -25,6 +25,8 @@ pub mod watchdog;
 pub(crate) mod write_back_pace;
 
 #[cfg(test)]
+pub(crate) mod held_port;
+#[cfg(test)]
 mod tests;
 
 use std::io;

@@ -3,6 +3,7 @@
 use std::net::TcpListener;
 
 use super::*;
+use crate::runtime::engine::held_port::HeldPort;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -31,10 +32,8 @@ fn every_address_of_a_name_is_tried() {
 
 #[test]
 fn an_address_that_refuses_is_said_to_refuse() {
-    // This socket keeps its port from other tests, and never listens.
-    let bound = tokio::net::TcpSocket::new_v4().expect("a socket");
-    bound.bind(([127, 0, 0, 1], 0).into()).expect("a port");
-    let free = bound.local_addr().expect("it is bound");
+    let port = HeldPort::new([127, 0, 0, 1].into());
+    let free = port.address();
     for name in [free.to_string(), format!("localhost:{}", free.port())] {
         let said = Client::connect(&name, TIMEOUT).expect_err("nobody listens").to_string();
         assert!(said.starts_with(&format!("connect to {name}: ")), "{said}");

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use super::host::Host;
 use super::{LIMITS, Run};
 use crate::kafka::types::Sync;
+use crate::runtime::engine::held_port::HeldPort;
 use crate::runtime::engine::{CloseReason, ConnectionId, Event, Limits, OperationId, Route};
 
 pub(super) fn framed(body: &[u8]) -> Vec<u8> {
@@ -206,10 +207,8 @@ pub(super) fn closes_only_the_connection_with_a_bad_length(engine: Run) {
 
 pub(super) fn tells_that_a_connect_was_refused(engine: Run) {
     let mut host = Host::start(engine);
-    // This socket keeps its port from other tests, and never listens.
-    let bound = tokio::net::TcpSocket::new_v4().unwrap();
-    bound.bind((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
-    let address = bound.local_addr().unwrap();
+    let port = HeldPort::new(Ipv4Addr::LOCALHOST);
+    let address = port.address();
     let connection = host.call(move |_, io| io.connect(address));
     let reason = closed(&mut host, connection);
     let CloseReason::Error(error) = reason else { panic!("{reason:?}") };

@@ -1,13 +1,11 @@
 //! Three voters, each on a thread of its own, with links between them that can be cut.
 
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
-
-use tokio::net::TcpSocket;
 
 use super::process::{CLUSTER, Client, Process, config};
 use crate::cluster::node::controller::metadata_log;
@@ -16,15 +14,15 @@ use crate::cluster::node::controller::raft::{QuorumView, view_of};
 use crate::config::node::ControllerConfig;
 use crate::kafka::protocol::metadata::ClusterMetadata;
 use crate::kafka::types::{BrokerId, ErrorCode, Offset};
+use crate::runtime::engine::held_port::HeldPort;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) struct Trio {
     dir: tempfile::TempDir,
     addresses: [SocketAddr; 3],
-    /// Sockets that are bound to `addresses` and never listen, so that no other test is given a
-    /// voter's port while the voter is down.
-    _ports: [TcpSocket; 3],
+    /// Keeps a voter's port from other tests while the voter is down.
+    _ports: [HeldPort; 3],
     /// One link for each ordered pair of voters, keyed by `(from, to)`.
     links: Vec<((usize, usize), Link)>,
     voters: [Option<Process>; 3],
@@ -33,13 +31,8 @@ pub(super) struct Trio {
 
 impl Trio {
     pub(super) fn start(snapshot_interval_entries: u64) -> Trio {
-        let ports = [(); 3].map(|()| {
-            let socket = TcpSocket::new_v4().unwrap();
-            socket.bind("127.0.0.100:0".parse().unwrap()).unwrap();
-            socket.set_reuseaddr(true).unwrap();
-            socket
-        });
-        let addresses = ports.each_ref().map(|socket| socket.local_addr().unwrap());
+        let ports = [(); 3].map(|()| HeldPort::new(Ipv4Addr::new(127, 0, 0, 100)));
+        let addresses = ports.each_ref().map(HeldPort::address);
         let pairs = (0..3).flat_map(|from| (0..3).map(move |to| (from, to)));
         let links = pairs.filter(|(from, to)| from != to);
         let links = links.map(|(from, to)| ((from, to), Link::to(addresses[to]))).collect();
