@@ -18,12 +18,6 @@ EXPERIMENTS ?= durability isr-events isr-gate heartbeat-partition failover last-
 # The experiments on consumer groups, which `make experiment-NAME` also runs. Begin with `rebalance`.
 GROUP_EXPERIMENTS ?= rebalance group-bounce group-rolling group-defaults group-scale group-drain group-leader \
 	group-coordinator group-durability group-heartbeat group-size group-policies group-upgrade
-# Maps the names of merged workloads to their successors.
-successors = $(foreach name,$1,$(or \
-	$(if $(filter group-bounce-processes,$(name)),group-bounce), \
-	$(if $(filter group-drain-1 group-drain-4,$(name)),group-drain), \
-	$(if $(filter $(addprefix group-durability-,page page-cache fsync direct direct-dsync),$(name)),group-durability), \
-	$(name)))
 QUICK ?=
 # Which of fixtures/workloads/vs-kafka `make compare-kafka` runs.
 COMPARE ?= latency linger throughput failover
@@ -48,7 +42,6 @@ KUBERNETES ?= target/kubernetes/bin
 
 CARGO ?= cargo
 ACKMARK = target/release/ackmark
-API_JSON = $(or $(CARGO_TARGET_DIR),target)/doc/ackmark.json
 WEED = target/seaweedfs/bin/weed
 MEASURE = ACKMARK=$(ACKMARK) scripts/results/measure.py --data "$(DATA)" --kafka "$(KAFKA)" --weed "$(WEED)" --chromium "$(CHROMIUM)" $(if $(QUICK),--quick)
 CALIBRATE = scripts/calibrate/calibrate.py --ackmark $(ACKMARK) --data "$(DATA)" --seed $(SEED) $(if $(PUBLISH),--publish) --parts
@@ -88,7 +81,7 @@ build:
 build-unoptimised:
 	CARGO="$(CARGO)" scripts/unoptimised.sh build
 
-# run unit tests without optimisation, to test an edit: TESTS="survey:: analysis::" selects by name
+# run unit tests without optimisation, to test an edit: TESTS="studies:: analysis::" selects by name
 unit:
 	CARGO="$(CARGO)" scripts/unoptimised.sh test $(TESTS)
 
@@ -147,14 +140,14 @@ ci-demo: build
 
 # run all experiments of docs/findings/experiments.md into results/experiments; QUICK=1 for a short run
 experiments: build
-	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(call successors,$(EXPERIMENTS))
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(EXPERIMENTS)
 
 # run the experiments on consumer groups: about 35 minutes; QUICK=1 for a short run
 group-experiments: build
-	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(call successors,$(GROUP_EXPERIMENTS))
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(GROUP_EXPERIMENTS)
 
 experiment-%: build
-	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $(call successors,$*)
+	ACKMARK=$(ACKMARK) DATA="$(DATA)" QUICK=$(QUICK) scripts/experiments.sh $*
 
 # measure and publish the remote WAL on SeaweedFS, an S3 server on loopback; needs micromamba
 experiment-s3: build $(WEED)
@@ -186,7 +179,7 @@ doc-tables: build
 
 # run microbenchmarks of the hot path: batch and CRC, append, high watermark, fetch from memory
 bench:
-	$(CARGO) bench
+	$(CARGO) bench --features internals
 
 # compare the log writer with fio on the same file pattern; needs fio
 bench-floor: build
@@ -242,13 +235,15 @@ soak-driver: build
 	scripts/soak_driver.py --ackmark $(ACKMARK) --data "$(DATA)"
 
 ## Lints and packaging
-.PHONY: check check-sources fix lint-scripts compat check-features deploy-check image image-check dist install-check clean
+.PHONY: check check-sources fix lint-scripts check-features deploy-check image image-check dist install-check clean
 
 # check format, lints and documentation; changes nothing
 check:
 	$(CARGO) fmt --check
-	$(CARGO) clippy --all-targets -- -D warnings
-	$(CARGO) clippy --test report_check -- -D warnings
+	@# Only a build without `internals` reports the code that the program does not use.
+	$(CARGO) clippy -- -D warnings
+	$(CARGO) clippy --features internals --all-targets -- -D warnings
+	$(CARGO) clippy --features internals --test report_check -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --no-deps --document-private-items
 
 # check module rules, citations, links and the size of the published results, in seconds
@@ -264,20 +259,12 @@ check-sources:
 
 # format, and apply what clippy can apply
 fix:
-	$(CARGO) clippy --fix --allow-dirty --all-targets
+	$(CARGO) clippy --features internals --fix --allow-dirty --all-targets
 	$(CARGO) fmt
 
 # run ruff, mypy and shellcheck on the scripts
 lint-scripts:
 	scripts/lint_scripts.sh
-
-# check the library's public API against every release; docs/internals/formats.md
-compat:
-	python3 -m unittest discover --start-directory scripts/compat
-	@# Cargo skips rustdoc if the HTML index is up to date.
-	rm -f "$(API_JSON)" "$(API_JSON:.json=/index.html)"
-	RUSTDOC="$(CURDIR)/scripts/compat/rustdoc_json.sh" $(CARGO) rustdoc --lib
-	scripts/compat/rust_api.py "$(API_JSON)"
 
 # check that the program compiles without its optional features
 check-features:
@@ -330,19 +317,19 @@ sim: build
 .PHONY: sim-verdicts sim-capacities sim-clusters
 # give verdicts on simulated machines and count the wrong verdicts: WORLDS=5000, SEED=n; results/calibration/README.md
 sim-verdicts:
-	SEED=$(SEED) WORLDS=$(or $(WORLDS),5000) $(CARGO) test --lib many_worlds -- --ignored --nocapture
+	SEED=$(SEED) WORLDS=$(or $(WORLDS),5000) $(CARGO) test --features internals --lib many_worlds -- --ignored --nocapture
 
 # search simulated machines for their capacity and count the wrong answers: WORLDS=1000, SEED=n
 sim-capacities:
-	SEED=$(SEED) WORLDS=$(or $(WORLDS),1000) $(CARGO) test --lib many_capacities -- --ignored --nocapture
+	SEED=$(SEED) WORLDS=$(or $(WORLDS),1000) $(CARGO) test --features internals --lib many_capacities -- --ignored --nocapture
 
 # load simulated running clusters, and check that their other clients are not harmed: WORLDS=1000, SEED=n
 sim-clusters:
-	SEED=$(SEED) WORLDS=$(or $(WORLDS),1000) $(CARGO) test --lib many_clusters -- --ignored --nocapture
+	SEED=$(SEED) WORLDS=$(or $(WORLDS),1000) $(CARGO) test --features internals --lib many_clusters -- --ignored --nocapture
 
 # run the exhaustive model check with wider bounds than `make test` has time for
 model:
-	MODEL=wide $(CARGO) test --release --test model exhaustive::kip966
+	MODEL=wide $(CARGO) test --features internals --release --test model exhaustive::kip966
 
 # check the log's shared memory and the frame readers for undefined behaviour; needs nightly Rust with Miri
 miri:
@@ -390,7 +377,7 @@ test-cores: build
 # check the HTML report in headless Chromium: numbers, speed, widths, colours
 report-check:
 	@command -v "$(CHROMIUM)" >/dev/null || { echo "report-check needs Chromium: apt-get install chromium, or make report-check CHROMIUM=/path/to/it" >&2; exit 1; }
-	CHROMIUM="$(CHROMIUM)" $(CARGO) test --test report_check -- --nocapture --test-threads=1
+	CHROMIUM="$(CHROMIUM)" $(CARGO) test --features internals --test report_check -- --nocapture --test-threads=1
 
 # open the histograms with HdrHistogram's Python package (installs it below target/)
 histogram-check: build

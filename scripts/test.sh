@@ -51,7 +51,7 @@ collect() {
 # Uncaptured output would bypass the list.
 unset RUST_TEST_NOCAPTURE
 status=0
-"${cargo[@]}" test "${settings[@]}" --no-fail-fast "$@" -- --show-output | collect || status=$?
+"${cargo[@]}" test --features internals "${settings[@]}" --no-fail-fast "$@" -- --show-output | collect || status=$?
 if [[ -s $deferred ]]; then
     printf 'the simulations of these programs were not run:\n%s\n' "$(<"$deferred")" >&2
     status=1

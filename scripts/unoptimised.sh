@@ -11,6 +11,7 @@ read -ra cargo <<<"${CARGO:-cargo}"
 # Beyond the number of code generation units, rustc merges modules by size. An edit would then
 # regroup modules that did not change, and compile them again.
 settings=(
+    --features internals
     --config profile.dev.package.ackmark.opt-level=0
     --config profile.dev.package.ackmark.codegen-units=4096
 )

@@ -53,12 +53,11 @@ mod api;
 pub mod cli;
 mod cluster;
 pub mod config;
-mod deprecated;
 mod harness;
 mod kafka;
 mod load;
 mod runtime;
-mod survey;
+mod studies;
 
 #[doc(inline)]
 pub use self::analysis::results::schema::RunResult;
@@ -69,29 +68,26 @@ pub use self::api::{
 #[doc(inline)]
 pub use self::config::workload::Workload;
 
-// The rest of this file re-exports the modules under their released paths. Code in this crate uses
-// the real paths instead.
-
 #[doc(inline)]
 pub use self::{
     analysis::{compare, report, results},
+    cluster::storage,
     kafka::{protocol, types},
 };
 
+/// The modules behind the `ackmark` command, for this project's tests, benchmarks and fuzz targets.
+/// Anything here may change in any release.
+#[cfg(feature = "internals")]
 #[doc(hidden)]
-pub use self::{
-    analysis::{cpu_model as model, history},
-    cluster::{node, object_storage, object_storage as store, shard as host, sim, storage},
-    harness::{deployment as system, faults, live, machine as environment, runner as scenario},
-    kafka::{record, wire},
-    load::{checker, client, driver},
-    runtime::{engine, measure},
-};
+pub mod internals {
+    pub use crate::analysis::{compare, history, report, results};
+    pub use crate::cluster::{node, object_storage, shard, sim, storage};
+    pub use crate::harness::{deployment, faults, machine, runner};
+    pub use crate::kafka::{protocol, record, types, wire};
+    pub use crate::load::{checker, client, driver};
+    pub use crate::runtime::{engine, measure};
 
-#[doc(hidden)]
-pub mod experiment {
-    pub use crate::config::keys::{
-        Kind, TableRows, defaults, factor, factors, hosts, rebalance, reference, replication,
-        table as keys, tables, units, values,
-    };
+    pub mod config {
+        pub use crate::config::*;
+    }
 }

@@ -13,13 +13,13 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::time::Duration;
 
-use ackmark::driver::Batcher;
-use ackmark::driver::load::{Batching, LoadMode, PartitionLoad};
-use ackmark::driver::payload::Payload;
-use ackmark::driver::schedule::{Arrivals, Rate, Share};
-use ackmark::measure::histogram::LatencyHistogram;
-use ackmark::measure::stage::{StageHistograms, Trace, gaps};
-use ackmark::types::{Acks, BrokerStamps, ClockId, MonotonicTime, PartitionId};
+use ackmark::internals::driver::Batcher;
+use ackmark::internals::driver::load::{Batching, LoadMode, PartitionLoad};
+use ackmark::internals::driver::payload::Payload;
+use ackmark::internals::driver::schedule::{Arrivals, Rate, Share};
+use ackmark::internals::measure::histogram::LatencyHistogram;
+use ackmark::internals::measure::stage::{StageHistograms, Trace, gaps};
+use ackmark::internals::types::{Acks, BrokerStamps, ClockId, MonotonicTime, PartitionId};
 
 thread_local! {
     /// Allocations of this thread: tests of one binary run side by side.

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use ackmark::wire::{ApiKey, Listener};
+use ackmark::internals::wire::{ApiKey, Listener};
 use serde_json::Value;
 
 /// One input with what was said of it.

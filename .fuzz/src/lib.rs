@@ -8,19 +8,19 @@ mod inputs;
 
 use std::path::Path;
 
-use ackmark::client::metadata_log::{MetadataLogReader, Read, Unknown};
-use ackmark::host::controller_api;
-use ackmark::object_storage::object::{self, Life, Origin, Slice};
-use ackmark::protocol::group::subscription::EmbeddedProtocol;
-use ackmark::protocol::metadata::ClusterMetadata;
-use ackmark::record::{self, BatchError};
-use ackmark::scenario::reason::with_sources;
-use ackmark::sim::lone::LoneBroker;
-use ackmark::types::{
+use ackmark::internals::client::metadata_log::{MetadataLogReader, Read, Unknown};
+use ackmark::internals::object_storage::object::{self, Life, Origin, Slice};
+use ackmark::internals::protocol::group::subscription::EmbeddedProtocol;
+use ackmark::internals::protocol::metadata::ClusterMetadata;
+use ackmark::internals::record::{self, BatchError};
+use ackmark::internals::runner::reason::with_sources;
+use ackmark::internals::shard::controller_api;
+use ackmark::internals::sim::lone::LoneBroker;
+use ackmark::internals::types::{
     BrokerEpoch, BrokerId, LeaderEpoch, Offset, PartitionId, TopicId, TopicPartition,
 };
-use ackmark::wire::{self, ApiKey, Listener, Request};
-use ackmark::{report, results};
+use ackmark::internals::wire::{self, ApiKey, Listener, Request};
+use ackmark::internals::{report, results};
 use bytes::Bytes;
 
 pub use inputs::{Input, frames, inputs};

@@ -10,12 +10,12 @@ use std::hint::black_box;
 use std::path::Path;
 use std::time::Duration;
 
-use ackmark::config::node::LogConfig;
-use ackmark::measure::clock;
-use ackmark::protocol::partition::high_watermark::{FollowerEnd, Question, decide};
-use ackmark::record::{self, BatchBuilder};
-use ackmark::storage::{PartitionLog, Preparer, Read, StorageError, default_route};
-use ackmark::types::{BrokerId, DurabilityMode, HwmGate, LeaderEpoch, Offset, TopicId};
+use ackmark::internals::config::node::LogConfig;
+use ackmark::internals::measure::clock;
+use ackmark::internals::protocol::partition::high_watermark::{FollowerEnd, Question, decide};
+use ackmark::internals::record::{self, BatchBuilder};
+use ackmark::internals::storage::{PartitionLog, Preparer, Read, StorageError, default_route};
+use ackmark::internals::types::{BrokerId, DurabilityMode, HwmGate, LeaderEpoch, Offset, TopicId};
 use bytes::Bytes;
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 

@@ -6,10 +6,10 @@ use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::os::unix::fs::FileExt;
 
-use ackmark::engine::tls::Tls;
-use ackmark::engine::{ConnectionId, FileId, Io, OperationId, Waker, Write};
-use ackmark::measure::clock;
-use ackmark::types::MonotonicTime;
+use ackmark::internals::engine::tls::Tls;
+use ackmark::internals::engine::{ConnectionId, FileId, Io, OperationId, Waker, Write};
+use ackmark::internals::measure::clock;
+use ackmark::internals::types::MonotonicTime;
 use bytes::Bytes;
 
 /// Files by their number; closed ones keep their place.

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::hint::black_box;
 use std::time::Duration;
 
-use ackmark::protocol::group::policy::{
+use ackmark::internals::protocol::group::policy::{
     Deferral, GroupLeader, Offer, Policy, ReturnMode, Round, StateLoss,
 };
-use ackmark::protocol::group::subscription::{EmbeddedProtocol, Subscription};
-use ackmark::protocol::group::{Generation, GroupPartition, MemberId};
-use ackmark::types::{MonotonicTime, PartitionId};
+use ackmark::internals::protocol::group::subscription::{EmbeddedProtocol, Subscription};
+use ackmark::internals::protocol::group::{Generation, GroupPartition, MemberId};
+use ackmark::internals::types::{MonotonicTime, PartitionId};
 use criterion::{BatchSize, BenchmarkId, Criterion};
 
 /// One round of `coop-deferred`, the policy that remembers most, by members and partitions.

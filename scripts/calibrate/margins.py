@@ -38,7 +38,7 @@ def drives(harness: Harness) -> Iterator[tuple[str, str, Behaviour]]:
 
 
 def as_world(behaviour: Behaviour) -> dict[str, float]:
-    """The same drive in the terms of `src/survey/tests/simulated/model.rs`."""
+    """The same drive in the terms of `src/studies/tests/simulated/model.rs`."""
     world = {
         "bytes_per_s": behaviour.bytes_per_s,
         "burst_bytes": behaviour.burst_s * behaviour.bytes_per_s,

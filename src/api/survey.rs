@@ -8,10 +8,11 @@ use super::{Error, ErrorKind, Runner};
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::time;
 use crate::config::units::show_duration;
-use crate::survey::run::{self, Request};
-use crate::survey::schedule::Step;
-use crate::survey::stored::Survey;
-use crate::survey::{questions, terminal_summary};
+use crate::studies::shared::request::{Options, Request};
+use crate::studies::shared::schedule::Step;
+use crate::studies::shared::stored::Survey;
+use crate::studies::shared::{questions, terminal_summary};
+use crate::studies::survey;
 
 /// The maximum number of data directories: one for each of the three brokers, and one for the
 /// controller.
@@ -40,7 +41,7 @@ impl Runner {
                 format!("survey budget {}: {problem}", show_duration(budget)),
             )
         };
-        if !run::BUDGETS.contains(&budget) {
+        if !survey::BUDGETS.contains(&budget) {
             return Err(refused("must be 10s to 2h"));
         }
         let count = self.data_dirs.len();
@@ -55,10 +56,10 @@ impl Runner {
             steps: Step::within(budget),
             earlier: None,
             executable: self.executable.clone(),
-            options: run::Options::default(),
+            options: Options::default(),
         };
         let outcome =
-            run::run(&request, &self.stop, &|_| {}).map_err(Error::wrap(ErrorKind::Run))?;
+            survey::run(&request, &self.stop, &|_| {}).map_err(Error::wrap(ErrorKind::Run))?;
         let (mut survey, error) = (outcome.survey, outcome.error.map(Error::wrap(ErrorKind::Run)));
         if survey.results.is_empty() {
             return Err(error.unwrap_or_else(|| match self.stop.load(Ordering::Relaxed) {

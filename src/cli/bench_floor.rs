@@ -25,8 +25,8 @@ pub fn run(arguments: &BenchFloorArguments) -> Result<Exit, Failure> {
     let data = super::directories::prepare_data("--data", &arguments.data)?;
     super::signals::exit_without_scratch()?;
     let (bench, ranges) =
-        floor::run_with_ranges(&data, arguments.pairs).map_err(|error| Failure::usage(&error))?;
-    super::print(&floor::render_with_ranges(&bench, &ranges))?;
+        floor::run(&data, arguments.pairs).map_err(|error| Failure::usage(&error))?;
+    super::print(&floor::render(&bench, &ranges))?;
     super::sync_warnings::of_directory(&data);
     Ok(if bench.shortfalls().is_empty() { Exit::Done } else { Exit::Short })
 }

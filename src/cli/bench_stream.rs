@@ -11,7 +11,7 @@ use crate::config::units::{self, Scalar};
 use crate::harness::machine::bare::stream::Load;
 use crate::harness::machine::bare::stream::rolls::{Expiry, Rolls};
 use crate::kafka::types::DurabilityMode;
-use crate::survey::workloads::ALL_MODES;
+use crate::studies::shared::workloads::ALL_MODES;
 
 /// The number of bytes after which `--recycle` overwrites a log from its start. A broker's log
 /// holds this much when its segment size and retention limit are both 32 MiB.

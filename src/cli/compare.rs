@@ -9,8 +9,8 @@ use crate::analysis::compare::comparable::{self, Kind, Obstacle};
 use crate::analysis::compare::report::{self, Options};
 use crate::analysis::compare::{pairing, text};
 use crate::analysis::results::schema::RunResult;
-use crate::survey;
-use crate::survey::stored::Survey;
+use crate::studies::shared;
+use crate::studies::shared::stored::Survey;
 
 use super::exit::{Exit, Failure};
 use super::share;
@@ -121,7 +121,7 @@ fn compare_surveys(
 ) -> Result<Exit, Failure> {
     let common = &arguments.common;
     let folders = [&arguments.base, &arguments.new].map(|path| path.display().to_string());
-    let comparison = survey::compare::compare(base, new, common.same_within).of_folders(folders);
+    let comparison = shared::compare::compare(base, new, common.same_within).of_folders(folders);
     if let Some(file) = &arguments.html {
         return super::report::deliver(file, &comparison.page(base, new));
     }

@@ -10,7 +10,8 @@ use crate::analysis::results::capacity::CapacityFigure;
 use crate::analysis::results::rule_costs::Variant;
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::single_values::SingleValues;
-use crate::survey::{isr_cost, stored};
+use crate::studies::isr_cost;
+use crate::studies::shared::stored;
 
 use super::exit::Failure;
 use super::stored::{Stored, load_run, whole_survey};

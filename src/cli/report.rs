@@ -13,10 +13,10 @@ use crate::analysis::results::folder::WriteError;
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::{omb, percentiles};
 use crate::runtime::measure::atomic_file;
-use crate::survey::need::Outcome;
-use crate::survey::shares::whole::{self, StoredShare};
-use crate::survey::stored::Survey;
-use crate::survey::{page, questions, terminal_summary};
+use crate::studies::drive::shares::whole::{self, StoredShare};
+use crate::studies::shared::need::Outcome;
+use crate::studies::shared::stored::Survey;
+use crate::studies::shared::{page, questions, terminal_summary};
 
 use super::exit::{Exit, Failure};
 use super::stored::{Stored, whole_survey};

@@ -4,7 +4,8 @@ use clap::{Args, ValueEnum};
 
 use crate::analysis::results::schema;
 use crate::config::workload;
-use crate::survey::{isr_cost, stored};
+use crate::studies::isr_cost;
+use crate::studies::shared::stored;
 
 use super::exit::{Exit, Failure};
 

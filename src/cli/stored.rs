@@ -4,8 +4,8 @@ use std::path::Path;
 
 use crate::analysis::results::folder;
 use crate::analysis::results::schema::RunResult;
-use crate::survey::isr_cost::stored as isr_cost;
-use crate::survey::stored as survey;
+use crate::studies::isr_cost::stored as isr_cost;
+use crate::studies::shared::stored as survey;
 
 use super::exit::Failure;
 

@@ -7,11 +7,11 @@ use super::say;
 use crate::analysis::results::schema::RunResult;
 use crate::harness::machine::{Environment, try_flushes};
 use crate::runtime::measure::warning::Severity;
-use crate::survey;
+use crate::studies::shared;
 
 /// Warns about the stored `results` at `path`.
 pub(super) fn of_results<'a>(path: &Path, results: impl IntoIterator<Item = &'a RunResult>) {
-    let mut warnings: Vec<String> = results.into_iter().flat_map(survey::sync_warnings).collect();
+    let mut warnings: Vec<String> = results.into_iter().flat_map(shared::sync_warnings).collect();
     warnings.sort_unstable();
     warnings.dedup();
     for warning in warnings {

@@ -8,8 +8,9 @@ use clap::Args;
 use crossbeam::channel::unbounded;
 
 use crate::analysis::results::schema::{Check, RunResult, Status};
+use crate::config::keys::defaults;
+use crate::config::units;
 use crate::config::workload::{PRESET, Preset, Workload};
-use crate::config::{defaults, units};
 use crate::harness::faults::loop_disk;
 use crate::harness::faults::torture::Round;
 use crate::harness::runner::progress::Progress;

@@ -1,6 +1,6 @@
 //! Reads the `[election]` table, which is the same in a controller's file and in a workload.
 
-use super::defaults;
+use super::keys::defaults;
 use super::node::ElectionConfig;
 use super::read::ConfigError;
 use super::typed::{Known, Reader};

@@ -6,12 +6,11 @@
 
 pub mod cells;
 pub(crate) mod client_files;
-pub mod defaults;
 mod election;
 pub(crate) mod files;
 pub(crate) mod host_limits;
 pub mod hosts;
-pub(crate) mod keys;
+pub mod keys;
 pub(crate) mod log_dirs;
 pub mod member_file;
 pub mod node;

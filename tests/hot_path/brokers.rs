@@ -12,15 +12,15 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use ackmark::client::cluster_view::describe;
-use ackmark::config::node::{BrokerConfig, ControllerConfig};
-use ackmark::config::workload::Workload;
-use ackmark::driver::run::run_cell;
-use ackmark::driver::{Phase, Progress};
-use ackmark::node::{broker, controller};
-use ackmark::scenario::cell;
-use ackmark::system::child::free_addresses;
-use ackmark::types::BrokerId;
+use ackmark::internals::client::cluster_view::describe;
+use ackmark::internals::config::node::{BrokerConfig, ControllerConfig};
+use ackmark::internals::config::workload::Workload;
+use ackmark::internals::deployment::child::free_addresses;
+use ackmark::internals::driver::run::run_cell;
+use ackmark::internals::driver::{Phase, Progress};
+use ackmark::internals::node::{broker, controller};
+use ackmark::internals::runner::cell;
+use ackmark::internals::types::BrokerId;
 
 const BROKERS: usize = 3;
 /// Allocations per second that are left to timers, so that a slow machine gives the same count.

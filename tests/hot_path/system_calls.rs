@@ -7,13 +7,15 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-use ackmark::client::blocking::Client;
-use ackmark::client::cluster_view::describe;
-use ackmark::measure::clock;
-use ackmark::record::BatchBuilder;
-use ackmark::system::child::{Child, Launch};
-use ackmark::types::{ErrorCode, PartitionId};
-use ackmark::wire::{self, ApiKey, ProducePartition, ProduceRequest, ProduceTopic, Response};
+use ackmark::internals::client::blocking::Client;
+use ackmark::internals::client::cluster_view::describe;
+use ackmark::internals::deployment::child::{Child, Launch};
+use ackmark::internals::measure::clock;
+use ackmark::internals::record::BatchBuilder;
+use ackmark::internals::types::{ErrorCode, PartitionId};
+use ackmark::internals::wire::{
+    self, ApiKey, ProducePartition, ProduceRequest, ProduceTopic, Response,
+};
 use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use kafka_protocol::messages::{BrokerId, TopicName};
 

@@ -1,7 +1,7 @@
 //! A few hundred seeds of the simulation on every test run; `make sim SEEDS=10000` runs more. A
 //! failing seed is printed with the command that replays it.
 
-use ackmark::sim::{self, Profile, Stats};
+use ackmark::internals::sim::{self, Profile, Stats};
 
 use super::report;
 

@@ -12,10 +12,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use ackmark::report::html::{self, Source};
-use ackmark::report::numbers;
-use ackmark::results::folder;
-use ackmark::results::schema::RunResult;
+use ackmark::internals::report::html::{self, Source};
+use ackmark::internals::report::numbers;
+use ackmark::internals::results::folder;
+use ackmark::internals::results::schema::RunResult;
 use serde_json::Value;
 
 use browser::{Page, Scheme};

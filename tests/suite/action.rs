@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use ackmark::results::schema::RunResult;
+use ackmark::internals::results::schema::RunResult;
 use saphyr::{LoadableYamlNode as _, Yaml};
 use serde_json::{Value, json};
 

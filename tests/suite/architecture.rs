@@ -11,9 +11,9 @@ const FOLDERS: [(&str, &str); 10] = [
     ("load", "kafka runtime config"),
     ("analysis", "kafka runtime config"),
     ("harness", "kafka runtime config cluster load analysis"),
-    ("survey", "kafka runtime config load analysis harness"),
-    ("api", "kafka config analysis harness survey"),
-    ("cli", "kafka runtime config cluster load analysis harness survey"),
+    ("studies", "kafka runtime config load analysis harness"),
+    ("api", "kafka config analysis harness studies"),
+    ("cli", "kafka runtime config cluster load analysis harness studies"),
 ];
 
 /// Every module may import these, if its folder may use theirs.
@@ -69,12 +69,12 @@ const MODULES: [(&str, &str); 33] = [
         "record engine storage config machine node client driver deployment measure report runner",
     ),
     ("harness/live", "measure driver runner"),
-    ("survey", "measure keys config machine client driver deployment results report runner live"),
-    ("api", "config results compare runner deployment survey"),
+    ("studies", "measure keys config machine client driver deployment results report runner live"),
+    ("api", "config results compare runner deployment studies"),
     (
         "cli",
         "record protocol wire measure engine storage config machine node client driver checker \
-         faults deployment results report compare cpu_model history runner live sim survey \
+         faults deployment results report compare cpu_model history runner live sim studies \
          components connection_settings",
     ),
 ];
@@ -91,8 +91,6 @@ const UNSAFE: [&str; 7] = [
     "harness/faults/loop_disk/mod.rs",
 ];
 const ALIGNED_MEMORY: &str = "cluster/storage/memory/aligned.rs";
-/// Two benchmarks of `components` were released as modules of the runner.
-const RELEASED_BENCHMARKS: &str = "harness/runner/deprecated.rs";
 
 fn source_files(folder: &Path, files: &mut Vec<PathBuf>) {
     for entry in std::fs::read_dir(folder).expect("a readable folder") {
@@ -189,7 +187,7 @@ fn paths_of_group(group: &str) -> Vec<String> {
 /// Why `file` may not import `path`, if it may not.
 fn objection(file: &str, path: &str) -> Option<String> {
     let Some((imported, _)) = module_of(path) else {
-        let is_at_root = folder_of(path) == "deprecated" || path.starts_with(char::is_uppercase);
+        let is_at_root = path.starts_with(char::is_uppercase);
         return (!is_at_root).then(|| format!("name {path} by its folder and module"));
     };
     let (module, allowed_modules) = module_of(file)?;
@@ -200,8 +198,7 @@ fn objection(file: &str, path: &str) -> Option<String> {
     }
     let is_allowed = imported == module
         || COMMON.contains(&name_of(imported))
-        || lists(allowed_modules, name_of(imported))
-        || (file == RELEASED_BENCHMARKS && imported == "harness/components");
+        || lists(allowed_modules, name_of(imported));
     (!is_allowed).then(|| format!("{module} may not import {imported}"))
 }
 
@@ -236,13 +233,13 @@ fn every_name_in_the_tables_exists_and_is_described() {
             assert!(FOLDERS.iter().chain(&MODULES).any(|row| name_of(row.0) == name), "{name}");
         }
     }
-    for path in UNSAFE.into_iter().chain([RELEASED_BENCHMARKS]) {
+    for path in UNSAFE {
         assert!(Path::new("src").join(path).exists(), "{path}");
     }
 }
 
 #[test]
-fn a_released_path_and_an_import_from_a_higher_layer_are_refused() {
+fn a_path_without_its_folder_and_an_import_from_a_higher_layer_are_refused() {
     let file = "load/client/mod.rs";
     assert_eq!(objection(file, "kafka/wire/ApiKey"), None);
     for path in ["wire/ApiKey", "load/driver", "analysis/statistics", "cluster"] {

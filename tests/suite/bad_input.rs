@@ -4,10 +4,12 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use ackmark::protocol::controller::connections_max;
-use ackmark::record::BatchBuilder;
-use ackmark::types::{Acks, DurabilityMode, ErrorCode, PartitionId};
-use ackmark::wire::{self, ApiKey, ProducePartition, ProduceRequest, ProduceTopic, Response};
+use ackmark::internals::protocol::controller::connections_max;
+use ackmark::internals::record::BatchBuilder;
+use ackmark::internals::types::{Acks, DurabilityMode, ErrorCode, PartitionId};
+use ackmark::internals::wire::{
+    self, ApiKey, ProducePartition, ProduceRequest, ProduceTopic, Response,
+};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::client::is_closed;

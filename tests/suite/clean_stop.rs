@@ -3,7 +3,7 @@
 use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
 
-use ackmark::types::{Acks, DurabilityMode, PartitionId};
+use ackmark::internals::types::{Acks, DurabilityMode, PartitionId};
 use serde_json::Value;
 
 use crate::client::{

@@ -5,11 +5,11 @@ use std::net::{SocketAddr, TcpStream};
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
-use ackmark::client::blocking::{Client, ClientError};
-use ackmark::protocol::metadata::Record;
-use ackmark::record::{self, BatchBuilder};
-use ackmark::types::{Acks, ErrorCode, Offset, PartitionId, TopicId};
-use ackmark::wire::{
+use ackmark::internals::client::blocking::{Client, ClientError};
+use ackmark::internals::protocol::metadata::Record;
+use ackmark::internals::record::{self, BatchBuilder};
+use ackmark::internals::types::{Acks, ErrorCode, Offset, PartitionId, TopicId};
+use ackmark::internals::wire::{
     self, FetchPartition, FetchPartitionResponse, FetchRequest, FetchTopic, ProducePartition,
     ProduceRequest, ProduceTopic, Request, Response, TopicRef,
 };

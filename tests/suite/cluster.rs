@@ -8,27 +8,27 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-use ackmark::checker::history::PartitionHistory;
-use ackmark::checker::replica::Replica;
-use ackmark::checker::verdict::{self, Promise, Replicas};
-use ackmark::client::access::Access;
-use ackmark::client::quorum;
-use ackmark::config::node::{BrokerConfig, ControllerConfig, LogConfig};
-use ackmark::driver::inspect::Inspector;
-use ackmark::driver::load::LoadMode;
-use ackmark::driver::outcome::CellOutcome;
-use ackmark::driver::run::run_cell;
-use ackmark::driver::schedule::{Arrivals, Rate};
-use ackmark::driver::spec::{CellSpec, Retry};
-use ackmark::measure::clocks::Clocks;
-use ackmark::measure::isr::IsrEvent;
-use ackmark::record;
-use ackmark::storage::default_route;
-use ackmark::types::{
+use ackmark::internals::checker::history::PartitionHistory;
+use ackmark::internals::checker::replica::Replica;
+use ackmark::internals::checker::verdict::{self, Promise, Replicas};
+use ackmark::internals::client::access::Access;
+use ackmark::internals::client::quorum;
+use ackmark::internals::config::node::{BrokerConfig, ControllerConfig, LogConfig};
+use ackmark::internals::driver::inspect::Inspector;
+use ackmark::internals::driver::load::LoadMode;
+use ackmark::internals::driver::outcome::CellOutcome;
+use ackmark::internals::driver::run::run_cell;
+use ackmark::internals::driver::schedule::{Arrivals, Rate};
+use ackmark::internals::driver::spec::{CellSpec, Retry};
+use ackmark::internals::measure::clocks::Clocks;
+use ackmark::internals::measure::isr::IsrEvent;
+use ackmark::internals::record;
+use ackmark::internals::storage::default_route;
+use ackmark::internals::types::{
     Acks, BrokerId, CommitRoute, DurabilityMode, EngineKind, LogLayout, Offset, PartitionId,
     Replication, StorePlace,
 };
-use ackmark::wire::{Request, Response};
+use ackmark::internals::wire::{Request, Response};
 use kafka_protocol::messages::MetadataRequest;
 
 use crate::client;

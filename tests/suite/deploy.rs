@@ -6,8 +6,8 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use ackmark::results::folder;
-use ackmark::results::schema::Status;
+use ackmark::internals::results::folder;
+use ackmark::internals::results::schema::Status;
 use saphyr::{LoadableYamlNode as _, Yaml};
 
 use crate::client::{try_command_json, wait_for};

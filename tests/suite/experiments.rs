@@ -1,7 +1,7 @@
 //! Tiny versions of experiments, on real child processes: what `make experiments` shows at length
 //! must hold in every change. No absolute time.
 
-use ackmark::results::schema::{Check, Repeat, RunResult};
+use ackmark::internals::results::schema::{Check, Repeat, RunResult};
 
 use crate::faults::{can_lose_page_cache, run_workload};
 

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use ackmark::results::folder;
-use ackmark::results::schema::{Event, RunResult, Status};
+use ackmark::internals::results::folder;
+use ackmark::internals::results::schema::{Event, RunResult, Status};
 
 /// A cluster that notices a dead broker within a second.
 const CLUSTER: &str = "[cluster]\nsegment_bytes = \"2MiB\"\nsession_timeout = \"1s\"\n\
@@ -265,7 +265,7 @@ fn a_quorum_outlives_its_active_controller() {
 /// Whether this user can mount a loop device; if not, says so.
 pub(super) fn can_lose_page_cache() -> bool {
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).expect("a temporary folder");
-    let tried = ackmark::faults::loop_disk::try_in(folder.path());
+    let tried = ackmark::internals::faults::loop_disk::try_in(folder.path());
     if let Err(error) = &tried {
         eprintln!("SKIPPED: {error}");
     }

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use ackmark::config::defaults::commit_routes;
-use ackmark::types::{Acks, CommitRoute, DurabilityMode, Flush, LogLayout};
+use ackmark::internals::config::keys::defaults::commit_routes;
+use ackmark::internals::types::{Acks, CommitRoute, DurabilityMode, Flush, LogLayout};
 
 use crate::client::{produce, try_command_json, wait_for};
 use crate::cluster::{Cluster, Shape, wait};

@@ -6,9 +6,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use ackmark::faults::loop_disk::{LoopDisk, enter_mount_namespace};
-use ackmark::record::BatchBuilder;
-use ackmark::types::{Acks, DurabilityMode, ErrorCode};
+use ackmark::internals::faults::loop_disk::{LoopDisk, enter_mount_namespace};
+use ackmark::internals::record::BatchBuilder;
+use ackmark::internals::types::{Acks, DurabilityMode, ErrorCode};
 
 use crate::client::{command, committed_values, produce, wait_for};
 use crate::cluster::{Cluster, Shape, wait};

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use ackmark::report::terminal;
-use ackmark::results::folder;
+use ackmark::internals::report::terminal;
+use ackmark::internals::results::folder;
 use expect_test::expect_file;
 
 fn golden(name: &str) -> PathBuf {

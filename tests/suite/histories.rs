@@ -6,8 +6,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use ackmark::results::folder;
-use ackmark::results::schema::RunResult;
+use ackmark::internals::results::folder;
+use ackmark::internals::results::schema::RunResult;
 use serde_json::{Value, json};
 
 use crate::judging::{Files, scaled, status};

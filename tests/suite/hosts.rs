@@ -10,11 +10,11 @@ use std::process::{Child, Command, Output, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use ackmark::experiment::keys::Table;
-use ackmark::experiment::{TableRows, hosts, reference};
-use ackmark::results::folder;
-use ackmark::results::schema::{RunResult, Status};
-use ackmark::results::traffic::Flow;
+use ackmark::internals::config::keys::table::Table;
+use ackmark::internals::config::keys::{TableRows, hosts, reference};
+use ackmark::internals::results::folder;
+use ackmark::internals::results::schema::{RunResult, Status};
+use ackmark::internals::results::traffic::Flow;
 use expect_test::expect_file;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};

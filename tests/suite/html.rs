@@ -4,11 +4,11 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use ackmark::report::html::{self, Source};
-use ackmark::report::terminal;
-use ackmark::results::folder;
-use ackmark::results::isr::{AroundStalls, Interval, Isr, Partition, Stalls};
-use ackmark::results::schema::{Cell, RunResult};
+use ackmark::internals::report::html::{self, Source};
+use ackmark::internals::report::terminal;
+use ackmark::internals::results::folder;
+use ackmark::internals::results::isr::{AroundStalls, Interval, Isr, Partition, Stalls};
+use ackmark::internals::results::schema::{Cell, RunResult};
 use expect_test::expect_file;
 use serde_json::Value;
 
@@ -296,7 +296,9 @@ fn isr_changes_and_stalls_are_shown_for_a_cell_without_outages() {
         "{row}"
     );
     // 1200 us over 500 us and three parts of a fetch of 100 us each.
-    let ratio = |result: &RunResult| ackmark::report::isr::stall_ratio(result, &result.cells[all]);
+    let ratio = |result: &RunResult| {
+        ackmark::internals::report::isr::stall_ratio(result, &result.cells[all])
+    };
     assert_eq!(ratio(&result), Some(1.5));
     result.cells[all].factors.hwm_gate = "legacy".to_owned();
     assert_eq!(ratio(&result), None, "it does not wait for the controller");

@@ -5,8 +5,8 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use ackmark::driver::spec::{CellSpec, Retry};
-use ackmark::types::{Acks, DurabilityMode};
+use ackmark::internals::driver::spec::{CellSpec, Retry};
+use ackmark::internals::types::{Acks, DurabilityMode};
 
 use crate::cluster::{Cluster, Shape, small_cell, wait};
 use crate::kcat::{kcat, kcat_is_there};

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use ackmark::results::schema::RunResult;
+use ackmark::internals::results::schema::RunResult;
 
 use crate::judging::scaled;
 

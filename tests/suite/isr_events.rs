@@ -5,9 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use ackmark::driver::spec::{CellSpec, Retry};
-use ackmark::measure::isr::{IsrEvent, IsrEventKind, IsrInterval, IsrTotals, StallReason};
-use ackmark::types::{Acks, DurabilityMode};
+use ackmark::internals::driver::spec::{CellSpec, Retry};
+use ackmark::internals::measure::isr::{
+    IsrEvent, IsrEventKind, IsrInterval, IsrTotals, StallReason,
+};
+use ackmark::internals::types::{Acks, DurabilityMode};
 
 use crate::cluster::{Cluster, Shape, small_cell};
 
@@ -44,8 +46,9 @@ fn a_follower_that_dies_and_returns_under_min_isr_is_told_interval_by_interval()
     };
     let (address, stop) = (cluster.address(1), AtomicBool::new(false));
     let told = thread::scope(|scope| {
-        let load = scope
-            .spawn(|| ackmark::driver::run::run_cell(address, &spec, &stop, &mut |_| {}).map(drop));
+        let load = scope.spawn(|| {
+            ackmark::internals::driver::run::run_cell(address, &spec, &stop, &mut |_| {}).map(drop)
+        });
         wait_for(&cluster, "leader", |event| matches!(event.kind, IsrEventKind::Led { .. }));
         cluster.kill_broker(3);
         cluster.restart_broker(3);

@@ -1,9 +1,9 @@
 //! Tiny versions of the experiments on the high watermark's gate, on real child processes: what
 //! `isr-gate` and `heartbeat-partition` show at length must hold in every change. No absolute time.
 
-use ackmark::measure::isr::{IsrChange, IsrEventKind, IsrOutcome, StallReason};
-use ackmark::results::isr::Isr;
-use ackmark::results::schema::{Cell, RunResult};
+use ackmark::internals::measure::isr::{IsrChange, IsrEventKind, IsrOutcome, StallReason};
+use ackmark::internals::results::isr::Isr;
+use ackmark::internals::results::schema::{Cell, RunResult};
 
 use crate::faults::run_workload;
 

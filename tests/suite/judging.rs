@@ -4,11 +4,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use ackmark::compare::comparable::SLOWDOWN_KEY;
-use ackmark::measure::histogram::LatencyHistogram;
-use ackmark::results::folder;
-use ackmark::results::measured::latency;
-use ackmark::results::schema::{Latency, RunResult};
+use ackmark::internals::compare::comparable::SLOWDOWN_KEY;
+use ackmark::internals::measure::histogram::LatencyHistogram;
+use ackmark::internals::results::folder;
+use ackmark::internals::results::measured::latency;
+use ackmark::internals::results::schema::{Latency, RunResult};
 use serde_json::{Value, json};
 
 const PACED: &str = "fixtures/results/v1/paced.json";

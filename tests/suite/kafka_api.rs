@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use ackmark::wire::{ApiKey, Listener};
+use ackmark::internals::wire::{ApiKey, Listener};
 use expect_test::expect_file;
 
 const BEGIN: &str = "<!-- apis -->\n";

@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::process::{Command, Output, Stdio};
 
-use ackmark::types::{Acks, DurabilityMode};
+use ackmark::internals::types::{Acks, DurabilityMode};
 
 use crate::client::command;
 use crate::cluster::{Cluster, Shape, small_cell, wait};

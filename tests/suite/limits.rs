@@ -9,7 +9,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 
-use ackmark::types::{Acks, ErrorCode, PartitionId};
+use ackmark::internals::types::{Acks, ErrorCode, PartitionId};
 
 use crate::client::{ackmark, command, command_json, is_closed, produce_to, wait_for};
 

@@ -1,7 +1,6 @@
 //! Every link of the manual leads somewhere, as does every page that help, a message or a comment
 //! names.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -9,19 +8,6 @@ use std::path::{Path, PathBuf};
 const ROOTS: &str = "README.md ARCHITECTURE.md CHANGELOG.md Makefile action.yml .fuzz/README.md \
     fuzz/README.md results/README.md results/calibration docs fixtures scripts src templates tests \
     Dockerfile";
-
-/// The pages that have moved, and that a released program names in what it prints or stores.
-const FORWARDED: [&str; 6] = [
-    // The shipped workloads name these.
-    "docs/experiments.md",
-    "docs/vs-kafka.md",
-    // Errors and stored warnings name these.
-    "docs/operations.md#restoring-the-controllers",
-    "docs/troubleshooting.md",
-    // `ackmark schema result` names these.
-    "docs/results.md",
-    "docs/stalls.md",
-];
 
 /// The text files at or below `path`, except this one.
 fn texts(path: &Path) -> Vec<(PathBuf, String)> {
@@ -105,17 +91,6 @@ fn every_link_and_named_page_leads_somewhere() {
     }
     assert!(dead.is_empty(), "these lead nowhere:\n{}", dead.join("\n"));
     assert!(linked >= 200 && named >= 100, "only {linked} links and {named} names were found");
-}
-
-#[test]
-fn exactly_the_pages_that_released_programs_name_are_forwarded() {
-    let mut expected = BTreeSet::from(["docs/README.md", "docs/upgrading.md"].map(PathBuf::from));
-    for target in FORWARDED {
-        assert!(resolves_from_root(target), "{target}");
-        expected.extend(target.split('#').next().map(PathBuf::from));
-    }
-    let paths = fs::read_dir("docs").unwrap().map(|entry| entry.unwrap().path());
-    assert_eq!(paths.filter(|path| is_page(path)).collect::<BTreeSet<_>>(), expected);
 }
 
 #[test]

@@ -12,8 +12,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
-use ackmark::results::folder;
-use ackmark::results::schema::{RunResult, Status};
+use ackmark::internals::results::folder;
+use ackmark::internals::results::schema::{RunResult, Status};
 use serde_json::Value;
 use tokio::net::TcpSocket;
 

@@ -3,12 +3,14 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use ackmark::measure::clock::wall_ms;
-use ackmark::record::BatchBuilder;
-use ackmark::types::{
+use ackmark::internals::measure::clock::wall_ms;
+use ackmark::internals::record::BatchBuilder;
+use ackmark::internals::types::{
     Acks, DurabilityMode, ErrorCode, Offset, PartitionId, ProducerEpoch, ProducerId,
 };
-use ackmark::wire::{self, ProducePartition, ProduceRequest, ProduceTopic, Request, Response};
+use ackmark::internals::wire::{
+    self, ProducePartition, ProduceRequest, ProduceTopic, Request, Response,
+};
 use bytes::Bytes;
 use kafka_protocol::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsTopic,

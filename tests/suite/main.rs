@@ -10,7 +10,6 @@ mod client;
 mod cluster;
 mod commands;
 mod deploy;
-mod deprecated;
 mod drive;
 mod experiments;
 mod faults;

@@ -3,8 +3,8 @@
 use std::thread;
 use std::time::Duration;
 
-use ackmark::driver::spec::{CellSpec, Retry};
-use ackmark::types::{Acks, DurabilityMode, EngineKind, Flush, Offset, PartitionId};
+use ackmark::internals::driver::spec::{CellSpec, Retry};
+use ackmark::internals::types::{Acks, DurabilityMode, EngineKind, Flush, Offset, PartitionId};
 
 use crate::client::{fetch, try_command_json, wait_for};
 use crate::cluster::{Cluster, Shape, run_at, small_cell};

@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use ackmark::driver::spec::CellSpec;
-use ackmark::measure::isr::{IsrEvent, IsrEventKind};
-use ackmark::types::{Acks, DurabilityMode};
+use ackmark::internals::driver::spec::CellSpec;
+use ackmark::internals::measure::isr::{IsrEvent, IsrEventKind};
+use ackmark::internals::types::{Acks, DurabilityMode};
 use expect_test::expect_file;
 
 use crate::client::{high_watermark, produce};
@@ -168,8 +168,9 @@ fn figures_move_when_their_causes_happen() {
     };
     let (address, stop) = (cluster.address(1), AtomicBool::new(false));
     let leader = thread::scope(|scope| {
-        let running =
-            scope.spawn(|| ackmark::driver::run::run_cell(address, &spec, &stop, &mut |_| {}));
+        let running = scope.spawn(|| {
+            ackmark::internals::driver::run::run_cell(address, &spec, &stop, &mut |_| {})
+        });
         let leader = under_load(&mut cluster);
         stop.store(true, Ordering::Relaxed);
         running.join().expect("the driver").unwrap_or_else(|error| panic!("{error}"));

@@ -4,9 +4,9 @@ use std::fs;
 use std::net::SocketAddr;
 use std::process::Command;
 
-use ackmark::storage::StoredBatches;
-use ackmark::types::{Acks, DurabilityMode, ErrorCode};
-use ackmark::wire::{Request, Response};
+use ackmark::internals::storage::StoredBatches;
+use ackmark::internals::types::{Acks, DurabilityMode, ErrorCode};
+use ackmark::internals::wire::{Request, Response};
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };

@@ -1,6 +1,6 @@
 //! Runs whose objects are at an S3-compatible service: one in this process.
 
-use ackmark::types::Purpose;
+use ackmark::internals::types::Purpose;
 
 use crate::runs::Run;
 use crate::s3_service::{BUCKET, KEY_ID, SECRET, Service};

@@ -3,12 +3,12 @@
 use std::fs;
 use std::process::Command;
 
-use ackmark::compare::comparable::obstacles;
-use ackmark::history::entry::Entry;
-use ackmark::results::folder;
-use ackmark::results::observed::Verdict;
-use ackmark::results::schema::Cell;
-use ackmark::types::DurabilityMode;
+use ackmark::internals::compare::comparable::obstacles;
+use ackmark::internals::history::entry::Entry;
+use ackmark::internals::results::folder;
+use ackmark::internals::results::observed::Verdict;
+use ackmark::internals::results::schema::Cell;
+use ackmark::internals::types::DurabilityMode;
 
 use crate::cluster::{Cluster, Shape};
 use crate::s3_service::{KEY_ID, READ_ONLY_BUCKET, SECRET, Service};
@@ -56,7 +56,7 @@ fn a_run_confirms_its_factors_and_records_its_sockets_and_cpus() {
     let pin = cell.observation("pin").unwrap();
     assert_eq!(pin.is_marked(), pin.detail.contains("too few cores, 5 needed"), "{pin:?}");
     let cpus = |name| pin.detail.split(name).nth(1).unwrap().split(';').next().unwrap();
-    let has_one_cpu = ackmark::engine::allowed_cpus().unwrap().len() == 1;
+    let has_one_cpu = ackmark::internals::engine::allowed_cpus().unwrap().len() == 1;
     assert_eq!(cpus("broker-1 ") == cpus("broker-2 "), has_one_cpu, "{pin:?}");
 }
 

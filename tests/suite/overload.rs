@@ -5,8 +5,8 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::Duration;
 
-use ackmark::types::{Acks, DurabilityMode, EngineKind, PartitionId};
-use ackmark::wire::{Request, Response};
+use ackmark::internals::types::{Acks, DurabilityMode, EngineKind, PartitionId};
+use ackmark::internals::wire::{Request, Response};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 

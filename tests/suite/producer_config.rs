@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use ackmark::types::DurabilityMode;
+use ackmark::internals::types::DurabilityMode;
 
 use crate::cluster::{Cluster, Shape};
 

@@ -6,11 +6,11 @@ use std::sync::atomic::AtomicBool;
 use std::thread;
 use std::time::Duration;
 
-use ackmark::driver::spec::{CellSpec, Retry};
-use ackmark::protocol::metadata::{ClusterMetadata, Record};
-use ackmark::record::{batches, check_crc, records};
-use ackmark::types::{Acks, DurabilityMode};
-use ackmark::wire::decode_metadata_record;
+use ackmark::internals::driver::spec::{CellSpec, Retry};
+use ackmark::internals::protocol::metadata::{ClusterMetadata, Record};
+use ackmark::internals::record::{batches, check_crc, records};
+use ackmark::internals::types::{Acks, DurabilityMode};
+use ackmark::internals::wire::decode_metadata_record;
 use bytes::Bytes;
 use serde_json::Value;
 
@@ -42,7 +42,7 @@ fn no_isr_change_is_lost_or_made_twice_when_the_active_controller_is_killed() {
     let outcome = thread::scope(|scope| {
         let running = scope.spawn(|| {
             let stop = AtomicBool::new(false);
-            ackmark::driver::run::run_cell(address, &spec, &stop, &mut |_| {})
+            ackmark::internals::driver::run::run_cell(address, &spec, &stop, &mut |_| {})
         });
         wait("the topic", || {
             let described = cluster.ask(1, &["topics", "--describe"]);
@@ -110,7 +110,9 @@ fn check_views(cluster: &mut Cluster) {
         let partition = described["partition"].as_i64().unwrap();
         let (_, stored) =
             topic.partitions.iter().find(|(id, _)| i64::from(id.0) == partition).unwrap();
-        let ids = |ids: &[ackmark::types::BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<_>>();
+        let ids = |ids: &[ackmark::internals::types::BrokerId]| {
+            ids.iter().map(|id| id.0).collect::<Vec<_>>()
+        };
         assert_eq!(described["isr"], Value::from(ids(&stored.isr)));
         assert_eq!(described["elr"], Value::from(ids(&stored.elr)));
         assert_eq!(described["leader"], Value::from(stored.leader.map(|leader| leader.0)));

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use ackmark::results::schema::{Cell, EventCost, GroupRepeat, RunResult};
+use ackmark::internals::results::schema::{Cell, EventCost, GroupRepeat, RunResult};
 
 use crate::faults::run_workload;
 
@@ -57,7 +57,7 @@ fn a_cooperative_group_touches_only_what_has_to_move() {
     let newcomers = cooperative.partitions.iter().flat_map(|partition| &partition.owners);
     let of_newcomer = newcomers.filter(|owner| owner.member == 3).count();
     assert_eq!(of_newcomer, 2, "it has its share, and none again after it was killed");
-    let report = ackmark::report::terminal::render(&result);
+    let report = ackmark::internals::report::terminal::render(&result);
     assert_eq!(report.matches(": 0 records skipped").count(), 3, "{report}");
 }
 
@@ -87,7 +87,9 @@ fn the_incremental_policy_returns_a_bounced_members_partitions_and_moves_few_for
 fn policies_that_have_no_initial_delay_are_named() {
     let notes = |policies: &str| {
         let text = format!("name = 't'\ngroup.initial_delay = '1s'\nmatrix.policy = [{policies}]");
-        ackmark::config::workload::Workload::from_text("t.toml".as_ref(), &text).unwrap().notes
+        ackmark::internals::config::workload::Workload::from_text("t.toml".as_ref(), &text)
+            .unwrap()
+            .notes
     };
     assert!(notes("'eager', 'connect'")[0].contains("initial_delay has no effect under eager:"));
     assert_eq!(notes("'coop-deferred', 'coop-incremental', 'connect'"), [""; 0]);
@@ -105,7 +107,7 @@ fn members_that_are_killed_or_stand_still_leave_no_record_out_and_have_none_twic
     for event in &group.events {
         assert!(classes(event).contains_key("lost"), "somebody was gone: {event:?}");
     }
-    let read = |partition: &ackmark::results::schema::PartitionTimeline| {
+    let read = |partition: &ackmark::internals::results::schema::PartitionTimeline| {
         partition.delay_us.iter().any(|delay_us| *delay_us > 0)
     };
     assert!(group.partitions.iter().all(read), "every partition was read");
@@ -189,7 +191,7 @@ fn an_upgrade_restarts_a_draining_member_only_after_its_commit() {
 #[test]
 fn an_upgrade_to_an_eager_policy_is_refused() {
     let text = upgrade("policy = \"static\"", "7s", "");
-    let read = ackmark::config::workload::Workload::from_text("t.toml".as_ref(), &text);
+    let read = ackmark::internals::config::workload::Workload::from_text("t.toml".as_ref(), &text);
     let message = read.unwrap_err().to_string();
     for part in ["t.toml:", "group_event.kind", "coop-immediate", "not static"] {
         assert!(message.contains(part), "{message}");

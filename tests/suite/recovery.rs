@@ -5,8 +5,8 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-use ackmark::protocol::metadata::Record;
-use ackmark::types::{Acks, BrokerId, DurabilityMode, ErrorCode};
+use ackmark::internals::protocol::metadata::Record;
+use ackmark::internals::types::{Acks, BrokerId, DurabilityMode, ErrorCode};
 use serde_json::{Value, json};
 
 use crate::client::{

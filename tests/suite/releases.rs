@@ -6,12 +6,12 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use ackmark::history::{self, entry::Entry};
-use ackmark::record::{self, BatchBuilder};
-use ackmark::results::folder;
-use ackmark::storage::StoredBatches;
-use ackmark::system::kept::{LocalCluster, Plan};
-use ackmark::types::{Acks, Offset, PartitionId};
+use ackmark::internals::deployment::kept::{LocalCluster, Plan};
+use ackmark::internals::history::{self, entry::Entry};
+use ackmark::internals::record::{self, BatchBuilder};
+use ackmark::internals::results::folder;
+use ackmark::internals::storage::StoredBatches;
+use ackmark::internals::types::{Acks, Offset, PartitionId};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -48,7 +48,7 @@ const WITH_SUPERSEDED_LOGS: [&str; 2] = ["2afb42f6", "4a7a1b85"];
 const WITH_SHARES: [&str; 2] = ["2afb42f6", "4a7a1b85"];
 /// Those with `ackmark isr-cost`.
 const WITH_ISR_COST: [&str; 1] = ["4a7a1b85"];
-/// Record counts, as in `scripts/compat/record_release.py`.
+/// Record counts, as in `scripts/releases/record_release.py`.
 const TOPICS: [(&str, i64); 6] = [
     ("only-1", 300),
     ("only-2", 300),
@@ -544,7 +544,7 @@ fn released_results_of_each_kind_of_experiment_are_read_whole() {
         let cell = serde_json::to_value(&result.cells[0]).unwrap();
         let entries = cell.pointer(part).and_then(Value::as_array);
         assert!(entries.is_some_and(|it| !it.is_empty()), "{name}: {part}");
-        assert!(ackmark::report::terminal::render(&result).contains(name), "{name}");
+        assert!(ackmark::internals::report::terminal::render(&result).contains(name), "{name}");
     }
 }
 
@@ -564,14 +564,4 @@ fn a_new_run_continues_a_released_history_series() {
     }
     result.workload.load.insert("a_later_setting".to_owned(), true.into());
     assert_ne!(&Entry::new(&result, "new").unwrap().cells[0].settings, series);
-}
-
-#[test]
-fn every_released_flag_key_metric_and_field_is_still_there() {
-    let arguments = [env!("CARGO_BIN_EXE_ackmark"), "--data", env!("CARGO_TARGET_TMPDIR")];
-    let output =
-        Command::new("python3").arg("scripts/compat/interface.py").args(arguments).output();
-    let Ok(output) = output else { return eprintln!("SKIPPED: python3 is not installed") };
-    println!("{}", String::from_utf8_lossy(&output.stdout));
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }

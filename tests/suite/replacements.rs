@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 use std::os::unix::fs::FileExt;
 use std::time::Duration;
 
-use ackmark::client::blocking::Client;
-use ackmark::client::settings::Whose;
-use ackmark::types::{Acks, DurabilityMode, Offset, PartitionId};
+use ackmark::internals::client::blocking::Client;
+use ackmark::internals::client::settings::Whose;
+use ackmark::internals::types::{Acks, DurabilityMode, Offset, PartitionId};
 
 use crate::client::{
     ackmark, command, committed_values, fetch, produce, try_command_json, wait_for,

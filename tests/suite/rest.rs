@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::Path;
 
-use ackmark::config::workload::Workload;
-use ackmark::system::embedded::{Cluster, Plan};
-use ackmark::system::member::Member;
-use ackmark::system::rest::Rest;
+use ackmark::internals::config::workload::Workload;
+use ackmark::internals::deployment::embedded::{Cluster, Plan};
+use ackmark::internals::deployment::member::Member;
+use ackmark::internals::deployment::rest::Rest;
 
 use crate::client::wait_for;
 

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use ackmark::storage::StoredBatches;
-use ackmark::types::{Acks, DurabilityMode, Offset};
+use ackmark::internals::storage::StoredBatches;
+use ackmark::internals::types::{Acks, DurabilityMode, Offset};
 
 use crate::client::{committed_values, committed_values_from, produce, try_command_json, wait_for};
 use crate::cluster::{Cluster, Shape, wait};

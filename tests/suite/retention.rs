@@ -2,14 +2,16 @@
 
 use std::net::SocketAddr;
 
-use ackmark::client::blocking::Client;
-use ackmark::client::cluster_view;
-use ackmark::record::BatchBuilder;
-use ackmark::storage::StoredBatches;
-use ackmark::types::{
+use ackmark::internals::client::blocking::Client;
+use ackmark::internals::client::cluster_view;
+use ackmark::internals::record::BatchBuilder;
+use ackmark::internals::storage::StoredBatches;
+use ackmark::internals::types::{
     Acks, DurabilityMode, ErrorCode, Offset, PartitionId, ProducerEpoch, ProducerId, Replication,
 };
-use ackmark::wire::{self, ProducePartition, ProduceRequest, ProduceTopic, Request, Response};
+use ackmark::internals::wire::{
+    self, ProducePartition, ProduceRequest, ProduceTopic, Request, Response,
+};
 use kafka_protocol::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsTopic,
 };
@@ -234,7 +236,9 @@ fn comprehensive_republishing_leaves_out_segments_older_than_local_retention() {
     };
     let leader = cluster.address(1);
     (0..6).for_each(|number| assert!(append(leader, number).is_some()));
-    assert!(append_at(leader, 6, ackmark::measure::clock::wall_ms() + 1_800_000).is_some());
+    assert!(
+        append_at(leader, 6, ackmark::internals::measure::clock::wall_ms() + 1_800_000).is_some()
+    );
     cluster.order_broker(3, &format!("bucket down {}", zone(1)));
     cluster.stop_broker(1);
     wait("the recent segment", || uploaded(&cluster, 3) > 300e3);

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use ackmark::environment::{direct_io, try_flushes};
-use ackmark::faults::loop_disk::enter_mount_namespace;
+use ackmark::internals::faults::loop_disk::enter_mount_namespace;
+use ackmark::internals::machine::{direct_io, try_flushes};
 
 /// Runs `check` in a file system made by `make` and mounted with `options`, or says why it cannot.
 fn mounted(make: &[&str], kind: &str, options: &str, check: impl FnOnce(&Path)) {

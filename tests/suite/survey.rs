@@ -4,9 +4,9 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Output, Stdio};
 
-use ackmark::config::workload::Workload;
-use ackmark::results::folder;
-use ackmark::results::schema::Status;
+use ackmark::internals::config::workload::Workload;
+use ackmark::internals::results::folder;
+use ackmark::internals::results::schema::Status;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 

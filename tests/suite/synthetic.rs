@@ -6,15 +6,15 @@ use std::fs;
 use std::path::Path;
 use std::sync::LazyLock;
 
-use ackmark::config::cells::Cell as Planned;
-use ackmark::config::workload::{Pacing, Workload};
-use ackmark::measure::dues::Dues;
-use ackmark::measure::histogram::LatencyHistogram;
-use ackmark::measure::stage::{StageHistograms, Trace, gaps};
-use ackmark::results::measured::{self, Measured};
-use ackmark::results::schema::{Cell, Counts, Event, Interval, RunResult};
-use ackmark::results::{described, folder, sweeps};
-use ackmark::types::{Acks, BrokerStamps, ClockId, MonotonicTime};
+use ackmark::internals::config::cells::Cell as Planned;
+use ackmark::internals::config::workload::{Pacing, Workload};
+use ackmark::internals::measure::dues::Dues;
+use ackmark::internals::measure::histogram::LatencyHistogram;
+use ackmark::internals::measure::stage::{StageHistograms, Trace, gaps};
+use ackmark::internals::results::measured::{self, Measured};
+use ackmark::internals::results::schema::{Cell, Counts, Event, Interval, RunResult};
+use ackmark::internals::results::{described, folder, sweeps};
+use ackmark::internals::types::{Acks, BrokerStamps, ClockId, MonotonicTime};
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use rand_distr::{Distribution, StandardNormal};
@@ -205,7 +205,7 @@ fn repeat(number: usize, planned: &Planned, strain: u64, seconds: u64) -> Measur
         measured_from_ns: None,
         ended_ns: None,
         isr_events: Vec::new(),
-        spans: ackmark::measure::around::Spans::default(),
+        spans: ackmark::internals::measure::around::Spans::default(),
         measured_s: seconds as f64,
         achieved_per_s: BATCHES as f64 / seconds as f64,
         counts: Counts {

@@ -7,8 +7,8 @@ use std::process::Output;
 use std::sync::Arc;
 use std::thread;
 
-use ackmark::results::folder;
-use ackmark::types::DurabilityMode;
+use ackmark::internals::results::folder;
+use ackmark::internals::types::DurabilityMode;
 use rcgen::{CertifiedKey, generate_simple_self_signed};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional};
 use tokio::net::TcpStream;

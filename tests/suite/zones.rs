@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use ackmark::client::access::Access;
-use ackmark::client::traffic::traffic;
-use ackmark::results::schema::RunResult;
-use ackmark::types::{Acks, DurabilityMode, Purpose};
-use ackmark::wire::{Request, Response};
+use ackmark::internals::client::access::Access;
+use ackmark::internals::client::traffic::traffic;
+use ackmark::internals::results::schema::RunResult;
+use ackmark::internals::types::{Acks, DurabilityMode, Purpose};
+use ackmark::internals::wire::{Request, Response};
 use kafka_protocol::messages::MetadataRequest;
 
 use crate::client;

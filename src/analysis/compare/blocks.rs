@@ -185,12 +185,6 @@ impl Blocks {
         self.len() == 0
     }
 
-    /// Returns the number of samples in all blocks.
-    #[deprecated(note = "use `event_count` to decide which percentiles are supported")]
-    pub fn sample_count(&self) -> u64 {
-        self.pooled.sample_count()
-    }
-
     /// Returns the number of independent events in all blocks. This number, not the sample count,
     /// limits the percentiles that can be judged.
     pub fn event_count(&self) -> u64 {

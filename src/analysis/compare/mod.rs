@@ -34,7 +34,5 @@ pub(crate) mod upgrade;
 pub mod verdict;
 pub mod within;
 
-pub use crate::analysis::statistics::bootstrap as interval;
-
 #[cfg(test)]
 mod tests;

@@ -8,11 +8,11 @@ use crate::runtime::measure::histogram::{PERCENTILES, Percentile};
 
 use super::blocks::{BlockError, Blocks, Endpoint, complete_repeats, per_repeat, whole_run};
 use super::comparable::{Obstacle, are_twins};
-use super::interval::{CONFIDENCE, Estimate};
 use super::outages;
 use super::row::{CellBlocks, Pair, RateSource, Row, rows};
 use super::steal::{self, Rise};
 use super::verdict::{self, Correction, Verdict};
+use crate::analysis::statistics::bootstrap::{CONFIDENCE, Estimate};
 
 /// The version of the format that `--json` prints.
 const REPORT_VERSION: u32 = 1;

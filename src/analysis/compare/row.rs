@@ -7,10 +7,10 @@ use crate::analysis::report::{claims, numbers};
 use crate::runtime::measure::histogram::{PERCENTILES, Percentile};
 
 use super::blocks::{Blocks, Endpoint};
-use super::interval::{self, BLOCKS_MIN, Estimate};
 use super::outages::OutageFigure;
 use super::report::{Endpoints, Options};
 use super::verdict::Verdict;
+use crate::analysis::statistics::bootstrap::{self, BLOCKS_MIN, Estimate};
 
 /// The [`Row::reason`] of a rate whose interval lacks the error of the saturation search.
 pub(super) const ONE_SEARCH: &str =
@@ -149,7 +149,7 @@ fn latency_row(pair: &Pair, latency: &LatencyFigure<'_>, paired: bool, options: 
         row.reason = Some(format!("needs {} independent events", percentile.samples_min));
         return row;
     }
-    let figures: [interval::Figure<'_>; 2] = [&|picks| of(base, picks), &|picks| of(new, picks)];
+    let figures: [bootstrap::Figure<'_>; 2] = [&|picks| of(base, picks), &|picks| of(new, picks)];
     row.fill(figures, paired, options.seed ^ stream(&pair.name, &row.name));
     if events < percentile.samples_min_to_gate() {
         let needed = percentile.samples_min_to_gate();
@@ -170,7 +170,7 @@ fn outage_row(pair: &Pair, base: &OutageFigure, paired: bool, options: &Options)
         row.reason = Some("too few outages of the new result had this cost".to_owned());
         return row;
     };
-    let figures: [interval::Figure<'_>; 2] =
+    let figures: [bootstrap::Figure<'_>; 2] =
         [&|picks| base.median_ns(picks), &|picks| new.median_ns(picks)];
     row.fill(figures, paired, options.seed ^ stream(&pair.name, &row.name));
     row
@@ -183,7 +183,7 @@ fn rate_row(pair: &Pair, paired: bool, options: &Options) -> Row {
     };
     let (base, new) = (&pair.base.rates, &pair.new.rates);
     let mut row = Row::new(Metric::Rate, (base.len(), new.len()));
-    let figures: [interval::Figure<'_>; 2] =
+    let figures: [bootstrap::Figure<'_>; 2] =
         [&|picks| mean(base, picks), &|picks| mean(new, picks)];
     row.fill(figures, paired, options.seed ^ stream(&pair.name, &row.name));
     if pair.rate == RateSource::Saturation && !paired {
@@ -225,15 +225,15 @@ impl Row {
         self.ratio_low.zip(self.ratio_high).is_some_and(|ends| !claims::is_informative(ends))
     }
 
-    fn fill(&mut self, [base, new]: [interval::Figure<'_>; 2], paired: bool, seed: u64) {
+    fn fill(&mut self, [base, new]: [bootstrap::Figure<'_>; 2], paired: bool, seed: u64) {
         let all = |count| (0..count).collect::<Vec<_>>();
         let (base_blocks, new_blocks) = self.blocks;
         self.base = base(&all(base_blocks));
         self.new = new(&all(new_blocks));
         self.ratio = self.base.zip(self.new).map(|(base, new)| new / base);
         let ratio = match paired {
-            true => interval::paired_ratio(base_blocks, base, new, seed),
-            false => interval::ratio((base_blocks, base), (new_blocks, new), seed),
+            true => bootstrap::paired_ratio(base_blocks, base, new, seed),
+            false => bootstrap::ratio((base_blocks, base), (new_blocks, new), seed),
         };
         let Some(ratio) = ratio else {
             if base_blocks.min(new_blocks) < BLOCKS_MIN {
@@ -248,7 +248,7 @@ impl Row {
         if self.is_too_wide() {
             let [base, new] = [(base_blocks, base), (new_blocks, new)].map(|(blocks, figure)| {
                 let shown = |value| numbers::rate_or_latency(value, self.bigger_is_better);
-                interval::singles(blocks, figure)
+                bootstrap::singles(blocks, figure)
                     .into_iter()
                     .map(shown)
                     .collect::<Vec<_>>()

@@ -13,7 +13,7 @@ use crate::runtime::measure::histogram::{PERCENTILES, Percentile};
 
 use super::blocks::{Blocks, Endpoint, complete_repeats, per_repeat};
 use super::fairness::{Measure, objection};
-use super::interval::{self, Figure};
+use crate::analysis::statistics::bootstrap::{self, Figure};
 
 const ENDPOINTS: [(Endpoint, &str); 2] =
     [(Endpoint::Acknowledged, "ack"), (Endpoint::Consumed, "consumed")];
@@ -70,14 +70,14 @@ impl Sides<'_> {
         let all = |(blocks, of): (usize, Figure<'_>)| of(&(0..blocks).collect::<Vec<_>>());
         let (own, kafka) = (all(self.own)?, all(self.kafka)?);
         let estimate = match self.own.0 == self.kafka.0 {
-            true => interval::paired_ratio(self.own.0, self.own.1, self.kafka.1, seed),
-            false => interval::ratio(self.own, self.kafka, seed),
+            true => bootstrap::paired_ratio(self.own.0, self.own.1, self.kafka.1, seed),
+            false => bootstrap::ratio(self.own, self.kafka, seed),
         };
         let ends = estimate.filter(|_| objection.is_none()).map(|estimate| estimate.interval());
         let interval = ends.map(|(low, high)| (low.exp(), high.exp()));
         let cell = cell.to_owned();
         let ratio = |picks: &[usize]| Some(self.kafka.1(picks)? / self.own.1(picks)?);
-        let ratios = interval::singles(self.own.0.min(self.kafka.0), &ratio);
+        let ratios = bootstrap::singles(self.own.0.min(self.kafka.0), &ratio);
         let row = Row { cell, figure, percentile, own, kafka, interval, is_latency };
         Some(Compared { row, ratios, objection })
     }

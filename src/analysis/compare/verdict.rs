@@ -6,7 +6,7 @@
 
 use serde::Serialize;
 
-use super::interval::{CONFIDENCE, Estimate};
+use crate::analysis::statistics::bootstrap::{CONFIDENCE, Estimate};
 
 /// The verdict on a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

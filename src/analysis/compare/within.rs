@@ -11,7 +11,7 @@ use crate::analysis::results::schema::{Cell, Factors, RunResult};
 use crate::runtime::measure::histogram::{PERCENTILES, Percentile};
 
 use super::blocks::{Blocks, Endpoint, per_repeat};
-use super::interval::{self, Estimate};
+use crate::analysis::statistics::bootstrap::{self, Estimate};
 
 const ENDPOINTS: [(Endpoint, &str); 2] =
     [(Endpoint::Acknowledged, "ack"), (Endpoint::Committed, "commit")];
@@ -76,7 +76,7 @@ pub(super) fn with_ratios(twin: &Cell, cell: &Cell, seed: u64) -> Vec<(Bound, Ve
         for percentile in PERCENTILES.iter().filter(|one| BOUNDED.contains(&one.name)) {
             let Some(estimate) = estimate(&base, &new, percentile, seed) else { continue };
             let (low, high) = estimate.interval();
-            let ratios = interval::singles(new.len(), &|picks| {
+            let ratios = bootstrap::singles(new.len(), &|picks| {
                 let of = |blocks: &Blocks| blocks.quantile(percentile.quantile, picks);
                 Some(of(&new)? as f64 / of(&base)? as f64)
             });
@@ -102,7 +102,7 @@ fn estimate(base: &Blocks, new: &Blocks, percentile: &Percentile, seed: u64) -> 
         blocks.quantile(percentile.quantile, picks).map(|value_ns| value_ns as f64)
     };
     let (base_of, new_of) = (|picks: &[usize]| of(base, picks), |picks: &[usize]| of(new, picks));
-    interval::paired_ratio(base.len(), &base_of, &new_of, seed)
+    bootstrap::paired_ratio(base.len(), &base_of, &new_of, seed)
 }
 
 /// Formats a ratio as a change, such as `+1.2 %`.

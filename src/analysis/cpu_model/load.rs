@@ -70,8 +70,6 @@ impl Load {
 pub struct Key {
     /// The key's name in a workload, without its table.
     pub name: &'static str,
-    /// The key's full name with its table, such as `matrix.rate`.
-    pub place: &'static str,
     /// Returns the key's value in a load.
     pub of: fn(&Load) -> f64,
     /// Sets the key's value in a load.
@@ -86,7 +84,6 @@ pub struct Key {
 pub const KEYS: [Key; 7] = [
     Key {
         name: "rate",
-        place: "matrix.rate",
         of: |load| load.rate,
         set: |load, value| load.rate = value,
         read: |text| units::rate(&Scalar::Text(text.to_owned())).map(|rate| rate as f64),
@@ -94,7 +91,6 @@ pub const KEYS: [Key; 7] = [
     },
     Key {
         name: "partitions",
-        place: "matrix.partitions",
         of: |load| load.partitions,
         set: |load, value| load.partitions = value,
         read: |text| count(text, 1),
@@ -102,7 +98,6 @@ pub const KEYS: [Key; 7] = [
     },
     Key {
         name: "idle_partitions",
-        place: "matrix.idle_partitions",
         of: |load| load.idle_partitions,
         set: |load, value| load.idle_partitions = value,
         read: |text| count(text, 0),
@@ -110,7 +105,6 @@ pub const KEYS: [Key; 7] = [
     },
     Key {
         name: "connections",
-        place: "matrix.connections",
         of: |load| load.connections,
         set: |load, value| load.connections = value,
         read: |text| count(text, 1),
@@ -118,7 +112,6 @@ pub const KEYS: [Key; 7] = [
     },
     Key {
         name: "record_bytes",
-        place: "matrix.record_bytes",
         of: |load| load.record_bytes,
         set: |load, value| load.record_bytes = value,
         read: size,
@@ -126,7 +119,6 @@ pub const KEYS: [Key; 7] = [
     },
     Key {
         name: "batch_bytes",
-        place: "load.batch_bytes",
         of: |load| load.batch_bytes,
         set: |load, value| load.batch_bytes = value,
         read: size,
@@ -134,7 +126,6 @@ pub const KEYS: [Key; 7] = [
     },
     Key {
         name: "linger",
-        place: "load.linger",
         of: |load| load.linger_s,
         set: |load, value| load.linger_s = value,
         read: |text| units::duration_from_str(text).map(|time| time.as_secs_f64()),

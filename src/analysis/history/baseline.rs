@@ -3,9 +3,9 @@
 //!
 //! [`level`](super::level) names the data on which the empirically tuned thresholds were tuned.
 
-use crate::analysis::compare::interval::{CONFIDENCE, Estimate};
 use crate::analysis::compare::outages;
 use crate::analysis::statistics;
+use crate::analysis::statistics::bootstrap::{CONFIDENCE, Estimate};
 
 use super::changes::{RUNS_MIN, median};
 use super::model::{MetricKind, Variance};

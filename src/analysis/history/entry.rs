@@ -9,9 +9,10 @@ use crate::analysis::compare::blocks::{
 };
 use crate::analysis::compare::cluster::Cluster;
 use crate::analysis::compare::comparable;
-use crate::analysis::compare::{interval, method, outages};
+use crate::analysis::compare::{method, outages};
 use crate::analysis::results::added_settings;
 use crate::analysis::results::schema::{Cell, RunResult, Samples, Status};
+use crate::analysis::statistics::bootstrap;
 use crate::runtime::measure::histogram::supported_percentiles;
 
 use super::machines::digest;
@@ -174,10 +175,10 @@ fn figure(
     unit: &str,
     bigger_is_better: bool,
     blocks: usize,
-    of: interval::Figure<'_>,
+    of: bootstrap::Figure<'_>,
 ) -> Option<Figure> {
     let value = of(&(0..blocks).collect::<Vec<_>>())?;
-    let estimate = interval::single(blocks, of, SEED);
+    let estimate = bootstrap::single(blocks, of, SEED);
     let ends = |(low, high): (f64, f64)| (rounded(low.exp()), rounded(high.exp()));
     let interval = estimate.map(|estimate| ends(estimate.interval()));
     let interval = interval.filter(|(_, high)| high.is_finite());

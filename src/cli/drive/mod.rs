@@ -1,4 +1,4 @@
-//! `ackmark drive`: sends a load to a cluster that is already running. [`crate::survey::existing`]
+//! `ackmark drive`: sends a load to a cluster that is already running. [`crate::studies::drive`]
 //! plans, runs and monitors the load.
 
 mod help;
@@ -18,18 +18,18 @@ use crate::harness::live::Live;
 use crate::harness::runner::subject;
 use crate::load::client::access::Access;
 use crate::load::client::run_topics::RunTopics;
-use crate::survey::capacity::End;
-use crate::survey::existing::real::{Conduct, RealCluster};
-use crate::survey::existing::search::ClusterSearch;
-use crate::survey::existing::target::{Plan, Prepared, Target};
-use crate::survey::existing::{DriveError, Question, Remote, briefing, verdict};
-use crate::survey::need::Need;
-use crate::survey::plan::Sizes;
-use crate::survey::run::{Options, SurveyRun};
-use crate::survey::shares::Share;
-use crate::survey::shares::timetable::{self, Timetable};
-use crate::survey::system::System;
-use crate::survey::{settings, stored};
+use crate::studies::drive::real::{Conduct, RealCluster};
+use crate::studies::drive::search::ClusterSearch;
+use crate::studies::drive::shares::Share;
+use crate::studies::drive::shares::timetable::{self, Timetable};
+use crate::studies::drive::target::{Plan, Prepared, Target};
+use crate::studies::drive::{DriveError, Question, Remote, briefing, verdict};
+use crate::studies::shared::capacity::End;
+use crate::studies::shared::need::Need;
+use crate::studies::shared::plan::Sizes;
+use crate::studies::shared::request::{Options, SurveyRun};
+use crate::studies::shared::system::System;
+use crate::studies::shared::{settings, stored};
 
 use self::sharing::ShareFlags;
 use self::topic::TopicFlags;

@@ -4,7 +4,7 @@
 use chrono::DateTime;
 use clap::Args;
 
-use crate::survey::shares::{SHARES_MAX, Share};
+use crate::studies::drive::shares::{SHARES_MAX, Share};
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Several machines")]

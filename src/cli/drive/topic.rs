@@ -8,8 +8,8 @@ use clap::Args;
 use crate::config::workload::Workload;
 use crate::harness::deployment::kafka::FLUSH_KEY;
 use crate::kafka::types::DurabilityMode::Fsync;
-use crate::survey::existing::topic::{CLEANUP_KEY, MIN_ISR_KEY, Replication, TopicChoice};
-use crate::survey::need::Need;
+use crate::studies::drive::topic::{CLEANUP_KEY, MIN_ISR_KEY, Replication, TopicChoice};
+use crate::studies::shared::need::Need;
 
 /// The maximum length of a topic's name in characters, which is Kafka's limit.
 const NAME_LENGTH_MAX: usize = 249;

@@ -12,12 +12,12 @@ use crate::cli::{fetch_kafka, run, say};
 use crate::config::hosts::HostFile;
 use crate::config::units::duration_from_str;
 use crate::kafka::types::DurabilityMode;
-use crate::survey::isr_cost::long_outage::plan::{LENGTHS, LongChoices};
-use crate::survey::isr_cost::plan::Choices;
-use crate::survey::run::isr_cost::{Job, Measurement};
-use crate::survey::run::{Options, Request};
-use crate::survey::system::System;
-use crate::survey::workloads::mode_named;
+use crate::studies::isr_cost::long_outage::plan::{LENGTHS, LongChoices};
+use crate::studies::isr_cost::plan::Choices;
+use crate::studies::isr_cost::run::{Job, Measurement};
+use crate::studies::shared::request::{Options, Request};
+use crate::studies::shared::system::System;
+use crate::studies::shared::workloads::mode_named;
 
 /// The maximum replication factor. Each replica is a process, and Kafka's users rarely have more
 /// than five.

@@ -16,10 +16,10 @@ use super::{directories, print, say, signals};
 use crate::analysis::results::schema::RunResult;
 use crate::analysis::results::time;
 use crate::harness::runner::reason::with_sources;
-use crate::survey::isr_cost::compare::Comparison;
-use crate::survey::isr_cost::stored::{self, Record};
-use crate::survey::isr_cost::{page, summary};
-use crate::survey::run::isr_cost::{self, IsrCostRun};
+use crate::studies::isr_cost::compare::Comparison;
+use crate::studies::isr_cost::run::{self, IsrCostRun};
+use crate::studies::isr_cost::stored::{self, Record};
+use crate::studies::isr_cost::{page, summary};
 
 /// Runs `ackmark isr-cost`.
 pub fn run(arguments: &IsrCostArguments) -> Result<Exit, Failure> {
@@ -35,14 +35,14 @@ pub fn run(arguments: &IsrCostArguments) -> Result<Exit, Failure> {
     directories::check_setting("journal_directory", journals)?;
     if arguments.dry_run {
         directories::check_out(&out, stored::NAME)?;
-        print(&isr_cost::preview(&request, &job).map_err(failure)?)?;
+        print(&run::preview(&request, &job).map_err(failure)?)?;
         return Ok(Exit::Done);
     }
     journals.into_iter().for_each(directories::remove_leftovers);
     directories::prepare_out(&out, stored::NAME)?;
     let time = time::folder_name(SystemTime::now());
     let IsrCostRun { mut answer, error } =
-        isr_cost::run(&request, &job, &interrupt, &say).map_err(failure)?;
+        run::run(&request, &job, &interrupt, &say).map_err(failure)?;
     let is_interrupted = interrupt.load(Ordering::Relaxed);
     if answer.results.is_empty() {
         return Err(error.map_or_else(|| nothing_measured(request.budget, is_interrupted), failure));

@@ -10,7 +10,7 @@ use crate::config::secrets;
 use crate::config::setup::brokers::{DAY_MS, Flushing, PROPERTIES_KEY, SHARED, fit_control};
 use crate::harness::deployment::kafka::UnstoredProperties;
 use crate::kafka::types::DurabilityMode::Fsync;
-use crate::survey::need::Need;
+use crate::studies::shared::need::Need;
 
 /// The prefixes of the tuning keys that are taken from a `server.properties` file, in addition to
 /// those in `SHARED`. Other keys may hold a deployment's addresses, plug-ins and secrets, which a

@@ -13,14 +13,14 @@ use crate::cli::say;
 use crate::config::units::{self, Scalar, duration_from_str};
 use crate::config::workload::Client;
 use crate::kafka::types::DurabilityMode;
-use crate::survey::capacity::Goal;
-use crate::survey::need::{Need, RECORDS_PER_S_MIN};
-use crate::survey::outage::{AWAY_MAX, AWAY_MIN};
-use crate::survey::plan::Sizes;
-use crate::survey::run::Options;
-use crate::survey::settings;
-use crate::survey::system::System;
-use crate::survey::workloads::ALL_MODES;
+use crate::studies::shared::capacity::Goal;
+use crate::studies::shared::need::{Need, RECORDS_PER_S_MIN};
+use crate::studies::shared::outage::{AWAY_MAX, AWAY_MIN};
+use crate::studies::shared::plan::Sizes;
+use crate::studies::shared::request::Options;
+use crate::studies::shared::settings;
+use crate::studies::shared::system::System;
+use crate::studies::shared::workloads::ALL_MODES;
 
 /// The record size in bytes from which `drive` accepts a load as low as one record per second. The
 /// usual minimum of ten may be too much for a running cluster with such records.

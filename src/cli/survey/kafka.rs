@@ -11,9 +11,9 @@ use super::broker_keys::BrokerKeys;
 use crate::cli::exit::Failure;
 use crate::cli::{fetch_kafka, say};
 use crate::config::client_files;
-use crate::survey::run::Options;
-use crate::survey::settings::OF_KAFKA;
-use crate::survey::system::System;
+use crate::studies::shared::request::Options;
+use crate::studies::shared::settings::OF_KAFKA;
+use crate::studies::shared::system::System;
 
 /// The oldest major version of Java on which Kafka 4 brokers run.
 const JAVA_MIN: u32 = 17;

@@ -25,12 +25,14 @@ use crate::analysis::results::time;
 use crate::config::hosts::HostFile;
 use crate::config::units::{duration_from_str, show_duration};
 use crate::harness::runner::reason::with_sources;
-use crate::survey::need;
-use crate::survey::run::{BUDGETS, Options, Request, SurveyError, SurveyRun};
-use crate::survey::schedule::Step;
-use crate::survey::stored::{self, Record};
-use crate::survey::system::System;
-use crate::survey::{self, questions, terminal_summary};
+use crate::studies::shared::need;
+use crate::studies::shared::request::{Options, Request, SurveyError, SurveyRun};
+use crate::studies::shared::schedule::Step;
+use crate::studies::shared::stored::{self, Record};
+use crate::studies::shared::system::System;
+use crate::studies::shared::{questions, terminal_summary};
+use crate::studies::survey;
+use crate::studies::survey::BUDGETS;
 
 /// The default of `--budget` with `--need max`.
 pub(super) const SEARCH_BUDGET: &str = "10m";
@@ -92,13 +94,13 @@ pub fn run(mut arguments: SurveyArguments) -> Result<Exit, Failure> {
     directories::check_setting("journal_directory", journals)?;
     if arguments.dry_run {
         directories::check_out(&arguments.out, stored::NAME)?;
-        print(&survey::run::preview::preview(&request).map_err(failure)?)?;
+        print(&survey::preview::preview(&request).map_err(failure)?)?;
         return Ok(Exit::Done);
     }
     journals.into_iter().for_each(directories::remove_leftovers);
     directories::prepare_out(&arguments.out, stored::NAME)?;
     let time = time::folder_name(SystemTime::now());
-    let measured = survey::run::run(&request, &interrupt, &say).map_err(failure)?;
+    let measured = survey::run(&request, &interrupt, &say).map_err(failure)?;
     conclude(measured, &arguments.out, &time, request.budget, interrupt.load(Ordering::Relaxed))
 }
 

@@ -17,7 +17,7 @@ use crate::config::setup::{Setup, USES_DEFAULTS};
 use crate::config::units::{self, Scalar, duration_from_str};
 use crate::config::workload::producers::{CLIENT_ID_BYTES_MAX, read_samples};
 use crate::config::workload::{Client, Codec, PRODUCERS_MAX};
-use crate::survey::settings;
+use crate::studies::shared::settings;
 
 #[derive(Debug, Args)]
 pub(super) struct ProducerFlags {

@@ -12,7 +12,6 @@ use std::net::SocketAddr;
 use signal_hook::consts::SIGTERM;
 use signal_hook::low_level::raise;
 
-pub use crate::deprecated::node::*;
 use crate::runtime::measure::threads;
 
 /// Prints the listen and metrics addresses as one JSON line, for the parent process.

@@ -78,7 +78,6 @@ pub trait ShardEnv {
 
     /// Announces the partition's `current` leader epoch before its log is opened. The log should
     /// have no batch with a higher epoch.
-    #[doc(hidden)]
     fn expect_epoch(&mut self, _current: LeaderEpoch) {}
 
     /// Returns the metadata log offset below which lies the latest reassignment that gave an
@@ -99,7 +98,6 @@ pub trait ShardEnv {
     /// lacks this broker's last changes. Each log is moved aside for good, unless `keeps` returns
     /// true for it. A kept log is marked as superseded: it may be elected, but must not follow a
     /// leader. Called only on shard 0, before any shard lists its logs.
-    #[doc(hidden)]
     fn yield_logs(&mut self, _keeps: &dyn Fn(TopicPartition) -> bool) -> Result<(), HostError> {
         let what = "set the logs aside".to_owned();
         Err(HostError::Place { what, source: io::ErrorKind::Unsupported.into() })
@@ -108,20 +106,17 @@ pub trait ShardEnv {
     /// Whether the log of `id` is marked as superseded, which means that it predates a rebuild of
     /// the controllers' metadata that this broker missed. Deleting a marked log only moves it
     /// aside.
-    #[doc(hidden)]
     fn is_superseded(&self, _id: TopicPartition) -> bool {
         false
     }
 
     /// Makes the log of `id` an ordinary log again, by durably removing the mark which says that it
     /// predates a rebuild of the controllers' metadata.
-    #[doc(hidden)]
     fn adopt_log(&mut self, _id: TopicPartition) -> Result<(), StorageError> {
         Ok(())
     }
 
     /// Returns whether the disk has stopped completing writes and syncs. Called only on shard 0.
-    #[doc(hidden)]
     fn is_drive_hung(&self) -> bool {
         false
     }
@@ -129,7 +124,6 @@ pub trait ShardEnv {
     /// Records the heartbeat that was just sent, with the controller's address, so that another
     /// thread can repeat it while a write blocks the event loop. `None` means that the connection
     /// has ended. Called only on shard 0.
-    #[doc(hidden)]
     fn set_last_heartbeat(&mut self, _heartbeat: Option<(SocketAddr, Bytes)>) {}
 
     /// Calls [`Log::start_writes`]. An environment that commits its logs together overrides this
@@ -226,22 +220,11 @@ pub trait ShardEnv {
     /// Sink for ISR events.
     fn events(&mut self) -> &mut Self::Events;
 
-    /// Writes a line to the broker's log. Implement this: `shard` does no I/O, so by default the
-    /// line is discarded.
-    fn log(&mut self, line: fmt::Arguments<'_>) {
-        self.tell(line);
-    }
+    /// Writes a line to the broker's log.
+    fn log(&mut self, line: fmt::Arguments<'_>);
 
     /// Reports a protocol error, for which a connection is closed.
-    fn on_protocol_error(&mut self, what: fmt::Arguments<'_>) {
-        self.misunderstood(what);
-    }
-
-    #[doc(hidden)]
-    fn tell(&mut self, _line: fmt::Arguments<'_>) {}
-
-    #[doc(hidden)]
-    fn misunderstood(&mut self, _what: fmt::Arguments<'_>) {}
+    fn on_protocol_error(&mut self, what: fmt::Arguments<'_>);
 
     /// Reports that a new connection was closed at once, because this shard already has its limit
     /// of `most` connections.

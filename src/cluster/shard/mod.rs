@@ -80,12 +80,6 @@ pub use self::state::Context;
 use self::state::Shard;
 pub(crate) use self::state::shard_of;
 use self::stopping::Stopping;
-#[doc(hidden)]
-pub use self::{
-    env::LogRead as Reading, env::ReadRange as Wanted, env::ShardEnv as Place,
-    message::PartitionRequest as Question, message::PartitionResponse as Answered,
-    message::SessionRead as StandingPart, state::Context as Surroundings,
-};
 use crate::config::node::BrokerConfig;
 use crate::kafka::protocol::metadata::ClusterMetadata;
 use crate::kafka::protocol::partition::Partition;

@@ -266,6 +266,8 @@ impl ShardEnv for SimEnv {
         &mut self.events
     }
 
+    fn log(&mut self, _line: fmt::Arguments<'_>) {}
+
     fn on_protocol_error(&mut self, what: fmt::Arguments<'_>) {
         self.misunderstood = Some(what.to_string());
     }

@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 
 use super::disk::{Batch, Disk};
 use super::retention::Archive;
-use crate::cluster::shard::{Log, Reading, Wanted};
+use crate::cluster::shard::{Log, LogRead, ReadRange};
 use crate::cluster::storage::{Contents, SegmentSummary, StorageError};
 use crate::config::node::LogConfig;
 use crate::kafka::protocol::partition::BatchSpan;
@@ -90,7 +90,7 @@ impl ModelLog {
         self.disk
     }
 
-    fn take(&self, wanted: Wanted, out: &mut Vec<Bytes>) -> Offset {
+    fn take(&self, wanted: ReadRange, out: &mut Vec<Bytes>) -> Offset {
         let (mut end, mut bytes) = (wanted.from, 0);
         for batch in self.disk.batches(wanted.from, wanted.until) {
             bytes += batch.bytes.len();
@@ -116,7 +116,7 @@ impl ModelLog {
 
 impl Log for ModelLog {
     /// The requested range, and the number of truncations before the read.
-    type DiskRead = (Wanted, u64);
+    type DiskRead = (ReadRange, u64);
 
     fn append(
         &mut self,
@@ -142,9 +142,9 @@ impl Log for ModelLog {
         &self,
         io: &mut dyn Io,
         operation: OperationId,
-        wanted: Wanted,
+        wanted: ReadRange,
         out: &mut Vec<Bytes>,
-    ) -> Result<Reading<Self::DiskRead>, StorageError> {
+    ) -> Result<LogRead<Self::DiskRead>, StorageError> {
         let (log_start_offset, log_end_offset) = (self.start, self.disk.end());
         if wanted.from < log_start_offset || wanted.from > log_end_offset {
             let offset = wanted.from;
@@ -155,10 +155,10 @@ impl Log for ModelLog {
             });
         }
         if self.is_in_memory(wanted.from) {
-            return Ok(Reading::Done(self.take(wanted, out)));
+            return Ok(LogRead::Done(self.take(wanted, out)));
         }
         io.submit_read(operation, FILE, 0, 0);
-        Ok(Reading::Started((wanted, self.cuts)))
+        Ok(LogRead::Started((wanted, self.cuts)))
     }
 
     fn is_in_memory(&self, from: Offset) -> bool {

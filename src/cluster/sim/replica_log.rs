@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::disk::Disk;
 use super::log::ModelLog;
 use super::stored::StoredLog;
-use crate::cluster::shard::{Log, Reading, Wanted};
+use crate::cluster::shard::{Log, LogRead, ReadRange};
 use crate::cluster::storage::{Contents, SegmentSummary, StorageError};
 use crate::kafka::types::{Flush, LeaderEpoch, MonotonicTime, Offset, ProducerId};
 use crate::runtime::engine::{Io, OperationId};
@@ -48,10 +48,10 @@ impl SimLog {
     }
 }
 
-fn wrap<R>(reading: Reading<R>, variant: fn(R) -> SimRead) -> Reading<SimRead> {
+fn wrap<R>(reading: LogRead<R>, variant: fn(R) -> SimRead) -> LogRead<SimRead> {
     match reading {
-        Reading::Done(end) => Reading::Done(end),
-        Reading::Started(read) => Reading::Started(variant(read)),
+        LogRead::Done(end) => LogRead::Done(end),
+        LogRead::Started(read) => LogRead::Started(variant(read)),
     }
 }
 
@@ -76,9 +76,9 @@ impl Log for SimLog {
         &self,
         io: &mut dyn Io,
         operation: OperationId,
-        wanted: Wanted,
+        wanted: ReadRange,
         out: &mut Vec<Bytes>,
-    ) -> Stored<Reading<SimRead>> {
+    ) -> Stored<LogRead<SimRead>> {
         Ok(match self {
             SimLog::Model(log) => wrap(log.read(io, operation, wanted, out)?, SimRead::Model),
             SimLog::Stored(log) => wrap(log.read(io, operation, wanted, out)?, SimRead::Stored),
@@ -89,9 +89,9 @@ impl Log for SimLog {
         &self,
         io: &mut dyn Io,
         operation: OperationId,
-        wanted: Wanted,
+        wanted: ReadRange,
         out: &mut Vec<Bytes>,
-    ) -> Stored<Reading<SimRead>> {
+    ) -> Stored<LogRead<SimRead>> {
         match self {
             SimLog::Model(_) => self.read(io, operation, wanted, out),
             SimLog::Stored(log) => {

@@ -24,7 +24,6 @@ mod close;
 mod contents;
 mod cut;
 mod delete;
-mod deprecated;
 mod disk;
 mod error;
 mod format;

@@ -7,13 +7,14 @@ use std::fmt::Display;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use super::election;
 use super::files::expand_home;
+use super::keys::defaults;
 use super::node::{BrokerConfig, ControllerConfig, GroupConfig, LogConfig, OffsetsTopicConfig};
 use super::read::{ConfigError, Field, Source, text_of};
 use super::storage::StorageConfig;
 use super::typed::{Known, Lines, Raw, Reader};
 use super::units::{self, Scalar};
-use super::{defaults, election};
 use crate::config::keys::replication::cluster::Cluster;
 use crate::config::keys::replication::election::ElectionConfig;
 use crate::config::keys::replication::later_settings::LaterSettings;

@@ -50,7 +50,8 @@ pub use target::{Link, Role, Target};
 use std::path::Path;
 use std::time::Duration;
 
-use super::{ConfigError, defaults, files, read};
+use super::keys::defaults;
+use super::{ConfigError, files, read};
 
 /// One experiment.
 #[derive(Clone, Debug, PartialEq)]

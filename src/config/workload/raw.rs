@@ -6,6 +6,7 @@ use std::path::Path;
 use serde::Deserialize;
 use toml::Spanned;
 
+use crate::config::keys::defaults;
 use crate::config::keys::rebalance::group::{Group, OffsetsTopic};
 use crate::config::keys::rebalance::varied::Varied;
 use crate::config::keys::replication::election::ElectionConfig;
@@ -17,7 +18,7 @@ use crate::config::keys::values::choice;
 use crate::config::read::{ConfigError, Field, Source};
 use crate::config::typed::{Known, MatrixReader, Raw, RawLists, Reader};
 use crate::config::units::Scalar;
-use crate::config::{defaults, election, units};
+use crate::config::{election, units};
 use crate::kafka::types::{
     Acks, DurabilityMode, Engine, FetchPipeline, Replication, UncleanRecovery,
 };

@@ -1,6 +1,6 @@
 //! Parses the target of a fault: a node, by id or by role, or a network link between nodes.
 
-use crate::config::defaults;
+use crate::config::keys::defaults;
 use crate::config::units::{self, Scalar};
 use crate::kafka::types::BrokerId;
 

@@ -13,12 +13,11 @@
 //! 6. `audit` reads the replicas back and checks for lost records.
 //! 7. `result` collects the measurements and builds the result.
 //!
-//! `session` takes the same steps one repeat at a time, for the commands in `crate::survey`.
+//! `session` takes the same steps one repeat at a time, for the commands in `crate::studies::shared`.
 //! [`progress`] feeds the live view.
 
 mod audit;
 mod deploy;
-mod deprecated;
 mod inject;
 mod load;
 mod observe;
@@ -31,11 +30,6 @@ pub(crate) mod session;
 
 pub use audit::replica_log;
 pub(crate) use deploy::remote;
-#[doc(hidden)]
-pub use deprecated::crew;
-pub use deprecated::{bench_controller, bench_floor};
-#[allow(deprecated, reason = "keeps released paths")]
-pub use deprecated::{child, cluster, drive, local_cluster};
 pub use load::member_hosts;
 pub(crate) use observe::interference;
 pub use observe::{floors, links, partitions};

@@ -29,8 +29,6 @@ use super::deploy::deployment::Deployment;
 use super::deploy::identity;
 use super::deploy::objects::RunObjects;
 use super::deploy::remote;
-#[allow(deprecated, reason = "keeps a released path")]
-pub use super::deprecated::preflight;
 use super::load::Run;
 use super::load::member_hosts::MemberHostError;
 use super::load::resting::cool_down_max;

@@ -40,7 +40,7 @@ use super::reason::with_sources;
 use super::result::{Measurements, Origin};
 use super::run::{RunError, Settings, run_block};
 
-/// The operations with which `crate::survey` advances a run one repeat at a time. The survey's
+/// The operations with which `crate::studies::shared` advances a run one repeat at a time. The survey's
 /// tests implement this trait with a simulation.
 pub(crate) trait Repeats {
     /// Measures one more repeat of every cell. Call it on the main thread, and not again after a

@@ -6,7 +6,6 @@
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod bucket_url;
-#[doc(hidden)]
 pub mod commit;
 pub(crate) mod cpu_list;
 pub(crate) mod crc;

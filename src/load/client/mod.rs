@@ -43,6 +43,3 @@ pub mod versions;
 mod wall_clock;
 pub mod workbench;
 pub(crate) mod write_limit;
-
-#[doc(hidden)]
-pub use self::cluster_view as glance;

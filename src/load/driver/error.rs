@@ -80,11 +80,6 @@ pub enum DriverError {
     /// The TLS handshake failed.
     #[error(transparent)]
     Tls(#[from] TlsError),
-    /// Several brokers share one address. This error is no longer returned, because such brokers
-    /// are now selected by TLS server name.
-    #[doc(hidden)]
-    #[error("several brokers share the address {0}")]
-    OneAddress(SocketAddr),
     /// A broker's address cannot be resolved or connected to. The text names the address and the
     /// reason.
     #[error("{0}")]

@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use kafka_protocol::protocol::StrBytes;
 
-use crate::kafka::protocol::fetch_session::Asking;
+use crate::kafka::protocol::fetch_session::FetchSessionHandler;
 use crate::kafka::types::{
     BrokerId, ErrorCode, MonotonicTime, Offset, PartitionId, TopicId, TopicPartition,
 };
@@ -47,7 +47,7 @@ struct Fetcher {
     link: Link,
     partitions: Vec<usize>,
     /// The client's side of the fetch session.
-    session: Asking<Offset>,
+    session: FetchSessionHandler<Offset>,
     /// The partitions that the next request must list.
     changed_partitions: Vec<usize>,
     /// Partitions whose log start offset must be requested before the next fetch.
@@ -126,7 +126,7 @@ impl Fetchers {
                     broker: leader,
                     link: view.connect(io, leader, address),
                     partitions: vec![partition],
-                    session: Asking::default(),
+                    session: FetchSessionHandler::default(),
                     changed_partitions: Vec::new(),
                     out_of_range: Vec::new(),
                     needs_new_session: true,
@@ -228,13 +228,13 @@ impl Fetchers {
                 }
             }
             if std::mem::take(&mut fetcher.needs_new_session) {
-                fetcher.session.begin_anew();
+                fetcher.session.reset();
                 fetcher.changed_partitions.clone_from(&fetcher.partitions);
             }
             let topic = &self.topic;
             let named = fetcher.changed_partitions.drain(..);
             let named = named.map(|partition| (of(topic, partition), next_offset(partition)));
-            let Some(ask) = fetcher.session.ask(named.collect()) else { continue };
+            let Some(ask) = fetcher.session.next_request(named.collect()) else { continue };
             let correlation_id = fetcher.link.correlation_id();
             let frame = messages::fetch(correlation_id, self.version, topic, MAX_WAIT, &ask);
             io.send(connection, frame, &[]);
@@ -290,7 +290,7 @@ impl Fetchers {
             fetcher.needs_new_session = true;
             return Vec::new();
         }
-        fetcher.session.answered(response.session_id);
+        fetcher.session.handle_response(response.session_id);
         let mut partitions = Vec::new();
         for topic in response.topics {
             partitions.extend(topic.partitions);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 
-use crate::kafka::protocol::fetch_session::Ask;
+use crate::kafka::protocol::fetch_session::SessionRequest;
 use crate::kafka::types::{ErrorCode, Offset};
 use crate::kafka::wire::{
     self, ApiKey, FetchPartition, FetchRequest, FetchResponse, FetchTopic, Response, TopicRef,
@@ -53,7 +53,7 @@ pub fn fetch(
     version: i16,
     topic: &TopicRef,
     max_wait: Duration,
-    ask: &Ask<'_, Offset>,
+    ask: &SessionRequest<'_, Offset>,
 ) -> Bytes {
     let partitions = ask
         .fetches

@@ -39,7 +39,6 @@ use bytes::{Bytes, BytesMut};
 pub use self::affinity::allowed_cpus;
 pub use self::direct_write::passes_page_cache;
 pub use self::error::EngineError;
-#[doc(hidden)]
 pub use self::framing::placing::FramePlacer;
 pub(crate) use self::framing::placing::{FrameBuffer, PLACED_BYTES_MIN};
 use self::tls::{Tls, TlsError};
@@ -248,9 +247,6 @@ pub struct LoopOptions {
     pub idle: Idle,
 }
 
-#[doc(hidden)]
-pub use self::LoopOptions as Manner;
-
 /// A program that an engine runs on one event-loop thread (a shard), such as a part of a broker or
 /// of the load generator.
 ///
@@ -262,13 +258,11 @@ pub trait App {
     fn on_event(&mut self, io: &mut dyn Io, event: Event);
     /// Returns the placer that chooses the memory into which large frames are received, if the app
     /// has one. An engine may call this once, before [`App::start`].
-    #[doc(hidden)]
     fn frame_placer(&self) -> Option<FramePlacer> {
         None
     }
     /// Handles a large frame that was received directly into memory that the app's [`FramePlacer`]
     /// chose. This is called instead of delivering an [`Event::Frame`].
-    #[doc(hidden)]
     fn on_placed_frame(
         &mut self,
         io: &mut dyn Io,

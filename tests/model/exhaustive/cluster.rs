@@ -8,16 +8,16 @@ use std::hash::{BuildHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ackmark::protocol::broker::IsrProposals;
-use ackmark::protocol::controller::{
+use ackmark::internals::protocol::broker::IsrProposals;
+use ackmark::internals::protocol::controller::{
     self, AlterPartition, Controller, QueryId, ReplicaLogsAnswer, Request, Response,
 };
-use ackmark::protocol::metadata::{ClusterMetadata, Record, topic_config};
-use ackmark::protocol::partition::{FetchAnswer, FollowerFetch};
-use ackmark::sim::disk::{Batch, Disk};
-use ackmark::sim::history::History;
-use ackmark::sim::invariants::Violation;
-use ackmark::types::{
+use ackmark::internals::protocol::metadata::{ClusterMetadata, Record, topic_config};
+use ackmark::internals::protocol::partition::{FetchAnswer, FollowerFetch};
+use ackmark::internals::sim::disk::{Batch, Disk};
+use ackmark::internals::sim::history::History;
+use ackmark::internals::sim::invariants::Violation;
+use ackmark::internals::types::{
     BrokerEpoch, BrokerId, ErrorCode, HwmGate, MonotonicTime, Offset, PartitionId, TopicId,
     TopicPartition,
 };
@@ -318,8 +318,8 @@ impl Cluster {
         let node = Arc::make_mut(&mut self.nodes[broker]);
         let mut proposals = IsrProposals::new(id(broker));
         for input in [
-            ackmark::protocol::broker::IsrProposalsInput::Connected,
-            ackmark::protocol::broker::IsrProposalsInput::Epoch(epoch),
+            ackmark::internals::protocol::broker::IsrProposalsInput::Connected,
+            ackmark::internals::protocol::broker::IsrProposalsInput::Epoch(epoch),
         ] {
             proposals.step(self.now, input, &mut Vec::new());
         }

@@ -3,12 +3,14 @@
 
 use std::sync::Arc;
 
-use ackmark::protocol::controller::{Heartbeat, Request};
-use ackmark::protocol::metadata::Touched;
-use ackmark::protocol::partition::Input;
-use ackmark::sim::disk::Disk;
-use ackmark::sim::invariants::{self, Cause, MachineView, Present, Promises, ReplicaView, View};
-use ackmark::types::Offset;
+use ackmark::internals::protocol::controller::{Heartbeat, Request};
+use ackmark::internals::protocol::metadata::Touched;
+use ackmark::internals::protocol::partition::Input;
+use ackmark::internals::sim::disk::Disk;
+use ackmark::internals::sim::invariants::{
+    self, Cause, MachineView, Present, Promises, ReplicaView, View,
+};
+use ackmark::internals::types::Offset;
 
 use super::cluster::{BROKERS, Cluster, PARTITION, Packet, TOPIC_NAME, broker_of, id, index};
 use super::replica::{self, InputData};

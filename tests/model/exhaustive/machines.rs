@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use ackmark::protocol::broker::{IsrProposalsInput, IsrProposalsOutput};
-use ackmark::protocol::partition::{Input, RequestId};
-use ackmark::record::BatchBuilder;
-use ackmark::sim::invariants::Violation;
-use ackmark::types::{Acks, MonotonicTime};
+use ackmark::internals::protocol::broker::{IsrProposalsInput, IsrProposalsOutput};
+use ackmark::internals::protocol::partition::{Input, RequestId};
+use ackmark::internals::record::BatchBuilder;
+use ackmark::internals::sim::invariants::Violation;
+use ackmark::internals::types::{Acks, MonotonicTime};
 
 use super::cluster::{Cluster, PARTITION, Packet, Process, id};
 use super::replica::{Effect, InputData};

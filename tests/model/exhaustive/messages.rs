@@ -1,11 +1,11 @@
 //! Messages of the exhaustive model: what becomes of one that arrives, and of one that is given up.
 
-use ackmark::protocol::broker::IsrProposalsInput;
-use ackmark::protocol::controller::{
+use ackmark::internals::protocol::broker::IsrProposalsInput;
+use ackmark::internals::protocol::controller::{
     AlterPartition, ReplicaLogs, ReplicaLogsAnswer, Request, Response,
 };
-use ackmark::protocol::partition::{Fetch, FollowerFetch, Input, RequestId};
-use ackmark::types::{BrokerEpoch, ErrorCode};
+use ackmark::internals::protocol::partition::{Fetch, FollowerFetch, Input, RequestId};
+use ackmark::internals::types::{BrokerEpoch, ErrorCode};
 
 use super::cluster::{Cluster, PARTITION, Packet, broker_of, id};
 use super::replica::{Effect, InputData, fetched_input, follower_fetch};

@@ -15,8 +15,8 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use super::report;
-use ackmark::sim::invariants;
-use ackmark::types::HwmGate;
+use ackmark::internals::sim::invariants;
+use ackmark::internals::types::HwmGate;
 use cluster::{Bounds, Cluster, Packet};
 use stateright::{Checker, HasDiscoveries, Model, Property};
 use steps::Step;

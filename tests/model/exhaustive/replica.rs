@@ -4,18 +4,20 @@
 
 use bytes::{Bytes, BytesMut};
 
-use ackmark::protocol::controller::{Registration, ReplicaLog};
-use ackmark::protocol::metadata::{
+use ackmark::internals::protocol::controller::{Registration, ReplicaLog};
+use ackmark::internals::protocol::metadata::{
     ClusterMetadata, DirectoryId, ELR_FEATURE, Endpoint, FeatureRange, IncarnationId,
     METADATA_VERSION_FEATURE,
 };
-use ackmark::protocol::partition::{
+use ackmark::internals::protocol::partition::{
     BatchSpan, Fetch, FetchAnswer, Fetcher, FollowerFetch, Input, IsrProposal, LeaderEpochs,
     LogState, Output, Partition, RequestId, Settings,
 };
-use ackmark::record;
-use ackmark::sim::disk::{Batch, Disk};
-use ackmark::types::{BrokerEpoch, BrokerId, ErrorCode, FetchPipeline, MonotonicTime, Offset};
+use ackmark::internals::record;
+use ackmark::internals::sim::disk::{Batch, Disk};
+use ackmark::internals::types::{
+    BrokerEpoch, BrokerId, ErrorCode, FetchPipeline, MonotonicTime, Offset,
+};
 
 use super::cluster::{LAG, PARTITION};
 

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use ackmark::protocol::controller::{
+use ackmark::internals::protocol::controller::{
     AlterConfigs, PartitionName, Reassignment, Request, ResourceChanges, UpdateFeatures,
 };
-use ackmark::protocol::metadata::{ConfigResource, ELR_FEATURE, topic_config};
-use ackmark::protocol::partition::Input;
-use ackmark::sim::invariants::Cause;
-use ackmark::types::MonotonicTime;
+use ackmark::internals::protocol::metadata::{ConfigResource, ELR_FEATURE, topic_config};
+use ackmark::internals::protocol::partition::Input;
+use ackmark::internals::sim::invariants::Cause;
+use ackmark::internals::types::MonotonicTime;
 
 use super::cluster::{BROKERS, Cluster, LAG, PARTITION, Packet, TOPIC_NAME, id, index};
 use super::replica::InputData;

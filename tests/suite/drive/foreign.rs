@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread;
 
-use ackmark::types::{DurabilityMode, ErrorCode};
-use ackmark::wire::{self, ApiKey, Listener, Request, Response};
+use ackmark::internals::types::{DurabilityMode, ErrorCode};
+use ackmark::internals::wire::{self, ApiKey, Listener, Request, Response};
 use bytes::Bytes;
 use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
 use kafka_protocol::messages::delete_topics_response::DeletableTopicResult;
@@ -339,7 +339,7 @@ fn sasl_sessions_are_renewed_under_load_and_a_missing_user_is_explained() {
     assert!(foreign.proxy.renewals.load(Relaxed) >= 2, "the producer's and the consumer's");
     assert_eq!(foreign.proxy.violations.load(Relaxed), 0);
     let stored = fs::read_dir(foreign.folder.path().join("results/t")).unwrap().next().unwrap();
-    let result = ackmark::results::folder::load(&stored.unwrap().path()).unwrap();
+    let result = ackmark::internals::results::folder::load(&stored.unwrap().path()).unwrap();
     let latency = &result.cells[0].latency;
     assert_eq!((latency.acknowledged.count, latency.consumed.count), (250, 250));
 

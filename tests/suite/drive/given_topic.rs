@@ -6,11 +6,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, SystemTime};
 
-use ackmark::record::BatchBuilder;
-use ackmark::results::folder;
-use ackmark::results::time::rfc3339;
-use ackmark::types::{ErrorCode, PartitionId};
-use ackmark::wire::{ProducePartition, ProduceRequest, ProduceTopic, Request, Response};
+use ackmark::internals::record::BatchBuilder;
+use ackmark::internals::results::folder;
+use ackmark::internals::results::time::rfc3339;
+use ackmark::internals::types::{ErrorCode, PartitionId};
+use ackmark::internals::wire::{ProducePartition, ProduceRequest, ProduceTopic, Request, Response};
 
 use super::foreign::{Foreign, Proxy};
 use super::in_use::{assert_ends, drive};

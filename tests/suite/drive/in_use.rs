@@ -7,7 +7,7 @@ use std::process::Command;
 use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 
-use ackmark::types::DurabilityMode;
+use ackmark::internals::types::DurabilityMode;
 use serde_json::Value;
 
 use super::foreign::{Foreign, Proxy};

@@ -14,10 +14,10 @@ use std::process::{Command, Output};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-use ackmark::results::folder;
-use ackmark::results::schema::RunResult;
-use ackmark::types::{DurabilityMode, ErrorCode};
-use ackmark::wire::{self, Listener, Request, Response};
+use ackmark::internals::results::folder;
+use ackmark::internals::results::schema::RunResult;
+use ackmark::internals::types::{DurabilityMode, ErrorCode};
+use ackmark::internals::wire::{self, Listener, Request, Response};
 use bytes::Bytes;
 use kafka_protocol::messages::create_topics_response::CreatableTopicResult;
 use kafka_protocol::messages::{CreateTopicsRequest, CreateTopicsResponse};

@@ -9,8 +9,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread;
 use std::time::{Duration, SystemTime};
 
-use ackmark::results::time::rfc3339;
-use ackmark::types::DurabilityMode;
+use ackmark::internals::results::time::rfc3339;
+use ackmark::internals::types::DurabilityMode;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::foreign::{Foreign, Proxy};

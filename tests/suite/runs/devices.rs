@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use ackmark::environment::{DeviceFacts, try_flushes};
+use ackmark::internals::machine::{DeviceFacts, try_flushes};
 
 use crate::runs::{Ended, Run};
 

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use ackmark::compare::comparable::Kind;
+use ackmark::internals::compare::comparable::Kind;
 use ackmark::{Runner, load_result, load_workload};
 
 const ACKMARK: &str = env!("CARGO_BIN_EXE_ackmark");

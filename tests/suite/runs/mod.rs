@@ -15,9 +15,9 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use ackmark::measure::histogram::LatencyHistogram;
-use ackmark::results::folder;
-use ackmark::results::schema::{RunResult, Status};
+use ackmark::internals::measure::histogram::LatencyHistogram;
+use ackmark::internals::results::folder;
+use ackmark::internals::results::schema::{RunResult, Status};
 
 use crate::client::ackmark;
 

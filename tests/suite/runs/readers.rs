@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use ackmark::results::folder;
-use ackmark::results::observed::Verdict;
-use ackmark::results::schema::Cell;
+use ackmark::internals::results::folder;
+use ackmark::internals::results::observed::Verdict;
+use ackmark::internals::results::schema::Cell;
 
 use crate::client::ackmark;
 

@@ -1,7 +1,7 @@
 //! Stalls of whole runs, and their causes. `make stall-check` injects those that need root.
 
-use ackmark::report::html::{self, Source};
-use ackmark::results::stalls::Stall;
+use ackmark::internals::report::html::{self, Source};
+use ackmark::internals::results::stalls::Stall;
 
 use crate::runs::{Ended, Run};
 

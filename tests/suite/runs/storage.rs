@@ -1,6 +1,6 @@
 //! Layouts and storage counters of whole runs.
 
-use ackmark::results::schema::Cell;
+use ackmark::internals::results::schema::Cell;
 
 use crate::runs::Run;
 

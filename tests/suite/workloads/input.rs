@@ -5,8 +5,8 @@ use std::io::Write as _;
 use std::path::Path;
 use std::process::Command;
 
-use ackmark::config::hosts::HostFile;
-use ackmark::config::workload::{self, Workload};
+use ackmark::internals::config::hosts::HostFile;
+use ackmark::internals::config::workload::{self, Workload};
 
 fn read(text: &str) -> Result<Workload, String> {
     let text = format!("name = 't'\n{text}");

@@ -5,10 +5,10 @@ mod input;
 
 use std::path::{Path, PathBuf};
 
-use ackmark::config::workload::Workload;
-use ackmark::experiment::{self, reference};
-use ackmark::protocol::metadata::topic_config::TopicConfig;
-use ackmark::types::Compat;
+use ackmark::internals::config::keys::{self, reference};
+use ackmark::internals::config::workload::Workload;
+use ackmark::internals::protocol::metadata::topic_config::TopicConfig;
+use ackmark::internals::types::Compat;
 use expect_test::expect_file;
 
 const TABLES: [&str; 9] = [
@@ -76,7 +76,7 @@ fn bad_workloads_are_refused_in_words() {
 fn the_reference_is_made_from_the_tables() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/reference/workloads.md");
     let page = std::fs::read_to_string(&file).expect("the reference");
-    expect_file![file].assert_eq(&reference::filled(&page, &experiment::tables()));
+    expect_file![file].assert_eq(&reference::filled(&page, &keys::tables()));
 }
 
 /// Checks the schema's keys against `docs/reference/workloads.md`. A unit test of the schema checks
@@ -84,7 +84,7 @@ fn the_reference_is_made_from_the_tables() {
 #[test]
 fn every_key_is_in_the_reference() {
     let reference = std::fs::read_to_string("docs/reference/workloads.md").expect("the reference");
-    let schema = ackmark::config::workload::json_schema();
+    let schema = ackmark::internals::config::workload::json_schema();
     for table in TABLES {
         let entry = &schema["properties"][table.trim_matches(['[', ']'])];
         let keys = entry.get("items").unwrap_or(entry)["properties"].as_object().expect("its keys");

@@ -7,8 +7,8 @@ use rand_distr::{Distribution, StandardNormal};
 
 use super::block;
 use crate::analysis::compare::blocks::Blocks;
-use crate::analysis::compare::interval::{self, Estimate};
 use crate::analysis::compare::verdict::{Verdict, probability, verdict};
+use crate::analysis::statistics::bootstrap::{self, Estimate};
 
 const TRIALS: usize = 300;
 const SAMPLES: usize = 300;
@@ -45,13 +45,13 @@ fn p50(blocks: &Blocks, picks: &[usize]) -> Option<f64> {
 }
 
 fn unpaired(base: &Blocks, new: &Blocks, seed: u64) -> Estimate {
-    let figures: [interval::Figure<'_>; 2] = [&|picks| p50(base, picks), &|picks| p50(new, picks)];
-    interval::ratio((base.len(), figures[0]), (new.len(), figures[1]), seed).unwrap()
+    let figures: [bootstrap::Figure<'_>; 2] = [&|picks| p50(base, picks), &|picks| p50(new, picks)];
+    bootstrap::ratio((base.len(), figures[0]), (new.len(), figures[1]), seed).unwrap()
 }
 
 fn paired(base: &Blocks, new: &Blocks, seed: u64) -> Estimate {
-    let figures: [interval::Figure<'_>; 2] = [&|picks| p50(base, picks), &|picks| p50(new, picks)];
-    interval::paired_ratio(base.len(), figures[0], figures[1], seed).unwrap()
+    let figures: [bootstrap::Figure<'_>; 2] = [&|picks| p50(base, picks), &|picks| p50(new, picks)];
+    bootstrap::paired_ratio(base.len(), figures[0], figures[1], seed).unwrap()
 }
 
 fn covers(estimate: &Estimate, truth: f64) -> bool {
@@ -151,7 +151,7 @@ fn the_same_seed_draws_the_same_interval() {
 fn too_few_blocks_give_no_interval() {
     let mut random = ChaCha8Rng::seed_from_u64(1);
     let one = side(&[0.0], &mut random);
-    let figure: interval::Figure<'_> = &|picks| p50(&one, picks);
-    assert_eq!(interval::single(1, figure, 1), None);
-    assert_eq!(interval::ratio((1, figure), (1, figure), 1), None);
+    let figure: bootstrap::Figure<'_> = &|picks| p50(&one, picks);
+    assert_eq!(bootstrap::single(1, figure, 1), None);
+    assert_eq!(bootstrap::ratio((1, figure), (1, figure), 1), None);
 }

@@ -9,8 +9,8 @@ mod twins;
 mod upgrade;
 
 use crate::analysis::compare::blocks::{Block, Counts};
-use crate::analysis::compare::interval::Estimate;
 use crate::analysis::compare::verdict::{Correction, Verdict, verdict};
+use crate::analysis::statistics::bootstrap::Estimate;
 
 /// Builds a block from individual values.
 fn block(values: &[u64]) -> Block {

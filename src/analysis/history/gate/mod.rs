@@ -9,11 +9,11 @@ use serde::Serialize;
 use crate::analysis::compare::blocks::Endpoint;
 use crate::analysis::compare::comparable::Kind;
 use crate::analysis::compare::gate::{Decision, Judged, Limits};
-use crate::analysis::compare::interval::Estimate;
 use crate::analysis::compare::row::Metric;
 use crate::analysis::compare::steal::Rise;
 use crate::analysis::compare::upgrade::Excuse;
 use crate::analysis::compare::{adapted, method, outages};
+use crate::analysis::statistics::bootstrap::Estimate;
 use crate::runtime::measure::histogram::Percentile;
 
 use super::baseline::{Rules, Sample, WINDOW};

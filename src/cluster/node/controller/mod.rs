@@ -50,7 +50,6 @@ use self::shell::Shell;
 use super::data_directory::{self, DataDirectoryError, Owner};
 use super::{announce, logging};
 use crate::config::node::ControllerConfig;
-pub use crate::deprecated::{Workbench, WorkbenchError};
 use crate::kafka::types::Offset;
 use crate::runtime::measure::exporter;
 
@@ -108,20 +107,6 @@ pub fn run(config: ControllerConfig, stops_with_input: bool) -> Result<(), Contr
         }
         serve(config, on_listening, stop).await
     })
-}
-
-/// Returns the quorum's state as the controller at `address` sees it. `timeout` applies to each
-/// network operation separately.
-///
-/// # Errors
-/// The address is unreachable, or is not a controller of this cluster and release.
-#[deprecated(note = "use `client::blocking::Client::quorum`")]
-pub fn describe_quorum(
-    address: SocketAddr,
-    cluster_id: &str,
-    timeout: Duration,
-) -> io::Result<QuorumView> {
-    raft::view_of(address, cluster_id, timeout)
 }
 
 fn on_event_loop(

@@ -91,9 +91,6 @@ pub struct Slice {
     pub batches: Vec<Bytes>,
 }
 
-#[doc(hidden)]
-pub use self::Extent as Place;
-
 /// The byte range and checksum of a slice (one partition's batches) in its WAL object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Extent {

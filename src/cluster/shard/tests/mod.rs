@@ -308,6 +308,10 @@ impl ShardEnv for Given {
     fn events(&mut self) -> &mut () {
         &mut self.events
     }
+
+    fn log(&mut self, _line: std::fmt::Arguments<'_>) {}
+
+    fn on_protocol_error(&mut self, _what: std::fmt::Arguments<'_>) {}
 }
 
 /// A broker that leads partitions 0 to `partitions` of one topic, which broker 2 follows.

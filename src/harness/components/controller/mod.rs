@@ -29,8 +29,7 @@ use crate::load::client::workbench::{Workbench, WorkbenchError};
 
 use self::parts::{Loopback, SyncedFile, cold_read, median_ratio, timed};
 
-pub use render::render;
-pub(crate) use render::render_with_ranges;
+pub(crate) use render::render;
 
 /// The highest acceptable AlterPartition latency with one voter, as a multiple of the time for one
 /// write, one sync and one loopback round trip.
@@ -176,11 +175,7 @@ impl BenchController {
 ///
 /// # Errors
 /// [`BenchControllerError`].
-pub fn run(executable: &Path, directory: &Path, rounds: usize) -> Result<BenchController> {
-    run_with_ranges(executable, directory, rounds).map(|(found, _)| found)
-}
-
-pub(crate) fn run_with_ranges(
+pub(crate) fn run(
     executable: &Path,
     directory: &Path,
     rounds: usize,

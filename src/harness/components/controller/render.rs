@@ -11,11 +11,7 @@ const METHOD: &str = "Controllers are child processes on one disk and these CPUs
 
 /// Formats the measurements and the method as text. The last line is `controller: PASS` or
 /// `controller: SHORT (...)`.
-pub fn render(bench: &BenchController) -> String {
-    render_with_ranges(bench, &Ranges::default())
-}
-
-pub(crate) fn render_with_ranges(bench: &BenchController, ranges: &Ranges) -> String {
+pub(crate) fn render(bench: &BenchController, ranges: &Ranges) -> String {
     let shortfalls = bench.shortfalls();
     let verdict = match shortfalls.is_empty() {
         true => "controller: PASS".to_owned(),

@@ -1,5 +1,9 @@
 use super::parts::median_ratio;
-use super::{BenchController, render};
+use super::{BenchController, Ranges};
+
+fn render(bench: &BenchController) -> String {
+    super::render(bench, &Ranges::default())
+}
 
 fn good() -> BenchController {
     BenchController {

@@ -30,8 +30,7 @@ use crate::harness::machine::{
 };
 use crate::kafka::types::{CommitRoute, DurabilityMode, EngineKind, Preparation};
 
-pub use render::render;
-pub(crate) use render::render_with_ranges;
+pub(crate) use render::render;
 pub use writer::WriterError;
 
 /// The lowest acceptable ratio to fio's IOPS.
@@ -141,11 +140,7 @@ pub enum BenchFloorError {
 /// `pairs` rounds takes about twenty seconds in total.
 ///
 /// All files are in one folder below `directory`, which is removed afterwards, even after an error.
-pub fn run(directory: &Path, pairs: usize) -> Result<BenchFloor, BenchFloorError> {
-    run_with_ranges(directory, pairs).map(|(found, _)| found)
-}
-
-pub(crate) fn run_with_ranges(
+pub(crate) fn run(
     directory: &Path,
     pairs: usize,
 ) -> Result<(BenchFloor, Vec<Ranges>), BenchFloorError> {

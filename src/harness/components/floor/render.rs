@@ -5,11 +5,7 @@ use crate::analysis::report::document::{self, Block, Table, UNLIMITED};
 
 /// Formats the table of results and the method as text. The last line is `floor: PASS` or `floor:
 /// SHORT (...)`.
-pub fn render(bench: &BenchFloor) -> String {
-    render_with_ranges(bench, &[])
-}
-
-pub(crate) fn render_with_ranges(bench: &BenchFloor, ranges: &[Ranges]) -> String {
+pub(crate) fn render(bench: &BenchFloor, ranges: &[Ranges]) -> String {
     let mut table = Table::new(&["mode", "length", "route"])
         .numbers(&["uring IOPS", "p50", "p99"])
         .numbers(&["fio IOPS", "p50", "p99", "IOPS x fio", "p99 x fio"])

@@ -1,5 +1,9 @@
 use super::*;
 
+fn render(bench: &BenchFloor) -> String {
+    super::render(bench, &[])
+}
+
 fn side(iops: f64, p99_ns: u64) -> Side {
     Side { iops, p50_ns: 100_000, p99_ns: Some(p99_ns) }
 }

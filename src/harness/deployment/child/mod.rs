@@ -29,8 +29,6 @@ use self::words::StderrTail;
 
 pub use self::ports::free_addresses;
 pub(crate) use self::ports::{release_port, reserve_addresses};
-#[doc(hidden)]
-pub use self::{START_TIMEOUT as START_PATIENCE, STOP_TIMEOUT as STOP_PATIENCE};
 
 /// How long a node may take to start listening. It allows for a broker that has to recover a long
 /// log.

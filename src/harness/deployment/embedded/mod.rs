@@ -11,9 +11,10 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use crate::config::ConfigError;
+use crate::config::keys::defaults;
 use crate::config::node::ControllerConfig;
 use crate::config::workload::Site;
-use crate::config::{ConfigError, defaults};
 use crate::harness::faults::loop_disk::{self, LoopDisk, LoopDiskError};
 use crate::harness::faults::relay::{End, Relay};
 use crate::harness::machine::ProcessUse;

@@ -175,9 +175,6 @@ pub(crate) fn flushes_needed(workload: &Workload, cell: &Cell, counts: &Counts) 
     counts.batches_acknowledged.div_ceil(in_flight.max(1) as u64)
 }
 
-#[doc(hidden)]
-pub use self::CellObservations as Surroundings;
-
 /// The observations of one repeat that come from outside the load generator.
 pub struct CellObservations {
     /// The resource use of each process.

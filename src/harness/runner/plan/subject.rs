@@ -126,9 +126,6 @@ pub enum UnfitError {
     },
 }
 
-#[doc(hidden)]
-pub use self::LaunchOptions as Premises;
-
 impl LaunchOptions {
     /// Checks that `workload` can run in the data directory, before anything is started.
     ///

@@ -9,7 +9,6 @@
 //! sessions").
 
 mod cache;
-mod deprecated;
 mod handler;
 mod session;
 mod stream;
@@ -21,12 +20,6 @@ pub use handler::{FetchSessionHandler, SessionRequest};
 pub use session::{FetchSession, PartitionRead, PartitionResult, ReadOutcome};
 pub(crate) use stream::{FetchStream, Update};
 
-#[doc(hidden)]
-pub use self::{
-    FetchKind as Claim, FetchSession as Reading, FetchSessionCache as Cache,
-    FetchSessionHandler as Asking, LogOffsets as Marks, PartitionRead as Question,
-    PartitionResult as Told, ReadOutcome as Found, SessionRequest as Ask,
-};
 use crate::kafka::types::Offset;
 
 /// The session id of a fetch without a session.

@@ -13,6 +13,12 @@ fn marks(high_watermark: i64) -> LogOffsets {
     LogOffsets { high_watermark: Offset(high_watermark), log_start_offset: Offset::ZERO }
 }
 
+fn response(session: &mut Session) -> Vec<PartitionResult<&'static str>> {
+    let mut response = Vec::new();
+    session.take_response(|result| response.push(result));
+    response
+}
+
 fn at(seconds: u64) -> MonotonicTime {
     MonotonicTime::ZERO.plus(Duration::from_secs(seconds))
 }
@@ -116,8 +122,8 @@ fn only_new_or_completed_partitions_are_read() {
         assert!(start_reads(&mut session, 20).is_empty(), "all reads are pending");
         session.complete_read(id(0), 10, marks(4), ReadOutcome::News("records"));
         assert!(session.has_results());
-        assert_eq!(session.answer(), [told(0, 4, Some("records"))]);
-        assert!(!session.has_results() && session.answer().is_empty(), "sent once");
+        assert_eq!(response(&mut session), [told(0, 4, Some("records"))]);
+        assert!(!session.has_results() && response(&mut session).is_empty(), "sent once");
         // After a response with records, a consumer's partition is read again at once. A follower's
         // is read only once a request lists it again.
         assert_eq!(start_reads(&mut session, 20), again);
@@ -144,7 +150,7 @@ fn partitions_with_records_move_to_the_back() {
     session.complete_read(id(0), 0, marks(4), ReadOutcome::News("records"));
     session.complete_read(id(2), 2, marks(0), ReadOutcome::Nothing);
     session.complete_read(id(1), 1, marks(0), ReadOutcome::Nothing);
-    session.answer();
+    response(&mut session);
     let order: Vec<i32> =
         start_reads(&mut session, 10).into_iter().map(|(index, ..)| index).collect();
     assert_eq!(order, [2, 1, 0]);
@@ -159,11 +165,11 @@ fn changed_offsets_are_sent_once() {
     session.update_offsets(id(1), 1, marks(5));
     session.update_offsets(id(1), 7, marks(6));
     assert!(!session.has_results());
-    assert_eq!(session.answer(), [told(1, 5, None)]);
-    assert!(session.answer().is_empty());
+    assert_eq!(response(&mut session), [told(1, 5, None)]);
+    assert!(response(&mut session).is_empty());
     session.update_offsets(id(1), 1, marks(7));
     session.update_offsets(id(1), 1, marks(5));
-    assert!(session.answer().is_empty(), "where the follower knows them to be");
+    assert!(response(&mut session).is_empty(), "where the follower knows them to be");
     assert!(start_reads(&mut session, 10).is_empty(), "the reads are still pending");
 }
 
@@ -174,7 +180,7 @@ fn errors_are_always_sent_and_offsets_resent_after_them() {
     for first in [0, 1] {
         assert_eq!(start_reads(&mut session, first), [(0, 'a', true, None)]);
         session.complete_read(id(0), first, marks(-1), ReadOutcome::Failed("error"));
-        assert_eq!(session.answer(), [told(0, -1, Some("error"))]);
+        assert_eq!(response(&mut session), [told(0, -1, Some("error"))]);
     }
     // A partition with an error leaves a follower's session. The follower lists it again if this
     // broker is still its leader.

@@ -8,8 +8,6 @@ use std::time::Duration;
 
 use crossbeam::channel::{Receiver, Sender, unbounded};
 
-#[doc(hidden)]
-pub use super::member::Membership as Place;
 pub use super::member::{Membership, Standing};
 pub use super::member_loop::Order;
 use super::member_loop::{MemberLoop, Notes};

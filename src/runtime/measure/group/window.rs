@@ -55,9 +55,6 @@ pub struct PartitionPause {
     pub unowned_ns: u64,
 }
 
-#[doc(hidden)]
-pub use self::PartitionPause as Felt;
-
 impl Window {
     /// The pauses of the partition that `reading` describes.
     pub fn felt(&self, reading: &Reading) -> PartitionPause {

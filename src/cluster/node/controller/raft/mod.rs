@@ -18,6 +18,7 @@ mod snapshot;
 mod store;
 mod timers;
 mod versions;
+#[cfg(test)]
 mod view_of;
 mod vote;
 mod voter;
@@ -31,6 +32,7 @@ pub use self::quorum::{QuorumView, VoterView};
 pub(super) use self::snapshot::load_snapshot;
 pub use self::snapshot::seed_snapshot;
 pub(super) use self::versions::check_versions;
+#[cfg(test)]
 pub(super) use self::view_of::view_of;
 pub(super) use self::voter::{Applied, Voter};
 

@@ -37,9 +37,6 @@ pub struct GroupTimeouts {
     pub rebalance_timeout: Duration,
 }
 
-#[doc(hidden)]
-pub use self::GroupTimeouts as Patience;
-
 /// A ConsumerGroupHeartbeat request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Heartbeat {
@@ -64,9 +61,6 @@ pub struct HeartbeatResult {
     /// The complete assignment, sorted; `None` if unchanged.
     pub assignment: Option<Vec<GroupPartition>>,
 }
-
-#[doc(hidden)]
-pub use self::HeartbeatResult as Told;
 
 /// A member's reconciliation state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,0 +1,130 @@
+//! Lists the settings and the values of a long outage by name, for `compare`, `trend` and `gate`.
+
+use std::collections::BTreeMap;
+
+use super::plan::{Gate, SHORT_ONLY_KEYS};
+use super::stored::{LongClient, LongOutage};
+use super::summary::{megabytes_per_s, seconds};
+use crate::analysis::report::document::Table;
+use crate::analysis::results::single_values::{SingleValue, SingleValues, Unit};
+use crate::studies::isr_cost::headline::span;
+use crate::studies::isr_cost::plan::Plan;
+use crate::studies::shared::system::System;
+
+impl LongOutage {
+    /// Returns the flags that shaped this outage, by name.
+    pub(in crate::studies::isr_cost) fn settings(&self) -> BTreeMap<String, String> {
+        let system = if self.system == System::Kafka { "kafka" } else { "ackmark" };
+        let settings = [
+            ("long_outage", format!("{}ms", self.outage_ms)),
+            ("rate_bytes_per_s", self.rate_bytes_per_s.to_string()),
+            ("partitions", self.partitions.to_string()),
+            ("record_bytes", self.record_bytes.to_string()),
+            ("durability", self.durability.clone()),
+            ("system", system.to_owned()),
+        ];
+        settings.into_iter().map(|(key, value)| (key.to_owned(), value)).collect()
+    }
+
+    /// Returns the name and the milliseconds of each time that mostly follows from the outage's
+    /// length and the timeouts. Histories store the names.
+    fn times_ms(&self) -> Vec<(String, f64)> {
+        let mut times = vec![("detection".to_owned(), self.detection_ms)];
+        times.extend(self.catch_up_ms.map(|ms| ("catching up".to_owned(), ms)));
+        for cost in &self.gate_costs {
+            let client = cost.client.label();
+            times.push((format!("added worst latency of {client}"), cost.added_ms));
+            for (measure, values) in [
+                ("worst latency", [cost.with_ms, cost.without_ms]),
+                ("time late", [cost.late_with_ms, cost.late_without_ms]),
+            ] {
+                let name = |gate: Gate| format!("{measure} of {client} {}", gate.label());
+                times.extend(Gate::BOTH.map(name).into_iter().zip(values));
+            }
+        }
+        times
+    }
+
+    /// Returns all values, of which only the two that depend on the machine are judged. `plan` has
+    /// the flags that both measurements share.
+    pub(in crate::studies::isr_cost) fn single_values(&self, plan: &Plan) -> SingleValues {
+        let mut settings = self.settings();
+        settings.extend(plan.settings.clone());
+        settings.retain(|key, _| !SHORT_ONLY_KEYS.contains(&key.as_str()));
+        settings.insert("replication_factor".to_owned(), plan.replication_factor.to_string());
+        settings.insert("min_isr".to_owned(), plan.min_isr.to_string());
+
+        let time = |name: String, ms: f64, is_judged: bool| SingleValue {
+            name,
+            unit: Unit::Nanoseconds,
+            value: (ms * 1e6).round(),
+            is_judged,
+        };
+        let mut values = vec![SingleValue {
+            name: COPYING_RATE.to_owned(),
+            unit: Unit::RecordsPerSecond,
+            value: (self.copy_bytes_per_s / f64::from(self.record_bytes)).round().max(1.0),
+            is_judged: true,
+        }];
+        let wait = self.controller_wait_ms;
+        values.extend(wait.map(|wait| time(CONTROLLER_WAIT.to_owned(), wait.shortest, true)));
+        values.extend(
+            wait.map(|wait| time(format!("longest {CONTROLLER_WAIT}"), wait.longest, false)),
+        );
+        values.extend(self.times_ms().into_iter().map(|(name, ms)| time(name, ms, false)));
+        // A history compares ratios, so it can hold only positive values.
+        values.retain(|value| value.value > 0.0);
+        SingleValues { name: "long outage".to_owned(), settings, values }
+    }
+
+    /// Returns each value's name and text.
+    fn texts(&self) -> Vec<(String, String)> {
+        let mut texts = vec![(COPYING_RATE.to_owned(), megabytes_per_s(self.copy_bytes_per_s))];
+        texts.extend(self.controller_wait_ms.map(|wait| {
+            let ms = span([wait.shortest, wait.longest].into_iter());
+            (CONTROLLER_WAIT.to_owned(), format!("{ms} ms"))
+        }));
+        texts.extend(self.times_ms().into_iter().map(|(name, ms)| (name, seconds(ms))));
+        texts
+    }
+}
+
+const COPYING_RATE: &str = "copying rate";
+/// Histories hold the shortest wait, which is one commit. The longest is one commit or two by chance.
+const CONTROLLER_WAIT: &str = "controller wait when followers rejoin";
+
+/// Gives the readers' wait and the copying rate of both runs, if both had a long outage.
+pub(in crate::studies::isr_cost) fn headline(
+    [base, new]: [Option<&LongOutage>; 2],
+) -> Option<String> {
+    let sides = [base?, new?];
+    let [base_added, new_added] =
+        sides.map(|side| Some(seconds(side.cost(LongClient::Acks1Reads)?.added_ms)));
+    let [base_rate, new_rate] = sides.map(|side| megabytes_per_s(side.copy_bytes_per_s));
+    Some(format!(
+        "In the long outage, the min-ISR gate adds {} to acks=1 reads in BASE and {} in NEW. The \
+         followers copy {base_rate} in BASE and {new_rate} in NEW.",
+        base_added?, new_added?
+    ))
+}
+
+/// Returns the values of two long outages side by side. The table is empty if neither run had one.
+pub(in crate::studies::isr_cost) fn table(sides: [Option<&LongOutage>; 2]) -> Table {
+    let sides = sides.map(|side| side.map(LongOutage::texts).unwrap_or_default());
+    let mut table = Table::new(&["long outage"]).numbers(&["BASE", "NEW"]).with_note(
+        "Each value is from one outage, and has no interval. The detection varies by about 2 s.",
+    );
+    let mut names: Vec<&String> = Vec::new();
+    for (name, _) in sides.iter().flatten() {
+        if !names.contains(&name) {
+            names.push(name);
+        }
+    }
+    for name in names {
+        let texts = sides
+            .iter()
+            .map(|side| side.iter().find(|(own, _)| own == name).map(|(_, text)| text.clone()));
+        table.push([Some(name.clone())].into_iter().chain(texts));
+    }
+    table
+}

@@ -1,0 +1,222 @@
+//! Computes the findings of the long outage from the results of its two runs.
+
+use std::time::Duration;
+
+use super::plan::LongPlan;
+use super::stored::{Extremes, GateCost, LongClient, LongOutage};
+use crate::analysis::results::outages::long::LongOutageDetails;
+use crate::analysis::results::outages::{HoldUp, Outage};
+use crate::analysis::results::schema::{Repeat, RunResult};
+use crate::analysis::statistics::median::lower_median;
+use crate::config::workload::Workload;
+use crate::harness::machine::warm_memory;
+use crate::harness::runner::session::WRITE_CAP_REACHED;
+use crate::runtime::measure::storage_facts::free_page_reporting;
+use crate::runtime::measure::warning::{Severity, Warning};
+use crate::studies::shared::need::RECORDS_PER_S_MIN;
+use crate::studies::shared::plan::two_digits;
+use crate::studies::shared::system::System;
+
+/// The seconds at the start of the load that do not count towards its healthy latency, because the
+/// first appends create the logs.
+const STARTING_S: u64 = 2;
+
+/// Why a run of the long outage gave no values.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Unusable {
+    /// The machine paused for a time that is long compared with the cost. Another run may succeed.
+    MachinePaused,
+    Other(String),
+}
+
+impl Unusable {
+    pub(crate) fn reason(&self) -> &str {
+        match self {
+            Unusable::MachinePaused => {
+                "the machine paused for over a tenth of the time below min ISR"
+            }
+            Unusable::Other(reason) => reason,
+        }
+    }
+}
+
+/// The outage of one run.
+#[derive(Clone, Copy)]
+pub(crate) struct Event<'a> {
+    pub(super) outage: &'a Outage,
+    pub(super) details: &'a LongOutageDetails,
+    repeat: &'a Repeat,
+}
+
+impl<'a> Event<'a> {
+    /// Returns the outage in `result`, if its load lasted until the followers had returned.
+    pub(super) fn find(result: &'a RunResult) -> Option<Event<'a>> {
+        let cell = result.cells.first()?;
+        let outage = cell.steady_state.as_ref()?.windows.first()?.outages.first()?;
+        Some(Event { outage, details: outage.long.as_deref()?, repeat: cell.repeats.first()? })
+    }
+
+    /// Returns the outage in `result`, or says why it cannot be used.
+    pub(crate) fn usable(plan: &LongPlan, result: &'a RunResult) -> Result<Event<'a>, Unusable> {
+        let other = |reason: &str| Unusable::Other(reason.to_owned());
+        let repeat = result.cells.first().and_then(|cell| cell.repeats.first());
+        let repeat = repeat.ok_or_else(|| other("the load did not start"))?;
+        match repeat.status_reason.as_deref() {
+            Some(WRITE_CAP_REACHED) => {
+                return Err(other("the disks had written all of --max-write"));
+            }
+            Some(reason) => return Err(other(reason)),
+            None => {}
+        }
+        let event = Event::find(result).ok_or_else(|| other(&not_sustained(plan, repeat)))?;
+        if event.outage.machine_paused {
+            return Err(Unusable::MachinePaused);
+        }
+        match event.details.detection_ns {
+            Some(_) => Ok(event),
+            None => Err(other("the stopped followers never left the ISR, so the gate did not act")),
+        }
+    }
+
+    pub(crate) fn has_recovered(self) -> bool {
+        self.outage.recovered
+    }
+
+    pub(super) fn hold_up(self, client: LongClient) -> Option<&'a HoldUp> {
+        match client {
+            LongClient::Acks1Writes => self.outage.writes.as_ref(),
+            LongClient::Acks1Reads => self.outage.reads.as_ref(),
+            LongClient::AcksAllWrites => self.details.writes.as_ref(),
+            LongClient::AcksAllReads => self.details.reads.as_ref(),
+            LongClient::OtherPartitions => self.details.other_writes.as_ref(),
+        }
+    }
+
+    /// Returns the rate at which records reached the readers after the followers' return, as a
+    /// multiple of the load. Under the min-ISR gate, a record is read once a follower has copied it.
+    fn copy_speed(self, records_per_s: f64) -> f64 {
+        let seconds = |ns: u64| ns as f64 / 1e9;
+        let (start_s, fault_s) = (self.outage.at_us as f64 / 1e6, seconds(self.outage.fault_ns));
+        // Each pair is the seconds of load that were read, and the seconds that this took.
+        let (read_s, took_s) = match &self.outage.reads {
+            Some(reads) if self.outage.recovered => {
+                let took_s = seconds(self.details.late_after_return_ns);
+                (fault_s + took_s - seconds(reads.threshold_ns), took_s)
+            }
+            _ => (
+                self.repeat.counts.consumed_records as f64 / records_per_s - start_s,
+                self.repeat.measured_s - start_s - fault_s,
+            ),
+        };
+        read_s.max(0.0) / took_s.max(1e-3)
+    }
+
+    /// Returns the median over the seconds before the outage of the load's p50.
+    fn healthy_acks_1_ms(self) -> Option<f64> {
+        let seconds = STARTING_S..self.outage.at_us / 1_000_000;
+        let before = self.repeat.intervals.iter().filter(|one| seconds.contains(&one.second));
+        lower_median(before.filter_map(|one| Some(ms(one.p50_ns?))))
+    }
+}
+
+fn ms(ns: u64) -> f64 {
+    (ns / 1_000) as f64 / 1e3
+}
+
+/// Warns if `result` has a long outage whose page cache outgrew the memory that was kept from the
+/// hypervisor. Faulting that memory in can halve the copying rate, and how much of it a run gets is
+/// a matter of chance.
+pub(in crate::studies::isr_cost) fn copying_doubt(result: &RunResult) -> Option<Warning> {
+    let Event { outage, details, .. } = Event::find(result)?;
+    let factors = &result.cells.first()?.factors;
+    let replicas = result.workload.cluster.get("replication_factor")?.as_f64()?;
+    let bytes_per_s = replicas * factors.rate_per_s? as f64 * factors.record_bytes as f64;
+    let caught_up_ns = 1_000 * outage.at_us + outage.fault_ns + details.late_after_return_ns;
+    let cached_bytes = bytes_per_s * caught_up_ns as f64 / 1e9;
+    let is_warm = result.environment[warm_memory::KEY].as_f64() >= Some(cached_bytes);
+    let is_buffered = !factors.durability.starts_with("direct");
+    let cause = free_page_reporting(&result.environment).filter(|_| is_buffered && !is_warm)?;
+    Some(Warning::new(Severity::Distortion, format!("{cause}, so the copying rate varies")))
+}
+
+/// Says that the load was not sustained before the pause, and names a rate that leaves the
+/// followers as much again for catching up.
+fn not_sustained(plan: &LongPlan, repeat: &Repeat) -> String {
+    let wanted = plan.load.bytes_per_s;
+    let read_bytes = repeat.counts.consumed_records as f64 * f64::from(plan.load.record_bytes);
+    let sustained = (read_bytes / repeat.measured_s.max(1e-3)).min(wanted);
+    let advised = if sustained > 0.0 { sustained / 2.0 } else { wanted / 10.0 };
+    let cold_start = match plan.load.system {
+        System::Kafka => ", while Kafka's JVMs had only just started",
+        _ => "",
+    };
+    format!(
+        "only {} MB/s of {} MB/s reached the readers before any follower stopped{cold_start}{}",
+        megabytes(sustained),
+        wanted / 1e6,
+        rate_advice(plan, advised)
+    )
+}
+
+/// Advises a rate of about `bytes_per_s`, in a clause that follows a reason. The text is empty if
+/// `--rate` would refuse so low a rate.
+pub(crate) fn rate_advice(plan: &LongPlan, bytes_per_s: f64) -> String {
+    let rate = megabytes(bytes_per_s);
+    match 1e6 * rate >= RECORDS_PER_S_MIN * f64::from(plan.load.record_bytes) && bytes_per_s >= 1e3
+    {
+        true => format!("; try --rate {rate}MB/s"),
+        false => String::new(),
+    }
+}
+
+/// Returns `bytes` in MB, rounded down to two significant digits.
+fn megabytes(bytes: f64) -> f64 {
+    f64::from(two_digits(bytes / 1e3)) / 1e3
+}
+
+/// Returns the findings from the outages `with` and `without` the min-ISR gate. `workload` is that
+/// of either run.
+pub(crate) fn of(
+    plan: &LongPlan,
+    workload: &Workload,
+    [with, without]: [Event<'_>; 2],
+) -> LongOutage {
+    let load = plan.load;
+    let cost = |client: LongClient| {
+        let (with, without) = (with.hold_up(client)?, without.hold_up(client)?);
+        Some(GateCost {
+            client,
+            with_ms: ms(with.worst_ns),
+            without_ms: ms(without.worst_ns),
+            added_ms: ((ms(with.worst_ns) - ms(without.worst_ns)) * 1e3).round() / 1e3,
+            late_with_ms: ms(with.late_ns()),
+            late_without_ms: ms(without.late_ns()),
+        })
+    };
+    let is_measured =
+        |client: &LongClient| load.system != System::Kafka || client.accepts_stand_in();
+    let extremes = |(shortest, longest)| Extremes { shortest: ms(shortest), longest: ms(longest) };
+    let whole_ms = |time: Duration| time.as_millis() as u64;
+    let copy_speed = with.copy_speed(load.bytes_per_s / f64::from(load.record_bytes));
+    LongOutage {
+        outage_ms: whole_ms(load.outage),
+        followers: plan.paused_followers(),
+        rate_bytes_per_s: load.bytes_per_s,
+        partitions: load.partitions,
+        record_bytes: load.record_bytes,
+        durability: plan.mode.name().to_owned(),
+        system: load.system,
+        session_timeout_ms: whole_ms(workload.cluster.session_timeout),
+        lag_limit_ms: whole_ms(workload.cluster.replica_lag_time_max),
+        request_timeout_ms: whole_ms(workload.load.request_timeout),
+        detection_ms: ms(without.details.detection_ns.unwrap_or(0)),
+        catch_up_ms: with.has_recovered().then(|| ms(with.details.late_after_return_ns)),
+        copy_bytes_per_s: (copy_speed * load.bytes_per_s).round(),
+        controller_wait_ms: with.details.rejoin_waits_ns.map(extremes),
+        gate_costs: LongClient::ALL.into_iter().filter(is_measured).filter_map(cost).collect(),
+        recovered_without: without.has_recovered(),
+        separate_producer_ms: with.details.separate_writes.as_ref().map(|held| ms(held.worst_ns)),
+        healthy_acks_1_ms: with.healthy_acks_1_ms(),
+        healthy_acks_all_ms: with.details.healthy_writes_ns.map(ms),
+    }
+}

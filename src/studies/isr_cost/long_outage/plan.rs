@@ -1,0 +1,250 @@
+//! Plans the cluster, the load and the pause of the long outage.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::time::Duration;
+
+use toml::{Table, Value};
+
+use crate::config::ConfigError;
+use crate::config::setup::producers::JAVA_LINGER;
+use crate::config::units::{show_duration, show_size};
+use crate::config::workload::{Cluster, Workload};
+use crate::harness::runner::session::Method;
+use crate::kafka::types::DurabilityMode;
+use crate::studies::isr_cost::plan::{
+    Choices, IN_FLIGHT, KAFKA_CONTROLLER, LAG_LIMIT_KEY, LINGER_KEY, workload_tables,
+};
+use crate::studies::shared::plan::REPLICAS;
+use crate::studies::shared::segments::{MIB, rounded_down};
+use crate::studies::shared::settings;
+use crate::studies::shared::system::System;
+use crate::studies::shared::workloads::BATCH_BYTES;
+
+/// The allowed lengths of the outage. The shortest outlasts Kafka's session timeout by
+/// [`BELOW_MIN_ISR_MIN`].
+pub(crate) const LENGTHS: RangeInclusive<Duration> =
+    Duration::from_secs(12)..=Duration::from_secs(300);
+/// The time by which the outage must outlast its detection for the min-ISR gate to act.
+const BELOW_MIN_ISR_MIN: Duration = Duration::from_secs(3);
+/// The load before the pause, which shows whether the rate is sustained. Kafka gets longer, so that
+/// its JVMs have compiled the request path.
+const LEAD: Duration = Duration::from_secs(5);
+const KAFKA_LEAD: Duration = Duration::from_secs(15);
+/// The lead is one second longer for this many partitions, whose files the first appends create.
+const PARTITIONS_PER_LEAD_S: u32 = 200;
+/// The smallest segment that the plan chooses, which holds the largest batch of any record size.
+pub(crate) const SEGMENT_BYTES_MIN: u64 = 4 * MIB;
+/// The bytes that a workload allows for the framing of a batch with one record.
+const BATCH_OVERHEAD_BYTES: u64 = 128;
+/// The user's settings that apply only to the short measurement. A retention limit could delete the
+/// backlog before the followers have copied it.
+pub(super) const SHORT_ONLY_KEYS: [&str; 2] = [LAG_LIMIT_KEY, "retention_bytes"];
+
+/// The flags that describe the long outage.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LongChoices {
+    pub(crate) outage: Duration,
+    /// The `acks=1` load, counting each record's value once.
+    pub(crate) bytes_per_s: f64,
+    pub(crate) partitions: u32,
+    pub(crate) record_bytes: u32,
+    pub(crate) system: System,
+}
+
+/// Whether a run of the long outage has the min-ISR gate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Gate {
+    With,
+    Without,
+}
+
+impl Gate {
+    pub(crate) const BOTH: [Gate; 2] = [Gate::With, Gate::Without];
+
+    pub(crate) fn workload_name(self) -> &'static str {
+        match self {
+            Gate::With => "isr-cost-long-outage",
+            Gate::Without => "isr-cost-long-outage-no-gate",
+        }
+    }
+
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Gate::With => "with the gate",
+            Gate::Without => "without the gate",
+        }
+    }
+}
+
+/// The threads that the survey's plan gives this machine.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Threads {
+    pub(crate) shards: u8,
+    pub(crate) producers: u8,
+    pub(crate) are_pinned: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct LongPlan {
+    pub(crate) load: LongChoices,
+    pub(crate) mode: DurabilityMode,
+    pub(crate) replication_factor: u32,
+    min_isr: u32,
+    is_null_test: bool,
+    threads: Threads,
+    /// The keys of `[cluster]` and `[load]` that the flags set.
+    settings: BTreeMap<String, String>,
+}
+
+impl LongPlan {
+    /// Creates the plan, or says why the min-ISR gate cannot act with these flags.
+    pub(crate) fn new(
+        choices: &Choices,
+        load: LongChoices,
+        threads: Threads,
+    ) -> Result<LongPlan, String> {
+        if choices.min_isr <= 1 {
+            return Err("the min-ISR gate cannot act with min ISR 1".to_owned());
+        }
+        let mut settings = choices.settings_with_controller();
+        settings.retain(|key, _| !SHORT_ONLY_KEYS.contains(&key.as_str()));
+        let session = settings::duration(&settings, "session_timeout");
+        let session = session.unwrap_or(Cluster::session_timeout().default);
+        // A leader removes a follower after 1.5 lag limits even if the session has not expired.
+        let detection = session.min(Cluster::replica_lag_time_max().default * 3 / 2);
+        if load.outage < detection + BELOW_MIN_ISR_MIN {
+            return Err(format!(
+                "with a session timeout of {}, the min-ISR gate needs a --long-outage of at least {}",
+                show_duration(session),
+                show_duration(detection + BELOW_MIN_ISR_MIN)
+            ));
+        }
+        Ok(LongPlan {
+            load,
+            mode: choices.modes.first().copied().unwrap_or(DurabilityMode::Fsync),
+            replication_factor: choices.replication_factor,
+            min_isr: choices.min_isr,
+            is_null_test: choices.is_null_test,
+            threads,
+            settings,
+        })
+    }
+
+    /// Returns how many followers must stop for the ISR to fall below min ISR.
+    pub(crate) fn paused_followers(&self) -> u32 {
+        self.replication_factor - self.min_isr + 1
+    }
+
+    fn records_per_s(&self) -> i64 {
+        ((self.load.bytes_per_s / f64::from(self.load.record_bytes)).round() as i64).max(1)
+    }
+
+    /// Returns the time from the start of the load until the followers return.
+    pub(crate) fn until_return(&self) -> Duration {
+        self.lead() + self.load.outage
+    }
+
+    fn lead(&self) -> Duration {
+        let lead = if self.load.system == System::Kafka { KAFKA_LEAD } else { LEAD };
+        lead + Duration::from_secs((self.load.partitions / PARTITIONS_PER_LEAD_S).into())
+    }
+
+    pub(crate) fn method(&self, write_bytes_max: f64) -> Method {
+        Method {
+            follows_long_outage: true,
+            write_bytes_max: Some(write_bytes_max),
+            ..Method::default()
+        }
+    }
+
+    /// Returns the workload of one variant, whose load lasts for at most `catch_up` after the
+    /// followers' return.
+    pub(crate) fn workload(&self, gate: Gate, catch_up: Duration) -> Result<Workload, ConfigError> {
+        let is_kafka = self.load.system == System::Kafka;
+        let has_gate = gate == Gate::With || self.is_null_test;
+        let mut keys = self.default_keys();
+        keys.extend(self.settings.iter().map(|(key, value)| (key.as_str(), value.clone())));
+        // Kafka cannot switch the gate off, but a topic with min ISR 1 never falls below it.
+        let min_isr = if is_kafka && !has_gate { 1 } else { self.min_isr };
+        keys.insert("min_isr", min_isr.to_string());
+        keys.insert("duration", format!("{}ms", (self.until_return() + catch_up).as_millis()));
+
+        let system = if is_kafka { "kafka" } else { "ackmark" };
+        let hwm_gate = if has_gate || is_kafka { "kip966" } else { "legacy" };
+        let (mode, rate) = (self.mode.name(), self.records_per_s());
+        let LongChoices { partitions, record_bytes, .. } = self.load;
+        let matrix = toml::toml! {
+            acks = ["1"]
+            durability = [mode]
+            hwm_gate = [hwm_gate]
+            partitions = [partitions]
+            rate = [rate]
+            record_bytes = [record_bytes]
+            system = [system]
+        };
+        let mut document = workload_tables(gate.workload_name(), &keys, matrix);
+        document.insert("election".to_owned(), toml::toml! { compat = "kafka-4.2" }.into());
+        let pauses = vec![self.pause(); self.paused_followers() as usize];
+        document.insert("fault".to_owned(), pauses.into());
+        Workload::from_text(Path::new("isr-cost"), &document.to_string())
+    }
+
+    /// Returns the keys of `[cluster]` and `[load]` before the user's settings. The timeouts keep
+    /// their defaults, which are Kafka's.
+    fn default_keys(&self) -> BTreeMap<&str, String> {
+        let LongChoices { partitions, record_bytes, system, .. } = self.load;
+        let is_usual = system != System::Kafka && self.replication_factor <= REPLICAS;
+        // The survey's plan divides the cores among three brokers.
+        let shards =
+            u32::from(self.threads.shards) * REPLICAS / self.replication_factor.max(REPLICAS);
+        let mut keys = BTreeMap::from([
+            ("brokers", self.replication_factor.to_string()),
+            ("replication_factor", self.replication_factor.to_string()),
+            ("shards", shards.max(1).to_string()),
+            ("pin", (self.threads.are_pinned && is_usual).to_string()),
+            ("segment_bytes", show_size(self.segment_bytes())),
+            ("threads", u32::from(self.threads.producers).min(partitions).to_string()),
+            ("repeats", "1".to_owned()),
+            ("warmup", "0s".to_owned()),
+            ("level_window", "0s".to_owned()),
+            ("batch_bytes", show_size(BATCH_BYTES)),
+            ("in_flight_max", IN_FLIGHT.to_string()),
+            ("linger", show_duration(JAVA_LINGER)),
+            ("retry", "until-acknowledged".to_owned()),
+        ]);
+        let batch_bytes = u64::from(record_bytes) + BATCH_OVERHEAD_BYTES;
+        if batch_bytes > Cluster::message_bytes_max().default as u64 {
+            keys.insert("message_bytes_max", show_size(batch_bytes));
+        }
+        if system == System::Kafka {
+            let linger = KAFKA_CONTROLLER.into_iter().filter(|(key, _)| *key == LINGER_KEY);
+            keys.extend(linger.map(|(key, value)| (key, value.to_owned())));
+        }
+        keys
+    }
+
+    /// Returns the brokers' default segment size, or less if a log of ackmark's brokers does not
+    /// fill such a segment in twice the outage. Those brokers allocate their segments in advance.
+    fn segment_bytes(&self) -> u64 {
+        let LongChoices { outage, bytes_per_s, partitions, system, .. } = self.load;
+        let (profile, seconds) = (system.profile(), 2.0 * outage.as_secs_f64());
+        let filled = rounded_down((bytes_per_s * seconds / f64::from(partitions)) as u64);
+        match profile.has_own_brokers {
+            true => filled.clamp(SEGMENT_BYTES_MIN, profile.segment_bytes),
+            false => profile.segment_bytes,
+        }
+    }
+
+    fn pause(&self) -> Value {
+        let fields = [
+            ("kind", "pause".to_owned()),
+            ("target", "follower".to_owned()),
+            ("at", format!("{}ms", self.lead().as_millis())),
+            ("for", format!("{}ms", self.load.outage.as_millis())),
+        ];
+        let fields = fields.into_iter().map(|(key, value)| (key.to_owned(), value.into()));
+        Value::Table(fields.collect::<Table>())
+    }
+}

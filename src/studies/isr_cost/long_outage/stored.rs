@@ -1,0 +1,139 @@
+//! The findings of the long outage, as `isr-cost.json` stores them.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::analysis::results::rule_costs::Client;
+use crate::studies::shared::system::System;
+
+/// What the min-ISR gate costs when followers stop for many seconds under load.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct LongOutage {
+    /// The milliseconds for which the followers were stopped.
+    pub(super) outage_ms: u64,
+    /// The number of followers that were stopped.
+    pub(super) followers: u32,
+    /// The `acks=1` load, counting each record's value once.
+    pub(super) rate_bytes_per_s: f64,
+    /// The partitions of that load, all of which one broker led.
+    pub(super) partitions: u32,
+    /// The size of a record's value.
+    pub(super) record_bytes: u32,
+    /// The brokers' durability mode.
+    pub(super) durability: String,
+    /// The brokers that were measured. On Kafka, min ISR 1 stands in for the absence of the gate.
+    pub(super) system: System,
+    /// The brokers' `broker.session.timeout.ms`.
+    pub(super) session_timeout_ms: u64,
+    /// The brokers' `replica.lag.time.max.ms`.
+    pub(super) lag_limit_ms: u64,
+    /// The producers' `request.timeout.ms`.
+    pub(super) request_timeout_ms: u64,
+    /// The milliseconds until the stopped followers had left the ISRs in the run without the gate.
+    /// Every cost counts from this change, since no wait with the gate depends on the detection.
+    pub(super) detection_ms: f64,
+    /// The milliseconds from the followers' return until the latency of `acks=1` reads was back to
+    /// normal, with the gate. Null if the load ended before that.
+    pub(super) catch_up_ms: Option<f64>,
+    /// The rate at which each follower copied during that time, as the readers saw it, in the unit
+    /// of `rate_bytes_per_s`.
+    pub(super) copy_bytes_per_s: f64,
+    /// How long the leader waited for the controller when the followers rejoined. Null on Kafka.
+    pub(super) controller_wait_ms: Option<Extremes>,
+    /// One entry for each client. On Kafka, `acks-all-writes` and `acks-all-reads` are left out,
+    /// because min ISR 1 also accepts the writes that a broker without the gate refuses.
+    pub(super) gate_costs: Vec<GateCost>,
+    /// Whether the run without the gate lasted until the cluster had recovered. If not, its values
+    /// are lower bounds. So are the values with the gate if `catch_up_ms` is null.
+    pub(super) recovered_without: bool,
+    /// The worst latency, with the gate, of an `acks=all` producer that has its own connection and
+    /// writes only to a topic with min ISR 1.
+    pub(super) separate_producer_ms: Option<f64>,
+    /// The median latency of the `acks=1` load's writes before the outage, including the linger.
+    pub(super) healthy_acks_1_ms: Option<f64>,
+    /// The median latency of the light `acks=all` producer's writes before the outage.
+    pub(super) healthy_acks_all_ms: Option<f64>,
+}
+
+/// The range of a time over the partitions, in milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(super) struct Extremes {
+    /// The shortest time of any partition.
+    pub(super) shortest: f64,
+    /// The longest time of any partition.
+    pub(super) longest: f64,
+}
+
+/// How the outage delayed one client with and without the min-ISR gate, in milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub(super) struct GateCost {
+    pub(super) client: LongClient,
+    /// The worst latency with the gate.
+    pub(super) with_ms: f64,
+    /// The worst latency without the gate.
+    pub(super) without_ms: f64,
+    /// The difference between the two worst latencies.
+    pub(super) added_ms: f64,
+    /// The total time for which the client's records were late with the gate.
+    pub(super) late_with_ms: f64,
+    /// The total time for which the client's records were late without the gate.
+    pub(super) late_without_ms: f64,
+}
+
+/// A producer, a consumer of its records, or the `acks=all` producer's writes to a second topic with
+/// min ISR 1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub(super) enum LongClient {
+    #[serde(rename = "acks-1-writes")]
+    Acks1Writes,
+    #[serde(rename = "acks-1-reads")]
+    Acks1Reads,
+    #[serde(rename = "acks-all-writes")]
+    AcksAllWrites,
+    #[serde(rename = "acks-all-reads")]
+    AcksAllReads,
+    #[serde(rename = "acks-all-writes-to-other-partitions")]
+    OtherPartitions,
+}
+
+impl LongClient {
+    pub(super) const ALL: [LongClient; 5] = [
+        LongClient::Acks1Writes,
+        LongClient::Acks1Reads,
+        LongClient::AcksAllWrites,
+        LongClient::AcksAllReads,
+        LongClient::OtherPartitions,
+    ];
+
+    pub(super) fn label(self) -> &'static str {
+        match self {
+            LongClient::Acks1Writes => Client::Acks1Writes.label(),
+            LongClient::Acks1Reads => Client::Acks1Reads.label(),
+            LongClient::AcksAllWrites => Client::AcksAllWrites.label(),
+            LongClient::AcksAllReads => Client::AcksAllReads.label(),
+            LongClient::OtherPartitions => "acks=all writes to other partitions",
+        }
+    }
+
+    /// Returns whether min ISR 1 changes nothing for this client but the gate.
+    pub(super) fn accepts_stand_in(self) -> bool {
+        !matches!(self, LongClient::AcksAllWrites | LongClient::AcksAllReads)
+    }
+}
+
+impl LongOutage {
+    pub(in crate::studies::isr_cost) fn mode(&self) -> &str {
+        &self.durability
+    }
+
+    pub(super) fn cost(&self, client: LongClient) -> Option<&GateCost> {
+        self.gate_costs.iter().find(|cost| cost.client == client)
+    }
+
+    /// Returns the seconds of catching up that each second of outage causes, or `None` if the
+    /// followers copy no faster than the load.
+    pub(super) fn catch_up_per_s(&self) -> Option<f64> {
+        let spare = self.copy_bytes_per_s - self.rate_bytes_per_s;
+        (spare > 0.0).then(|| self.rate_bytes_per_s / spare)
+    }
+}

@@ -1,0 +1,385 @@
+//! Decides whether the long outage of `isr-cost` fits the time, the free space and the write cap,
+//! and measures it with and without the min-ISR gate.
+
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use super::Job;
+use crate::analysis::results::outages::followers_stop;
+use crate::analysis::results::schema::RunResult;
+use crate::config::units::show_duration;
+use crate::config::workload::Workload;
+use crate::harness::machine::warm_memory::{self, WarmMemory};
+use crate::harness::runner::reason::with_sources;
+use crate::harness::runner::session::Repeats;
+use crate::kafka::types::DurabilityMode;
+use crate::studies::isr_cost::long_outage::findings::{self, Event, Unusable};
+use crate::studies::isr_cost::long_outage::plan::{Gate, LongPlan, SEGMENT_BYTES_MIN, Threads};
+use crate::studies::isr_cost::long_outage::stored::LongOutage;
+use crate::studies::shared::budget::Budget;
+use crate::studies::shared::budget::{DELETION_COOL_DOWN, OVERRUN_MAX};
+use crate::studies::shared::disk_probes::{Drive, Sample};
+use crate::studies::shared::machine::{Machine, Result};
+use crate::studies::shared::memory;
+use crate::studies::shared::need::RECORDS_PER_S_MIN;
+use crate::studies::shared::plan::{Host, Plan, REPLICAS, Sizes};
+use crate::studies::shared::questions::mode_label;
+use crate::studies::shared::request::{Request, SurveyError, progress};
+use crate::studies::shared::schedule::{Cost, Step};
+use crate::studies::shared::summary::number;
+use crate::studies::shared::system::System;
+use crate::studies::shared::workloads::Part;
+use crate::studies::shared::{cost, sizing};
+use crate::studies::survey::preview;
+
+/// The seconds that one run needs to start and stop its cluster, and to delete its logs.
+const OVERHEAD_S: f64 = 4.0;
+const KAFKA_OVERHEAD_S: f64 = 35.0;
+/// The seconds after the followers' return that a run needs besides the catching up itself: to see
+/// that the cluster has settled, or that the followers are too slow.
+const OBSERVING_S: f64 = 10.0;
+/// The time for catching up as a multiple of the outage: the least that a run must have room for,
+/// what the budget reserves, and the most that is awaited. Followers that copy three times as fast
+/// as the load need the least.
+const CATCH_UP_LEAST: f64 = 0.5;
+const CATCH_UP_RESERVED: f64 = 3.0;
+const CATCH_UP_MOST: f64 = 10.0;
+/// The fraction of the free space that the logs may take.
+const SPACE_FRACTION: f64 = 0.9;
+/// The segments that each log of ackmark's brokers allocates ahead of its records.
+const SEGMENTS_AHEAD: f64 = 2.0;
+
+/// The long outage, with what one run of it takes.
+pub(super) struct LongWork {
+    plan: LongPlan,
+    directories: Vec<PathBuf>,
+    /// The time and the bytes of one run up to the followers' return.
+    until_return: Cost,
+    /// The bytes that all replicas write in each second.
+    bytes_per_s: f64,
+    /// The fraction of all replicas that the fullest disk holds.
+    disk_fraction: f64,
+    /// The space that all replicas allocate ahead of their records.
+    allocated_bytes: f64,
+}
+
+/// The outcome of the long outage: its findings and results, or the reason why it has none.
+pub(super) type Measured = std::result::Result<(LongOutage, Vec<RunResult>), String>;
+
+impl LongWork {
+    /// Plans the long outage, or says why it cannot run on `machine` with these flags.
+    pub(super) fn new(
+        request: &Request,
+        job: &Job,
+        machine: &dyn Machine,
+    ) -> std::result::Result<LongWork, String> {
+        let host = host(request, machine);
+        let plan = LongPlan::new(&job.choices, job.long, threads(request, machine, &host))?;
+        let described = |error: SurveyError| with_sources(&error);
+        let devices = machine.devices().map_err(described)?.len() as u32;
+        let replicas = plan.replication_factor;
+        let disk_fraction = f64::from(replicas.div_ceil(devices.max(1))) / f64::from(replicas);
+        let directories = request.directories[1..].to_vec();
+        let work = LongWork::estimated(plan, directories, disk_fraction).map_err(described)?;
+        let workload = work.workload(Gate::With, OBSERVING_S).map_err(described)?;
+        // Only a trial write can check `O_DIRECT`, and a dry run makes none. The other checks, such
+        // as that of the locked memory for all shards, do not depend on the mode.
+        let mut buffered = workload.clone();
+        if work.plan.mode.is_direct() {
+            buffered.matrix.durabilities = vec![DurabilityMode::Fsync];
+        }
+        machine.check(&buffered).map_err(described)?;
+        let scale = f64::from(replicas) / f64::from(REPLICAS);
+        let needed_bytes = scale * memory::needed_bytes(Part::Need, 1, &workload) as f64;
+        if needed_bytes > host.memory_bytes as f64 {
+            return Err(format!(
+                "it needs {} GB of memory, but the brokers have {} GB",
+                number(needed_bytes / 1e9),
+                number(host.memory_bytes as f64 / 1e9)
+            ));
+        }
+        Ok(work)
+    }
+
+    /// Estimates the time, the writes and the space that one run of `plan` takes.
+    fn estimated(
+        plan: LongPlan,
+        directories: Vec<PathBuf>,
+        disk_fraction: f64,
+    ) -> Result<LongWork> {
+        let (replicas, partitions) = (f64::from(plan.replication_factor), plan.load.partitions);
+        let (load_s, is_kafka) =
+            (plan.until_return().as_secs_f64(), plan.load.system == System::Kafka);
+        let mut work = LongWork {
+            plan,
+            directories,
+            until_return: Cost::default(),
+            bytes_per_s: 0.0,
+            disk_fraction,
+            allocated_bytes: 0.0,
+        };
+        let workload = work.workload(Gate::With, OBSERVING_S)?;
+        let scale = replicas / f64::from(REPLICAS);
+        let load = cost::of_cell(&workload, &workload.cells()[0], f64::INFINITY);
+        work.bytes_per_s = scale * load.bytes / cost::load_s(&workload);
+        work.until_return = Cost {
+            seconds: load_s + if is_kafka { KAFKA_OVERHEAD_S } else { OVERHEAD_S },
+            bytes: load_s * work.bytes_per_s + scale * cost::fixed_bytes(&workload),
+        };
+        if !is_kafka {
+            let logs = replicas * f64::from(partitions);
+            work.allocated_bytes = logs * SEGMENTS_AHEAD * workload.cluster.segment_bytes as f64;
+        }
+        Ok(work)
+    }
+
+    /// Returns a workload with the cluster of both runs.
+    pub(super) fn example(&self) -> Option<Workload> {
+        self.workload(Gate::With, OBSERVING_S).ok()
+    }
+
+    fn workload(&self, gate: Gate, after_return_s: f64) -> Result<Workload> {
+        let mut workload = self.plan.workload(gate, Duration::from_secs_f64(after_return_s))?;
+        workload.cluster.more_data_dirs.clone_from(&self.directories);
+        Ok(workload)
+    }
+
+    /// Returns the seconds after the followers' return that allow for catching up during `outages`
+    /// times the length of the outage.
+    fn after_return_s(&self, outages: f64) -> f64 {
+        OBSERVING_S + outages * self.plan.load.outage.as_secs_f64()
+    }
+
+    /// Returns the cost of one run that allows for catching up during `outages` times the length of
+    /// the outage.
+    fn run_cost(&self, outages: f64) -> Cost {
+        let seconds = self.after_return_s(outages);
+        self.until_return.plus(Cost { seconds, bytes: seconds * self.bytes_per_s })
+    }
+
+    /// Returns the least that both runs together need.
+    pub(super) fn least(&self) -> Cost {
+        self.run_cost(CATCH_UP_LEAST).times(2.0)
+    }
+
+    /// Returns the seconds that the budget reserves for both runs, if it can.
+    pub(super) fn reserved_s(&self) -> f64 {
+        2.0 * self.run_cost(CATCH_UP_RESERVED).seconds
+    }
+
+    /// Checks that both runs fit into what is `left` once `spent` is used, and that one run fits
+    /// into `free_bytes`. Otherwise says what the user can change.
+    pub(super) fn check(
+        &self,
+        spent: Cost,
+        left: Cost,
+        free_bytes: u64,
+    ) -> std::result::Result<(), String> {
+        let (least, load) = (self.least(), self.plan.load);
+        if least.seconds > left.seconds {
+            return Err(format!(
+                "an outage of {} needs a --budget of at least {:.0}s",
+                show_duration(load.outage),
+                (spent.seconds + least.seconds).ceil()
+            ));
+        }
+        let lower_rate =
+            |fraction: f64| self.rate_advice(fraction * load.bytes_per_s, left.bytes, free_bytes);
+        if least.bytes > left.bytes {
+            return Err(format!(
+                "it needs a --max-write of about {}GB{}",
+                number(1.1 * (spent.bytes + least.bytes) / 1e9),
+                lower_rate(0.5 * left.bytes / least.bytes)
+            ));
+        }
+        let space_bytes = self.space_bytes(self.after_return_s(CATCH_UP_LEAST));
+        if space_bytes > free_bytes as f64 {
+            // Each log allocates its segments ahead, whatever the rate.
+            let least_bytes = f64::from(self.plan.replication_factor * load.partitions)
+                * SEGMENTS_AHEAD
+                * SEGMENT_BYTES_MIN as f64;
+            let advice = match 2.0 * self.disk_fraction * least_bytes > free_bytes as f64 {
+                true => "; try fewer --partitions and a lower --rate".to_owned(),
+                false => lower_rate(0.5 * free_bytes as f64 / space_bytes),
+            };
+            return Err(format!(
+                "it needs {} GB of free space, but DIR has {} GB{advice}",
+                number(space_bytes / 1e9),
+                number(free_bytes as f64 / 1e9),
+            ));
+        }
+        Ok(())
+    }
+
+    /// Advises a rate of at most `bytes_per_s` at which both runs fit into `cap_bytes` of writes and
+    /// into `free_bytes`. Padding and allocation do not shrink in proportion to the rate, so the rate
+    /// is halved until its estimate fits. The text is empty if no rate does.
+    fn rate_advice(&self, bytes_per_s: f64, cap_bytes: f64, free_bytes: u64) -> String {
+        let fits = |rate: &f64| {
+            let mut plan = self.plan.clone();
+            plan.load.bytes_per_s = *rate;
+            LongWork::estimated(plan, Vec::new(), self.disk_fraction).is_ok_and(|work| {
+                let space_bytes = work.space_bytes(work.after_return_s(CATCH_UP_LEAST));
+                work.least().bytes <= cap_bytes && space_bytes <= free_bytes as f64
+            })
+        };
+        let least = RECORDS_PER_S_MIN * f64::from(self.plan.load.record_bytes);
+        let halved = std::iter::successors(Some(bytes_per_s), |rate| Some(rate / 2.0));
+        let rate = halved.take_while(|rate| *rate >= least).find(fits);
+        rate.map(|rate| findings::rate_advice(&self.plan, rate)).unwrap_or_default()
+    }
+
+    /// Returns the free space that the fullest disk needs for a run that lasts for `after_return_s`
+    /// after the followers' return.
+    fn space_bytes(&self, after_return_s: f64) -> f64 {
+        let written = self.until_return.bytes + after_return_s * self.bytes_per_s;
+        self.disk_fraction * (written + self.allocated_bytes) / SPACE_FRACTION
+    }
+
+    /// Returns the seconds after the followers' return for which `free_bytes` suffice.
+    fn seconds_within_space(&self, free_bytes: u64) -> f64 {
+        let fixed = self.space_bytes(0.0);
+        (free_bytes as f64 - fixed) / (self.space_bytes(1.0) - fixed)
+    }
+
+    /// Returns the seconds after the followers' return for which a run may use `allowed`.
+    fn seconds_within(&self, allowed: Cost) -> f64 {
+        let left = allowed.less(self.until_return);
+        left.seconds.min(left.bytes / self.bytes_per_s).min(self.after_return_s(CATCH_UP_MOST))
+    }
+
+    /// Describes the measurement in a sentence.
+    pub(super) fn describe(&self) -> String {
+        let load = self.plan.load;
+        format!(
+            "In the long outage, {} for {} while {} partitions get {} MB/s with acks=1 and {}.",
+            followers_stop(self.plan.paused_followers() as usize),
+            show_duration(load.outage),
+            load.partitions,
+            (load.bytes_per_s / 1e3).round() / 1e3,
+            mode_label(self.plan.mode.name()),
+        )
+    }
+}
+
+/// Describes `machine` without probing its disks, on whose speed no size of the long outage depends.
+fn host(request: &Request, machine: &dyn Machine) -> Host {
+    let probes = vec![Sample { written_bytes: 0.0, bytes_per_s: preview::ASSUMED_BYTES_PER_S }];
+    let drive = Drive { probes, ..Drive::default() };
+    sizing::describe(&machine.facts(), machine.free_bytes(), &drive, &request.options)
+}
+
+/// Returns the threads that a survey of `host` would use.
+fn threads(request: &Request, machine: &dyn Machine, host: &Host) -> Threads {
+    let total = Cost { seconds: request.budget.as_secs_f64(), bytes: f64::INFINITY };
+    let plan = Plan::new(host, &Budget::new(total, &[Step::Throughput]), Sizes::default());
+    let plan = sizing::beside_driver(plan, Sizes::default(), machine);
+    Threads { shards: plan.shards, producers: plan.driver_threads, are_pinned: plan.pin }
+}
+
+/// Runs the long outage within what is left of the budget and the write cap.
+pub(super) struct LongRunner<'a> {
+    pub(super) work: &'a LongWork,
+    pub(super) machine: &'a dyn Machine,
+    pub(super) interrupt: &'a AtomicBool,
+    pub(super) say: &'a dyn Fn(&str),
+    /// The time after the start at which measuring ends, and the bytes that may still be written.
+    pub(super) allowed: Cost,
+    /// The finished runs. A deletion can stall the disk, so their logs stay until space is short.
+    pub(super) sessions: Vec<Box<dyn Repeats>>,
+}
+
+impl LongRunner<'_> {
+    pub(super) fn measure(&mut self) -> Result<Measured> {
+        let plan = &self.work.plan;
+        let warm = self.warm_memory();
+        let mut results: Vec<RunResult> = Vec::new();
+        let mut is_repeated = false;
+        while let Some(gate) = Gate::BOTH.get(results.len()).copied() {
+            let runs_left = (Gate::BOTH.len() - results.len()) as f64;
+            let mut after_return_s = self.work.seconds_within(self.left().times(1.0 / runs_left));
+            let first = results.first().and_then(|result| Event::usable(plan, result).ok());
+            if first.is_some_and(|event| !event.has_recovered()) {
+                // These followers will not rejoin without the gate either. The readers stall for
+                // them only until the lag limit has passed.
+                after_return_s = after_return_s.min(self.work.after_return_s(1.0));
+            }
+            let Some(mut result) = self.run(gate, after_return_s)? else {
+                return Ok(Err(self.why_stopped().to_owned()));
+            };
+            if let Some(warm) = &warm {
+                result.environment[warm_memory::KEY] = warm.bytes.into();
+            }
+            let least = self.work.run_cost(CATCH_UP_LEAST).times(runs_left);
+            match Event::usable(plan, &result) {
+                Ok(_) => results.push(result),
+                Err(Unusable::MachinePaused) if !is_repeated && least.fits(self.left()) => {
+                    is_repeated = true;
+                }
+                Err(unusable) => return Ok(Err(unusable.reason().to_owned())),
+            }
+        }
+        let workload = self.work.workload(Gate::With, OBSERVING_S)?;
+        let [with, without] = [0, 1].map(|index| Event::usable(plan, &results[index]));
+        let found = with.and_then(|with| Ok(findings::of(plan, &workload, [with, without?])));
+        Ok(found.map(|found| (found, results)).map_err(|unusable| unusable.reason().to_owned()))
+    }
+
+    /// Prepares the memory for one run's page cache, so that the followers copy at the same rate
+    /// however long the outage is. It takes at most half of the time that both runs can spare.
+    fn warm_memory(&self) -> Option<WarmMemory> {
+        if self.work.plan.mode.is_direct() {
+            return None;
+        }
+        let spare_s = (self.left().seconds - self.work.least().seconds).max(0.0);
+        let bytes = self.work.run_cost(CATCH_UP_LEAST).bytes as u64;
+        self.machine.warm_memory(bytes, Duration::from_secs_f64(spare_s / 2.0), self.interrupt)
+    }
+
+    /// Runs one variant. Returns `None` if it was interrupted, or had no time or space.
+    fn run(&mut self, gate: Gate, wanted_s: f64) -> Result<Option<RunResult>> {
+        let (work, machine) = (self.work, self.machine);
+        if work.seconds_within_space(machine.free_bytes()) < wanted_s {
+            machine.delete(self.sessions.iter().flat_map(|session| session.folders()).collect())?;
+            machine.cool_down(DELETION_COOL_DOWN, self.interrupt);
+        }
+        let within_space_s = work.seconds_within_space(machine.free_bytes());
+        let after_return_s = wanted_s.min(within_space_s).min(work.seconds_within(self.left()));
+        if after_return_s < OBSERVING_S || self.interrupt.load(Ordering::Relaxed) {
+            return Ok(None);
+        }
+        let left = Duration::from_secs_f64(self.left().seconds.max(0.0));
+        (self.say)(&progress(left, &format!("long outage {}", gate.label())));
+        let workload = work.workload(gate, after_return_s)?;
+        let mut session = machine.open(workload, work.plan.method(self.allowed.bytes))?;
+        let time = Duration::from_secs_f64(OVERRUN_MAX * self.allowed.seconds);
+        let mut repeat = |stop: &AtomicBool| Ok(session.repeat(stop, self.say).map(|()| true)?);
+        let ran =
+            machine.within(time.saturating_sub(machine.elapsed()), self.interrupt, &mut repeat);
+        if let Some(how) = session.death() {
+            return Err(SurveyError::Node(how.to_owned()));
+        }
+        let result = ran?.and_then(|_| session.result());
+        let repeats = session.cells().into_iter().flat_map(|(_, repeats)| repeats);
+        let load_s: f64 = repeats.map(|repeat| repeat.measured_s).sum();
+        let after_return_s = load_s - work.plan.until_return().as_secs_f64();
+        self.allowed.bytes -= work.until_return.bytes + after_return_s * work.bytes_per_s;
+        self.sessions.push(session);
+        Ok(result)
+    }
+
+    fn left(&self) -> Cost {
+        Cost {
+            seconds: self.allowed.seconds - self.machine.elapsed().as_secs_f64(),
+            ..self.allowed
+        }
+    }
+
+    fn why_stopped(&self) -> &'static str {
+        match self.interrupt.load(Ordering::Relaxed) {
+            true => "it was interrupted",
+            false => "--budget, --max-write or the free space ran out",
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! Tests how `isr-cost` divides its budget, and when it leaves the long outage out.
+
+use super::*;
+use crate::studies::shared::request::Options;
+use crate::studies::shared::system::System;
+
+const AMPLE: Room = Room { cap_bytes: 250e9, free_bytes: 1 << 40 };
+
+fn job(only: Option<Measurement>) -> Job {
+    let choices = Choices {
+        modes: Vec::new(),
+        outage: None,
+        replication_factor: 3,
+        min_isr: 2,
+        has_kafka_controller: false,
+        is_null_test: false,
+        settings: Default::default(),
+    };
+    let long = LongChoices {
+        outage: Duration::from_secs(20),
+        bytes_per_s: 50e6,
+        partitions: 24,
+        record_bytes: 1_024,
+        system: System::Ackmark,
+    };
+    Job { choices, long, only, has_budget: true }
+}
+
+fn divided(job: &Job, budget_s: u64, room: Room) -> Result<Division> {
+    let request = Request {
+        directories: vec![".".into()],
+        budget: Duration::from_secs(budget_s),
+        steps: Vec::new(),
+        earlier: None,
+        executable: "ackmark".into(),
+        options: Options::default(),
+    };
+    divide(&request, job, SyncTimes::default(), room, &RealMachine::unopened(&request))
+}
+
+/// Returns the short measurement's seconds, and whether the long outage runs.
+fn parts(job: &Job, budget_s: u64) -> (u64, bool) {
+    let division = divided(job, budget_s, AMPLE).unwrap();
+    (division.short.unwrap().budget.as_secs(), division.long.is_some())
+}
+
+#[test]
+fn the_long_outage_gets_only_the_time_that_the_short_measurement_leaves() {
+    let both = job(None);
+    assert_eq!(
+        [180, 277, 278, 300].map(|budget_s| parts(&both, budget_s)),
+        [(180, false), (277, false), (180, true), (180, true)]
+    );
+    assert_eq!(parts(&both, 1_200), (1_002, true));
+    assert_eq!(parts(&job(Some(Measurement::ShortOutages)), 1_200), (1_200, false));
+
+    let mut slow = job(None);
+    slow.choices.outage = Some(Duration::from_millis(600));
+    assert_eq!(parts(&slow, 300), (300, false));
+}
+
+#[test]
+fn without_a_budget_the_short_measurement_keeps_its_three_minutes() {
+    let mut job = Job { has_budget: false, ..job(None) };
+    assert_eq!(parts(&job, 300), (180, true));
+    job.choices.min_isr = 1;
+    assert_eq!(parts(&job, 300), (180, false));
+}
+
+#[test]
+fn the_budget_that_a_note_names_has_room_for_the_long_outage() {
+    let mut job = Job { has_budget: false, ..job(None) };
+    job.choices.outage = Some(Duration::from_millis(500));
+    job.long.outage = Duration::from_secs(60);
+    let notes = divided(&job, 300, AMPLE).unwrap().notes;
+    let (_, budget) = notes.last().unwrap().split_once("--budget of at least ").unwrap();
+    job.has_budget = true;
+    assert!(parts(&job, budget.trim_end_matches("s.").parse().unwrap()).1, "{notes:?}");
+}
+
+#[test]
+fn what_leaves_the_long_outage_out_is_an_error_if_only_it_was_selected() {
+    for (budget_s, room, phrase) in [
+        (90, AMPLE, "needs a --budget of at least"),
+        (300, Room { cap_bytes: 10e9, ..AMPLE }, "needs a --max-write of about"),
+        (300, Room { cap_bytes: 5e9, ..AMPLE }, "; try --rate "),
+        (300, Room { cap_bytes: 2e9, ..AMPLE }, "; try --rate "),
+        (300, Room { free_bytes: 8_000_000_000, ..AMPLE }, "GB of free space, but DIR has 8.0 GB"),
+    ] {
+        let division = divided(&job(None), budget_s, room).unwrap();
+        let note = division.notes.last().unwrap();
+        assert!(division.long.is_none() && note.contains(phrase), "{note}");
+        let error = divided(&job(Some(Measurement::LongOutage)), budget_s, room).err().unwrap();
+        assert!(error.to_string().contains(phrase), "{error}");
+
+        // A rate that the message names must fit.
+        let Some((_, rate)) = note.split_once("try --rate ") else { continue };
+        let mut lighter = job(None);
+        lighter.long.bytes_per_s = 1e6 * rate.trim_end_matches("MB/s.").parse::<f64>().unwrap();
+        assert!(divided(&lighter, budget_s, room).unwrap().long.is_some(), "{note}");
+    }
+}

@@ -1,0 +1,171 @@
+//! Lays out the terminal summary of `isr-cost`: the headline, one table, and the notes that a reader
+//! needs to apply them to another cluster. The long outage leads if it was measured.
+
+use super::long_outage::stored::LongOutage;
+use super::stored::Record;
+use super::{headline, short_summary};
+use crate::analysis::report::document::{self, Block};
+use crate::studies::shared::questions::counted;
+
+const WIDTH: usize = 80;
+/// The most lines of the summary. With the line for the HTML report's path, they are 30.
+const LINES_MAX: usize = 29;
+
+/// How much is dropped from the summary so that it fits. Each variant also drops what the earlier
+/// ones do. `ackmark report` and the HTML report drop nothing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Cut {
+    Nothing,
+    /// The blank line below the table is dropped.
+    SecondBlankLine,
+    BothBlankLines,
+    /// The table's least important row is dropped.
+    OneRow,
+    /// The advice on what to do next is dropped.
+    Advice,
+    /// Several disks are counted instead of described.
+    Disks,
+    /// The general explanations are dropped.
+    Explanations,
+    /// The whole table is dropped, which only many warnings make necessary.
+    Table,
+}
+
+/// Returns the summary as text of at most 29 lines of 80 columns. If every [`Cut`] leaves it longer,
+/// the least important warnings are counted instead of shown.
+pub(crate) fn render(record: &Record) -> String {
+    let cuts = [
+        Cut::Nothing,
+        Cut::SecondBlankLine,
+        Cut::BothBlankLines,
+        Cut::OneRow,
+        Cut::Advice,
+        Cut::Disks,
+        Cut::Explanations,
+        Cut::Table,
+    ];
+    let shortened = |count: usize| text(&with_first_warnings(record, count), Cut::Table);
+    let whole = cuts.into_iter().map(|cut| text(record, cut));
+    let mut texts = whole.chain((1..record.warnings.len()).rev().map(&shortened));
+    texts.find(|text| text.lines().count() <= LINES_MAX).unwrap_or_else(|| shortened(1))
+}
+
+/// Returns `record` with at most `count` of its warnings, and a line that counts the others.
+fn with_first_warnings(record: &Record, count: usize) -> Record {
+    let mut record = record.clone();
+    let others = record.warnings.len().saturating_sub(count);
+    if others > 0 {
+        record.warnings.truncate(count);
+        record.warnings.push(format!("the report lists {}", counted(others, "more warning")));
+    }
+    record
+}
+
+fn text(record: &Record, cut: Cut) -> String {
+    let mut blocks = blocks_after(record, cut);
+    let joined = match cut {
+        Cut::Nothing => Vec::new(),
+        Cut::SecondBlankLine => blocks.split_off(1),
+        _ => blocks.split_off(0),
+    };
+    blocks.push(Block::group(joined));
+    document::text(&blocks, WIDTH)
+}
+
+/// Returns the whole summary, followed by every value of the short measurement.
+pub(crate) fn with_every_value(record: &Record) -> String {
+    let every_value = short_summary::every_value(record).titled("Every value").into();
+    let parts = [
+        text(record, Cut::Nothing),
+        document::text(&[short_section(record)], WIDTH),
+        document::text(&[every_value], document::WIDTH),
+    ];
+    parts.into_iter().filter(|part| !part.trim().is_empty()).collect::<Vec<_>>().join("\n")
+}
+
+/// Returns the headline, the table and the labelled sentences.
+pub(super) fn blocks(record: &Record) -> Vec<Block> {
+    blocks_after(record, Cut::Nothing)
+}
+
+/// Returns the findings of the short measurement, if the long outage has taken their place in the
+/// summary. Otherwise the section is empty.
+pub(super) fn short_section(record: &Record) -> Block {
+    if record.long_outage.is_none() || record.modes.is_empty() {
+        return Block::group(Vec::new());
+    }
+    let blocks = vec![
+        Block::paragraph(headline::of(record)),
+        short_summary::table(record, Cut::Nothing).into(),
+        labelled(short_summary::details(record)),
+    ];
+    Block::section("The short outages", blocks)
+}
+
+fn blocks_after(record: &Record, cut: Cut) -> Vec<Block> {
+    let (headline, table, mut lines) = match &record.long_outage {
+        Some(long) => (
+            long_headline(record, long),
+            long.table(cut < Cut::OneRow),
+            long_lines(record, long, cut),
+        ),
+        None => (
+            headline::of(record),
+            short_summary::table(record, cut),
+            short_summary::lines(record, cut),
+        ),
+    };
+    if cut >= Cut::Disks && record.disks.len() > 1 {
+        let disks = counted(record.disks.len(), "disk");
+        lines.push(("Disk", Some(format!("The nodes used {disks}, which the report describes."))));
+    } else {
+        lines.extend(record.disks.iter().map(|disk| ("Disk", Some(format!("{disk}.")))));
+    }
+    lines.extend(record.warnings.iter().map(|warning| ("Warning", Some(warning.clone()))));
+    lines.push(("Limits", limits(record, cut)));
+    let null_test =
+        if record.plan.null_test { "NULL TEST: both sides kept both rules. " } else { "" };
+    let mut blocks = vec![Block::Headline(format!("{null_test}{headline}"))];
+    blocks.extend((cut < Cut::Table).then(|| table.into()));
+    blocks.push(labelled(lines));
+    blocks
+}
+
+/// A label, and its sentences if there are any.
+pub(super) type Line = (&'static str, Option<String>);
+
+fn labelled(lines: Vec<Line>) -> Block {
+    let lines = lines.into_iter().filter_map(|(label, text)| Some((label.to_owned(), text?)));
+    Block::Labelled(lines.collect())
+}
+
+fn joined(sentences: impl IntoIterator<Item = Option<String>>) -> Option<String> {
+    sentences.into_iter().flatten().reduce(|first, second| format!("{first} {second}"))
+}
+
+fn long_headline(record: &Record, long: &LongOutage) -> String {
+    let wait = long.on_controller(headline::controller_wait_ms(record));
+    joined([Some(long.headline()), wait, headline::in_sync(record)]).unwrap_or_default()
+}
+
+fn long_lines(record: &Record, long: &LongOutage, cut: Cut) -> Vec<Line> {
+    let plan = &record.plan;
+    let tested = [
+        Some(long.tested(plan.replication_factor, plan.min_isr)),
+        short_summary::conditions(record),
+    ];
+    vec![
+        ("Scaling", Some(long.scaling()).filter(|_| cut < Cut::Explanations)),
+        ("Healthy", short_summary::healthy(record, long.mode()).or_else(|| long.healthy())),
+        ("Advice", long.advice().filter(|_| cut < Cut::Advice)),
+        ("Tested", joined(tested)),
+    ]
+}
+
+fn limits(record: &Record, cut: Cut) -> Option<String> {
+    let shows_short = record.long_outage.is_none();
+    let impossible = record.plan.impossible().into_iter().filter(|_| shows_short);
+    let advice = short_summary::advice(record).filter(|_| shows_short && cut < Cut::Advice);
+    let notes = impossible.map(str::to_owned).chain(record.notes.iter().cloned());
+    joined(notes.map(Some).chain([advice]))
+}

@@ -1,0 +1,438 @@
+//! Tests the plans of `isr-cost`, and its complete output for simulated results.
+
+use std::path::Path;
+use std::time::Duration;
+
+use super::compare::Comparison;
+use super::long_outage::tests::simulated;
+use super::plan::{Choices, Kind, Plan, Situation, SyncTimes};
+use super::stored::{Commit, IsrCost, Record, VERSION};
+use super::{cautions, findings, page, summary};
+use crate::analysis::results::folder;
+use crate::analysis::results::rule_costs::tests::Model;
+use crate::analysis::results::rule_costs::{Added, Client, Rule, Statistic, Variant};
+use crate::config::workload::Workload;
+use crate::runtime::measure::warning::{Severity, Warning};
+use crate::studies::shared::system::System;
+use crate::studies::shared::workloads::ALL_MODES;
+
+const MS: Duration = Duration::from_millis(1);
+
+pub(super) fn choices(replication_factor: u32, min_isr: u32, settings: &[(&str, &str)]) -> Choices {
+    Choices {
+        modes: Vec::new(),
+        outage: None,
+        replication_factor,
+        min_isr,
+        has_kafka_controller: false,
+        is_null_test: false,
+        settings: settings
+            .iter()
+            .map(|(key, value)| (key.to_string(), value.to_string()))
+            .collect(),
+    }
+}
+
+fn answer(choices: &Choices, modes: &[&str], commit_ms: f64, events: usize, seed: u64) -> IsrCost {
+    let plan = Plan::new(choices, SyncTimes::default()).unwrap();
+    let mut model = Model::new(plan.outage_ms as f64, commit_ms, seed);
+    let template = folder::load("fixtures/results/v2/paced.json".as_ref()).unwrap();
+    let mut results = Vec::new();
+    for (mode, kind) in modes.iter().flat_map(|mode| Kind::ALL.map(|kind| (mode, kind))) {
+        let mut result = template.clone();
+        result.workload.name = kind.workload_name(mode);
+        result.cells.clear();
+        for (variant, acks) in Variant::ALL.into_iter().flat_map(|v| [(v, "1"), (v, "all")]) {
+            result.cells.push(match kind {
+                Kind::Healthy => model.healthy_cell(variant, acks, events, 0.0),
+                Kind::Outages => model.outage_cell(variant, acks, events),
+            });
+        }
+        results.push(result);
+    }
+    let modes: Vec<String> = modes.iter().map(ToString::to_string).collect();
+    let record = Record {
+        isr_cost_version: VERSION,
+        started_at: "2027-01-01T00:00:00Z".to_owned(),
+        findings: findings::of(&plan, &modes, &results, Some(MS / 4)),
+        modes,
+        long_outage: None,
+        plan,
+        disks: Vec::new(),
+        warnings: Vec::new(),
+        notes: Vec::new(),
+        results: Vec::new(),
+    };
+    IsrCost { record, results }
+}
+
+/// Returns an answer with a long outage in which the followers copy `speed` times as fast as the
+/// load, and with the short measurement in `modes`.
+fn with_long_outage(modes: &[&str], outage_s: u64, speed: f64, system: System) -> IsrCost {
+    let mut answer = answer(&choices(3, 2, &[]), modes, 1.1, 14, 1);
+    let (found, results) = simulated(outage_s, speed, system);
+    answer.record.long_outage = Some(found);
+    answer.results.extend(results);
+    answer
+}
+
+fn words(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+fn assert_fits(text: &str) {
+    assert!(text.lines().count() <= 29, "{text}");
+    assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
+}
+
+#[test]
+fn every_plan_gives_valid_workloads_that_pause_enough_followers() {
+    for (replicas, min_isr, expected) in [
+        (3, 2, &[(Situation::OneFollowerOut, 1), (Situation::BelowMinIsr, 2)][..]),
+        (5, 2, &[(Situation::OneFollowerOut, 1), (Situation::BelowMinIsr, 4)]),
+        (3, 3, &[(Situation::BelowMinIsr, 1)]),
+        (2, 1, &[(Situation::OneFollowerOut, 1)]),
+        (1, 1, &[]),
+    ] {
+        let choices = Choices { has_kafka_controller: true, ..choices(replicas, min_isr, &[]) };
+        let plan = Plan::new(&choices, SyncTimes::default()).unwrap();
+        assert_eq!(plan.outages(), expected);
+        assert_eq!(plan.impossible().len(), usize::from(expected.len() < 2));
+        for (mode, kind) in ALL_MODES.into_iter().flat_map(|m| Kind::ALL.map(|kind| (m, kind))) {
+            let text = plan.workload(kind, mode.name(), 1);
+            let workload = Workload::from_text(Path::new("isr-cost"), &text).unwrap();
+            let paused = expected.last().filter(|_| kind == Kind::Outages).map_or(0, |last| last.1);
+            assert_eq!((workload.faults.len(), workload.cluster.controllers), (paused as usize, 3));
+            let method = plan.method(kind);
+            assert_eq!(workload.cells().iter().filter(|cell| method.measures(cell)).count(), 6);
+        }
+    }
+}
+
+#[test]
+fn slow_disks_and_slow_controllers_lengthen_the_outage() {
+    let times = |settings: &[(&str, &str)], brokers: u32, controller: u32| {
+        let syncs = SyncTimes { brokers: Some(MS * brokers), controller: Some(MS * controller) };
+        let plan = Plan::new(&choices(3, 2, settings), syncs).unwrap();
+        (plan.lag_limit_ms, plan.outage_ms)
+    };
+    assert_eq!([times(&[], 0, 0), times(&[], 10, 10)], [(80, 200); 2]);
+    assert_eq!(times(&[], 11, 1), (160, 400));
+    assert_eq!(times(&[], 1, 35), (80, 280));
+    assert_eq!(times(&[("commit_delay", "100ms")], 1, 1), (80, 360));
+    assert_eq!(times(&[("replica_lag_time_max", "1s")], 50, 1), (1_000, 2_500));
+}
+
+#[test]
+fn contradictory_choices_are_refused_and_their_neighbours_are_not() {
+    let refusal = |min_isr, outage_ms: Option<u32>, settings: &[(&str, &str)]| {
+        let outage = outage_ms.map(|ms| MS * ms);
+        Plan::new(&Choices { outage, ..choices(3, min_isr, settings) }, SyncTimes::default()).err()
+    };
+    let lag = |limit| [("replica_lag_time_max", limit)];
+    for (refused, allowed, phrase) in [
+        (refusal(4, None, &[]), refusal(3, None, &[]), "--min-isr 4: must be at most"),
+        (
+            refusal(2, Some(399), &lag("200ms")),
+            refusal(2, Some(400), &lag("200ms")),
+            "must be at least 400ms",
+        ),
+        (
+            refusal(2, Some(219), &[("commit_delay", "100ms")]),
+            refusal(2, Some(220), &[("commit_delay", "100ms")]),
+            "must be at least 220ms",
+        ),
+        (refusal(2, None, &lag("30s")), refusal(2, None, &lag("2s")), "=30s: must be 20ms to 2s"),
+        (refusal(2, None, &lag("19ms")), refusal(2, None, &lag("20ms")), "must be 20ms to 2s"),
+        (
+            refusal(2, None, &[("commit_delay", "3s")]),
+            refusal(2, None, &[("commit_delay", "2s")]),
+            "lower commit_delay",
+        ),
+    ] {
+        assert!(refused.as_ref().is_some_and(|message| message.contains(phrase)), "{refused:?}");
+        assert_eq!(allowed, None);
+    }
+}
+
+#[test]
+fn the_summary_answers_first() {
+    let answer = answer(&choices(3, 2, &[]), &["page-cache", "fsync"], 1.1, 14, 1);
+    assert_eq!(answer.record.findings.costs.len(), 2 * 4 * 2 * 4);
+    let text = summary::render(&answer.record);
+    assert_fits(&text);
+    let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/golden/survey/isr-cost.txt");
+    expect_test::expect_file![golden].assert_eq(&text);
+}
+
+#[test]
+fn a_commit_is_split_only_if_the_probed_sync_is_shorter() {
+    let mut record = answer(&choices(3, 2, &[]), &["page-cache"], 1.1, 14, 1).record;
+    for (sync_ms, parts) in [
+        (1.8, "took 1.9 ms: sync 1.8 ms, round trips 0.10 ms,"),
+        (2.0, "took 1.9 ms: sync and round trips 1.9 ms,"),
+    ] {
+        let sync_ms = Some(sync_ms);
+        record.findings.commit =
+            Some(Commit { total_ms: 1.9, sync_ms, linger_ms: 0.0, delay_ms: 0.0 });
+        let text = summary::render(&record);
+        assert!(words(&text).contains(parts), "{text}");
+    }
+}
+
+#[test]
+fn the_summary_fits_whatever_was_measured() {
+    let all_modes = ALL_MODES.map(|mode| mode.name());
+    let slow = [("commit_delay", "25ms"), ("metadata_append_linger", "25ms"), ("controllers", "3")];
+    for (choices, modes, events, phrase) in [
+        (choices(3, 2, &slow), &all_modes[..], 10, "Other modes worst of all cases"),
+        (choices(3, 2, &[]), &all_modes[3..], 7, "A finding needs 10 events"),
+        (choices(3, 2, &[]), &all_modes[..1], 0, "not measured"),
+        (choices(3, 1, &[]), &all_modes[..2], 10, "With min ISR 1, the leader alone"),
+        (choices(1, 1, &[]), &all_modes[..1], 10, "A single replica has no follower"),
+    ] {
+        let mut record = answer(&choices, modes, 51.0, events, 2).record;
+        record.findings.left_out.paused_events = 120;
+        record.findings.left_out.irregular_events = 30;
+        record.notes.push("The run was interrupted, so only its finished rounds count.".to_owned());
+        let text = summary::render(&record);
+        assert_fits(&text);
+        assert!(words(&text).contains(phrase), "{phrase}\n{text}");
+    }
+}
+
+#[test]
+fn too_few_events_are_never_called_no_cost() {
+    let record = answer(&choices(3, 2, &[]), &["page-cache"], 25.0, 9, 1).record;
+    let text = words(&summary::render(&record));
+    assert!(text.starts_with("Too few events were usable to tell what the min-ISR gate"), "{text}");
+    for claim in ["nothing", "Neither", "No cost", "none ("] {
+        assert!(!text.contains(claim), "{text}");
+    }
+}
+
+#[test]
+fn the_headline_claims_only_the_costs_that_were_found() {
+    let mut record = answer(&choices(3, 2, &[]), &["page-cache"], 2.0, 14, 1).record;
+    for cost in record.findings.costs.iter_mut().filter(|cost| cost.rule == Rule::ControllerWait) {
+        match (cost.situation, cost.client, cost.statistic) {
+            (_, Client::Acks1Writes, Statistic::P99) => {
+                cost.added = Added::new(Statistic::P99, Some(1.6), Some((1.0, 2.0)), 14);
+            }
+            (Situation::BelowMinIsr, Client::Acks1Reads, _) => {
+                cost.added = Added::new(Statistic::Held, Some(2.0), Some((-1.0, 5.0)), 14);
+            }
+            _ => {}
+        }
+    }
+    let text = words(&summary::render(&record));
+    let clauses = "ms to acks=all writes and all reads in an outage, and 1.6 ms to the p99 of acks=1 \
+                   writes with all replicas in sync.";
+    assert!(text.contains(clauses) && !text.contains("Neither"), "{text}");
+}
+
+#[test]
+fn paused_and_irregular_events_are_counted_apart() {
+    let IsrCost { record, mut results } = answer(&choices(3, 2, &[]), &["page-cache"], 1.0, 12, 1);
+    let outages = &mut results[1].cells[0].steady_state.as_mut().unwrap().windows[0].outages;
+    outages[0].machine_paused = true;
+    outages[2].recovered = false;
+    // The other follower fell behind too, although only one was paused.
+    outages[1].timing.as_mut().unwrap().restored_ns = Some(1);
+    let has_enough = |results: &[_]| {
+        findings::ModeResults::new(&record.plan, "page-cache", results).has_enough_events()
+    };
+    let left_out = findings::of(&record.plan, &record.modes, &results, None).left_out;
+    assert_eq!((left_out.paused_events, left_out.irregular_events), (1, 2));
+    assert!(has_enough(&results));
+    results[1].cells[0].steady_state.as_mut().unwrap().windows[0].outages[4].machine_paused = true;
+    assert!(!has_enough(&results));
+}
+
+#[test]
+fn an_answer_is_stored_whole_and_its_page_opens_with_the_picture() {
+    let out = tempfile::tempdir().unwrap();
+    let mut answer = answer(&choices(3, 2, &[]), &["page-cache"], 1.0, 10, 1);
+    let folder = answer.save(out.path(), "now").unwrap();
+    let loaded = Record::load(&folder).unwrap().with_results(&folder).unwrap();
+    assert_eq!(summary::render(&loaded.record), summary::render(&answer.record));
+    assert!(folder.join("isr-cost-outages-page-cache.toml").exists());
+    let page = page::render(&loaded);
+    let [headline, picture, table] =
+        ["The min-ISR gate adds", "role=\"img\"", "<table"].map(|text| page.find(text).unwrap());
+    assert!(headline < picture && picture < table);
+    for mark in ["pause", "shrink", "commit", "return"] {
+        assert!(page.contains(&format!("\">{mark}</span>")), "{mark}");
+    }
+
+    std::fs::write(folder.join("isr-cost.json"), r#"{"isr_cost_version": 2}"#).unwrap();
+    let error = Record::load(&folder).unwrap_err().to_string();
+    assert!(error.ends_with("isr_cost_version = 2: must be 1"), "{error}");
+}
+
+#[test]
+fn a_run_that_ended_before_its_healthy_rounds_keeps_its_stored_warnings() {
+    let out = tempfile::tempdir().unwrap();
+    let mut answer = answer(&choices(3, 2, &[]), &["page-cache"], 1.0, 10, 1);
+    answer.record.findings.healthy.clear();
+    answer.record.warnings = vec!["md0 was busy with other work".to_owned()];
+    let folder = answer.save(out.path(), "now").unwrap();
+    let loaded = Record::load(&folder).unwrap().with_results(&folder).unwrap();
+    assert_eq!(loaded.record.warnings, answer.record.warnings);
+}
+
+#[test]
+fn a_comparison_finds_a_slower_controller_and_no_change_in_a_repeated_run() {
+    let record = |settings: &[(&str, &str)], commit_ms, seed| {
+        answer(&choices(3, 2, settings), &["page-cache"], commit_ms, 14, seed).record
+    };
+    let base = record(&[], 1.0, 1);
+    let text = |new: &Record| {
+        words(&Comparison::new(["one", "other"].map(Path::new), [&base, new], 0.03).text())
+    };
+    let same = text(&record(&[], 1.0, 2));
+    assert!(same.starts_with("None of the 32 values differs"), "{same}");
+    let slower = text(&record(&[("commit_delay", "2ms")], 3.0, 2));
+    assert!(slower.starts_with("6 of the 32 values changed. BASE one NEW other"), "{slower}");
+    assert!(slower.contains("commit_delay: default in BASE, 2ms in NEW"), "{slower}");
+}
+
+#[test]
+fn the_long_outage_gives_the_headline_and_the_report_keeps_the_short_outages() {
+    let answer = with_long_outage(&["page-cache", "fsync"], 20, 3.0, System::Ackmark);
+    let text = summary::render(&answer.record);
+    assert_fits(&text);
+    let golden = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/golden/survey/isr-cost-long.txt");
+    expect_test::expect_file![golden].assert_eq(&text);
+
+    let report = summary::with_every_value(&answer.record);
+    for moved in ["One follower out", "A commit took", "Every value"] {
+        assert!(report.contains(moved) && !text.contains(moved), "{moved}\n{report}");
+    }
+    let page = page::render(&answer);
+    let [long, short] = ["The long outage with and without", "One short outage"]
+        .map(|title| page.find(title).unwrap());
+    assert!(long < page.find("<table").unwrap() && long < short);
+    assert!(page.contains("s since the fault"));
+}
+
+#[test]
+fn a_summary_with_a_long_outage_fits_and_keeps_every_warning() {
+    for (modes, outage_s, speed, system, phrase) in [
+        (&["fsync"][..], 60, 3.0, System::Ackmark, "other partitions wait 30 s instead of 8.5 s"),
+        (&["fsync"], 20, 0.5, System::Ackmark, "wait at least 20 s"),
+        (&[], 20, 3.0, System::Ackmark, "2.6 ms to an ISR change during the catching up."),
+        (&[], 300, 9.0, System::Kafka, "Min ISR 1 stood in"),
+    ] {
+        let mut record = with_long_outage(modes, outage_s, speed, system).record;
+        for count in 0..6 {
+            record.warnings =
+                vec!["a warning that is long enough for two lines; ".repeat(2); count];
+            let text = summary::render(&record);
+            assert_fits(&text);
+            assert_eq!(text.matches("Warning").count(), count);
+            assert!(words(&text).contains(phrase), "{phrase}\n{text}");
+        }
+    }
+}
+
+#[test]
+fn four_busy_disks_do_not_overflow_the_summary_or_displace_the_warning_about_syncs() {
+    let disk = "broker-1: nvme1n1 (SAMSUNG MZQL23T8HCLS-00A07, 3841 GB) is mounted at /mnt/nvme1";
+    let busy = |index: usize| {
+        let text = format!(
+            "md{index} was busy with other work before the load (a RAID resync, 3 % done): \
+             200 MB/s were read and 200 MB/s written, which took 95 % of the disk's time"
+        );
+        Warning::new(Severity::Distortion, text)
+    };
+    let mut warnings: Vec<Warning> = (0..10).map(busy).collect();
+    warnings.push(Warning::new(Severity::LessDurable, "mounted with nobarrier"));
+    let warnings = cautions::ranked(warnings, &[]);
+
+    let mut long = with_long_outage(&["page-cache", "fsync"], 20, 3.0, System::Ackmark).record;
+    long.disks = vec![disk.to_owned(); 4];
+    long.warnings = warnings[..2].to_vec();
+    let text = words(&summary::render(&long));
+    for kept in ["Each second of outage adds", "time late, s", "4 disks", "md0 was busy"] {
+        assert!(text.contains(kept), "{kept}\n{text}");
+    }
+
+    let short = Record { long_outage: None, ..long.clone() };
+    for mut record in [long, short] {
+        for count in 1..=warnings.len() {
+            record.warnings = warnings[..count].to_vec();
+            let text = summary::render(&record);
+            assert_fits(&text);
+            assert!(text.contains("nobarrier"), "{text}");
+        }
+        assert!(summary::render(&record).contains("more warnings"));
+        let report = summary::with_every_value(&record);
+        assert!(report.contains("md9") && report.matches("SAMSUNG").count() == 4, "{report}");
+    }
+}
+
+#[test]
+fn a_comparison_shows_the_long_outages_that_the_runs_have() {
+    let [slow, fast] =
+        [2.0, 5.0].map(|speed| with_long_outage(&[], 20, speed, System::Ackmark).record);
+    let short = answer(&choices(3, 2, &[]), &["fsync"], 1.0, 14, 1).record;
+    let text =
+        |records| words(&Comparison::new(["one", "other"].map(Path::new), records, 0.03).text());
+    let both = text([&slow, &fast]);
+    assert!(both.contains("copy 100 MB/s in BASE and 250 MB/s in NEW"), "{both}");
+    assert!(both.contains("catching up 20 s 5.0 s"), "{both}");
+    let one = text([&short, &fast]);
+    assert!(
+        one.contains("no measurement in common") && one.contains("catching up - 5.0 s"),
+        "{one}"
+    );
+}
+
+#[test]
+fn dropped_flushes_and_a_busy_machine_are_warned_of_and_a_quiet_machine_is_not() {
+    let mut results = answer(&choices(3, 2, &[]), &["fsync"], 1.0, 20, 1).results;
+    let warnings = |results: &[_]| cautions::of(results).join("; ");
+    let mut disturb = |slices: usize| {
+        for cell in &mut results[0].cells {
+            for (index, repeat) in cell.repeats.iter_mut().enumerate() {
+                let percent = if index < slices { 50.0 } else { 1.0 };
+                repeat.contamination = serde_json::json!({ "other_cpu_percent": percent });
+            }
+        }
+        warnings(&results[..1])
+    };
+    assert!(!disturb(2).contains("busy"));
+    assert!(disturb(3).contains("the machine was busy: other processes used the CPUs"));
+
+    assert!(!warnings(&results).contains("nobarrier"));
+    results[1].add_warnings([Warning::new(Severity::LessDurable, "mounted with nobarrier")]);
+    assert_eq!(warnings(&results).matches("nobarrier").count(), 1);
+}
+
+#[test]
+fn a_slice_has_enough_batches_for_a_p50_whatever_delays_them() {
+    let slice_ms = |settings: &[(&str, &str)]| {
+        let plan = Plan::new(&choices(3, 2, settings), SyncTimes::default())?;
+        let text = plan.workload(Kind::Healthy, "fsync", 1);
+        let workload = Workload::from_text(Path::new("isr-cost"), &text).unwrap();
+        Ok::<_, String>(workload.load.duration.as_millis())
+    };
+    assert_eq!([slice_ms(&[]), slice_ms(&[("linger", "5ms")])], [Ok(150), Ok(150)]);
+    assert_eq!(slice_ms(&[("linger", "6ms")]), Ok(24 * 8));
+    assert_eq!(slice_ms(&[("zone_rtt", "10ms")]), Ok(150));
+    assert_eq!(slice_ms(&[("zone_rtt", "10ms"), ("in_flight_max", "1")]), Ok(24 * 22));
+    assert_eq!(slice_ms(&[("linger", "320ms")]), Ok(24 * 322));
+    assert!(slice_ms(&[("linger", "321ms")]).unwrap_err().contains("must be at most 320ms"));
+}
+
+#[test]
+fn a_value_that_no_round_gave_is_not_blamed_on_the_budget() {
+    let advice = |events: usize| {
+        let mut record = answer(&choices(3, 2, &[]), &["page-cache"], 1.0, 14, 1).record;
+        record.findings.costs[0].added.events = events;
+        words(&summary::render(&record))
+    };
+    assert!(advice(1).contains("raise --budget"));
+    assert!(advice(0).contains("whatever the --budget") && !advice(0).contains("raise --budget"));
+}

@@ -1,0 +1,457 @@
+//! Computes the verdict: whether each durability mode sustains the required load, the highest load
+//! that it sustains, and why.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::brokers::LateBrokers;
+use super::latency::p50_of;
+use super::throughput::Peak;
+use super::{Findings, find, is_marked, per_log};
+use crate::analysis::results::client_view::ClientView;
+use crate::analysis::results::schema::Cell;
+use crate::analysis::results::storage::Counter;
+use crate::config::units::duration_from_str;
+use crate::studies::drive::shares::whole;
+use crate::studies::shared::capacity::Capacity;
+use crate::studies::shared::capacity::bracket::Bracket;
+use crate::studies::shared::capacity::search::SETTLED;
+use crate::studies::shared::capacity::trial::Trial;
+use crate::studies::shared::estimate::Estimate;
+use crate::studies::shared::figure::Figure;
+use crate::studies::shared::judge::LATE_FRACTION_MAX;
+use crate::studies::shared::judge::account::Account;
+use crate::studies::shared::judge::advice::{self, Change, Effect, Trials};
+use crate::studies::shared::judge::decision::Decision;
+use crate::studies::shared::judge::drive_use::Sustained;
+use crate::studies::shared::judge::evidence::Evidence;
+use crate::studies::shared::judge::limits;
+use crate::studies::shared::judge::queues::Run;
+use crate::studies::shared::need::{Finding, Need, Outcome, asked_mode};
+use crate::studies::shared::questions::reasons::{self, Explanation};
+use crate::studies::shared::rolls::Rolls;
+use crate::studies::shared::slices::Slice;
+use crate::studies::shared::stored::{Method, Record, Survey};
+use crate::studies::shared::tail::Tail;
+use crate::studies::shared::workloads::{Part, mode_named};
+
+/// The number of stalls that a run must expect in order to observe at least one with 95 %
+/// probability, by the Poisson distribution.
+const STALLS_EXPECTED: f64 = 3.0;
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Verdict {
+    pub(crate) need: Need,
+    /// The worst outcome among the requested durability modes.
+    pub(crate) outcome: Outcome,
+    pub(crate) modes: Vec<ModeVerdict>,
+    /// In a verdict on Kafka, the control: the same runs on ackmark's brokers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) control: Vec<ModeVerdict>,
+    /// After a failure, the same runs on ackmark's brokers under the preset `fast`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) fast: Vec<ModeVerdict>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct ModeVerdict {
+    pub(crate) durability: String,
+    pub(crate) outcome: Outcome,
+    pub(crate) reason: String,
+    pub(crate) p99_ms: Option<Estimate>,
+    /// The highest load, in bytes per second, that met the requirement. `exceeded_at_bytes_per_s`
+    /// is the lowest load above it that did not.
+    pub(crate) highest_bytes_per_s: Option<f64>,
+    pub(crate) exceeded_at_bytes_per_s: Option<f64>,
+    /// Whether the search ended before `highest_bytes_per_s` and `exceeded_at_bytes_per_s` were
+    /// close together.
+    pub(crate) is_search_unfinished: bool,
+    /// The bottleneck in a few words. If the load was not sustained, this is the limit in
+    /// `explanation`. Otherwise it is what limits the highest rate.
+    pub(crate) limited_by: Option<String>,
+    /// The outcome while a replica was being rebuilt. Null if no rebuild was measured.
+    pub(crate) during_rebuild: Option<Rebuilt>,
+    /// What to try next.
+    pub(crate) advice: Option<String>,
+    /// The part of `advice` that is known to make a failed load hold.
+    #[serde(default)]
+    pub(crate) sufficient_advice: Option<String>,
+    /// Each change that is advised after a failed run, with what is known of its effect.
+    #[serde(skip)]
+    pub(crate) changes: Vec<(Change, Effect)>,
+    /// The summary's explanation of the run: what was busy, and what limited the load.
+    #[serde(default)]
+    pub(crate) explanation: Option<Explanation>,
+    /// The measurements of the run. Null if the load was not run.
+    pub(crate) run: Option<UnbrokenRun>,
+    /// Whether the mode's cell did not run as its label says.
+    #[serde(skip)]
+    is_marked: bool,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct UnbrokenRun {
+    pub(crate) measured_s: f64,
+    /// The percentage of records that exceeded the latency limit, with the confidence bounds that
+    /// decide the verdict.
+    pub(crate) late_percent: Option<Estimate>,
+    #[serde(default)]
+    pub(crate) p50_ms: Option<f64>,
+    pub(crate) worst_ms: f64,
+    /// The cause of the stalls that delayed most of the late records. Null if those records were
+    /// not in stalls.
+    pub(crate) cause: Option<String>,
+    /// The stage in which the records near the p99 spent the most time.
+    pub(crate) slowest_stage: Option<String>,
+    /// A stall that occurs less often than once in this many seconds may have been missed.
+    pub(crate) rarest_stall_s: f64,
+    /// The bytes that all replicas wrote for the acknowledged records.
+    pub(crate) written_bytes: f64,
+    /// The number of segment rolls per log. This field, `deletions_per_log` and `segment_bytes` are
+    /// null if the brokers are not ackmark's and do not reveal them.
+    pub(crate) rolls_per_log: Option<f64>,
+    pub(crate) deletions_per_log: Option<f64>,
+    pub(crate) segment_bytes: Option<u64>,
+    pub(crate) has_scaled_segments: bool,
+    /// The percentage of records that were never acknowledged. If there are any, `worst_ms` is a
+    /// lower bound. Above 1 %, so is the p99.
+    #[serde(default)]
+    pub(crate) unanswered_percent: f64,
+    /// The percentage of records that segment rolls may make late in the long run, in addition to
+    /// `late_percent`.
+    #[serde(default)]
+    pub(crate) unseen_late_percent: Option<f64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) late_brokers: Option<LateBrokers>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) client_view: Option<ClientView>,
+    /// Whether one or two stalls decide the p99.
+    #[serde(skip)]
+    has_few_stalls: bool,
+    /// The p99, in milliseconds, of the time from a record's scheduled send until a consumer had
+    /// it. Only records that were consumed count.
+    #[serde(default)]
+    pub(crate) end_to_end_p99_ms: Option<f64>,
+    /// The longest such time of any consumed record, in milliseconds.
+    #[serde(default)]
+    pub(crate) end_to_end_worst_ms: Option<f64>,
+    #[serde(default)]
+    pub(crate) account: Account,
+    /// The throughput that the disk sustained. Null unless a disk was observed at its limit.
+    #[serde(default)]
+    pub(crate) drive_sustained: Option<Sustained>,
+    #[serde(skip)]
+    pub(crate) evidence: Evidence,
+    #[serde(skip)]
+    pub(crate) decision: Decision,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Rebuilt {
+    pub(crate) outcome: Outcome,
+    pub(crate) p99_ms: Option<f64>,
+    /// The seconds that the slowest rebuild took. Null unless every rebuild finished.
+    pub(crate) took_s: Option<f64>,
+}
+
+impl Verdict {
+    /// Returns the requested durability modes, beginning with one whose outcome is the verdict's.
+    pub(crate) fn deciding_modes(&self) -> Vec<&ModeVerdict> {
+        let mut modes: Vec<&ModeVerdict> =
+            self.modes.iter().filter(|mode| self.need.is_decided_by(&mode.durability)).collect();
+        modes.sort_by_key(|mode| mode.outcome != self.outcome);
+        modes
+    }
+
+    /// Returns whether a run with the preset `fast` is worthwhile, to test a piece of advice or to
+    /// tell whether the machine is to blame.
+    pub(crate) fn asks_for_fast(&self) -> bool {
+        self.untested_changes().any(|change| *change == Change::Fast)
+            || (self.outcome == Outcome::Fails
+                && self.control.iter().any(|control| control.outcome != Outcome::Holds))
+    }
+
+    /// Returns the lighter load that is advised, if it has not yet been shown to hold.
+    pub(crate) fn untested_need(&self) -> Option<Need> {
+        let rates = self.untested_changes().filter_map(|change| match change {
+            Change::Need(bytes_per_s) if self.need.system.profile().has_own_brokers => {
+                Some(*bytes_per_s)
+            }
+            _ => None,
+        });
+        Some(Need { bytes_per_s: rates.reduce(f64::min)?, ..self.need.clone() })
+    }
+
+    fn untested_changes(&self) -> impl Iterator<Item = &Change> {
+        let open = self.modes.iter().filter(|mode| mode.sufficient_advice.is_none());
+        open.flat_map(|mode| &mode.changes).map(|(change, _)| change)
+    }
+}
+
+impl ModeVerdict {
+    /// Names the bottleneck, if one was identified. See [`Explanation::named_limit`].
+    pub(crate) fn named_limit(&self) -> Option<String> {
+        self.explanation.as_ref()?.named_limit()
+    }
+
+    pub(crate) fn asks_for_control(&self) -> bool {
+        self.run.as_ref().is_some_and(|run| run.decision.asks_for_control(&run.evidence))
+    }
+
+    pub(crate) fn is_limited_by_producers(&self) -> bool {
+        self.run.as_ref().is_some_and(|run| run.decision.is_limited_by_producers())
+    }
+
+    pub(crate) fn p99(&self) -> Option<Figure> {
+        Some(Figure {
+            marked: self.is_marked,
+            lower_bound: self
+                .run
+                .as_ref()
+                .is_some_and(|run| run.unanswered_percent > 100.0 * LATE_FRACTION_MAX),
+            few_stalls: self.run.as_ref().map(|run| run.has_few_stalls),
+            ..Figure::from(self.p99_ms?)
+        })
+    }
+}
+
+pub(crate) fn of(survey: &Survey, findings: &Findings, need: &Need) -> Verdict {
+    if let (Method::Slices, Some(stored)) = (survey.record.method, &survey.record.summary.verdict) {
+        let mut verdict = stored.clone();
+        for mode in &mut verdict.modes {
+            mode.is_marked = is_marked(cell(survey, &mode.durability).map(|(_, cell)| cell));
+        }
+        return verdict;
+    }
+    let [control, fast, lowered] = [Part::Control, Part::Fast, Part::Lowered].map(|part| {
+        let of_cell = |cell: &Cell| {
+            judged(
+                survey,
+                asked_mode(&cell.factors.durability),
+                run(survey, part, cell),
+                Trials::default(),
+            )
+        };
+        survey.cells(part).iter().map(of_cell).collect::<Vec<_>>()
+    });
+    let of_mode = |name: &String| {
+        let effect = |tried: &[ModeVerdict]| {
+            let mode = tried.iter().find(|mode| mode.durability == *name)?;
+            Some(Effect::Tried(mode.outcome, mode.run.as_ref()?.measured_s))
+        };
+        let lowered =
+            survey.record.lowered.as_ref().map(|need| need.bytes_per_s).zip(effect(&lowered));
+        mode(survey, findings, need, name, Trials { fast: effect(&fast), lowered })
+    };
+    let modes: Vec<_> = survey.record.modes.iter().map(of_mode).collect();
+    let outcome = |name: &String| {
+        modes
+            .iter()
+            .find(|mode| mode.durability == *name)
+            .map_or(Outcome::Inconclusive, |mode| mode.outcome)
+    };
+    let outcome = need.durability.iter().map(outcome).max().unwrap_or(Outcome::Inconclusive);
+    let outcome = survey.record.capacity.as_ref().map_or(outcome, Capacity::outcome);
+    Verdict { need: need.clone(), outcome, modes, control, fast }
+}
+
+/// Returns the verdict on a survey that ran just one of the loads that a capacity search tries.
+pub(crate) fn of_step(survey: &Survey) -> ModeVerdict {
+    let Some(cell) = survey.cells(Part::Need).first() else { return ModeVerdict::default() };
+    judged(survey, &cell.factors.durability, run(survey, Part::Need, cell), Trials::default())
+}
+
+/// Returns the runs of `mode` as the capacity search sees them: its run at the required load,
+/// followed by its short runs at other rates.
+pub(crate) fn trials(record: &Record, need: &Need, mode: &ModeVerdict) -> Vec<Trial> {
+    let steps = record.short_steps.iter().filter(|trial| trial.durability == mode.durability);
+    Trial::of(need, mode, false, 0.0).into_iter().chain(steps.cloned()).collect()
+}
+
+/// Returns the measurements of the durability `mode` at the required load (`--need`), and the
+/// workload that they belong to.
+fn cell<'a>(survey: &'a Survey, mode: &str) -> Option<(Part, &'a Cell)> {
+    let of = |part| Some((part, find(survey, part, |factors| factors.durability == mode)?));
+    of(Part::Need).or_else(|| of(Part::OtherModes))
+}
+
+fn run<'a>(survey: &'a Survey, part: Part, cell: &'a Cell) -> Option<Run<'a>> {
+    let record = &survey.record;
+    let result = survey.result(part)?;
+    let repeat = cell.repeats.first()?;
+    let planned = duration_from_str(result.workload.load.get("duration")?.as_str()?).ok()?;
+    let need = record.need_of(part)?;
+    let planned_s = planned.as_secs_f64();
+    Some(Run { need, record, result, cell, repeat, planned_s })
+}
+
+/// Returns each rate at which `mode` was measured, in records per second and in ascending order,
+/// with its p50.
+pub(crate) fn p50_by_rate(survey: &Survey, mode: &str) -> Vec<(f64, Figure)> {
+    let own = Slice::all(cell(survey, mode).map(|(_, cell)| cell)).into_iter().flatten();
+    let trials = survey.record.trials.iter().filter(|slice| slice.durability == mode).cloned();
+    let mut by_rate = BTreeMap::<u64, Vec<Slice>>::new();
+    own.chain(trials)
+        .for_each(|slice| by_rate.entry(slice.rate_per_s as u64).or_default().push(slice));
+    by_rate.iter().filter_map(|(rate, slices)| Some((*rate as f64, p50_of(slices)?))).collect()
+}
+
+/// Returns the verdict on the `run` of one durability mode. `trials` has the outcomes of any later
+/// runs that tested the advice after a failure: the preset `fast`, and a lighter load.
+fn judged(survey: &Survey, durability: &str, run: Option<Run<'_>>, trials: Trials) -> ModeVerdict {
+    let record = &survey.record;
+    let Finding { outcome, reason, advice } =
+        record.foregone.clone().unwrap_or_else(|| Finding::inconclusive("it was not run"));
+    let unrun = ModeVerdict {
+        durability: durability.to_owned(),
+        outcome,
+        reason,
+        advice,
+        is_search_unfinished: true,
+        ..ModeVerdict::default()
+    };
+    let Some((run, tail)) = run.and_then(|run| Some((run, Tail::of(run.cell)?))) else {
+        return unrun;
+    };
+
+    let mut evidence = Evidence::of(survey, run, &tail);
+    whole::add_queues(record, &mut evidence);
+    let decision = Decision::of(record, &evidence);
+    let (changes, next) = match decision.outcome {
+        Outcome::Fails => (advice::to_hold(record, &evidence, &decision, trials), None),
+        _ => (Vec::new(), advice::to_decide(&evidence, &decision)),
+    };
+
+    let words = |change: &Change| reasons::change(record, run.need, change);
+    let hopeful = changes.iter().filter(|(_, effect)| !effect.falls_short());
+    let advice = hopeful.map(|(change, _)| change).chain(&next).map(words);
+    let enough = changes.iter().find(|(_, effect)| effect.is_enough());
+    let remedy = changes
+        .iter()
+        .map(|(change, _)| change)
+        .chain(&next)
+        .find(|change| matches!(change, Change::Remedy(_)));
+    let explanation = Explanation::of(&evidence, &decision, remedy.map(words));
+    ModeVerdict {
+        limited_by: explanation.limited_by(),
+        explanation: Some(explanation),
+        outcome: decision.outcome,
+        reason: reasons::reason(&evidence, &decision),
+        advice: advice.reduce(|first, second| format!("{first}, or {second}")),
+        sufficient_advice: enough.map(|(change, _)| words(change)),
+        changes,
+        p99_ms: tail.bounded(0.99),
+        is_marked: is_marked(Some(run.cell)),
+        run: Some(described(run, &tail, evidence, decision)),
+        ..unrun
+    }
+}
+
+fn mode(
+    survey: &Survey,
+    findings: &Findings,
+    need: &Need,
+    durability: &str,
+    trials: Trials,
+) -> ModeVerdict {
+    let own = cell(survey, durability).and_then(|(part, cell)| run(survey, part, cell));
+    let mut mode = judged(survey, durability, own, trials);
+    let record = &survey.record;
+    let mut stored = record.summary.verdict.iter().flat_map(|verdict| &verdict.modes);
+    if let Some(capacity) = &record.capacity {
+        mode.highest_bytes_per_s = capacity.holds_bytes_per_s;
+        mode.exceeded_at_bytes_per_s = capacity.fails_bytes_per_s;
+        mode.is_search_unfinished = capacity.is_at_least;
+        mode.limited_by = capacity.limiting_trial().and_then(Trial::limited_by);
+    } else if record.short_steps.len() < record.trials.len()
+        && let Some(stored) = stored.find(|stored| stored.durability == durability)
+    {
+        // An earlier release searched with short repeats (slices), which the current rules cannot
+        // judge, so copy its stored answer.
+        mode.highest_bytes_per_s = stored.highest_bytes_per_s;
+        mode.exceeded_at_bytes_per_s = stored.exceeded_at_bytes_per_s;
+        mode.is_search_unfinished = stored.is_search_unfinished;
+        mode.limited_by = mode.limited_by.or_else(|| stored.limited_by.clone());
+    } else if record.profile().has_own_brokers {
+        let all = self::trials(record, need, &mode);
+        let Bracket { lower, upper, .. } = Bracket::of(&all);
+        let max_throughput =
+            mode_named(durability).and_then(|mode| findings.peak(mode)).and_then(Peak::typical);
+        mode.highest_bytes_per_s = lower.map(|trial| trial.bytes_per_s);
+        mode.exceeded_at_bytes_per_s = upper.map(|trial| trial.bytes_per_s);
+        mode.is_search_unfinished = lower
+            .zip(upper)
+            .is_none_or(|(lower, upper)| upper.bytes_per_s > SETTLED * lower.bytes_per_s);
+        let at_maximum = max_throughput.and_then(|(_, decision)| decision.limits.first());
+        mode.limited_by = mode.limited_by.or_else(|| match upper {
+            Some(trial) => trial.limited_by(),
+            None => at_maximum.map(|row| limits::in_words(row.name)),
+        });
+    }
+    mode.during_rebuild = find(survey, Part::Rebuild, |factors| factors.durability == durability)
+        .and_then(|cell| rebuilt(run(survey, Part::Rebuild, cell)?));
+    mode
+}
+
+fn described(run: Run<'_>, tail: &Tail<'_>, evidence: Evidence, decision: Decision) -> UnbrokenRun {
+    let Run { cell, repeat, .. } = run;
+    let rolls = evidence.rolls.as_ref();
+    let lateness = evidence.lateness.as_ref();
+    let counted = |event| cell.client_view().is_none().then(|| per_log(cell, event));
+    let record_bytes =
+        repeat.counts.sent_batch_bytes as f64 / repeat.counts.sent_records.max(1) as f64;
+    // A run that is far behind schedule is still acknowledging records of its warm-up, so also
+    // count by the achieved rate.
+    let records =
+        (repeat.counts.acknowledged_records as f64).max(repeat.achieved_per_s * repeat.measured_s);
+    let late = lateness.map(|lateness| &lateness.late).map(|late| Estimate {
+        value: late.share(),
+        range: Some((late.at_least(1.0), late.at_most(1.0))),
+        rounds: 1,
+    });
+    UnbrokenRun {
+        measured_s: repeat.measured_s,
+        late_percent: late.map(|late| late.map(|share| 100.0 * share)),
+        p50_ms: if tail.records.is_unanswered_at(0.5) {
+            None
+        } else {
+            tail.records.quantile_ms(0.5)
+        },
+        worst_ms: tail.worst_ms(),
+        cause: evidence.shares.main_cause().map(|cause| cause.name().to_owned()),
+        slowest_stage: evidence.wait.map(|wait| wait.words().to_owned()),
+        rarest_stall_s: repeat.measured_s / STALLS_EXPECTED,
+        written_bytes: f64::from(run.record.replicas())
+            * records
+            * record_bytes.max(f64::from(run.need.record_bytes) / run.cell.compression_ratio()),
+        rolls_per_log: counted(Counter::Rolls).or(rolls.map(|rolls| rolls.met)),
+        deletions_per_log: counted(Counter::Deletions),
+        segment_bytes: rolls.map(|rolls| rolls.segment_bytes),
+        has_scaled_segments: rolls.is_some_and(Rolls::is_shrunken),
+        late_brokers: cell.client_view().and_then(|view| LateBrokers::of(&view.leaders)),
+        client_view: cell.client_view().cloned(),
+        unanswered_percent: 100.0 * tail.records.missing_share(),
+        unseen_late_percent: rolls.and(lateness).map(|lateness| 100.0 * lateness.unseen_share),
+        has_few_stalls: tail.is_decided_by_few_stalls(0.99),
+        end_to_end_p99_ms: repeat.consumed.percentiles_ns.get("p99").map(|ns| *ns as f64 / 1e6),
+        end_to_end_worst_ms: repeat.consumed.max_ns.map(|ns| ns as f64 / 1e6),
+        account: evidence.account.clone(),
+        drive_sustained: evidence.sustained,
+        evidence,
+        decision,
+    }
+}
+
+fn rebuilt(run: Run<'_>) -> Option<Rebuilt> {
+    let readers = run.cell.readers.as_ref().filter(|readers| !readers.rebuilds.is_empty())?;
+    let latency = readers.rebuild_latency.as_ref()?.during.clone();
+    let whole = Slice::of_repeat(run.cell, run.repeat);
+    let tail = Tail::of_part(&Slice { latency, missing_records: 0, ..whole });
+    let took_s =
+        readers.rebuilds.iter().try_fold(0.0, |most, rebuild| Some(rebuild.took_s?.max(most)));
+    let outcome =
+        Decision::of(run.record, &Evidence::of_rebuild(run, &tail, took_s.is_some())).outcome;
+    Some(Rebuilt { outcome, p99_ms: tail.records.quantile_ms(0.99), took_s })
+}

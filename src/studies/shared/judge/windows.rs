@@ -1,0 +1,92 @@
+//! Tells why the producers' in-flight windows were full: because there were too few producers, or
+//! because the load slowed the brokers down.
+
+use super::MARGIN;
+use super::queues::Run;
+use super::wait::windows_were_full;
+use crate::analysis::results::client_marks::RECORD_WINDOW;
+use crate::analysis::results::culprit::culprit;
+use crate::config::workload::PRODUCERS_MAX;
+use crate::kafka::types::SystemKind;
+use crate::studies::shared::producers::round_trips_s;
+
+/// The most that the mean response time of brokers with spare capacity exceeds their fastest, as a
+/// factor. A commit may wait for the fetch in flight, which doubles it, and half of that again is
+/// allowed for noise.
+const SLOWDOWN_MAX: f64 = 3.0;
+
+/// The finding that too few producers held the load back, while the brokers responded about as fast
+/// as when idle.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct FewProducers {
+    pub(super) are_the_users: bool,
+    /// A number of producers that should be enough.
+    pub(super) enough: u32,
+    /// A linger that is long enough for the previous response to arrive, if that would help and
+    /// fits the latency limit. This is preferred to more producers, whose smaller batches cost the
+    /// brokers more.
+    pub(super) linger_ms: Option<f64>,
+}
+
+impl FewProducers {
+    pub(super) fn of(run: Run<'_>, is_in_transit: bool) -> Option<FewProducers> {
+        let Run { need, record, result, cell, repeat, .. } = run;
+        let view = cell.client_view()?;
+        let service = &cell.latency.acknowledged_service;
+        let setting = |key: &str| result.workload.load.get(key)?.as_f64();
+        let fastest_ms = view.fastest_response_ms?;
+        let trip_ms = fastest_ms.min(1e3 * round_trips_s(record).0);
+        // Kafka serves the requests of a connection one at a time, so each also waits for those before it.
+        let is_serial = cell.factors.system == SystemKind::Kafka.name() && !is_in_transit;
+        let mut queued = if is_serial { setting("in_flight_max")? } else { 1.0 };
+        if cell.observation(RECORD_WINDOW).is_some() {
+            // An idempotent librdkafka producer has only about one batch per partition in flight.
+            queued = queued.min(record.partitions().div_ceil(record.brokers().max(1)).into());
+        }
+        let alone_ms = |ns: f64| trip_ms + (ns / 1e6 - trip_ms) / queued;
+        let is_healthy = view.throttled_responses == 0
+            && view.refusals.is_empty()
+            && view.leader_changes.is_empty()
+            && view.isr_shrinks.is_empty()
+            && culprit(view).is_none();
+        if !(is_healthy && windows_were_full(cell) && need.allows(fastest_ms))
+            || alone_ms(service.mean_ns?) > SLOWDOWN_MAX * fastest_ms
+        {
+            return None;
+        }
+        let count = setting("producers")?;
+        let rate = need.records_per_s() as f64;
+        // With `ample` producers, each would have a response before its next record is due, if the
+        // brokers always responded at their fastest.
+        let ample = rate * fastest_ms / 1e3;
+        if count >= ample {
+            return None;
+        }
+        let mut linger_ms = None;
+        let are_the_users = need.setup.producers.named_count().is_some();
+        let p99_ns = service.percentiles_ns.get("p99").copied();
+        let least = if run.producers().has_grown() {
+            // If even a single request misses the limit, no number of producers would meet it.
+            if !are_the_users && !need.allows(alone_ms(p99_ns.unwrap_or(0) as f64)) {
+                return None;
+            }
+            count * rate / repeat.achieved_per_s
+        } else {
+            let worst_ns = p99_ns.or(service.max_ns)?;
+            let worst_ms = alone_ms(worst_ns as f64);
+            let fits = |linger_ms: f64| {
+                let read_ms = worst_ms + linger_ms + trip_ms;
+                need.allows(worst_ms + linger_ms)
+                    && need.end_to_end_p99_ms.is_none_or(|limit| read_ms <= limit)
+            };
+            let asked_ms = 1e3 * need.linger().as_secs_f64();
+            if !fits(asked_ms) {
+                return None;
+            }
+            linger_ms = Some(worst_ms.ceil()).filter(|ms| *ms > asked_ms && fits(*ms));
+            ample
+        };
+        let enough = ((MARGIN * least).ceil() as u32).min(PRODUCERS_MAX);
+        Some(FewProducers { are_the_users, enough, linger_ms })
+    }
+}

@@ -1,0 +1,262 @@
+//! Draws the charts of a survey's HTML report.
+
+use crate::analysis::report::document::Picture;
+use crate::analysis::report::html::chart::{
+    Chart, Line, LinearScale, LogScale, Mark, Tick, dots, path, round_latency,
+};
+use crate::analysis::report::stalls;
+use crate::kafka::types::Acks;
+use crate::studies::shared::findings::Findings;
+use crate::studies::shared::findings::latency::{CURVE_DECADES, Load};
+use crate::studies::shared::outage::{Point, Timeline};
+use crate::studies::shared::plan::REPLICAS;
+use crate::studies::shared::questions::{labelled_runs, mode_label};
+use crate::studies::shared::stored::Survey;
+use crate::studies::shared::workloads::MODES;
+
+/// The factor by which an axis extends beyond its largest value, so that no point lies on the edge.
+const AXIS_MARGIN: f64 = 1.05;
+/// The largest factor by which uncertainty ranges may extend a latency axis below its lowest point.
+const RANGE_BELOW_POINTS_MAX: f64 = 2.0;
+
+/// Charts under one heading.
+pub(super) struct Gallery {
+    pub(super) title: &'static str,
+    pub(super) note: &'static str,
+    pub(super) pictures: Vec<Picture>,
+}
+
+#[derive(Clone)]
+pub(super) struct Curve {
+    pub(super) class: String,
+    pub(super) name: String,
+    pub(super) points: Vec<(f64, f64)>,
+    /// The uncertainty range of y at each x.
+    pub(super) ranges: Vec<(f64, (f64, f64))>,
+    pub(super) has_dots: bool,
+}
+
+/// An axis: its title, its ticks from the low end, and the function that maps a value to a position
+/// from 0 to 1.
+pub(super) struct Axis {
+    title: &'static str,
+    ticks: Vec<Tick>,
+    pub(super) share: Box<dyn Fn(f64) -> f64>,
+}
+
+pub(super) fn of(survey: &Survey, findings: &Findings) -> Vec<Gallery> {
+    let mut galleries = vec![
+        Gallery {
+            title: "Latency by percentile",
+            note: "Each line ends at the highest percentile that has at least ten batches beyond it.",
+            pictures: Load::MAIN
+                .into_iter()
+                .filter_map(|load| by_percentile(findings, load))
+                .collect(),
+        },
+        Gallery {
+            title: "One outage",
+            note: "Both followers are paused in the shaded span, under acks=1 in the page cache. \
+                   The leader goes on acknowledging. The high watermark, up to which consumers \
+                   read, stands still until a follower is back in the ISR.",
+            pictures: survey.record.timeline.as_ref().map(outage).unwrap_or_default(),
+        },
+    ];
+    galleries.retain(|gallery| !gallery.pictures.is_empty());
+    galleries
+}
+
+/// Draws latency over time for each long continuous run at a fixed rate, with its stalls and
+/// storage events.
+pub(crate) fn over_time(survey: &Survey) -> Vec<Picture> {
+    let (titles, cells): (Vec<_>, Vec<_>) = labelled_runs(survey).into_iter().unzip();
+    let limit_ns =
+        survey.record.need.as_ref().and_then(|need| need.p99_ms).map(|ms| (ms * 1e6) as u64);
+    let runs = titles.into_iter().zip(&cells);
+    runs.filter_map(|(title, cell)| {
+        Some(Picture { title, ..stalls::chart(cell, &cells, limit_ns)? })
+    })
+    .collect()
+}
+
+impl Curve {
+    fn new(class: impl ToString, name: impl ToString, points: Vec<(f64, f64)>) -> Curve {
+        let class = class.to_string();
+        let name = name.to_string();
+        Curve { class, name, points, ranges: Vec::new(), has_dots: false }
+    }
+}
+
+impl Axis {
+    pub(super) fn linear(title: &'static str, values: impl Iterator<Item = f64>) -> Axis {
+        let scale = LinearScale { high: AXIS_MARGIN * values.fold(f64::MIN_POSITIVE, f64::max) };
+        let ticks = scale.x_ticks(|value| format!("{}", (value * 1e3).round() / 1e3));
+        Axis { title, ticks, share: Box::new(move |value| scale.share(value)) }
+    }
+
+    /// Makes an axis for loads in MB/s, which is logarithmic if they span more than a decade.
+    pub(super) fn load(lowest: f64, highest: f64) -> Axis {
+        match LogScale::of([1e6 * lowest, 1e6 * highest]) {
+            Some(scale) if highest > 10.0 * lowest => Axis {
+                title: "offered MB/s (log)",
+                ticks: scale
+                    .y_ticks(|bytes| (bytes.round() / 1e6).to_string())
+                    .into_iter()
+                    .map(flipped)
+                    .collect(),
+                share: Box::new(move |megabytes| scale.share(1e6 * megabytes)),
+            },
+            _ => Axis::linear("offered MB/s", [highest].into_iter()),
+        }
+    }
+
+    /// Makes an axis for the y values of `curves`, which are in ms.
+    pub(super) fn latency(curves: &[Curve]) -> Option<Axis> {
+        let points = curves.iter().flat_map(|curve| &curve.points).map(|(_, ms)| *ms);
+        // A range can reach zero once the linger is subtracted, which a logarithmic axis cannot
+        // show. Its bar then ends at the axis.
+        let floor_ms = points.clone().fold(f64::MAX, f64::min) / RANGE_BELOW_POINTS_MAX;
+        let ranges = curves.iter().flat_map(|curve| &curve.ranges);
+        let ends = ranges.flat_map(|(_, (low, high))| [low.max(floor_ms), *high]);
+        let scale = LogScale::of(points.chain(ends).map(|ms| ms * 1e6))?;
+        let ticks = scale.y_ticks(round_latency).into_iter().map(flipped).collect();
+        Some(Axis {
+            title: "latency (log)",
+            ticks,
+            share: Box::new(move |ms| scale.share(ms * 1e6)),
+        })
+    }
+}
+
+fn flipped(tick: Tick) -> Tick {
+    Tick { at: 1.0 - tick.at, ..tick }
+}
+
+pub(super) fn picture(
+    title: String,
+    x: &Axis,
+    y: Axis,
+    curves: &[Curve],
+    marks: Vec<Mark>,
+) -> Picture {
+    let place = |(at, value): (f64, f64)| ((x.share)(at), (y.share)(value));
+    let mut lines = Vec::new();
+    let mut draw =
+        |class: String, path: String| lines.push(Line { class, path, values: String::new() });
+    for curve in curves {
+        let points = || curve.points.iter().copied().map(place);
+        draw(curve.class.clone(), path(points().map(Some)));
+        if curve.has_dots {
+            let bar = |&(at, (low, high)): &(f64, (f64, f64))| {
+                [Some(place((at, low))), Some(place((at, high))), None]
+            };
+            draw(format!("{} dot", curve.class), dots(points()));
+            draw(format!("{} range", curve.class), path(curve.ranges.iter().flat_map(bar)));
+        }
+    }
+    Picture {
+        chart: Chart {
+            description: title.clone(),
+            y_title: y.title.to_owned(),
+            x_title: x.title.to_owned(),
+            y_ticks: y.ticks.iter().cloned().map(flipped).collect(),
+            x_ticks: x.ticks.clone(),
+            lines,
+            marks,
+        },
+        title,
+        legend: curves.iter().map(|curve| (curve.class.clone(), curve.name.clone())).collect(),
+    }
+}
+
+/// Draws the latency at each load that the capacity searches tried, with their latency limits. Each
+/// survey comes with a suffix for its names in the legend, and a second survey is dashed.
+pub(crate) fn capacities(surveys: &[(&str, &Survey)]) -> Option<Picture> {
+    let found: Vec<_> =
+        surveys.iter().map(|(_, survey)| survey.record.capacity.as_ref()).collect::<Option<_>>()?;
+    let loads =
+        found.iter().flat_map(|capacity| &capacity.trials).map(|trial| trial.bytes_per_s / 1e6);
+    let highest = loads.clone().fold(0.0, f64::max);
+    let x = Axis::load(loads.fold(highest, f64::min), highest);
+    let mut curves = Vec::new();
+    let mut marks = Vec::new();
+    for (dashes, ((suffix, survey), capacity)) in surveys.iter().zip(found).enumerate() {
+        for (index, name) in ["p50", "p99"].into_iter().enumerate() {
+            let trials = capacity.by_load().into_iter();
+            let points = trials.filter_map(|trial| {
+                Some((trial.bytes_per_s / 1e6, [trial.p50_ms, trial.p99_ms][index]?))
+            });
+            let curve = Curve::new(
+                format!("m{index} d{dashes}"),
+                format!("{name}{suffix}"),
+                points.collect(),
+            );
+            curves.push(Curve { has_dots: true, ..curve });
+        }
+        if let Some(ms) = survey.record.need.as_ref()?.p99_ms {
+            let points = vec![(0.0, ms), (AXIS_MARGIN * highest, ms)];
+            curves.push(Curve::new("max d2", format!("limit of {ms} ms{suffix}"), points));
+        }
+        // Marks are drawn in an alarm colour, so only the load that fails gets one.
+        if let Some(at) = capacity.fails_bytes_per_s.map(|rate| (x.share)(rate / 1e6)) {
+            marks.push(Mark { from: at, to: at, label: format!("fails{suffix}"), level: dashes });
+        }
+    }
+    Some(picture("Latency against load".to_owned(), &x, Axis::latency(&curves)?, &curves, marks))
+}
+
+fn by_percentile(findings: &Findings, load: Load) -> Option<Picture> {
+    let mut curves = Vec::new();
+    for (index, mode) in MODES.into_iter().enumerate() {
+        for (dashes, acks) in [Acks::All, Acks::Leader].into_iter().enumerate() {
+            let name = format!("{}, acks={acks}", mode_label(mode.name()));
+            let points = findings.latency(load, mode, acks)?.tail.curve.clone();
+            curves.push(Curve::new(format!("m{index} d{dashes}"), name, points));
+        }
+    }
+    curves.retain(|curve| !curve.points.is_empty());
+    let share = |decades: f64| decades / f64::from(CURVE_DECADES);
+    let named = [(2_f64.log10(), "p50"), (1.0, "p90"), (2.0, "p99"), (3.0, "p99.9")];
+    let ticks = named.map(|(decades, label)| Tick { at: share(decades), label: label.to_owned() });
+    let x = Axis { title: "percentile (log)", ticks: ticks.into(), share: Box::new(share) };
+    let title = format!("At {} load", load.name());
+    Some(picture(title, &x, Axis::latency(&curves)?, &curves, Vec::new()))
+}
+
+fn outage(timeline: &Timeline) -> Vec<Picture> {
+    let end_ms = timeline.points.last().map_or(0.0, |point| point.at_ms);
+    let x = Axis::linear("ms", [end_ms / AXIS_MARGIN].into_iter());
+    let from = (x.share)(timeline.paused_ms);
+    let to = (x.share)(timeline.resumed_ms);
+    let draw = |title: &str, y: Axis, curves: &[Curve]| {
+        let paused = Mark { from, to, label: String::new(), level: 0 };
+        picture(title.to_owned(), &x, y, curves, vec![paused])
+    };
+    let curve = |class: &str, name: &str, of: fn(&Point) -> Option<f64>| {
+        let points = timeline.points.iter().filter_map(|point| Some((point.at_ms, of(point)?)));
+        Curve::new(class, name, points.collect())
+    };
+    let ends = timeline.isr_sizes.iter().skip(1).map(|(at, _)| *at).chain([end_ms]);
+    let steps = timeline.isr_sizes.iter().zip(ends);
+    let steps = steps.flat_map(|(&(from, size), to)| [(from, size as f64), (to, size as f64)]);
+    let sizes = [
+        Curve::new("m2", "in-sync replicas", steps.collect()),
+        Curve::new("max d2", "min ISR", vec![(0.0, 2.0), (end_ms, 2.0)]),
+    ];
+    let offsets = [
+        curve("m0", "acknowledged", |point| Some(point.acknowledged as f64)),
+        curve("m1", "high watermark", |point| Some(point.committed as f64)),
+    ];
+    let waits = [
+        curve("m0", "until acknowledged", |point| point.acknowledged_after_ms),
+        curve("m1", "until visible", |point| point.committed_after_ms),
+    ];
+    let records = Axis::linear("records", offsets[0].points.iter().map(|point| point.1));
+    let mut pictures = vec![
+        draw("ISR size", Axis::linear("replicas", [f64::from(REPLICAS)].into_iter()), &sizes),
+        draw("High watermark", records, &offsets),
+    ];
+    pictures
+        .extend(Axis::latency(&waits).map(|y| draw("Latency, by scheduled send time", y, &waits)));
+    pictures
+}

@@ -1,0 +1,127 @@
+//! Describes the disk without brokers: what it is, how fast it writes, and whether it slowed down.
+
+use serde_json::Value;
+
+use super::{counted, system};
+use crate::analysis::statistics::median::median;
+use crate::kafka::types::DurabilityMode;
+use crate::studies::shared::disk_probes::Device;
+use crate::studies::shared::figure::Figure;
+use crate::studies::shared::plan::REPLICAS;
+use crate::studies::shared::stored::{Record, Survey};
+use crate::studies::shared::summary::{capitalised, number};
+
+pub(crate) fn environment(survey: &Survey) -> &Value {
+    survey.results.first().map_or(&survey.record.drive.environment, |result| &result.environment)
+}
+
+/// Describes the disk and the machine, as in `nvme0n1 (MODEL), 960 GB xfs; 16 CPUs; 3 brokers share
+/// it`.
+pub(crate) fn heading(survey: &Survey) -> String {
+    if let Some(cluster) = &survey.record.cluster {
+        return format!(
+            "{} of {}",
+            counted(cluster.brokers as usize, "broker"),
+            system::name(&survey.record)
+        );
+    }
+    let facts = environment(survey);
+    let known = |pointer: &str| facts.pointer(pointer)?.as_str().filter(|text| *text != "unknown");
+    let model = known("/device/model").or(known("/device/driver")).unwrap_or("unknown model");
+    let device =
+        known("/device/name").map(|name| format!("{name} ({model}), ")).unwrap_or_default();
+    let size = facts["filesystem"]["total_bytes"]
+        .as_f64()
+        .map(|bytes| format!("{} GB ", number(bytes / 1e9)));
+    let hosts = if survey.is_on_hosts() { facts["hosts"].as_array() } else { None };
+    format!(
+        "{device}{}{}; {}{} CPUs; 3 brokers {}",
+        size.unwrap_or_default(),
+        known("/filesystem/kind").unwrap_or("unknown file system"),
+        hosts.map(|hosts| format!("{} hosts of ", hosts.len())).unwrap_or_default(),
+        facts["cpu"]["allowed_count"],
+        match survey.record.devices {
+            1 => "share it".to_owned(),
+            devices => format!("on it and {} more", devices - 1),
+        },
+    )
+}
+
+/// Converts the speed of one replica to the MB/s of the whole disk that limits the cluster.
+pub(crate) fn megabytes(record: &Record, per_replica: f64) -> String {
+    number(per_replica * record.copies() as f64 / 1e6)
+}
+
+/// Converts the total bytes that the survey wrote to the GB that the limiting disk received.
+pub(crate) fn gigabytes(record: &Record, written_bytes: f64) -> String {
+    number(written_bytes * record.copies() as f64 / f64::from(REPLICAS) / 1e9)
+}
+
+/// Returns the MB/s of one replica in the probes without syncs, with its range.
+pub(crate) fn probed_megabytes(record: &Record) -> Option<Figure> {
+    let rounds: Vec<Option<f64>> = match &record.drive.probes[..] {
+        [] => record.disk_bytes_per_s.iter().map(|bytes| Some(bytes / 1e6)).collect(),
+        probes => probes.iter().map(|probe| Some(probe.bytes_per_s / 1e6)).collect(),
+    };
+    Figure::of(&rounds)
+}
+
+/// Returns the word that qualifies the disk's speed if there were too few probes for a range.
+pub(crate) fn speed_qualifier(record: &Record) -> &'static str {
+    let unranged = probed_megabytes(record).filter(|speed| speed.estimate.range.is_none());
+    unranged.map_or("", Figure::qualifier)
+}
+
+/// Returns the bytes per second of one replica, with a sync after every MiB.
+pub(crate) fn synced_speed(record: &Record) -> Option<f64> {
+    median(record.drive.synced_bytes_per_s.get(DurabilityMode::Fsync.name())?.iter().copied())
+}
+
+/// Formats the disk's speeds, as in `writes 1430 MB/s unsynced, 420 MB/s with fsync; one sync takes
+/// 0.36 ms`.
+pub(crate) fn speeds(record: &Record) -> Option<String> {
+    if record.drive.is_memory {
+        return None;
+    }
+    let unsynced = speed_qualifier(record).to_owned() + &megabytes(record, record.disk_speed()?);
+    let synced =
+        synced_speed(record).map(|speed| format!(", {} MB/s with fsync", megabytes(record, speed)));
+    let sync = record.drive.sync_ms().map(|ms| format!("; one sync takes {} ms", number(ms)));
+    let verb = if record.devices > 1 { "writes at worst" } else { "writes" };
+    Some(format!(
+        "{verb} {unsynced} MB/s unsynced{}{}",
+        synced.unwrap_or_default(),
+        sync.unwrap_or_default()
+    ))
+}
+
+/// Names each drive that is slower than another, on a line of its own.
+pub(crate) fn slow_drives(record: &Record) -> Option<String> {
+    let figures = |device: &Device| {
+        let speed = device.bytes_per_s.last().copied().unwrap_or(0.0);
+        format!("{} MB/s, sync {} ms", number(speed / 1e6), number(device.sync_ms))
+    };
+    let lines = record.drive.slow_devices().map(|(slow, fast)| {
+        format!("{}: {}, while {} has {}", slow.label(), figures(slow), fast.label(), figures(fast))
+    });
+    lines.reduce(|above, line| format!("{above}.\n{line}"))
+}
+
+pub(crate) fn slowdown(record: &Record) -> Option<String> {
+    slowdown_to(record, f64::INFINITY).map(|clause| capitalised(&clause) + ".")
+}
+
+/// Formats the disk's slowdown as a clause. The speed after it is capped at `replica_bytes_per_s`,
+/// which the disk is known to sustain at most.
+pub(crate) fn slowdown_to(record: &Record, replica_bytes_per_s: f64) -> Option<String> {
+    let found = record.drive.slowdown()?;
+    let [after, before] =
+        <[f64; 2]>::from(found.between_bytes).map(|bytes| gigabytes(record, bytes));
+    Some(format!(
+        "the drive's speed fell from {} to {} MB/s after {} GB were written{}",
+        megabytes(record, found.from_bytes_per_s),
+        megabytes(record, found.to_bytes_per_s.min(replica_bytes_per_s)),
+        if after == before { after } else { format!("{after} to {before}") },
+        if found.has_recovered { ", and later recovered" } else { "" },
+    ))
+}

@@ -1,0 +1,248 @@
+//! Holds the findings of a survey as sentences and tables, which the HTML report shows and
+//! `survey.json` stores.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::disk_probes::Slowdown;
+use super::figure::Figure;
+use super::findings::Findings;
+use super::findings::verdict::Verdict;
+use super::workloads::Part;
+use crate::analysis::report::document::{self, Bar, Block};
+pub(crate) use crate::analysis::report::words::capitalised;
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct Summary {
+    pub(crate) host: String,
+    pub(crate) setup: String,
+    pub(crate) uncertainty: String,
+    pub(crate) sections: Vec<Section>,
+    /// The warnings that change how the measurements should be read.
+    pub(crate) cautions: Vec<String>,
+    /// The warnings of the individual runs, which the HTML report lists.
+    pub(crate) warnings: Vec<String>,
+    /// The verdict in a sentence, or how to get one.
+    #[schemars(default)]
+    pub(crate) conclusion: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) verdict: Option<Verdict>,
+    /// The disk's slowdown during the survey; null if it kept its speed.
+    pub(crate) slowdown: Option<Slowdown>,
+    #[serde(skip)]
+    pub(crate) findings: Findings,
+}
+
+#[derive(Debug, Default, Serialize, JsonSchema)]
+pub(crate) struct Section {
+    pub(crate) question: &'static str,
+    pub(crate) answers: Vec<String>,
+    pub(crate) tables: Vec<Table>,
+    pub(crate) method: String,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct Table {
+    /// The table's identifier. This is the same in every survey, as are the column and row labels.
+    pub(crate) id: &'static str,
+    pub(crate) title: String,
+    #[schemars(with = "Vec<String>")]
+    pub(crate) columns: Vec<Column>,
+    pub(crate) rows: Vec<Row>,
+    /// Whether this is a main table. Main tables come first in the HTML report, and are compared
+    /// between surveys.
+    #[serde(rename = "on_screen")]
+    #[schemars(default)]
+    pub(crate) is_main: bool,
+}
+
+#[derive(Clone, Copy, Debug, Serialize)]
+#[serde(transparent)]
+pub(crate) struct Column {
+    pub(crate) heading: &'static str,
+    /// The column's metric, and the workload whose load it was measured at. Only the columns of
+    /// main tables have this.
+    #[serde(skip)]
+    pub(crate) basis: Option<(Metric, Part)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Metric {
+    P50,
+    P90,
+    P99,
+    Throughput,
+    RejoinTime,
+    /// Neither a higher nor a lower value is better.
+    Other,
+}
+
+impl Column {
+    pub(crate) fn of(heading: &'static str, metric: Metric, part: Part) -> Column {
+        Column { heading, basis: Some((metric, part)) }
+    }
+
+    /// Creates columns that are not compared between surveys.
+    pub(crate) fn plain(headings: &[&'static str]) -> Vec<Column> {
+        headings.iter().map(|heading| Column { heading, basis: None }).collect()
+    }
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct Row {
+    pub(crate) label: String,
+    pub(crate) entries: Vec<Entry>,
+}
+
+#[derive(Clone, Debug, Serialize, JsonSchema)]
+#[serde(untagged)]
+pub(crate) enum Entry {
+    Figure(Figure),
+    Text(String),
+    Missing,
+}
+
+impl Row {
+    pub(crate) fn new(
+        label: impl ToString,
+        entries: impl IntoIterator<Item = impl Into<Entry>>,
+    ) -> Row {
+        Row { label: label.to_string(), entries: entries.into_iter().map(Into::into).collect() }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.entries.iter().all(Entry::is_missing)
+    }
+}
+
+impl Table {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.rows.iter().all(Row::is_empty)
+    }
+
+    /// Converts the table to a report block, leaving out the columns that have no entry.
+    pub(crate) fn block(&self) -> Block {
+        let is_filled =
+            |column: &usize| self.rows.iter().any(|row| !row.entries[*column].is_missing());
+        let columns: Vec<_> = (0..self.columns.len()).filter(is_filled).collect();
+        let headings: Vec<_> = columns.iter().map(|column| self.columns[*column].heading).collect();
+        let mut table =
+            document::Table::new(&[""]).words(&headings).titled(&self.title).with_id(self.id);
+        for row in &self.rows {
+            let entries = columns.iter().map(|&column| {
+                let entry = &row.entries[column];
+                let (text, aside) = entry.texts();
+                document::Entry { aside, bar: self.bar(column, entry), ..text.into() }
+            });
+            table.push([document::Entry::from(row.label.as_str())].into_iter().chain(entries));
+        }
+        let has_gap = |row: &Row| columns.iter().any(|&column| row.entries[column].is_missing());
+        if self.rows.iter().any(has_gap) {
+            table = table.with_note("n/a: not measured, or does not apply to that row.");
+        }
+        table.into()
+    }
+
+    /// Returns whether the values of `column` get bars. All bars of a table share one scale, so
+    /// they are drawn only for values of the same unit.
+    fn has_bars(&self, column: usize) -> bool {
+        let has_one_unit = ["_ms", "_ratio", "_percent"].iter().any(|unit| self.id.ends_with(unit))
+            || self.id == "outage_details";
+        // The verdict table and the throughput table mix units, but each has only one p99 or
+        // throughput column, which gets the bars.
+        let basis = self.columns[column].basis;
+        has_one_unit || matches!(basis, Some((Metric::P99 | Metric::Throughput, _)))
+    }
+
+    /// Returns the bar of `entry`. The table's largest value fills 70 % of a bar's width.
+    fn bar(&self, column: usize, entry: &Entry) -> Option<Bar> {
+        let estimate = entry.figure().filter(|_| self.has_bars(column))?.estimate;
+        let entries = self.rows.iter().flat_map(|row| row.entries.iter().enumerate());
+        let others = entries
+            .filter(|(column, _)| self.has_bars(*column))
+            .filter_map(|(_, entry)| entry.figure().map(Figure::value));
+        let largest = others.fold(f64::MIN_POSITIVE, f64::max);
+        let (low, high) = estimate.range.unwrap_or((estimate.value, estimate.value));
+        let [value, low, high] = [estimate.value, low, high].map(|length| 0.7 * length / largest);
+        Some(Bar::Range { value, low, high })
+    }
+}
+
+impl From<Option<Figure>> for Entry {
+    fn from(figure: Option<Figure>) -> Entry {
+        figure.map_or(Entry::Missing, Entry::Figure)
+    }
+}
+
+impl From<Option<String>> for Entry {
+    fn from(text: Option<String>) -> Entry {
+        text.map_or(Entry::Missing, Entry::Text)
+    }
+}
+
+impl Entry {
+    pub(crate) fn figure(&self) -> Option<Figure> {
+        match self {
+            Entry::Figure(figure) => Some(*figure),
+            Entry::Text(_) | Entry::Missing => None,
+        }
+    }
+
+    pub(crate) fn is_missing(&self) -> bool {
+        matches!(self, Entry::Missing)
+    }
+
+    /// Formats the entry as its value and its range. The range is empty unless the entry is a
+    /// measurement.
+    pub(crate) fn texts(&self) -> (String, String) {
+        match self {
+            Entry::Figure(figure) => (figure.text(), figure.range_text()),
+            Entry::Text(text) => (text.clone(), String::new()),
+            Entry::Missing => ("n/a".to_owned(), String::new()),
+        }
+    }
+}
+
+/// Formats `value` with two significant digits, or with all digits before the point if there are
+/// more. At most three decimals are shown.
+pub(crate) fn number(value: f64) -> String {
+    if value.abs() < 0.0005 {
+        return "0".to_owned();
+    }
+    let decimals = [9.95, 0.995, 0.0995].iter().filter(|bound| value.abs() < **bound).count();
+    format!("{value:.decimals$}")
+}
+
+pub(crate) fn percent(share: f64) -> String {
+    format!("{} %", number(100.0 * share))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn table(id: &'static str, values: [Option<f64>; 2]) -> Table {
+        let row = |label| Row::new(label, values.map(|value| Figure::of(&[value])));
+        let rows =
+            vec![row("fsync"), Row::new("other", [1.0; 2].map(|value| Figure::of(&[Some(value)])))];
+        let columns = Column::plain(&["light", "half"]);
+        Table { id, title: String::new(), columns, rows, is_main: false }
+    }
+
+    #[test]
+    fn the_bars_of_a_table_share_one_scale_and_mixed_units_get_none() {
+        let page = |id| document::page("", &[table(id, [Some(45.0), Some(1.9)]).block()]);
+        let ratios = page("p50_ratio");
+        let bar = "<use href=\"#k1\" width=";
+        assert_eq!(ratios.matches(&format!("{bar}\"70%\"")).count(), 1, "{ratios}");
+        assert!(ratios.contains(&format!("{bar}\"3%\"")), "{ratios}");
+        assert!(!page("preset").contains(bar) && !page("outage").contains(bar));
+    }
+
+    #[test]
+    fn a_gap_is_explained_only_where_there_is_one() {
+        let text = |values| document::text(&[table("p50_ms", values).block()], 80);
+        assert!(text([Some(1.0), None]).contains("n/a: not measured"));
+        assert!(!text([Some(1.0), Some(2.0)]).contains("n/a"));
+    }
+}

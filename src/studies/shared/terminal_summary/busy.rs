@@ -1,0 +1,137 @@
+//! Formats the summary's lines on how busy the CPUs, the disk and the network were.
+
+use super::lines::{Line, stacked};
+use crate::harness::machine::other_work::OtherWork;
+use crate::studies::shared::judge::usage::Usage;
+use crate::studies::shared::judge::wait::round_trip_ns;
+use crate::studies::shared::questions::drive::speed_qualifier;
+use crate::studies::shared::stored::{Record, Survey};
+use crate::studies::shared::summary::{number, percent};
+
+/// The smallest fractions of the CPU time and of a disk's bytes that the summary lists separately.
+const CPU_FRACTION_SHOWN: f64 = 0.02;
+const DRIVE_FRACTION_SHOWN: f64 = 0.15;
+
+/// Returns the lines about `usage`. `is_rough` says that the report doubts its shares of CPU time.
+pub(super) fn lines(survey: &Survey, usage: &Usage, is_rough: bool) -> Vec<Line> {
+    let doubt = if is_rough { "roughly " } else { "" };
+    let record = &survey.record;
+    let subject =
+        if record.shares().is_empty() { "load generator" } else { "busiest load generator" };
+    let generator = usage.load_generator.map(|share| {
+        format!("the {subject} used {doubt}{} of one CPU", percent(share * usage.cpus))
+    });
+    if let Some(cluster) = &record.cluster {
+        let hidden = match cluster.round_trip_ms.map(number) {
+            Some(ms) => {
+                format!("the brokers are {ms} ms away; their CPUs and drives are not visible")
+            }
+            None => "the brokers' CPUs and drives are not visible from here".to_owned(),
+        };
+        return vec![("Usage", stacked(generator.into_iter().chain([hidden])))];
+    }
+    if !survey.is_on_hosts() {
+        return vec![
+            ("CPUs", cpus(usage).map(|text| format!("{doubt}{text}"))),
+            ("Drive", drive(record, usage)),
+        ];
+    }
+    let brokers = usage.brokers.map(|share| {
+        format!("the busiest broker used {doubt}{} of its host's CPUs", percent(share))
+    });
+    let network = format!(
+        "{} MB/s to the leaders, and twice that to their followers; round trips of up to {} ms",
+        number(usage.sent_bytes_per_s / 1e6),
+        number(round_trip_ns(survey) as f64 / 1e6)
+    );
+    vec![
+        ("CPUs", stacked(brokers.into_iter().chain(generator))),
+        ("Drive", drive(record, usage)),
+        ("Network", Some(network)),
+    ]
+}
+
+fn cpus(usage: &Usage) -> Option<String> {
+    let busy = usage.busy?;
+    let own = [("brokers", usage.brokers?), ("load generator", usage.load_generator?)];
+    let rest = busy - own[0].1 - own[1].1 - usage.stolen;
+    let others = [("others", rest), ("steal", usage.stolen)];
+    let shown =
+        own.into_iter().chain(others.into_iter().filter(|(_, share)| *share >= CPU_FRACTION_SHOWN));
+    let parts: Vec<_> =
+        shown.map(|(name, share)| format!("{name} {:.0} %", 100.0 * share)).collect();
+    let remark = match usage.cpu_quota {
+        Some(quota) if quota < usage.cpus => {
+            let used = percent((usage.used_cpus() / quota).min(1.0));
+            Some(format!("the run used {used} of its quota of {} CPUs", number(quota)))
+        }
+        _ if usage.are_cpus_saturated() => None,
+        _ if usage.are_cpus_crowded() => Some(format!(
+            "some thread was queued for a CPU {} of the time",
+            percent(usage.waiting?)
+        )),
+        _ if usage.is_idle_time_taken() => {
+            Some("the brokers seldom had to wait for the other processes".to_owned())
+        }
+        _ => None,
+    };
+    stacked([format!("{:.0} % busy: {}", 100.0 * busy, parts.join(", "))].into_iter().chain(remark))
+}
+
+fn drive(record: &Record, usage: &Usage) -> Option<String> {
+    let megabytes = |bytes: f64| number(bytes / 1e6);
+    let speed = usage.drive_bytes_per_s_max?;
+    let most = format!("{}{}", speed_qualifier(record), megabytes(speed));
+    let Some(written) = usage.drive_bytes_per_s else {
+        return Some(format!("can write {most} MB/s; its counters are not visible"));
+    };
+    let copies = record.copies() as f64 * usage.writes_per_byte.max(1.0);
+    let ours = (written - usage.other_write_bytes_per_s).max(0.0);
+    let sent = usage.log_bytes_per_s.unwrap_or(copies * usage.sent_bytes_per_s);
+    let logs = sent.min(ours);
+    let subject = match &usage.drive {
+        Some(name) if record.devices > 1 => format!("on {name}, the busiest, the load took"),
+        _ => format!("{copies:.0} copies of the load took"),
+    };
+    let others = usage.other_write_bytes_per_s + usage.other_read_bytes_per_s;
+    let other_work = record.drive.heaviest_other_work();
+    let is_shared =
+        others.max(other_work.map_or(0.0, OtherWork::bytes_per_s)) > DRIVE_FRACTION_SHOWN * speed;
+    let share = match record.drive.limiting().and_then(|device| device.write_limits.bytes_per_s) {
+        Some(limit) if record.drive.is_throttled() && !usage.has_exceeded_write_limit() => {
+            format!("of the {} MB/s allowed", megabytes(limit))
+        }
+        // The probes measured only what other processes left over, so do not show that as the
+        // disk's speed.
+        _ if is_shared => "MB/s".to_owned(),
+        // Burst credit or a deep queue can make the load faster than the probes.
+        _ if logs > speed && megabytes(logs) != megabytes(speed) => {
+            format!("MB/s (probes reached {most} MB/s)")
+        }
+        _ => format!("of its {most} MB/s"),
+    };
+    let mut parts = vec![format!("{subject} {} {share}", megabytes(logs))];
+    if logs < sent / 2.0 {
+        parts.push("the remainder is still in the page cache".to_owned());
+    } else if ours - logs > DRIVE_FRACTION_SHOWN * ours {
+        let rest = megabytes(ours - logs);
+        parts.push(match ours - logs <= usage.overhead_max() {
+            _ if other_work.is_some() => {
+                format!("the other work and the load's overhead took {rest} MB/s")
+            }
+            true => format!("padding and metadata took {rest} MB/s (less under more load)"),
+            false => format!("other writes took {rest} MB/s"),
+        });
+    }
+    for (verb, bytes) in
+        [("wrote", usage.other_write_bytes_per_s), ("read", usage.other_read_bytes_per_s)]
+    {
+        if bytes > DRIVE_FRACTION_SHOWN * written.max(1e6) {
+            parts.push(format!("others {verb} {} MB/s", megabytes(bytes)));
+        }
+    }
+    let utilisation =
+        usage.drive_utilisation.map(|share| format!(", %util\u{a0}{:.0}", 100.0 * share));
+    parts.push(format!("{:.0} IOPS{}", usage.drive_writes_per_s?, utilisation.unwrap_or_default()));
+    Some(parts.join("; "))
+}
