@@ -6,6 +6,7 @@ To record a release, run this at its commit, then add it to the lists of release
     make build kafka
     release=$(git rev-parse --short=7 HEAD)
     scripts/releases/record_release.py target/release/ackmark "$release"
+    PIN_WITH=$PWD/target/release/ackmark scripts/test.sh --test suite pinned::
 
 Fixtures that exist are kept, so run it again after a failure. Results name the directory in which they
 were measured: choose a neutral one with DATA.

@@ -39,6 +39,8 @@ mod probe;
 mod read_log;
 #[cfg(test)]
 mod reference;
+#[cfg(test)]
+mod released;
 mod report;
 mod run;
 mod schema;

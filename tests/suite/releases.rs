@@ -20,12 +20,12 @@ use crate::client::{ackmark, fetch, produce, produce_to, try_command_json, wait_
 use crate::ports::HeldPorts;
 use crate::runs::Run;
 
-const RELEASES: [&str; 10] = [
+const RELEASES: [&str; 11] = [
     "1722c1f", "e2c5aed", "ce0d03a", "be93aa37", "5c88aec4", "e33e8d28", "f01d27b8", "656da782",
-    "2afb42f6", "4a7a1b85",
+    "2afb42f6", "4a7a1b85", "b564ec2e",
 ];
 /// Those with journals and retention, and the log end offset of their `retained-*` topics.
-const WITH_STORAGE: [(&str, i64); 8] = [
+const WITH_STORAGE: [(&str, i64); 9] = [
     ("ce0d03a", 905),
     ("be93aa37", 1805),
     ("5c88aec4", 1805),
@@ -34,20 +34,22 @@ const WITH_STORAGE: [(&str, i64); 8] = [
     ("656da782", 1805),
     ("2afb42f6", 1805),
     ("4a7a1b85", 1805),
+    ("b564ec2e", 1805),
 ];
 /// Those with the preset `fast` and with verdicts from unbroken runs.
-const WITH_FAST: [&str; 6] =
-    ["5c88aec4", "e33e8d28", "f01d27b8", "656da782", "2afb42f6", "4a7a1b85"];
+const WITH_FAST: [&str; 7] =
+    ["5c88aec4", "e33e8d28", "f01d27b8", "656da782", "2afb42f6", "4a7a1b85", "b564ec2e"];
 /// Those with verdicts on Apache Kafka.
-const WITH_KAFKA: [&str; 5] = ["e33e8d28", "f01d27b8", "656da782", "2afb42f6", "4a7a1b85"];
+const WITH_KAFKA: [&str; 6] =
+    ["e33e8d28", "f01d27b8", "656da782", "2afb42f6", "4a7a1b85", "b564ec2e"];
 /// Those with capacities and with verdicts that read a producer's file.
-const WITH_CAPACITIES: [&str; 4] = ["f01d27b8", "656da782", "2afb42f6", "4a7a1b85"];
+const WITH_CAPACITIES: [&str; 5] = ["f01d27b8", "656da782", "2afb42f6", "4a7a1b85", "b564ec2e"];
 /// Those that mark a log which has missed a rebuild of the controllers.
-const WITH_SUPERSEDED_LOGS: [&str; 2] = ["2afb42f6", "4a7a1b85"];
+const WITH_SUPERSEDED_LOGS: [&str; 3] = ["2afb42f6", "4a7a1b85", "b564ec2e"];
 /// Those with `drive --share`.
-const WITH_SHARES: [&str; 2] = ["2afb42f6", "4a7a1b85"];
+const WITH_SHARES: [&str; 3] = ["2afb42f6", "4a7a1b85", "b564ec2e"];
 /// Those with `ackmark isr-cost`.
-const WITH_ISR_COST: [&str; 1] = ["4a7a1b85"];
+const WITH_ISR_COST: [&str; 2] = ["4a7a1b85", "b564ec2e"];
 /// Record counts, as in `scripts/releases/record_release.py`.
 const TOPICS: [(&str, i64); 6] = [
     ("only-1", 300),

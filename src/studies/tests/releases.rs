@@ -106,7 +106,7 @@ fn shares_and_the_verdicts_of_their_release_keep_their_outcomes() {
         ("cluster-verdicts", 0),
         ("capacities", 1),
     ] {
-        for release in ["2afb42f6", "4a7a1b85"] {
+        for release in ["2afb42f6", "4a7a1b85", "b564ec2e"] {
             let (then, now) = summaries(release, name);
             assert_same_figures(&then, &now, count);
             assert_same_outcomes(&then["verdict"], &now["verdict"]);
