@@ -6,6 +6,7 @@ use crate::analysis::results::schema::RunResult;
 
 use super::comparable::{Kind, Obstacle, differing, settings};
 use super::outages;
+use super::reason::Reason;
 use super::report::Report;
 use super::verdict::Verdict;
 
@@ -54,6 +55,6 @@ pub(crate) fn withhold_affected(report: &mut Report) {
     let rows = report.cells.iter_mut().flat_map(|cell| &mut cell.rows);
     for row in rows.filter(|row| !is_unaffected(&report.new.workload, &row.name)) {
         (row.estimate, row.probability, row.verdict) = (None, None, Verdict::TooNoisy);
-        row.reason = Some(REASON.to_owned());
+        row.reason = Some(Reason::note(REASON));
     }
 }

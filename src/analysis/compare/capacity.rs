@@ -3,9 +3,10 @@
 
 use super::comparable::{Kind, Obstacle};
 use super::gate::{Decision, Judged, Judgement, Limits};
+use super::reason::Reason;
 use super::report::{CellReport, Report};
 use super::row::{Metric, Row};
-use super::upgrade::{Excuse, is_excuse};
+use super::upgrade::Excuse;
 use super::verdict::Verdict;
 use crate::analysis::results::capacity::CapacityFigure;
 
@@ -52,16 +53,18 @@ pub(crate) fn judge(
         ..Row::new(Metric::Rate, (1, 1))
     };
     let reason = match decision {
-        Decision::Inconclusive => Some(
-            "NEW did not fail at a load that BASE held; run a verdict at that load to decide"
-                .to_owned(),
-        ),
+        Decision::Inconclusive => Some(Reason::note(
+            "NEW did not fail at a load that BASE held; run a verdict at that load to decide",
+        )),
         Decision::Regression => {
             excuse.map(|excuse| excuse.reason(base.holds_per_s, new.holds_per_s, true))
         }
         Decision::Pass | Decision::NotJudged => None,
     };
-    let decision = if is_excuse(reason.as_deref()) { Decision::Inconclusive } else { decision };
+    let decision = match reason {
+        Some(Reason::Excused(_)) => Decision::Inconclusive,
+        _ => decision,
+    };
     let figures =
         vec![Judged { cell: new.name.clone(), figure: row.name.clone(), limit, decision, reason }];
     let cells = vec![CellReport { name: new.name.clone(), rows: vec![row] }];

@@ -6,12 +6,12 @@
 
 use serde::Serialize;
 
-use super::upgrade::{LOAD_CHANGED, is_excuse};
 use crate::analysis::results::schema::{RunResult, Status};
 
 use super::outages;
+use super::reason::Reason;
 use super::report::Report;
-use super::row::{Metric, ONE_SEARCH, Row};
+use super::row::{Metric, Row};
 use super::verdict::Verdict;
 
 /// The relative error of the rate that one saturation search finds. The value is an assumption, not
@@ -76,7 +76,7 @@ pub struct Judged {
     pub decision: Decision,
     /// The reason for an undecided metric, or a caveat about a regression.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub reason: Option<String>,
+    pub reason: Option<Reason>,
 }
 
 impl Judged {
@@ -87,8 +87,13 @@ impl Judged {
             figure: "all figures".to_owned(),
             limit: limits.max_regression,
             decision: Decision::NotJudged,
-            reason: Some("the new result has no cell with the same settings".to_owned()),
+            reason: Some(Reason::note("the new result has no cell with the same settings")),
         }
+    }
+
+    /// Returns whether a load that an upgrade of ackmark changed can explain the slowdown.
+    pub(super) fn is_excused(&self) -> bool {
+        matches!(self.reason, Some(Reason::Excused(_)))
     }
 }
 
@@ -122,27 +127,25 @@ fn judge_row(cell: &str, row: &Row, limits: &Limits, paired: bool) -> Judged {
     Judged { cell: cell.to_owned(), figure: row.name.clone(), limit, decision, reason }
 }
 
-fn decide(row: &Row, limit: f64, paired: bool) -> (Decision, Option<String>) {
+fn decide(row: &Row, limit: f64, paired: bool) -> (Decision, Option<Reason>) {
     let Some(estimate) = row.estimate else {
-        let reason = row.reason.clone().unwrap_or_else(|| "no samples".to_owned());
+        let reason = row.reason.clone().unwrap_or_else(|| Reason::note("no samples"));
         return (Decision::NotJudged, Some(reason));
     };
     let allowed = limit.ln_1p();
     let (_, high) = estimate.interval();
     if row.verdict == Verdict::Worse && estimate.log > allowed {
-        if is_excuse(row.reason.as_deref()) {
-            return (Decision::Inconclusive, row.reason.clone());
-        }
-        if row.reason.as_deref() == Some(ONE_SEARCH)
-            && estimate.log <= allowed + SEARCH_ERROR.ln_1p()
-        {
-            return (
-                Decision::Inconclusive,
-                Some(format!("{ONE_SEARCH}; try --against or --history")),
-            );
-        }
-        let exceeded = row.reason.as_deref().filter(|reason| reason.starts_with(LOAD_CHANGED));
-        return (Decision::Regression, exceeded.or(row.doubt()).map(str::to_owned));
+        return match &row.reason {
+            Some(Reason::Excused(_)) => (Decision::Inconclusive, row.reason.clone()),
+            Some(Reason::BeyondExcuse(_)) => (Decision::Regression, row.reason.clone()),
+            Some(reason @ Reason::OneSearch) if estimate.log <= allowed + SEARCH_ERROR.ln_1p() => {
+                let advice = format!("{reason}; try --against or --history");
+                (Decision::Inconclusive, Some(Reason::Note(advice)))
+            }
+            Some(Reason::OneSearch | Reason::Note(_)) | None => {
+                (Decision::Regression, row.doubt().cloned())
+            }
+        };
     }
     if high <= allowed {
         return (Decision::Pass, None);
@@ -156,7 +159,7 @@ fn decide(row: &Row, limit: f64, paired: bool) -> (Decision, Option<String>) {
         100.0 * high.exp_m1(),
         if paired { "rounds" } else { "repeats on each side" }
     );
-    (Decision::Inconclusive, Some(reason))
+    (Decision::Inconclusive, Some(Reason::Note(reason)))
 }
 
 /// Returns the reason why nothing may be concluded from `result`, or `None` if it is sound.

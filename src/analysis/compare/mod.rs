@@ -22,6 +22,7 @@ pub mod gate;
 pub(crate) mod method;
 pub(crate) mod outages;
 pub(crate) mod pairing;
+pub mod reason;
 pub mod replication;
 pub mod report;
 pub mod row;

@@ -77,9 +77,9 @@ fn parts(cell: &Cell) -> Option<Bar> {
 
 fn leader_alone(cell: &Cell, twin: Option<&Cell>, seed: u64) -> Option<Bar> {
     let twin = twin.filter(|_| cell.factors.acks == "1")?;
-    let bounds = within::with_ratios(twin, cell, seed);
-    let (bound, ratios) = bounds.into_iter().find(|(bound, _)| bound.figure == "ack p50")?;
-    let measured = within::range(&bound, &ratios);
+    let bounds = within::apart(twin, cell, seed);
+    let bound = bounds.into_iter().find(|bound| bound.figure == "ack p50")?;
+    let measured = within::range(&bound);
     let value = Measured::Interval(bound.ratio, Some(bound.interval));
     Some(TARGETS.remote_wal.acks_1.judge(&cell.name, value, measured))
 }

@@ -9,6 +9,7 @@ use crate::runtime::measure::histogram::{PERCENTILES, Percentile};
 use super::blocks::{BlockError, Blocks, Endpoint, complete_repeats, per_repeat, whole_run};
 use super::comparable::{Obstacle, are_twins};
 use super::outages;
+use super::reason::Reason;
 use super::row::{CellBlocks, Pair, RateSource, Row, rows};
 use super::steal::{self, Rise};
 use super::verdict::{self, Correction, Verdict};
@@ -123,7 +124,7 @@ pub fn compare(base: &RunResult, new: &RunResult, options: &Options) -> Result<R
     for (cell, rise) in report.cells.iter_mut().zip(rises) {
         let Some(rise) = rise else { continue };
         for row in cell.rows.iter_mut().filter(|row| row.verdict == Verdict::Worse) {
-            row.reason.get_or_insert_with(|| format!("{rise}; run again"));
+            row.reason.get_or_insert_with(|| Reason::Note(format!("{rise}; run again")));
         }
     }
     Ok(report)

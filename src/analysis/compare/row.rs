@@ -8,13 +8,10 @@ use crate::runtime::measure::histogram::{PERCENTILES, Percentile};
 
 use super::blocks::{Blocks, Endpoint};
 use super::outages::OutageFigure;
+use super::reason::Reason;
 use super::report::{Endpoints, Options};
 use super::verdict::Verdict;
 use crate::analysis::statistics::bootstrap::{self, BLOCKS_MIN, Estimate};
-
-/// The [`Row::reason`] of a rate whose interval lacks the error of the saturation search.
-pub(super) const ONE_SEARCH: &str =
-    "the rate is a percentage of the saturation rate, which each run measures only once";
 
 /// The lowest quantile that counts as tail latency, to which the regression gate applies its tail
 /// limit.
@@ -77,7 +74,7 @@ pub struct Row {
     pub verdict: Verdict,
     /// The reason why the verdict is missing or should be doubted.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub reason: Option<String>,
+    pub reason: Option<Reason>,
     /// The estimated logarithm of the factor by which `new` is worse than `base`.
     #[serde(skip)]
     pub estimate: Option<Estimate>,
@@ -146,16 +143,17 @@ fn latency_row(pair: &Pair, latency: &LatencyFigure<'_>, paired: bool, options: 
     let events = base.event_count().min(new.event_count());
     let mut row = Row::new(Metric::Latency(endpoint, percentile), (base.len(), new.len()));
     if events < percentile.samples_min {
-        row.reason = Some(format!("needs {} independent events", percentile.samples_min));
+        row.reason =
+            Some(Reason::Note(format!("needs {} independent events", percentile.samples_min)));
         return row;
     }
     let figures: [bootstrap::Figure<'_>; 2] = [&|picks| of(base, picks), &|picks| of(new, picks)];
     row.fill(figures, paired, options.seed ^ stream(&pair.name, &row.name));
     if events < percentile.samples_min_to_gate() {
         let needed = percentile.samples_min_to_gate();
-        row.reason = Some(format!(
+        row.reason = Some(Reason::Note(format!(
             "{events} independent events, but a verdict needs {needed}; raise load.repeats"
-        ));
+        )));
         row.estimate = None;
     }
     row
@@ -167,7 +165,7 @@ fn outage_row(pair: &Pair, base: &OutageFigure, paired: bool, options: &Options)
     let mut row = Row::new(Metric::Latency(base.endpoint, &PERCENTILES[0]), blocks);
     row.name.clone_from(&base.name);
     let Some(new) = new else {
-        row.reason = Some("too few outages of the new result had this cost".to_owned());
+        row.reason = Some(Reason::note("too few outages of the new result had this cost"));
         return row;
     };
     let figures: [bootstrap::Figure<'_>; 2] =
@@ -187,16 +185,16 @@ fn rate_row(pair: &Pair, paired: bool, options: &Options) -> Row {
         [&|picks| mean(base, picks), &|picks| mean(new, picks)];
     row.fill(figures, paired, options.seed ^ stream(&pair.name, &row.name));
     if pair.rate == RateSource::Saturation && !paired {
-        row.reason.get_or_insert_with(|| ONE_SEARCH.to_owned());
+        row.reason.get_or_insert(Reason::OneSearch);
     }
     row
 }
 
 impl Row {
     /// Returns the caveat of a row that got worse, such as a rise in CPU steal that may explain it.
-    pub(super) fn doubt(&self) -> Option<&str> {
+    pub(super) fn doubt(&self) -> Option<&Reason> {
         let is_worse = self.verdict == Verdict::Worse && !self.is_too_wide();
-        self.reason.as_deref().filter(|reason| is_worse && *reason != ONE_SEARCH)
+        self.reason.as_ref().filter(|reason| is_worse && **reason != Reason::OneSearch)
     }
 
     pub(super) fn new(metric: Metric, blocks: (usize, usize)) -> Row {
@@ -238,8 +236,8 @@ impl Row {
         let Some(ratio) = ratio else {
             if base_blocks.min(new_blocks) < BLOCKS_MIN {
                 let what = if paired { "round" } else { "repeat" };
-                self.reason =
-                    Some(format!("noise cannot be estimated from one {what}; use five or more"));
+                let text = format!("noise cannot be estimated from one {what}; use five or more");
+                self.reason = Some(Reason::Note(text));
             }
             return;
         };
@@ -255,7 +253,8 @@ impl Row {
                     .join(", ")
             });
             let what = if paired { "rounds" } else { "repeats" };
-            self.reason = Some(format!("too few {what} for an interval: base {base}; new {new}"));
+            let text = format!("too few {what} for an interval: base {base}; new {new}");
+            self.reason = Some(Reason::Note(text));
         }
         let worse = if self.bigger_is_better { -ratio.log } else { ratio.log };
         self.estimate = Some(Estimate { log: worse, ..ratio });

@@ -10,6 +10,7 @@ use super::blocks::Endpoint;
 use super::comparable::{Kind, Obstacle, differing};
 use super::gate::{Decision, Judged, Judgement};
 use super::outages::RETRY_BACKOFF_NS;
+use super::reason::Reason;
 use super::report::CellReport;
 use super::row::{Metric, Row};
 use super::verdict::Verdict;
@@ -44,7 +45,7 @@ pub(crate) fn judge(judgement: &mut Judgement, base: &SingleValues, new: &Single
             figure: before.name.clone(),
             limit,
             decision,
-            reason: after.is_none().then(|| "the new result lacks this value".to_owned()),
+            reason: after.is_none().then(|| Reason::note("the new result lacks this value")),
         });
         rows.push(row(before, after, decision));
     }

@@ -68,7 +68,7 @@ pub(crate) fn headline<'a>(
             "Result: INCONCLUSIVE. {passed} {of_all} passed against {baseline}, and none failed.\n"
         ),
         Decision::NotJudged => {
-            let reason = metrics.filter_map(|metric| metric.reason.as_deref()).next();
+            let reason = metrics.filter_map(|metric| metric.reason.as_ref()).next();
             let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
             format!("Result: NOTHING could be judged against {baseline}{reason}.\n")
         }

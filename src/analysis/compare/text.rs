@@ -8,10 +8,10 @@ use crate::analysis::report::numbers;
 
 use super::blocks::Endpoint;
 use super::gate::{Decision, Judged, Judgement};
+use super::reason::Reason;
 use super::report::{CellReport, Report, Side};
 use super::row::{Metric, Row};
 use super::summary::{self, Change, Detail, Doubt};
-use super::upgrade::is_excuse;
 use super::verdict::Verdict;
 
 /// The percentiles that get a column in the table. `--json` prints all percentiles.
@@ -152,14 +152,9 @@ fn change(row: &Row) -> String {
     text
 }
 
-/// Renders the judgement with a line for every metric. The result comes first, and the line that scripts
-/// read comes last.
-pub fn judgement(judgement: &Judgement) -> String {
-    judgement_with(judgement, Detail::EveryMetric)
-}
-
-/// Renders the judgement as [`judgement`] does, with a line for each metric that `detail` selects.
-pub(crate) fn judgement_with(judgement: &Judgement, detail: Detail) -> String {
+/// Renders the judgement with a line for each metric that `detail` selects. The result comes first,
+/// and the line that scripts read comes last.
+pub(crate) fn judgement(judgement: &Judgement, detail: Detail) -> String {
     let Judgement { figures, report, .. } = judgement;
     // The cells that only the baseline has come last, and have no row.
     let mut rows = report.cells.iter().flat_map(|cell| &cell.rows);
@@ -174,8 +169,9 @@ pub(crate) fn judgement_with(judgement: &Judgement, detail: Detail) -> String {
     let mut text = summary::headline(figures.iter(), "the baseline");
     text.extend(lines(true));
     text.push_str(&document::text(&[heading(report)], UNLIMITED));
-    let excused = figures.iter().filter(|judged| is_excuse(judged.reason.as_deref()));
-    let excuses: BTreeSet<&String> = excused.filter_map(|judged| judged.reason.as_ref()).collect();
+    let excused = figures.iter().filter(|judged| judged.is_excused());
+    let excuses: BTreeSet<&str> =
+        excused.flat_map(|judged| &judged.reason).map(Reason::text).collect();
     text.extend(excuses.iter().map(|excuse| format!("! {excuse}\n")));
     let undecided = metrics.iter().filter_map(|(judged, row)| doubt(judged, *row));
     text.extend(summary::undecided(undecided, detail));
@@ -193,7 +189,7 @@ fn doubt(judged: &Judged, row: Option<&Row>) -> Option<(Doubt, Option<Change>)> 
     let doubt = match judged.decision {
         Decision::Pass | Decision::Regression => return None,
         Decision::NotJudged => Doubt::NotJudged,
-        Decision::Inconclusive if is_excuse(judged.reason.as_deref()) => Doubt::ChangedLoad,
+        Decision::Inconclusive if judged.is_excused() => Doubt::ChangedLoad,
         Decision::Inconclusive => Doubt::Noise,
     };
     let change = row.and_then(|row| {

@@ -12,6 +12,7 @@ use super::method::{
     self, APPLICATION, BODIES, BROKER_LINGER, CLIENT, LINGER, PRODUCERS, RECORDS,
     SHARED_PARTITIONS, THREADS,
 };
+use super::reason::Reason;
 use crate::analysis::report::numbers;
 use crate::analysis::results::method::PAYLOAD_DIGEST;
 use crate::analysis::results::schema::{Cell, RunResult};
@@ -21,12 +22,6 @@ use crate::analysis::results::sent_load::SentLoad;
 /// to the baseline times this factor (plus any added batching delay), or a rate of down to the
 /// baseline divided by it. The value is a judgement, not derived from measurements.
 const EXCUSED_FACTOR: f64 = 2.0;
-/// The prefix of the reason that the regression gate gives for a slower metric when an upgrade of
-/// ackmark changed the generated load.
-pub(super) const LOAD_CHANGED: &str = "ackmark changed the load";
-/// The suffix of the reason that is given when a metric is worse than a stored baseline, but does
-/// not fail the regression gate because an upgrade of ackmark changed the load.
-const NEW_BASELINE: &str = "; record a new baseline";
 
 /// The settings that are derived from a producer configuration file. Some are derived only by the
 /// releases that have `load.client`.
@@ -153,31 +148,28 @@ impl Excuse {
 
     /// Describes the change, as in `ackmark changed the load (another number of threads)`.
     pub(crate) fn description(&self) -> String {
-        format!("{LOAD_CHANGED} ({})", self.changes)
+        format!("ackmark changed the load ({})", self.changes)
     }
 
-    /// Returns the message for a metric that is worse than the changed load can explain.
-    pub(crate) fn exceeded(&self, base: f64, is_rate: bool) -> String {
+    /// Returns the reason for a metric that is worse than the changed load can explain.
+    pub(crate) fn exceeded(&self, base: f64, is_rate: bool) -> Reason {
         let bound = numbers::rate_or_latency(self.bound(base, is_rate), is_rate);
         let side = if is_rate { "less" } else { "more" };
-        format!("{}, but that excuses a value of no {side} than {bound}", self.description())
+        let change = self.description();
+        Reason::BeyondExcuse(format!(
+            "{change}, but that excuses a value of no {side} than {bound}"
+        ))
     }
 
-    /// Returns the message for a metric that is worse than a stored baseline. It asks for a new
+    /// Returns the reason for a metric that is worse than a stored baseline. It asks for a new
     /// baseline if the changed load can explain the value, and otherwise names the worst value that
     /// it could explain.
-    pub(super) fn reason(&self, base: f64, new: f64, is_rate: bool) -> String {
+    pub(super) fn reason(&self, base: f64, new: f64, is_rate: bool) -> Reason {
         match self.covers(base, new, is_rate) {
-            true => self.description() + NEW_BASELINE,
+            true => Reason::Excused(format!("{}; record a new baseline", self.description())),
             false => self.exceeded(base, is_rate),
         }
     }
-}
-
-/// Returns whether `reason` is the text that [`Excuse::reason`] gives when a changed load explains
-/// a slowdown. A report's rows are a released type with no field for this, so the text is matched.
-pub(super) fn is_excuse(reason: Option<&str>) -> bool {
-    reason.is_some_and(|reason| reason.ends_with(NEW_BASELINE))
 }
 
 fn rules(before: Load<'_>, after: Load<'_>, is_reread: bool) -> [Rule; 9] {

@@ -31,6 +31,8 @@ pub struct Bound {
     pub interval: (f64, f64),
     /// The number of pairs of repeats.
     pub blocks: usize,
+    /// The ratios of the individual pairs of repeats.
+    pub ratios: Vec<f64>,
 }
 
 impl Bound {
@@ -43,18 +45,14 @@ impl Bound {
 
 /// Returns the bounds for every fault-free `kip966` cell that has a matching `legacy` cell. Cells
 /// with a single repeat, and percentiles with too few samples, are left out.
-pub fn gate(result: &RunResult, seed: u64) -> Vec<Bound> {
-    gate_with_ratios(result, seed).into_iter().map(|(bound, _)| bound).collect()
-}
-
-fn gate_with_ratios(result: &RunResult, seed: u64) -> Vec<(Bound, Vec<f64>)> {
+pub(super) fn gate(result: &RunResult, seed: u64) -> Vec<Bound> {
     let gated = result.cells.iter().filter(|cell| cell.factors.hwm_gate == "kip966");
     let mut bounds = Vec::new();
     for cell in gated.filter(|cell| cell.is_steady()) {
         let legacy = Factors { hwm_gate: "legacy".to_owned(), ..cell.factors.clone() };
         let twin = result.cells.iter().find(|other| other.factors == legacy);
         if let Some(twin) = twin.filter(|twin| twin.is_steady()) {
-            bounds.extend(with_ratios(twin, cell, seed));
+            bounds.extend(apart(twin, cell, seed));
         }
     }
     bounds
@@ -62,12 +60,7 @@ fn gate_with_ratios(result: &RunResult, seed: u64) -> Vec<(Bound, Vec<f64>)> {
 
 /// Returns the ratio of `cell` to `twin` for the p50 and p99 of the acknowledgement and commit
 /// latencies, where both cells have enough samples.
-pub fn apart(twin: &Cell, cell: &Cell, seed: u64) -> Vec<Bound> {
-    with_ratios(twin, cell, seed).into_iter().map(|(bound, _)| bound).collect()
-}
-
-/// Returns the same bounds as [`apart`], each with the ratios of the individual pairs of repeats.
-pub(super) fn with_ratios(twin: &Cell, cell: &Cell, seed: u64) -> Vec<(Bound, Vec<f64>)> {
+pub(super) fn apart(twin: &Cell, cell: &Cell, seed: u64) -> Vec<Bound> {
     let mut bounds = Vec::new();
     for (endpoint, name) in ENDPOINTS {
         let sides = (per_repeat(twin, endpoint).ok(), per_repeat(cell, endpoint).ok());
@@ -80,14 +73,14 @@ pub(super) fn with_ratios(twin: &Cell, cell: &Cell, seed: u64) -> Vec<(Bound, Ve
                 let of = |blocks: &Blocks| blocks.quantile(percentile.quantile, picks);
                 Some(of(&new)? as f64 / of(&base)? as f64)
             });
-            let bound = Bound {
+            bounds.push(Bound {
                 cell: cell.name.clone(),
                 figure: format!("{name} {}", percentile.name),
                 ratio: estimate.log.exp(),
                 interval: (low.exp(), high.exp()),
                 blocks: new.len(),
-            };
-            bounds.push((bound, ratios));
+                ratios,
+            });
         }
     }
     bounds
@@ -111,13 +104,13 @@ pub fn percent(ratio: f64) -> String {
 }
 
 /// Formats the ratio with its confidence interval. If the interval is too wide to be informative,
-/// lists the individual `ratios` instead.
-pub(super) fn range(bound: &Bound, ratios: &[f64]) -> String {
+/// lists the individual ratios instead.
+pub(super) fn range(bound: &Bound) -> String {
     let [ratio, low, high] = [bound.ratio, bound.interval.0, bound.interval.1].map(percent);
     if is_informative(bound.interval) {
         return format!("{ratio}, between {low} and {high}");
     }
-    let singles: Vec<String> = ratios.iter().copied().map(percent).collect();
+    let singles: Vec<String> = bound.ratios.iter().copied().map(percent).collect();
     format!("{ratio}, too few repeats for an interval: {}", singles.join(", "))
 }
 
@@ -127,8 +120,8 @@ pub fn text(result: &RunResult, seed: u64) -> String {
     let title =
         "cost of the min-ISR gate while every ISR is full: kip966 against legacy, 95 % confidence";
     let mut table = Table::new(&["", ""]).words(&[""]).titled(title);
-    for (bound, ratios) in gate_with_ratios(result, seed) {
-        let (within, range, pairs) = (100.0 * bound.within(), range(&bound, &ratios), bound.blocks);
+    for bound in gate(result, seed) {
+        let (within, range, pairs) = (100.0 * bound.within(), range(&bound), bound.blocks);
         let cost = match is_informative(bound.interval) {
             true => format!("within {within:>4.1} %  ({range}, {pairs} pairs)"),
             false => range,

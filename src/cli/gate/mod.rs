@@ -297,7 +297,7 @@ fn check_sound(side: &str, result: &RunResult) -> Result<(), Failure> {
 fn finish(arguments: &GateArguments, judgement: &Judgement) -> Result<Exit, Failure> {
     match arguments.common.json {
         true => compare::print_json(judgement)?,
-        false => super::print(&text::judgement_with(judgement, detail(arguments)))?,
+        false => super::print(&text::judgement(judgement, detail(arguments)))?,
     }
     Ok(exit(arguments, judgement.decision))
 }

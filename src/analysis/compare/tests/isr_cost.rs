@@ -8,6 +8,7 @@ use super::reports::{LIMITS, STEADY, gate_options, result};
 use crate::analysis::compare::comparable::obstacles;
 use crate::analysis::compare::gate::{self, Decision};
 use crate::analysis::compare::report::compare;
+use crate::analysis::compare::summary::Detail;
 use crate::analysis::compare::{adapted, single_values, text};
 use crate::analysis::results::single_values::{SingleValue, SingleValues, Unit};
 
@@ -62,7 +63,7 @@ fn a_single_value_fails_beyond_a_factor_of_two_and_a_time_also_gets_twenty_milli
     ] {
         let mut judgement = unchanged.clone();
         single_values::judge(&mut judgement, &base, &long_outage(values));
-        let text = text::judgement(&judgement);
+        let text = text::judgement(&judgement, Detail::EveryMetric);
         match failed {
             None => assert_eq!(judgement.decision, Decision::Pass, "{text}"),
             Some(words) => {

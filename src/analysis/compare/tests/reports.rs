@@ -8,8 +8,10 @@ use serde_json::{Value, json};
 use crate::analysis::compare::blocks::{Block, Blocks, Endpoint};
 use crate::analysis::compare::comparable::{Kind, SLOWDOWN_KEY, obstacles};
 use crate::analysis::compare::gate::{self, Decision, Limits};
+use crate::analysis::compare::reason::Reason;
 use crate::analysis::compare::report::{Endpoints, Options, Report, compare, compare_rounds};
 use crate::analysis::compare::row::Row;
+use crate::analysis::compare::summary::Detail;
 use crate::analysis::compare::text;
 use crate::analysis::compare::verdict::{Correction, Verdict};
 use crate::analysis::compare::{systems, within};
@@ -123,7 +125,7 @@ fn one_repeat_says_nothing_of_noise_and_says_so() {
     let p50 = row(&report, "acknowledged p50");
     assert_eq!((p50.verdict, p50.ratio_low), (Verdict::TooNoisy, None));
     assert_eq!(
-        p50.reason.as_deref(),
+        p50.reason.as_ref().map(Reason::text),
         Some("noise cannot be estimated from one repeat; use five or more")
     );
 }
@@ -133,10 +135,13 @@ fn percentiles_beyond_the_sample_have_no_value_or_no_verdict() {
     let report = compare(&result(&STEADY), &result(&scaled(&STEADY, 2.0)), &options()).unwrap();
     let p999 = row(&report, "acknowledged p99.9");
     assert_eq!((p999.base, p999.verdict), (Some(p999.base.unwrap()), Verdict::TooNoisy));
-    assert!(p999.reason.as_deref().unwrap().contains("a verdict needs 100000"), "{p999:?}");
+    assert!(
+        p999.reason.as_ref().map(Reason::text).unwrap().contains("a verdict needs 100000"),
+        "{p999:?}"
+    );
     let deeper = row(&report, "acknowledged p99.99");
     assert_eq!(
-        (deeper.base, deeper.reason.as_deref()),
+        (deeper.base, deeper.reason.as_ref().map(Reason::text)),
         (None, Some("needs 100000 independent events"))
     );
 }
@@ -274,7 +279,9 @@ fn a_gate_on_ten_samples_judges_nothing() {
     let report = compare(&few(), &few(), &gate_options()).unwrap();
     let judgement = gate::judge(report, LIMITS);
     assert_eq!(judgement.decision, Decision::NotJudged);
-    assert!(text::judgement(&judgement).contains("gate: NOTHING could be judged"));
+    assert!(
+        text::judgement(&judgement, Detail::EveryMetric).contains("gate: NOTHING could be judged")
+    );
 }
 
 #[test]

@@ -6,6 +6,7 @@ use super::reports::{LIMITS, STEADY, gate_options, result};
 use crate::analysis::compare::comparable::{Kind, obstacles};
 use crate::analysis::compare::gate::{self, Decision};
 use crate::analysis::compare::report::compare;
+use crate::analysis::compare::summary::Detail;
 use crate::analysis::compare::text;
 use crate::analysis::results::measured::latency;
 use crate::analysis::results::schema::RunResult;
@@ -13,7 +14,7 @@ use crate::runtime::measure::histogram::LatencyHistogram;
 
 fn gated(base: &RunResult, new: &RunResult) -> (Decision, String) {
     let judgement = gate::judge(compare(base, new, &gate_options()).unwrap(), LIMITS);
-    (judgement.decision, text::judgement(&judgement))
+    (judgement.decision, text::judgement(&judgement, Detail::EveryMetric))
 }
 
 #[test]

@@ -87,7 +87,7 @@ fn an_excused_slowdown_is_inconclusive_and_a_larger_one_fails_with_the_change_na
         new.workload.load.insert("threads".to_owned(), json!(threads));
         new.continue_series_of_unsized_threads(1);
         let judgement = judge(compare(&base, &new, &gate_options()).unwrap(), LIMITS);
-        let text = text::judgement_with(&judgement, Detail::FailedMetrics);
+        let text = text::judgement(&judgement, Detail::FailedMetrics);
         assert!(judgement.decision == expected && text.contains(words), "{factor}: {text}");
     }
 }

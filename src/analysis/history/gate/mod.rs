@@ -9,6 +9,7 @@ use serde::Serialize;
 use crate::analysis::compare::blocks::Endpoint;
 use crate::analysis::compare::comparable::Kind;
 use crate::analysis::compare::gate::{Decision, Judged, Limits};
+use crate::analysis::compare::reason::Reason;
 use crate::analysis::compare::row::Metric;
 use crate::analysis::compare::steal::Rise;
 use crate::analysis::compare::upgrade::Excuse;
@@ -95,7 +96,7 @@ impl Row {
             figure: metric.name.clone(),
             limit: metric.limit,
             decision: Decision::NotJudged,
-            reason: Some(reason),
+            reason: Some(Reason::Note(reason)),
         };
         Row { judged, change: None }
     }
@@ -186,7 +187,8 @@ pub(crate) fn judge(history: &[Run], run: &Run, options: &Options<'_>) -> Judgem
     }
     for row in figures.iter().filter(|row| row.change.as_ref().is_some_and(|change| change.excused))
     {
-        notes.extend(row.judged.reason.clone().filter(|reason| !notes.contains(reason)));
+        let reason = row.judged.reason.as_ref().map(Reason::to_string);
+        notes.extend(reason.filter(|reason| !notes.contains(reason)));
     }
     if let Some(latest) = comparable.last() {
         let missing = latest.entry.cells.iter().filter(|cell| matcher.misses(latest, cell));
@@ -300,16 +302,16 @@ fn row(
     let has_load_changed = excuse.is_some();
     let excused = excuse.as_ref().is_some_and(|excuse| covers(excuse, figure, &assessment));
     let (decision, reason) = match excuse {
-        Some(excuse) if excused => (
-            Decision::Inconclusive,
-            Some(format!("{}, so this run starts a new baseline", excuse.description())),
-        ),
+        Some(excuse) if excused => {
+            let text = format!("{}, so this run starts a new baseline", excuse.description());
+            (Decision::Inconclusive, Some(Reason::Excused(text)))
+        }
         Some(excuse) if assessment.decision == Decision::Regression => {
             (Decision::Regression, Some(excuse.exceeded(base, figure.bigger_is_better)))
         }
         _ => {
             let is_beyond = sample.cost - assessment.level > limit.ln_1p();
-            (assessment.decision, reason(&assessment, is_beyond))
+            (assessment.decision, reason(&assessment, is_beyond).map(Reason::Note))
         }
     };
     let change = Some(Change {
