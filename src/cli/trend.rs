@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use crate::analysis::history::entry::Entry;
-use crate::analysis::history::export::{Export, Format};
+use crate::analysis::history::export::Format;
 use crate::analysis::history::file::HistoryFile;
 use crate::analysis::history::series::Joining;
 use crate::analysis::history::{file, page, text, trend};
@@ -50,18 +50,18 @@ pub struct TrendArguments {
     /// github-bigger, bencher, bencher-v1 and prometheus export RESULT, or else the newest run; csv
     /// exports all runs
     #[arg(long, value_name = "FORMAT=FILE", value_parser = parse_export)]
-    export: Vec<(Export, PathBuf)>,
+    export: Vec<(Format, PathBuf)>,
     #[command(flatten)]
     common: Common,
 }
 
-fn parse_export(text: &str) -> Result<(Export, PathBuf), String> {
-    let names = Export::all().map(Export::name).collect::<Vec<_>>().join(", ");
+fn parse_export(text: &str) -> Result<(Format, PathBuf), String> {
+    let names = Format::ALL.map(Format::name).join(", ");
     let (name, file) = text
         .split_once('=')
         .filter(|(_, file)| !file.is_empty())
         .ok_or_else(|| format!("must be FORMAT=FILE with a format of {names}"))?;
-    let format = Export::all().find(|format| format.name().eq_ignore_ascii_case(name));
+    let format = Format::ALL.into_iter().find(|format| format.name().eq_ignore_ascii_case(name));
     Ok((format.ok_or_else(|| format!("{name}: must be one of {names}"))?, expand_home(file)))
 }
 
@@ -81,7 +81,7 @@ pub fn run(arguments: &TrendArguments) -> Result<Exit, Failure> {
     // began later may have been recorded first.
     let own = entries.iter().rposition(|entry| added.iter().any(|new| new.run_id == entry.run_id));
     for (format, target) in &arguments.export {
-        let has_all_runs = *format == Export::Released(Format::Csv);
+        let has_all_runs = *format == Format::Csv;
         let last = own.filter(|_| !has_all_runs).unwrap_or(entries.len() - 1);
         write(target, &format.write(&entries[..=last]))?;
     }

@@ -219,11 +219,6 @@ fn of_controller(cluster: &Cluster, name: &str) -> f64 {
 
 fn wait_for(cluster: &Cluster, name: &str, expected: f64) {
     wait(&format!("{name} = {expected}"), || of_controller(cluster, name) == expected);
-    if name.starts_with("kafka_") {
-        let deprecated = format!("{}_count", name.replace("brokers", "broker"));
-        let scrape = cluster.controller_metrics(0);
-        assert_eq!(scrape.value(&deprecated), scrape.value(name), "{deprecated}");
-    }
 }
 
 /// A follower comes and goes, then both die. Gives the leader.

@@ -23,16 +23,19 @@ pub enum Format {
     Prometheus,
     /// CSV of the whole history, with one row for each metric of each cell of each run.
     Csv,
+    /// Bencher Metric Format, version 1. A Bencher project accepts only one of the two versions.
+    BencherV1,
 }
 
 impl Format {
-    /// Every format of this type. `ackmark trend --export` also takes `bencher-v1`.
-    pub const ALL: [Format; 5] = [
+    /// Every format that `ackmark trend --export` takes.
+    pub const ALL: [Format; 6] = [
         Format::GithubSmaller,
         Format::GithubBigger,
         Format::Bencher,
         Format::Prometheus,
         Format::Csv,
+        Format::BencherV1,
     ];
 
     /// Returns the format's name on the command line.
@@ -43,6 +46,7 @@ impl Format {
             Format::Bencher => "bencher",
             Format::Prometheus => "prometheus",
             Format::Csv => "csv",
+            Format::BencherV1 => "bencher-v1",
         }
     }
 
@@ -56,40 +60,8 @@ impl Format {
             Format::Bencher => bencher(newest, |measures| measures),
             Format::Prometheus => prometheus(newest),
             Format::Csv => csv(entries),
-        }
-    }
-}
-
-/// Any format of `ackmark trend --export`. [`Format`] is released as exhaustive, so later formats
-/// are variants of this type.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Export {
-    Released(Format),
-    /// Bencher Metric Format, version 1. A Bencher project accepts only one of the two versions.
-    BencherV1,
-}
-
-impl Export {
-    pub(crate) fn all() -> impl Iterator<Item = Export> {
-        Format::ALL.into_iter().map(Export::Released).chain([Export::BencherV1])
-    }
-
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Export::Released(format) => format.name(),
-            Export::BencherV1 => "bencher-v1",
-        }
-    }
-
-    /// Renders `entries` as [`Format::write`] does.
-    pub(crate) fn write(self, entries: &[Entry]) -> String {
-        match (self, entries.last()) {
-            (Export::Released(format), _) => format.write(entries),
-            (Export::BencherV1, None) => String::new(),
             // Benchmarks have no parameters, so they keep the names that they have in version 0.
-            (Export::BencherV1, Some(newest)) => {
-                bencher(newest, |measures| json!([{ "measures": measures }]))
-            }
+            Format::BencherV1 => bencher(newest, |measures| json!([{ "measures": measures }])),
         }
     }
 }
@@ -178,13 +150,10 @@ fn prometheus(entry: &Entry) -> String {
             }
             continue;
         };
-        let help = "Latency from the intended send time, by percentile; quantile is deprecated.";
-        // Moving the decimal point in the text avoids rounding: 99.9 becomes 0.999.
-        let quantile = format!("0.{}", percentile.replace('.', "").trim_end_matches('0'));
-        for rank in [("percentile", percentile), ("quantile", quantile.as_str())] {
-            let labels = labels(&[("cell", &cell.name), ("endpoint", endpoint), rank]);
-            add("ackmark_latency_seconds", help, labels, figure.value / 1e9);
-        }
+        let help = "Latency from the intended send time, by percentile.";
+        let labels =
+            labels(&[("cell", &cell.name), ("endpoint", endpoint), ("percentile", percentile)]);
+        add("ackmark_latency_seconds", help, labels, figure.value / 1e9);
     }
     let run = labels(&[
         ("commit", &entry.commit),

@@ -73,7 +73,6 @@ pub(super) enum ElectionType {
     /// have responded
     LongestLogBalanced,
     /// The replica with the most complete log among those that respond within 5 seconds
-    #[value(alias = "longest-log-aggressive")]
     LongestLogProactive,
     /// The broker that --leader names
     Designated,

@@ -82,18 +82,16 @@ fn cell(registry: &mut Registry, state: &State) {
     registry.register("ackmark_driver_in_flight_batches", help, in_flight);
 
     let latency: Family<Labels, Gauge<f64, std::sync::atomic::AtomicU64>> = Family::default();
-    let percentiles = snapshot.map(|now| [("50", "0.5", now.p50_ns), ("99", "0.99", now.p99_ns)]);
-    for (percentile, quantile, value_ns) in percentiles.into_iter().flatten() {
+    let percentiles = snapshot.map(|now| [("50", now.p50_ns), ("99", now.p99_ns)]);
+    for (percentile, value_ns) in percentiles.into_iter().flatten() {
         if let Some(value_ns) = value_ns {
-            for (label, value) in [("percentile", percentile), ("quantile", quantile)] {
-                latency.get_or_create(&[(label, value.to_owned())]).set(value_ns as f64 / 1e9);
-            }
+            let labels = [("percentile", percentile.to_owned())];
+            latency.get_or_create(&labels).set(value_ns as f64 / 1e9);
         }
     }
     registry.register_with_unit(
         "ackmark_driver_acknowledged_latency",
-        "Time from intended send to acknowledgement in the current cell; the quantile label is \
-         deprecated",
+        "Time from intended send to acknowledgement in the current cell",
         Unit::Seconds,
         latency,
     );
@@ -149,7 +147,6 @@ mod tests {
             "ackmark_driver_phase{phase=\"measuring\"} 1",
             "ackmark_driver_in_flight_batches 3",
             "ackmark_driver_acknowledged_latency_seconds{percentile=\"50\"} 0.000315",
-            "ackmark_driver_acknowledged_latency_seconds{quantile=\"0.5\"} 0.000315",
             "ackmark_driver_partition_isr{partition=\"0\"} 2",
             "ackmark_driver_partition_elr{partition=\"0\"} 1",
             "ackmark_driver_partition_high_watermark{partition=\"0\"} 3001",

@@ -137,27 +137,18 @@ fn answered(status: StatusCode, content_type: &'static str, text: String) -> Res
 
 /// Converts OpenMetrics text to Prometheus' text format 0.0.4, in which a counter's family has its
 /// sample's name (`_total`), and there are no unit or EOF lines.
-///
-/// Gauges with a deprecated `_count` suffix or `quantile` label become untyped, because this format
-/// reserves both for summaries and histograms.
 fn prometheus(open_metrics: &str) -> String {
     let lines = open_metrics.lines();
     let counters: HashSet<&str> = lines
         .clone()
         .filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" counter"))
         .collect();
-    let is_reserved = |family: &str| {
-        family.ends_with("_count") || open_metrics.contains(&format!("\n{family}{{quantile="))
-    };
     let mut text = String::with_capacity(open_metrics.len());
     for line in lines.filter(|line| *line != "# EOF" && !line.starts_with("# UNIT ")) {
         let mut words = line.splitn(4, ' ');
         match (words.next(), words.next(), words.next(), words.next()) {
             (Some("#"), Some(kind), Some(family), Some(told)) if counters.contains(family) => {
                 text.push_str(&format!("# {kind} {family}_total {told}\n"));
-            }
-            (Some("#"), Some("TYPE"), Some(family), Some("gauge")) if is_reserved(family) => {
-                text.push_str(&format!("# TYPE {family} untyped\n"));
             }
             _ => text.extend([line, "\n"]),
         }

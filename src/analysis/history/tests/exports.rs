@@ -6,7 +6,7 @@ use serde_json::{Map, Value};
 
 use super::entry;
 use crate::analysis::history::entry::Entry;
-use crate::analysis::history::export::{Export, Format};
+use crate::analysis::history::export::Format;
 
 fn two_runs() -> [Entry; 2] {
     [entry(0, 100.0), entry(1, 120.0)]
@@ -82,7 +82,7 @@ fn bencher_metric_format() {
 /// (required) and `parameters`, and each measure maps the names of metrics to numbers.
 #[test]
 fn bencher_metric_format_version_1_has_the_benchmarks_of_version_0_in_arrays() {
-    let [old, new] = [Export::Released(Format::Bencher), Export::BencherV1].map(|format| {
+    let [old, new] = [Format::Bencher, Format::BencherV1].map(|format| {
         serde_json::from_str::<Map<String, Value>>(&format.write(&two_runs())).unwrap()
     });
     assert!(new.len() == 4 && old.keys().eq(new.keys()));
@@ -159,7 +159,7 @@ fn csv() {
 
 #[test]
 fn nothing_is_written_for_no_run() {
-    assert!(Export::all().all(|format| format.write(&[]).is_empty()));
+    assert!(Format::ALL.iter().all(|format| format.write(&[]).is_empty()));
 }
 
 #[test]
