@@ -38,7 +38,6 @@ const CLUSTER_OPERATIONS: i32 = 0b1_1111_1010_0000;
 /// DescribeCluster's endpoint type for brokers. `CONTROLLERS` is the other type.
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
-const UNSUPPORTED_ENDPOINT_TYPE: ErrorCode = ErrorCode::Other(115);
 /// The first version of ApiVersions that lists features. `LEVEL_ZERO_FROM` is the first whose
 /// clients accept a supported range that starts at level 0.
 const FEATURES_FROM: i16 = 3;
@@ -227,7 +226,7 @@ impl Shard {
         if request.endpoint_type != BROKERS {
             let error = match request.endpoint_type {
                 CONTROLLERS => ErrorCode::MismatchedEndpointType,
-                _ => UNSUPPORTED_ENDPOINT_TYPE,
+                _ => ErrorCode::UnsupportedEndpointType,
             };
             let message = format!("endpoint type {}: must be 1 on a broker", request.endpoint_type);
             return DescribeClusterResponse::default()

@@ -95,6 +95,8 @@ error_codes! {
     InvalidCommitOffsetSize = 28, "INVALID_COMMIT_OFFSET_SIZE";
     /// Not authorised for the cluster.
     ClusterAuthorizationFailed = 31, "CLUSTER_AUTHORIZATION_FAILED";
+    /// A batch's timestamp lies too far in the future.
+    InvalidTimestamp = 32, "INVALID_TIMESTAMP";
     /// The SASL mechanism is not enabled.
     UnsupportedSaslMechanism = 33, "UNSUPPORTED_SASL_MECHANISM";
     /// The request is not valid in the connection's SASL state.
@@ -156,6 +158,8 @@ error_codes! {
     ElectionNotNeeded = 84, "ELECTION_NOT_NEEDED";
     /// The partition's replicas are not being moved.
     NoReassignmentInProgress = 85, "NO_REASSIGNMENT_IN_PROGRESS";
+    /// The group still subscribes to the topic whose offsets were to be deleted.
+    GroupSubscribedToTopic = 86, "GROUP_SUBSCRIBED_TO_TOPIC";
     /// A record or batch failed validation.
     InvalidRecord = 87, "INVALID_RECORD";
     /// The partition epoch in the request is stale.
@@ -178,10 +182,18 @@ error_codes! {
     MismatchedEndpointType = 114, "MISMATCHED_ENDPOINT_TYPE";
     /// The member's epoch is not the one that the coordinator gave it, so it must rejoin.
     FencedMemberEpoch = 110, "FENCED_MEMBER_EPOCH";
+    /// Another member still uses this instance id.
+    UnreleasedInstanceId = 111, "UNRELEASED_INSTANCE_ID";
+    /// The coordinator has no assignor of this name.
+    UnsupportedAssignor = 112, "UNSUPPORTED_ASSIGNOR";
     /// The member epoch in an offset commit or fetch is not the member's current one.
     StaleMemberEpoch = 113, "STALE_MEMBER_EPOCH";
+    /// The request asked for endpoints of neither brokers nor controllers.
+    UnsupportedEndpointType = 115, "UNSUPPORTED_ENDPOINT_TYPE";
     /// The registration is not valid.
     InvalidRegistration = 119, "INVALID_REGISTRATION";
+    /// The pattern of a subscription is not a valid regular expression.
+    InvalidRegularExpression = 128, "INVALID_REGULAR_EXPRESSION";
     /// The log directory has failed.
     KafkaStorageError = 56, "KAFKA_STORAGE_ERROR";
     /// The fetch session id is unknown.

@@ -93,7 +93,7 @@ fn subscription(
     }
     let assignor = request.server_assignor.as_deref().map(|name| {
         let message = || format!("assignor {name:?}: must be uniform or range");
-        Assignor::named(name).ok_or_else(|| (ErrorCode::UNSUPPORTED_ASSIGNOR, message()))
+        Assignor::named(name).ok_or_else(|| (ErrorCode::UnsupportedAssignor, message()))
     });
     let text = |text: &StrBytes| Arc::<str>::from(text.as_str());
     let names = request.subscribed_topic_names.as_ref();
@@ -107,7 +107,7 @@ fn subscription(
         Ok(_) => Ok(subscription),
         Err(error) => {
             let pattern = subscription.pattern.as_deref().unwrap_or_default();
-            Err((ErrorCode::INVALID_REGULAR_EXPRESSION, format!("pattern {pattern:?}: {error}")))
+            Err((ErrorCode::InvalidRegularExpression, format!("pattern {pattern:?}: {error}")))
         }
     }
 }

@@ -15,8 +15,6 @@ use crate::kafka::types::{
     DurabilityMode, ErrorCode, MonotonicTime, Offset, ProducerId, TopicPartition,
 };
 
-const INVALID_TIMESTAMP: ErrorCode = ErrorCode::Other(32);
-
 /// The default limit, in bytes, of an internal topic's segment size. It is small because those
 /// topics keep little data, and disk space is freed only a whole segment at a time.
 const INTERNAL_SEGMENT_BYTES_MAX: u64 = 16 << 20;
@@ -74,7 +72,7 @@ impl Retention {
         if timestamp_ms > self.timestamp_max_ms {
             self.timestamp_max_ms = env.wall_ms().saturating_add(TIMESTAMP_AHEAD_MS_MAX);
         }
-        if timestamp_ms > self.timestamp_max_ms { Err(INVALID_TIMESTAMP) } else { Ok(()) }
+        if timestamp_ms > self.timestamp_max_ms { Err(ErrorCode::InvalidTimestamp) } else { Ok(()) }
     }
 }
 

@@ -7,7 +7,6 @@
 //! - [`reconcile`]: server-side assignment (KIP-848), without JoinGroup and SyncGroup.
 
 pub mod coordinator;
-mod error_codes;
 pub mod member;
 pub mod policy;
 pub mod reconcile;

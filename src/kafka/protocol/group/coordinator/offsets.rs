@@ -174,7 +174,7 @@ impl Group {
                 || self.reconciling.group.subscribes_to(&partition.topic);
             match (cx.exists(partition), is_read) {
                 (false, _) => ErrorCode::UnknownTopicOrPartition,
-                (true, true) => ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC,
+                (true, true) => ErrorCode::GroupSubscribedToTopic,
                 (true, false) => ErrorCode::None,
             }
         };

@@ -130,7 +130,7 @@ impl Group {
                 self.changes += 1;
                 Ok(())
             }
-            (Some(_), JOINS) => Err(ErrorCode::UNRELEASED_INSTANCE_ID),
+            (Some(_), JOINS) => Err(ErrorCode::UnreleasedInstanceId),
             (Some(_), _) => Err(ErrorCode::FencedInstanceId),
         }
     }
