@@ -22,6 +22,8 @@ use crate::runtime::engine::{Io, OperationId};
 use crate::runtime::measure::traffic::Traffic;
 
 /// What a broker process or the simulator supplies to one shard.
+///
+/// Methods that read or change stored state have no default, so that no environment can omit one.
 pub trait ShardEnv {
     /// A replica's log.
     type Log: Log;
@@ -50,71 +52,56 @@ pub trait ShardEnv {
     /// The data directory cannot be read.
     fn stored_logs(
         &mut self,
-        _is_own: &dyn Fn(&str, TopicPartition) -> bool,
-    ) -> Result<Vec<TopicPartition>, HostError> {
-        Ok(Vec::new())
-    }
+        is_own: &dyn Fn(&str, TopicPartition) -> bool,
+    ) -> Result<Vec<TopicPartition>, HostError>;
 
     /// Deletes the log of `id`, if it is one of [`ShardEnv::stored_logs`] and has not been opened.
     ///
     /// # Errors
     /// The deletion failed, so the log's directory name may still be taken.
-    fn delete_stored_log(&mut self, _id: TopicPartition) -> Result<(), HostError> {
-        Ok(())
-    }
+    fn delete_stored_log(&mut self, id: TopicPartition) -> Result<(), HostError>;
 
     /// Moves the log of `id` aside by renaming its directory, if it is one of
     /// [`ShardEnv::stored_logs`] and has not been opened. Its files are kept.
     ///
     /// # Errors
     /// The rename failed, so the log's directory name may still be taken.
-    fn set_stored_log_aside(&mut self, _id: TopicPartition) -> Result<(), HostError> {
-        Ok(())
-    }
+    fn set_stored_log_aside(&mut self, id: TopicPartition) -> Result<(), HostError>;
 
     /// Notes that the log of `id` is about to be opened for a reassignment. The reassignment's
     /// record lies below offset `metadata_end` of the metadata log.
-    fn adding_replica(&mut self, _id: TopicPartition, _metadata_end: Offset) {}
+    fn adding_replica(&mut self, id: TopicPartition, metadata_end: Offset);
 
     /// Announces the partition's `current` leader epoch before its log is opened. The log should
     /// have no batch with a higher epoch.
-    fn expect_epoch(&mut self, _current: LeaderEpoch) {}
+    fn expect_epoch(&mut self, current: LeaderEpoch);
 
     /// Returns the metadata log offset below which lies the latest reassignment that gave an
     /// earlier process of this broker a replica, as recorded by [`ShardEnv::adding_replica`].
-    fn last_replica_added_at(&self) -> Offset {
-        Offset::ZERO
-    }
+    fn last_replica_added_at(&self) -> Offset;
 
     /// Stores a copy of `metadata`, which the broker is about to act on. `added` holds the records
     /// since the last call, or is `None` if a snapshot has replaced them. Called only on shard 0.
-    fn copy_metadata(&mut self, _metadata: &ClusterMetadata, _added: Option<&[(Offset, Record)]>) {}
+    fn copy_metadata(&mut self, metadata: &ClusterMetadata, added: Option<&[(Offset, Record)]>);
 
     /// Durably records that the broker's logs are ahead of its stored copy of the cluster metadata.
     /// Called only on shard 0.
-    fn set_metadata_outdated(&mut self) {}
+    fn set_metadata_outdated(&mut self);
 
     /// Handles the stored logs of all shards after the controllers were rebuilt from metadata that
     /// lacks this broker's last changes. Each log is moved aside for good, unless `keeps` returns
     /// true for it. A kept log is marked as superseded: it may be elected, but must not follow a
     /// leader. Called only on shard 0, before any shard lists its logs.
-    fn yield_logs(&mut self, _keeps: &dyn Fn(TopicPartition) -> bool) -> Result<(), HostError> {
-        let what = "set the logs aside".to_owned();
-        Err(HostError::Place { what, source: io::ErrorKind::Unsupported.into() })
-    }
+    fn yield_logs(&mut self, keeps: &dyn Fn(TopicPartition) -> bool) -> Result<(), HostError>;
 
     /// Whether the log of `id` is marked as superseded, which means that it predates a rebuild of
     /// the controllers' metadata that this broker missed. Deleting a marked log only moves it
     /// aside.
-    fn is_superseded(&self, _id: TopicPartition) -> bool {
-        false
-    }
+    fn is_superseded(&self, id: TopicPartition) -> bool;
 
     /// Makes the log of `id` an ordinary log again, by durably removing the mark which says that it
     /// predates a rebuild of the controllers' metadata.
-    fn adopt_log(&mut self, _id: TopicPartition) -> Result<(), StorageError> {
-        Ok(())
-    }
+    fn adopt_log(&mut self, id: TopicPartition) -> Result<(), StorageError>;
 
     /// Returns whether the disk has stopped completing writes and syncs. Called only on shard 0.
     fn is_drive_hung(&self) -> bool {
@@ -148,11 +135,9 @@ pub trait ShardEnv {
     /// See [`Log`].
     fn commit(
         &mut self,
-        _io: &mut dyn Io,
-        _ready: &mut Vec<TopicPartition>,
-    ) -> Result<(), StorageError> {
-        Ok(())
-    }
+        io: &mut dyn Io,
+        ready: &mut Vec<TopicPartition>,
+    ) -> Result<(), StorageError>;
 
     /// Begins deleting a replica's log, after which a new log of the same name may be opened.
     /// [`Log::delete`] follows once the old log has no operation in flight.
@@ -161,12 +146,10 @@ pub trait ShardEnv {
     /// See [`Log`].
     fn begin_delete(
         &mut self,
-        _id: TopicPartition,
-        _log: &mut Self::Log,
-        _io: &mut dyn Io,
-    ) -> Result<(), StorageError> {
-        Ok(())
-    }
+        id: TopicPartition,
+        log: &mut Self::Log,
+        io: &mut dyn Io,
+    ) -> Result<(), StorageError>;
 
     /// Closes `logs` cleanly, so that the next start need not scan them. Returns each log's entry
     /// for the clean shutdown marker, in the same order.

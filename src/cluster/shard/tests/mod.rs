@@ -26,7 +26,7 @@ use crate::cluster::object_storage;
 use crate::cluster::storage::{Contents, StorageError};
 use crate::kafka::protocol::broker::VouchedLog;
 use crate::kafka::protocol::metadata::{
-    Endpoint, IncarnationId, PartitionRegistration, Record, RegisterBroker,
+    ClusterMetadata, Endpoint, IncarnationId, PartitionRegistration, Record, RegisterBroker,
 };
 use crate::kafka::record::{self, BatchBuilder};
 use crate::kafka::types::{
@@ -284,6 +284,45 @@ impl ShardEnv for Given {
             durable: Offset::ZERO,
             contents: Contents::starting_at(Offset::ZERO),
         }))
+    }
+    fn stored_logs(
+        &mut self,
+        _: &dyn Fn(&str, TopicPartition) -> bool,
+    ) -> Result<Vec<TopicPartition>, HostError> {
+        Ok(Vec::new())
+    }
+    fn delete_stored_log(&mut self, _: TopicPartition) -> Result<(), HostError> {
+        Ok(())
+    }
+    fn set_stored_log_aside(&mut self, _: TopicPartition) -> Result<(), HostError> {
+        Ok(())
+    }
+    fn adding_replica(&mut self, _: TopicPartition, _: Offset) {}
+    fn expect_epoch(&mut self, _: LeaderEpoch) {}
+    fn last_replica_added_at(&self) -> Offset {
+        Offset::ZERO
+    }
+    fn copy_metadata(&mut self, _: &ClusterMetadata, _: Option<&[(Offset, Record)]>) {}
+    fn set_metadata_outdated(&mut self) {}
+    fn yield_logs(&mut self, _: &dyn Fn(TopicPartition) -> bool) -> Result<(), HostError> {
+        unreachable!("no test rebuilds the controllers")
+    }
+    fn is_superseded(&self, _: TopicPartition) -> bool {
+        false
+    }
+    fn adopt_log(&mut self, _: TopicPartition) -> Result<(), StorageError> {
+        Ok(())
+    }
+    fn commit(&mut self, _: &mut dyn Io, _: &mut Vec<TopicPartition>) -> Result<(), StorageError> {
+        Ok(())
+    }
+    fn begin_delete(
+        &mut self,
+        _: TopicPartition,
+        _: &mut Counted,
+        _: &mut dyn Io,
+    ) -> Result<(), StorageError> {
+        Ok(())
     }
     fn close_logs(
         &mut self,
