@@ -6,7 +6,7 @@ use std::time::Instant;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 
-use crate::cluster::sim::{self, Profile, Simulation, invariants};
+use crate::cluster::sim::{self, Profile, invariants};
 
 use super::exit::{Exit, Failure};
 
@@ -38,7 +38,7 @@ pub struct SimulateArguments {
 }
 
 fn profile_names() -> PossibleValuesParser {
-    PossibleValuesParser::new(Simulation::all().map(Simulation::name))
+    PossibleValuesParser::new(Profile::ALL.map(|(name, _)| name))
 }
 
 fn property_names() -> PossibleValuesParser {
@@ -47,8 +47,8 @@ fn property_names() -> PossibleValuesParser {
 
 /// Runs `ackmark simulate`.
 pub fn run(arguments: &SimulateArguments) -> Result<Exit, Failure> {
-    let profile = Simulation::all().find(|simulation| simulation.name() == arguments.profile);
-    let profile = profile.unwrap_or(Profile::Kip966.into());
+    let profile = Profile::ALL.into_iter().find(|(name, _)| *name == arguments.profile);
+    let profile = profile.map_or(Profile::Kip966, |(_, profile)| profile);
     if arguments.only.is_some() && arguments.seed.is_none() {
         super::say("--only applies to one --seed: checking every property");
     }
@@ -58,23 +58,23 @@ pub fn run(arguments: &SimulateArguments) -> Result<Exit, Failure> {
     }
 }
 
-fn replay(seed: u64, profile: Simulation, only: Option<&str>) -> Result<Exit, Failure> {
-    let replay = sim::replay_simulation(seed, profile, only);
+fn replay(seed: u64, profile: Profile, only: Option<&str>) -> Result<Exit, Failure> {
+    let replay = sim::replay(seed, profile, only);
     super::print(&replay.trace)?;
-    let stats = replay.result.map_err(|failure| Failure::invalid(profile.describe(&failure)))?;
+    let stats = replay.result.map_err(|failure| Failure::invalid(failure.to_string()))?;
     super::print(&format!("seed {seed} holds: {}\n", stats))?;
     Ok(Exit::Done)
 }
 
-fn run_many(first: u64, count: u64, profile: Simulation) -> Result<Exit, Failure> {
+fn run_many(first: u64, count: u64, profile: Profile) -> Result<Exit, Failure> {
     let started = Instant::now();
     let progress = |seed: u64| {
         if (seed + 1).is_multiple_of(PROGRESS_SEEDS) {
             super::say(&format!("{} seeds …", seed + 1));
         }
     };
-    let stats = sim::run_simulation(first..first.saturating_add(count), profile, progress);
-    let stats = stats.map_err(|failure| Failure::invalid(profile.describe(&failure)))?;
+    let stats = sim::run_seeds(first..first.saturating_add(count), profile, progress);
+    let stats = stats.map_err(|failure| Failure::invalid(failure.to_string()))?;
     let seconds = started.elapsed().as_secs_f64();
     super::print(&format!(
         "{}: {count} seeds hold in {seconds:.0} s, {:.0} a second: {}\n",
@@ -82,7 +82,7 @@ fn run_many(first: u64, count: u64, profile: Simulation) -> Result<Exit, Failure
         count as f64 / seconds,
         stats,
     ))?;
-    let unreached = profile.unreached(count, &stats);
+    let unreached = stats.unreached(profile, count);
     if unreached.is_empty() {
         return Ok(Exit::Done);
     }

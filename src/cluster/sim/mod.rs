@@ -36,7 +36,6 @@ mod random;
 mod replica_log;
 mod retention;
 mod scenarios;
-mod simulation;
 mod stats;
 mod stored;
 mod trace;
@@ -54,12 +53,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 pub use options::{Options, Profile};
-pub(crate) use simulation::Simulation;
 pub use stats::Stats;
 
 use invariants::Violation;
 use random::Streams;
-use stored::StorageRun;
+use stored::{Defect, StorageRun};
 use trace::Trace;
 use world::World;
 
@@ -83,7 +81,14 @@ pub struct Failure {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&Simulation::from(self.profile).describe(self))
+        let Failure { seed, profile, only, event, invariant, what } = self;
+        let only = only.as_ref().map_or(String::new(), |only| format!(" --only {only}"));
+        write!(
+            f,
+            "{invariant} is broken at event {event}: {what}\n\
+             replay: cargo run --release -- simulate --seed {seed} --profile {}{only}",
+            profile.name()
+        )
     }
 }
 
@@ -98,22 +103,10 @@ pub struct Replay {
     pub result: Result<Stats, Failure>,
 }
 
-/// Simulates the run of `seed`, and returns its statistics.
-///
-/// # Errors
-/// Returns the first violation of an invariant.
-pub fn run_seed(seed: u64, profile: Profile) -> Result<Stats, Failure> {
-    run(seed, profile.into(), None, &mut Trace::default())
-}
-
 /// Runs one seed and keeps its trace. `only` restricts the checks to one invariant.
 pub fn replay(seed: u64, profile: Profile, only: Option<&str>) -> Replay {
-    replay_simulation(seed, profile.into(), only)
-}
-
-pub(crate) fn replay_simulation(seed: u64, simulation: Simulation, only: Option<&str>) -> Replay {
     let mut trace = Trace::recording();
-    let result = run(seed, simulation, only, &mut trace);
+    let result = run(seed, profile, None, only, &mut trace);
     Replay { trace: trace.into_lines(), result }
 }
 
@@ -127,13 +120,16 @@ pub fn run_seeds(
     profile: Profile,
     progress: impl Fn(u64) + Sync,
 ) -> Result<Stats, Failure> {
-    run_simulation(seeds, profile.into(), progress)
+    in_parallel(seeds, |seed| {
+        run(seed, profile, None, None, &mut Trace::default()).inspect(|_| progress(seed))
+    })
 }
 
-pub(crate) fn run_simulation(
+/// Calls `run_seed` for `seeds` on all cores until one fails. Returns the sum of the statistics, or
+/// the failure of the lowest failing seed.
+fn in_parallel(
     seeds: Range<u64>,
-    simulation: Simulation,
-    progress: impl Fn(u64) + Sync,
+    run_seed: impl Fn(u64) -> Result<Stats, Failure> + Sync,
 ) -> Result<Stats, Failure> {
     let next = AtomicU64::new(seeds.start);
     let end = AtomicU64::new(seeds.end);
@@ -145,14 +141,13 @@ pub(crate) fn run_simulation(
             if seed >= end.load(Ordering::Relaxed) {
                 return Ok(total);
             }
-            match run(seed, simulation, None, &mut Trace::default()) {
+            match run_seed(seed) {
                 Ok(stats) => total = total.plus(stats),
                 Err(failure) => {
                     end.fetch_min(seed, Ordering::Relaxed);
                     return Err(failure);
                 }
             }
-            progress(seed);
         }
     };
     let outcomes: Vec<Result<Stats, Failure>> = thread::scope(|scope| {
@@ -178,19 +173,21 @@ fn core_count() -> usize {
 /// settings can lose.
 pub fn find(mut seeds: Range<u64>, profile: Profile, invariant: &str) -> Option<Failure> {
     seeds.find_map(|seed| {
-        let failure = run(seed, profile.into(), Some(invariant), &mut Trace::default()).err();
+        let failure = run(seed, profile, None, Some(invariant), &mut Trace::default()).err();
         failure.filter(|failure| failure.invariant == invariant)
     })
 }
 
+/// Simulates the run of `seed`. `defect` is a deliberate bug, which only tests set.
 fn run(
     seed: u64,
-    Simulation { profile, has_storage, is_fast, defect }: Simulation,
+    profile: Profile,
+    defect: Option<Defect>,
     only: Option<&str>,
     trace: &mut Trace,
 ) -> Result<Stats, Failure> {
     let mut random = Streams::of(seed);
-    let has_storage = has_storage || is_fast && seed.is_multiple_of(2);
+    let (has_storage, is_fast) = (profile.has_storage(seed), profile == Profile::Fast);
     let outcome = catch_unwind(AssertUnwindSafe(|| {
         if profile == Profile::Groups {
             return groups::run(random, trace);
@@ -200,7 +197,7 @@ fn run(
             has_storage.then(|| StorageRun::draw(&mut random.options, &mut options, defect));
         let storage = storage.map(|run| StorageRun { splices_batches: is_fast, ..run });
         if !has_storage {
-            scenarios::steer(seed, profile, &mut options);
+            scenarios::steer(seed, profile.base(), &mut options);
         }
         if is_fast {
             fast::apply(&mut random.options, &mut options, has_storage);

@@ -43,13 +43,19 @@ pub enum Profile {
     RemoteWal,
     /// A separate simulation of a consumer group, with its own options.
     Groups,
-    /// Deprecated: brokers take roles before their own registration is applied.
+    /// Brokers take roles before their own registration is applied. KIP-966's guarantees are still
+    /// checked, to show how they break.
     EarlyRoles,
+    /// As `Kip966`, but with the real storage code on simulated disks instead of model logs.
+    Storage,
+    /// The settings of `preset = "fast"`, applied to `Storage` for even seeds and to `Kip966` for
+    /// odd ones.
+    Fast,
 }
 
 impl Profile {
     /// All profiles by name.
-    pub const ALL: [(&'static str, Profile); 8] = [
+    pub const ALL: [(&'static str, Profile); 11] = [
         ("kip966", Profile::Kip966),
         ("anything", Profile::Anything),
         ("legacy-gate", Profile::LegacyGate),
@@ -58,17 +64,27 @@ impl Profile {
         ("shipped-settings", Profile::ShippedSettings),
         ("remote-wal", Profile::RemoteWal),
         ("groups", Profile::Groups),
+        ("early-roles", Profile::EarlyRoles),
+        ("storage", Profile::Storage),
+        ("fast", Profile::Fast),
     ];
-
-    /// Returns every profile that the command line accepts: [`Profile::ALL`] and the deprecated
-    /// ones.
-    pub(crate) fn accepted() -> impl Iterator<Item = (&'static str, Profile)> {
-        Profile::ALL.into_iter().chain([("early-roles", Profile::EarlyRoles)])
-    }
 
     /// Returns the profile's name on the command line.
     pub fn name(self) -> &'static str {
-        Profile::accepted().find(|(_, profile)| *profile == self).map_or("", |(name, _)| name)
+        Profile::ALL[self as usize].0
+    }
+
+    /// Returns the profile from which the replication settings, faults and clients are drawn.
+    pub(super) fn base(self) -> Profile {
+        match self {
+            Profile::Storage | Profile::Fast => Profile::Kip966,
+            other => other,
+        }
+    }
+
+    /// Returns whether the run of `seed` uses the real storage code instead of model logs.
+    pub(super) fn has_storage(self, seed: u64) -> bool {
+        self == Profile::Storage || self == Profile::Fast && seed.is_multiple_of(2)
     }
 }
 
@@ -190,6 +206,7 @@ const MS: fn(u64) -> Duration = Duration::from_millis;
 impl Options {
     /// Draws the options of a run.
     pub fn draw(random: &mut Random, profile: Profile) -> Options {
+        let profile = profile.base();
         let broker_count = random.pick(&[3, 3, 3, 3, 4, 5]);
         let anything = profile == Profile::Anything;
         let drawn_min_isr = random.pick(&[2, 2, 2, 2, 3, 1]);
@@ -276,7 +293,7 @@ impl Options {
             Profile::Kip966 if self.has_quirks_of(Compat::Kip) && random.chance(500) => {
                 self.change_settings(random);
             }
-            Profile::Kip966 | Profile::Groups => {}
+            Profile::Kip966 | Profile::Groups | Profile::Storage | Profile::Fast => {}
             Profile::RemoteWal => {
                 let ways = [Replication::RemoteWal, Replication::RemoteWalTopic];
                 self.broker.replication = random.pick(&ways);

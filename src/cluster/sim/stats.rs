@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use super::{Profile, Simulation};
+use super::{Profile, scenarios};
 
 /// Named counters for one or more runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,7 +23,14 @@ impl Stats {
     /// Returns the rare scenarios of `profile` that did not occur in `seeds` consecutive seeds. The
     /// list is empty for fewer than 300 seeds, which are too few to expect every scenario.
     pub fn unreached(&self, profile: Profile, seeds: u64) -> Vec<&'static str> {
-        Simulation::from(profile).unreached(seeds, self)
+        if seeds < scenarios::SEEDS_NEEDED {
+            return Vec::new();
+        }
+        scenarios::of(profile)
+            .iter()
+            .copied()
+            .filter(|scenario| self.count(scenario) == 0)
+            .collect()
     }
 
     /// Adds the counters of `other`.

@@ -56,7 +56,7 @@ pub(super) const YIELDED_AFTER_ELECTION: &str = "superseded logs that waited for
 pub(super) const FENCED_ON_STOPPED_DEVICE: &str = "leaders fenced on a stopped device";
 pub(super) const FENCED_ON_BUSY_DEVICE: &str = "leaders fenced on a busy device";
 
-pub(super) const OF_STORAGE: [&str; 30] = [
+const OF_STORAGE: [&str; 30] = [
     FENCED_ON_STOPPED_DEVICE,
     FENCED_ON_BUSY_DEVICE,
     SUPERSEDED_LOG_ELECTED,
@@ -93,7 +93,7 @@ pub(super) const STREAMED: &str = "streamed fetch responses";
 pub(super) const SPLICED: &str = "spliced batches sent";
 pub(super) const RUN_SPLICED: &str = "fetched runs spliced";
 
-pub(super) const OF_FAST: [&str; 7] = [
+const OF_FAST: [&str; 7] = [
     STREAMED,
     SPLICED,
     RUN_SPLICED,
@@ -114,6 +114,8 @@ pub(super) fn of(profile: Profile) -> &'static [&'static str] {
             TOPIC_RECREATED,
             DISK_REPLACED,
         ],
+        Profile::Storage => &OF_STORAGE,
+        Profile::Fast => &OF_FAST,
         _ => &[],
     }
 }
