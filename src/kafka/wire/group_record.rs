@@ -1,11 +1,10 @@
 //! Encodes the records of the offsets topic as Kafka does, so that Kafka's tools can read them.
 //!
-//! Keys and values start with their version (int16) and are not flexible. A committed offset has
-//! key version 1 and value version 3, and a classic group has key version 2 and value version 3. A
-//! KIP-848 group has ackmark's own key version 10 000 and value version 0.
-//!
-//! Brokers write two newer value versions. Version 4 of an offset is flexible and has the topic id,
-//! and version 1 of a KIP-848 group ends with the members' subscriptions.
+//! Keys and values start with their version (int16). A committed offset has key version 1 and
+//! value version 4, which is flexible, or value version 3 if its topic id is unknown. A classic
+//! group has key version 2 and value version 3. A KIP-848 group has ackmark's own key version
+//! 10 000 and value version 1. Its value version 0, which lacks the members' subscriptions, is only
+//! read.
 
 use std::time::Duration;
 
@@ -13,8 +12,8 @@ use bytes::{BufMut, Bytes};
 use thiserror::Error;
 
 use crate::kafka::protocol::group::coordinator::{
-    Annotation, Change, ClientIdentity, CommittedOffset, MemberIdentity, Record, StoredGroup,
-    StoredMember,
+    Change, ClientIdentity, CommittedOffset, MemberIdentity, Record, StoredGroup, StoredMember,
+    StoredOffset,
 };
 use crate::kafka::protocol::group::{Generation, GroupPartition, MemberId, reconcile};
 use crate::kafka::types::{Offset, PartitionId, TopicId};
@@ -53,16 +52,6 @@ pub enum GroupRecordError {
 /// # Panics
 /// If a string is longer than 32 767 bytes: the coordinator lets none in.
 pub fn encode_group_record(record: &Record, timestamp_ms: i64) -> (Bytes, Option<Bytes>) {
-    encode_annotated_record(record, &Annotation::None, timestamp_ms)
-}
-
-/// Encodes a record like [`encode_group_record`], in the value version that can also hold
-/// `annotation`: an offset's topic id, or a KIP-848 group's subscriptions.
-pub(crate) fn encode_annotated_record(
-    record: &Record,
-    annotation: &Annotation,
-    timestamp_ms: i64,
-) -> (Bytes, Option<Bytes>) {
     let (mut key, mut value) = (Writer::new(false, 64, 0), Writer::new(false, 256, 0));
     let has_value = match &record.change {
         Change::Offset(partition, committed) => {
@@ -70,9 +59,7 @@ pub(crate) fn encode_annotated_record(
             key.string(&record.group);
             key.string(&partition.topic);
             key.i32(partition.partition.0);
-            committed
-                .as_ref()
-                .map(|offset| write_offset(&mut value, offset, annotation, timestamp_ms))
+            committed.as_ref().map(|offset| write_offset(&mut value, offset, timestamp_ms))
         }
         Change::Members(group) => {
             key.i16(GROUP_KEY);
@@ -82,26 +69,22 @@ pub(crate) fn encode_annotated_record(
         Change::Reconciled(group) => {
             key.i16(RECONCILED_KEY);
             key.string(&record.group);
-            group.as_ref().map(|group| write_reconciled(&mut value, group, annotation))
+            group.as_ref().map(|group| write_reconciled(&mut value, group))
         }
     };
     (key.into_bytes(), has_value.map(|()| value.into_bytes()))
 }
 
-fn write_offset(
-    value: &mut Writer,
-    committed: &CommittedOffset,
-    annotation: &Annotation,
-    timestamp_ms: i64,
-) {
-    let has_id = matches!(annotation, Annotation::Topic(_));
+fn write_offset(value: &mut Writer, offset: &StoredOffset, timestamp_ms: i64) {
+    let StoredOffset { committed, topic_id } = offset;
+    let has_id = topic_id.is_some();
     value.i16(if has_id { TOPIC_ID_VALUE } else { VALUE });
     value.set_flexible(has_id);
     value.i64(committed.offset.0);
     value.i32(committed.leader_epoch);
     value.string(&committed.metadata);
     value.i64(timestamp_ms);
-    if let Annotation::Topic(id) = annotation {
+    if let Some(id) = topic_id {
         value.tag_count(1);
         value.tag(TOPIC_ID_TAG, id.0.len());
         value.uuid(&id.0);
@@ -130,9 +113,8 @@ fn write_group(value: &mut Writer, group: &StoredGroup, timestamp_ms: i64) {
     }
 }
 
-fn write_reconciled(value: &mut Writer, group: &reconcile::StoredGroup, annotation: &Annotation) {
-    let has_subscriptions = matches!(annotation, Annotation::Subscriptions(_));
-    value.i16(if has_subscriptions { SUBSCRIPTIONS_VALUE } else { RECONCILED_VALUE });
+fn write_reconciled(value: &mut Writer, group: &reconcile::StoredGroup) {
+    value.i16(SUBSCRIPTIONS_VALUE);
     value.i32(group.epoch);
     value.count(group.members.len());
     for member in &group.members {
@@ -151,18 +133,16 @@ fn write_reconciled(value: &mut Writer, group: &reconcile::StoredGroup, annotati
         value.i32(position(one.holder));
         value.bool(one.is_revoked);
     }
-    if let Annotation::Subscriptions(subscriptions) = annotation {
-        // Subscriptions are written as compact strings, because a request can carry strings that
-        // are too long for a 16-bit length.
-        value.set_flexible(true);
-        value.count(subscriptions.len());
-        for one in subscriptions {
-            value.nullable_count(one.names.as_ref().map(|names| names.len()));
-            one.names.iter().flatten().for_each(|name| value.string(name));
-            value.nullable_string(one.pattern.as_deref());
-            value.nullable_string(one.assignor.map(reconcile::Assignor::name));
-            value.nullable_string(one.instance.as_deref());
-        }
+    // Subscriptions are written as compact strings, because a request can carry strings that
+    // are too long for a 16-bit length.
+    value.set_flexible(true);
+    value.count(group.subscriptions.len());
+    for one in &group.subscriptions {
+        value.nullable_count(one.names.as_ref().map(|names| names.len()));
+        one.names.iter().flatten().for_each(|name| value.string(name));
+        value.nullable_string(one.pattern.as_deref());
+        value.nullable_string(one.assignor.map(reconcile::Assignor::name));
+        value.nullable_string(one.instance.as_deref());
     }
 }
 
@@ -171,61 +151,43 @@ fn write_reconciled(value: &mut Writer, group: &reconcile::StoredGroup, annotati
 /// # Errors
 /// See [`GroupRecordError`].
 pub fn decode_group_record(key: &Bytes, value: Option<&Bytes>) -> Result<Record, GroupRecordError> {
-    decode_annotated_record(key, value).map(|(record, _)| record)
-}
-
-/// Decodes a record like [`decode_group_record`], together with what newer value versions add: an
-/// offset's topic id, or a KIP-848 group's subscriptions.
-pub(crate) fn decode_annotated_record(
-    key: &Bytes,
-    value: Option<&Bytes>,
-) -> Result<(Record, Annotation), GroupRecordError> {
     let mut reader = Reader::new(key);
     let kind = reader.i16()?;
     if ![OFFSET_KEY, GROUP_KEY, RECONCILED_KEY].contains(&kind) {
         return Err(GroupRecordError::Key(kind));
     }
     let group = reader.string()?.to_string();
-    let (change, annotation) = if kind == OFFSET_KEY {
+    let change = if kind == OFFSET_KEY {
         let topic = reader.string()?.as_str().into();
         let partition = GroupPartition { topic, partition: PartitionId(reader.i32()?) };
-        let (offset, annotation) = read_value(value, &[VALUE, TOPIC_ID_VALUE], read_offset)?;
-        (Change::Offset(partition, offset), annotation)
+        Change::Offset(partition, read_value(value, &[VALUE, TOPIC_ID_VALUE], read_offset)?)
     } else if kind == GROUP_KEY {
-        let (group, annotation) =
-            read_value(value, &[VALUE], |value, _| Ok((read_group(value)?, Annotation::None)))?;
-        (Change::Members(group), annotation)
+        Change::Members(read_value(value, &[VALUE], |value, _| read_group(value))?)
     } else {
         let known = [RECONCILED_VALUE, SUBSCRIPTIONS_VALUE];
-        let (group, annotation) = read_value(value, &known, |value, version| {
-            Ok((read_reconciled(value)?, read_subscriptions(value, version)?))
-        })?;
-        (Change::Reconciled(group), annotation)
+        Change::Reconciled(read_value(value, &known, read_reconciled)?)
     };
     reader.finish()?;
-    Ok((Record { group, change }, annotation))
+    Ok(Record { group, change })
 }
 
 fn read_value<T>(
     value: Option<&Bytes>,
     known: &[i16],
-    read: impl FnOnce(&mut Reader<'_>, i16) -> Result<(T, Annotation), Problem>,
-) -> Result<(Option<T>, Annotation), GroupRecordError> {
-    let Some(value) = value else { return Ok((None, Annotation::None)) };
+    read: impl FnOnce(&mut Reader<'_>, i16) -> Result<T, Problem>,
+) -> Result<Option<T>, GroupRecordError> {
+    let Some(value) = value else { return Ok(None) };
     let mut reader = Reader::new(value);
     let version = reader.i16()?;
     if !known.contains(&version) {
         return Err(GroupRecordError::Value(version));
     }
-    let (read, annotation) = read(&mut reader, version)?;
+    let read = read(&mut reader, version)?;
     reader.finish()?;
-    Ok((Some(read), annotation))
+    Ok(Some(read))
 }
 
-fn read_offset(
-    value: &mut Reader<'_>,
-    version: i16,
-) -> Result<(CommittedOffset, Annotation), Problem> {
+fn read_offset(value: &mut Reader<'_>, version: i16) -> Result<StoredOffset, Problem> {
     value.set_flexible(version >= TOPIC_ID_VALUE);
     let committed = CommittedOffset {
         offset: Offset(value.i64()?),
@@ -240,7 +202,7 @@ fn read_offset(
         }
         Ok(tag == TOPIC_ID_TAG)
     })?;
-    Ok((committed, if id == TopicId::ZERO { Annotation::None } else { Annotation::Topic(id) }))
+    Ok(StoredOffset { committed, topic_id: (id != TopicId::ZERO).then_some(id) })
 }
 
 fn read_group(value: &mut Reader<'_>) -> Result<StoredGroup, Problem> {
@@ -285,7 +247,10 @@ const RECONCILED_MEMBER_BYTES_MIN: usize = 2 + 4 * 4;
 /// 32-bit integers and a flag.
 const RECONCILED_PARTITION_BYTES_MIN: usize = 2 + 3 * 4 + 1;
 
-fn read_reconciled(value: &mut Reader<'_>) -> Result<reconcile::StoredGroup, Problem> {
+fn read_reconciled(
+    value: &mut Reader<'_>,
+    version: i16,
+) -> Result<reconcile::StoredGroup, Problem> {
     let epoch = value.i32()?;
     let members = value.array_of(RECONCILED_MEMBER_BYTES_MIN, |value| {
         Ok(reconcile::StoredMember {
@@ -305,18 +270,17 @@ fn read_reconciled(value: &mut Reader<'_>) -> Result<reconcile::StoredGroup, Pro
         let is_revoked = value.bool()?;
         Ok(reconcile::StoredPartition { partition, target, holder, is_revoked })
     })?;
-    Ok(reconcile::StoredGroup { epoch, members, partitions })
+    let subscriptions =
+        if version < SUBSCRIPTIONS_VALUE { Vec::new() } else { read_subscriptions(value)? };
+    Ok(reconcile::StoredGroup { epoch, members, partitions, subscriptions })
 }
 
 /// The smallest encoded size of a subscription, in bytes: four compact lengths.
 const SUBSCRIPTION_BYTES_MIN: usize = 4;
 
-fn read_subscriptions(value: &mut Reader<'_>, version: i16) -> Result<Annotation, Problem> {
-    if version < SUBSCRIPTIONS_VALUE {
-        return Ok(Annotation::None);
-    }
+fn read_subscriptions(value: &mut Reader<'_>) -> Result<Vec<reconcile::Subscription>, Problem> {
     value.set_flexible(true);
-    let subscriptions = value.array_of(SUBSCRIPTION_BYTES_MIN, |value| {
+    value.array_of(SUBSCRIPTION_BYTES_MIN, |value| {
         let names = value.nullable_array_of(1, |value| value.string())?;
         Ok(reconcile::Subscription {
             names: names.map(|names| names.iter().map(|name| name.as_str().into()).collect()),
@@ -324,6 +288,5 @@ fn read_subscriptions(value: &mut Reader<'_>, version: i16) -> Result<Annotation
             assignor: value.nullable_string()?.and_then(|name| reconcile::Assignor::named(&name)),
             instance: value.nullable_string()?.map(|instance| instance.as_str().into()),
         })
-    });
-    subscriptions.map(Annotation::Subscriptions)
+    })
 }

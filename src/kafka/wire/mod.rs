@@ -67,7 +67,6 @@ pub(crate) use first_records::{fetched_records_at, produced_records_at};
 pub(crate) use flat::{Decoded, FrameEncoder, RequestDecoder};
 pub use frame::{encode_request, encode_response, parse_request, parse_response};
 pub use group_record::{GroupRecordError, decode_group_record, encode_group_record};
-pub(crate) use group_record::{decode_annotated_record, encode_annotated_record};
 pub use head::{RequestHead, correlation_id};
 pub use metadata_record::{
     MetadataRecordError, decode_metadata_record, encode_metadata_batch, encode_metadata_record,

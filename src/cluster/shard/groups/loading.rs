@@ -106,8 +106,8 @@ impl Groups {
         for entry in record::records(batch).into_iter().flatten().flatten() {
             let key = batch.slice_ref(entry.key.unwrap_or_default());
             let value = entry.value.map(|value| batch.slice_ref(value));
-            match wire::decode_annotated_record(&key, value.as_ref()) {
-                Ok((record, annotation)) => hosted.machine.replay(record, annotation),
+            match wire::decode_group_record(&key, value.as_ref()) {
+                Ok(record) => hosted.machine.replay(record),
                 Err(error) => cx.env.log(format_args!(
                     "offsets partition {}: skipping an unreadable record: {error}",
                     id.partition

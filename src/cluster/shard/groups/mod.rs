@@ -222,11 +222,12 @@ impl Groups {
         records: &[Record],
     ) {
         let wall_ms = cx.env.wall_ms();
-        let Some(hosted) = self.coordinators.get(&id) else { return };
+        if !self.coordinators.contains_key(&id) {
+            return;
+        }
         self.batch.start(wall_ms);
         for record in records {
-            let annotation = hosted.machine.annotation(record);
-            let (key, value) = wire::encode_annotated_record(record, &annotation, wall_ms);
+            let (key, value) = wire::encode_group_record(record, wall_ms);
             self.batch.push_nullable(0, Some(&key), value.as_deref());
         }
         self.append_batch(cx, id, Purpose::Append(append));

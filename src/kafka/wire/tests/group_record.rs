@@ -6,16 +6,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde_json::{Value, json};
 
-use crate::kafka::protocol::group::coordinator::{Change, Record, partition_of};
+use crate::kafka::protocol::group::coordinator::{
+    Change, CommittedOffset, Record, StoredOffset, partition_of,
+};
 use crate::kafka::protocol::group::reconcile::{
     self, GroupTimeouts, StoredGroup, StoredMember, StoredPartition,
 };
 use crate::kafka::protocol::group::{GroupPartition, MemberId};
 use crate::kafka::types::PartitionId;
-use crate::kafka::wire::{
-    GroupRecordError, decode_annotated_record, decode_group_record, encode_annotated_record,
-    encode_group_record,
-};
+use crate::kafka::wire::{GroupRecordError, decode_group_record, encode_group_record};
 
 pub(super) fn vectors(messages: &[&str]) -> Vec<Value> {
     let all =
@@ -51,7 +50,7 @@ pub(super) fn hex(bytes: &[u8]) -> String {
 fn told(record: &Record, timestamp_ms: &Value) -> Value {
     let millis = |duration: Duration| duration.as_millis() as u64;
     match &record.change {
-        Change::Offset(_, Some(committed)) => json!({
+        Change::Offset(_, Some(StoredOffset { committed, .. })) => json!({
             "offset": committed.offset.0,
             "leader_epoch": committed.leader_epoch,
             "metadata": committed.metadata,
@@ -152,7 +151,8 @@ fn a_group_without_rounds_is_read_as_it_was_written() {
         },
     };
     let partitions = vec![partition(0, Some(0), None), partition(1, None, Some(0))];
-    let group = StoredGroup { epoch: 8, members: vec![member], partitions };
+    let group =
+        StoredGroup { epoch: 8, members: vec![member], partitions, subscriptions: Vec::new() };
     for change in [Some(group), None] {
         let record = Record { group: "g".to_owned(), change: Change::Reconciled(change) };
         let (key, value) = encode_group_record(&record, 0);
@@ -165,9 +165,17 @@ fn a_group_without_rounds_is_read_as_it_was_written() {
 }
 
 #[test]
-fn topic_ids_and_subscriptions_round_trip() {
-    use crate::kafka::protocol::group::coordinator::{Annotation, CommittedOffset};
+fn a_group_of_value_version_0_is_read_without_subscriptions() {
+    let group = StoredGroup { epoch: 8, ..StoredGroup::default() };
+    let record = Record { group: "g".to_owned(), change: Change::Reconciled(Some(group)) };
+    let (key, _) = encode_group_record(&record, 0);
+    // The value holds its version, the epoch, and the numbers of members and partitions.
+    let value = Bytes::from_static(&[0, 0, 0, 0, 0, 8, 0, 0, 0, 0, 0, 0, 0, 0]);
+    assert_eq!(decode_group_record(&key, Some(&value)), Ok(record));
+}
 
+#[test]
+fn topic_ids_and_subscriptions_round_trip() {
     let partition = GroupPartition { topic: "t".into(), partition: PartitionId(1) };
     let offset = CommittedOffset {
         offset: crate::kafka::types::Offset(5),
@@ -180,19 +188,15 @@ fn topic_ids_and_subscriptions_round_trip() {
         assignor: Some(reconcile::Assignor::Range),
         instance: Some("i".into()),
     };
-    for (change, annotation) in [
-        (
-            Change::Offset(partition, Some(offset)),
-            Annotation::Topic(crate::kafka::types::TopicId([7; 16])),
-        ),
-        (
-            Change::Reconciled(Some(Default::default())),
-            Annotation::Subscriptions(vec![subscription, Default::default()]),
-        ),
+    let topic_id = Some(crate::kafka::types::TopicId([7; 16]));
+    let subscriptions = vec![subscription, Default::default()];
+    for change in [
+        Change::Offset(partition, Some(StoredOffset { committed: offset, topic_id })),
+        Change::Reconciled(Some(StoredGroup { subscriptions, ..StoredGroup::default() })),
     ] {
         let record = Record { group: "g".to_owned(), change };
-        let (key, value) = encode_annotated_record(&record, &annotation, 9);
-        assert_eq!(decode_annotated_record(&key, value.as_ref()), Ok((record, annotation)));
+        let (key, value) = encode_group_record(&record, 9);
+        assert_eq!(decode_group_record(&key, value.as_ref()), Ok(record));
         let value = value.unwrap();
         assert!(
             (0..value.len())

@@ -11,7 +11,7 @@ use super::message::{
     Answer, AppendId, Details, ListedGroup, Output, Request, STRING_BYTES_MAX, Settings,
 };
 use super::reconciling::RECONCILED_TYPE;
-use super::record::{Annotation, Change, CommittedOffset, Record, StoredGroup};
+use super::record::{Change, CommittedOffset, Record, StoredGroup};
 use crate::kafka::protocol::group::topics::Topics;
 use crate::kafka::protocol::group::{GroupPartition, reconcile};
 use crate::kafka::protocol::partition::RequestId;
@@ -46,7 +46,6 @@ pub(super) struct Replayed {
     pub(super) members: Option<StoredGroup>,
     pub(super) reconciled: Option<reconcile::StoredGroup>,
     pub(super) offsets: BTreeMap<GroupPartition, CommittedOffset>,
-    pub(super) subscriptions: Vec<reconcile::Subscription>,
     /// The partitions of deleted topics whose committed offsets have no tombstone yet.
     pub(super) orphans: BTreeSet<GroupPartition>,
 }
@@ -91,7 +90,7 @@ impl Coordinator {
     pub fn step(&mut self, now: MonotonicTime, input: Input, out: &mut Vec<Output>) {
         match input {
             Input::BeginLoad => self.phase = Phase::Loading(BTreeMap::new()),
-            Input::Replay(record) => self.replay(record, Annotation::None),
+            Input::Replay(record) => self.replay(record),
             Input::EndLoad => self.end_load(now, out),
             Input::Unload => self.unload(now, out),
             Input::Ask(request, group, body) => {
@@ -140,20 +139,6 @@ impl Coordinator {
         });
     }
 
-    /// Returns the extra data to store with a record that the last step emitted: an offset's topic
-    /// id, or a KIP-848 group's subscriptions.
-    pub(crate) fn annotation(&self, record: &Record) -> Annotation {
-        match (&record.change, &self.topics, self.groups.get(&record.group)) {
-            (Change::Offset(partition, Some(_)), Some(topics), _) => {
-                topics.id(&partition.topic).map_or(Annotation::None, Annotation::Topic)
-            }
-            (Change::Reconciled(Some(_)), _, Some(group)) => {
-                Annotation::Subscriptions(group.reconciling.group.subscriptions())
-            }
-            _ => Annotation::None,
-        }
-    }
-
     fn list(&self) -> Result<Vec<ListedGroup>, ErrorCode> {
         let listed = |(name, group): (&String, &Group)| {
             let is_reconciled = group.reconciling.has_members();
@@ -177,30 +162,24 @@ impl Coordinator {
 
     // --- loading ---------------------------------------------------------------------------------
 
-    /// Replays a record like [`Input::Replay`]. `annotation` is the extra data stored with it: an
-    /// offset's topic id, or a KIP-848 group's subscriptions.
-    pub(crate) fn replay(&mut self, record: Record, annotation: Annotation) {
+    /// Applies the next record of the log while loading. Replaying has no outputs and needs no time.
+    pub(crate) fn replay(&mut self, record: Record) {
         let Phase::Loading(groups) = &mut self.phase else { return };
         let group = groups.entry(record.group).or_default();
         match record.change {
             Change::Members(members) => group.members = members,
-            Change::Reconciled(reconciled) => {
-                group.reconciled = reconciled;
-                group.subscriptions = match annotation {
-                    Annotation::Subscriptions(subscriptions) => subscriptions,
-                    Annotation::None | Annotation::Topic(_) => Vec::new(),
-                };
-            }
+            Change::Reconciled(reconciled) => group.reconciled = reconciled,
             Change::Offset(partition, offset) => {
-                let is_orphan = self.topics.as_ref().is_some_and(|topics| match annotation {
-                    Annotation::Topic(id) => topics.id(&partition.topic) != Some(id),
-                    _ => !topics.contains(&partition),
+                let topic_id = offset.as_ref().and_then(|offset| offset.topic_id);
+                let is_orphan = self.topics.as_ref().is_some_and(|topics| match topic_id {
+                    Some(id) => topics.id(&partition.topic) != Some(id),
+                    None => !topics.contains(&partition),
                 });
                 group.offsets.remove(&partition);
                 group.orphans.remove(&partition);
                 match offset {
                     Some(_) if is_orphan => group.orphans.extend([partition]),
-                    Some(offset) => group.offsets.extend([(partition, offset)]),
+                    Some(offset) => group.offsets.extend([(partition, offset.committed)]),
                     None => {}
                 }
             }
@@ -214,7 +193,11 @@ impl Coordinator {
         self.groups.clear();
         for (name, mut replayed) in read {
             let orphans = std::mem::take(&mut replayed.orphans);
-            let subscriptions = std::mem::take(&mut replayed.subscriptions);
+            let subscriptions = replayed
+                .reconciled
+                .as_mut()
+                .map(|stored| std::mem::take(&mut stored.subscriptions))
+                .unwrap_or_default();
             self.groups.insert(name.clone(), Group::loaded(now, name.clone(), replayed));
             self.with_group(now, name, out, |group, cx| {
                 if let Some(topics) = cx.topics {

@@ -36,8 +36,7 @@ pub use message::{
     Settings, Sync, Synced,
 };
 pub use placement::{OFFSETS_TOPIC, partition_of};
-pub(crate) use record::Annotation;
-pub use record::{Change, CommittedOffset, Record, StoredGroup, StoredMember};
+pub use record::{Change, CommittedOffset, Record, StoredGroup, StoredMember, StoredOffset};
 
 #[cfg(test)]
 mod tests;

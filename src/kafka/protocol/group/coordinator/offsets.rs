@@ -11,7 +11,7 @@ use bytes::Bytes;
 use super::group::{Group, Scope, State};
 use super::message::{Answer, AppendId, ByPartition, CommitOffsets, TopicsOf};
 use super::reconciling::{RECONCILED_TYPE, Reconciling};
-use super::record::{Change, CommittedOffset, Record};
+use super::record::{Change, CommittedOffset, Record, StoredOffset};
 use super::sync::append_error;
 use crate::kafka::protocol::group::{Generation, GroupPartition, MemberId, reconcile};
 use crate::kafka::protocol::partition::RequestId;
@@ -95,11 +95,7 @@ pub(super) fn tombstones(group: &str, partitions: &[GroupPartition]) -> Vec<Reco
     partitions.iter().map(|partition| offset_record(group, partition, None)).collect()
 }
 
-fn offset_record(
-    group: &str,
-    partition: &GroupPartition,
-    offset: Option<CommittedOffset>,
-) -> Record {
+fn offset_record(group: &str, partition: &GroupPartition, offset: Option<StoredOffset>) -> Record {
     Record { group: group.to_owned(), change: Change::Offset(partition.clone(), offset) }
 }
 
@@ -129,7 +125,9 @@ impl Group {
             return cx.respond(request, Answer::Commit(errors));
         }
         let record = |(partition, committed): &(GroupPartition, CommittedOffset)| {
-            offset_record(&self.name, partition, Some(committed.clone()))
+            let topic_id = cx.topics.and_then(|topics| topics.id(&partition.topic));
+            let offset = StoredOffset { committed: committed.clone(), topic_id };
+            offset_record(&self.name, partition, Some(offset))
         };
         let append = cx.append(offsets.iter().map(record).collect());
         self.appending.insert(append, Appending::Offsets { request, offsets, errors });

@@ -20,6 +20,16 @@ pub struct CommittedOffset {
     pub metadata: String,
 }
 
+/// A committed offset in the offsets topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoredOffset {
+    /// What the client committed.
+    pub committed: CommittedOffset,
+    /// The topic for which the offset was committed, which tells it from a later topic of the same
+    /// name. Values of version 3 have none.
+    pub topic_id: Option<TopicId>,
+}
+
 /// A member of a [`StoredGroup`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredMember {
@@ -56,7 +66,7 @@ pub struct StoredGroup {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// A committed offset.
-    Offset(GroupPartition, Option<CommittedOffset>),
+    Offset(GroupPartition, Option<StoredOffset>),
     /// The metadata of a classic group.
     Members(Option<StoredGroup>),
     /// The state of a KIP-848 group.
@@ -71,15 +81,4 @@ pub struct Record {
     /// What the record sets or deletes for the group: a partition's committed offset, or the
     /// group's metadata.
     pub change: Change,
-}
-
-/// Extra data that newer format versions store in the value of an offsets-topic record, in addition
-/// to what [`Record`] holds.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Annotation {
-    None,
-    /// The topic for which an offset was committed.
-    Topic(TopicId),
-    /// The subscriptions of a KIP-848 group, in member order.
-    Subscriptions(Vec<reconcile::Subscription>),
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Group, GroupTimeouts, Member, PartitionState, State, Subscriber};
+use super::{Group, GroupTimeouts, Member, PartitionState, State, Subscriber, Subscription};
 use crate::kafka::protocol::group::{GroupPartition, MemberId};
 use crate::kafka::types::MonotonicTime;
 
@@ -15,6 +15,8 @@ pub struct StoredGroup {
     pub members: Vec<StoredMember>,
     /// The partitions, sorted.
     pub partitions: Vec<StoredPartition>,
+    /// The members' subscriptions, in the order of `members`. Values of version 0 have none.
+    pub(crate) subscriptions: Vec<Subscription>,
 }
 
 /// A member of a [`StoredGroup`].
@@ -65,7 +67,7 @@ impl Group {
             is_revoked: place.is_revoked,
         };
         let partitions = self.places.iter().map(partition).collect();
-        StoredGroup { epoch: self.epoch, members, partitions }
+        StoredGroup { epoch: self.epoch, members, partitions, subscriptions: self.subscriptions() }
     }
 
     /// Restores a group. Session and rebalance timeouts restart at `now`.

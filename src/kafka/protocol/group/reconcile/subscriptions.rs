@@ -169,7 +169,7 @@ impl Group {
     }
 
     /// Returns the members' subscriptions, in the order of [`Group::members`].
-    pub(crate) fn subscriptions(&self) -> Vec<Subscription> {
+    pub(super) fn subscriptions(&self) -> Vec<Subscription> {
         self.members.values().map(|member| member.subscriber.subscription.clone()).collect()
     }
 

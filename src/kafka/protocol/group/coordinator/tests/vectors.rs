@@ -290,7 +290,7 @@ fn told_append(n: u64, records: &[Record]) -> Value {
         return json!({ "append": n, "what": "group", "generation": generation, "members": members });
     }
     let offsets = records.iter().map(|record| match &record.change {
-        Change::Offset(name, Some(committed)) => (name.clone(), committed.offset),
+        Change::Offset(name, Some(stored)) => (name.clone(), stored.committed.offset),
         other => panic!("no vector appends {other:?}"),
     });
     json!({ "append": n, "what": "offsets", "offsets": told_offsets(offsets) })
@@ -338,7 +338,9 @@ fn stored(value: &Value) -> Vec<Record> {
         members: members.collect(),
     };
     let offsets = offsets(&value["offsets"]).into_iter();
-    let offsets = offsets.map(|(name, committed)| Change::Offset(name, Some(committed)));
+    let offsets = offsets.map(|(name, committed)| {
+        Change::Offset(name, Some(StoredOffset { committed, topic_id: None }))
+    });
     let changes = offsets.chain([Change::Members(Some(group))]);
     changes.map(|change| Record { group: GROUP.to_owned(), change }).collect()
 }

@@ -7,7 +7,7 @@ use crate::kafka::protocol::group::reconcile::Subscription;
 use crate::kafka::protocol::group::topics::Topics;
 use crate::kafka::types::TopicId;
 
-type Log = Vec<(Record, Annotation)>;
+type Log = Vec<Record>;
 
 /// Tells the coordinator that these topics exist. Each is given by name and id, and has one
 /// partition.
@@ -18,20 +18,20 @@ fn set_topics(world: &mut World, topics: &[(&str, u8)]) -> Vec<Output> {
     out
 }
 
-fn appended(world: &World, out: &[Output]) -> Log {
+fn appended(out: &[Output]) -> Log {
     let records = out.iter().flat_map(|output| match output {
         Output::Append(_, records) => &records[..],
         Output::Answer(..) => &[],
     });
-    records.map(|record| (record.clone(), world.coordinator.annotation(record))).collect()
+    records.cloned().collect()
 }
 
 fn loading(topics: &[(&str, u8)], log: &Log) -> World {
     let mut world = world();
     set_topics(&mut world, topics);
     world.step(Input::BeginLoad);
-    for (record, annotation) in log.iter().cloned() {
-        world.coordinator.replay(record, annotation);
+    for record in log.iter().cloned() {
+        world.step(Input::Replay(record));
     }
     world
 }
@@ -57,7 +57,7 @@ fn offsets_end_with_their_topic_even_while_they_are_being_committed() {
         }
         assert_eq!(set_topics(&mut world, &[("t", 1), ("other", 9)]), []);
         let dropped = set_topics(&mut world, &[("t", 2)]);
-        assert!(matches!(appended(&world, &dropped)[0].0.change, Change::Offset(_, None)));
+        assert!(matches!(appended(&dropped)[0].change, Change::Offset(_, None)));
         world.commit(out);
         assert_eq!(offset_count(&mut world), 0);
     }
@@ -67,7 +67,7 @@ fn offsets_end_with_their_topic_even_while_they_are_being_committed() {
 fn a_later_coordinator_needs_no_tombstone() {
     let mut world = loaded(&[("t", 1)], &Log::new());
     let out = world.ask("g", commit(5, ""));
-    let mut log = appended(&world, &out);
+    let mut log = appended(&out);
     assert_eq!(offset_count(&mut loaded(&[("t", 1)], &log)), 1);
     assert_eq!(offset_count(&mut loaded(&[("t", 2)], &log)), 0);
 
@@ -77,7 +77,8 @@ fn a_later_coordinator_needs_no_tombstone() {
     assert_eq!(offset_count(&mut slow), 0);
 
     // Earlier releases stored offsets without the topic id.
-    log[0].1 = Annotation::None;
+    let Change::Offset(_, Some(offset)) = &mut log[0].change else { panic!("{log:?}") };
+    offset.topic_id = None;
     assert_eq!(offset_count(&mut loaded(&[("t", 1)], &log)), 1);
     assert_eq!(offset_count(&mut loaded(&[], &log)), 0);
 }
@@ -95,7 +96,7 @@ fn subscribe(
     let details = Details { subscription: Some(update), ..Details::default() };
     let (asked, mut out) = (Request::Reconcile(asked), Vec::new());
     world.coordinator.ask(MonotonicTime(1), RequestId(1), "g".to_owned(), asked, details, &mut out);
-    log.extend(appended(world, &out));
+    log.extend(appended(&out));
     out.extend(world.commit(out.clone()));
     let Some(Output::Answer(_, Answer::Reconcile(result))) = out.pop() else { panic!() };
     result.map_or_else(
@@ -135,7 +136,8 @@ fn members_get_only_what_they_subscribe_to() {
 fn a_group_stored_without_subscriptions_keeps_its_assignment() {
     let log = &mut Log::new();
     subscribe(&mut loaded(&[("a", 1)], log), log, ("x", 0), named("a"));
-    log[0].1 = Annotation::None;
+    let Change::Reconciled(Some(group)) = &mut log[0].change else { panic!("{log:?}") };
+    group.subscriptions.clear();
     let world = &mut loaded(&[("a", 1), ("b", 2)], log);
     assert_eq!(subscribe(world, log, ("x", 1), Subscription::default()), "1 a");
 }
