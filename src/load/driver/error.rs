@@ -1,6 +1,7 @@
 //! Errors that prevent a cell (one run of the load) from running. Failures of single records are
 //! not errors: they are part of the cell's outcome.
 
+use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -48,16 +49,23 @@ pub enum DriverError {
     /// The topic already exists. A cell needs a new topic, so that offsets begin at zero.
     #[error("topic {0} exists already: a cell needs a new one")]
     TopicExists(String),
-    /// The topic was not created, or cannot be used.
+    /// The cluster refused to create the topic.
     #[error("topic {topic} was refused: {code}{reason}")]
     TopicRefused {
         /// The topic's name.
         topic: String,
         /// The error code in the response.
         code: ErrorCode,
-        /// The text that follows the error code: `: ` and the broker's message, or the request that
-        /// failed, or nothing.
+        /// The text that follows the error code: `: ` and the broker's message, and any advice.
         reason: String,
+    },
+    /// A request on a topic that exists was refused.
+    #[error("topic {topic} was refused: {refusal}")]
+    RequestRefused {
+        /// The topic's name.
+        topic: String,
+        /// The error code, and the request that got it.
+        refusal: Refusal,
     },
     /// A partition had no leader or an incomplete ISR when setup timed out.
     #[error("topic {topic}: partition {partition} has no leader or no full ISR after {waited:?}")]
@@ -103,31 +111,44 @@ pub enum DriverError {
     Stopped,
 }
 
-/// The text with which the `reason` of a [`DriverError::TopicRefused`] begins if the refused
-/// request was not the topic's creation, which means that the topic exists.
-const IN_RESPONSE: &str = " in the response to ";
+/// An error code in a broker's response.
+#[derive(Debug)]
+pub struct Refusal {
+    /// The error code.
+    pub code: ErrorCode,
+    /// The API of the request.
+    pub api: ApiKey,
+    /// The broker that responded.
+    pub peer: String,
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Refusal { code, api, peer } = self;
+        write!(f, "{code} in the response to {api} from {peer}")?;
+        if is_unauthorized(*code) {
+            f.write_str(
+                "; the user needs the Describe, Write and Read permissions on the run's topics \
+                 (see --topic-prefix), and before Kafka 2.8 IdempotentWrite for idempotence",
+            )?;
+        }
+        Ok(())
+    }
+}
 
 impl DriverError {
     /// Returns the error for a request of type `api` on the existing `topic` that `peer` answered
     /// with `code`.
     pub(super) fn refused(topic: &str, api: ApiKey, code: ErrorCode, peer: &str) -> DriverError {
-        let hint = match is_unauthorized(code) {
-            true => {
-                "; the user needs the Describe, Write and Read permissions on the run's topics \
-                 (see --topic-prefix), and before Kafka 2.8 IdempotentWrite for idempotence"
-            }
-            false => "",
-        };
-        let reason = format!("{IN_RESPONSE}{api} from {peer}{hint}");
-        DriverError::TopicRefused { topic: topic.to_owned(), code, reason }
+        let refusal = Refusal { code, api, peer: peer.to_owned() };
+        DriverError::RequestRefused { topic: topic.to_owned(), refusal }
     }
 
     /// Returns the topic's name if this error means that its creation failed. The run must not
     /// delete such a topic.
     pub(crate) fn uncreated_topic(&self) -> Option<&str> {
         match self {
-            DriverError::TopicExists(topic) => Some(topic),
-            DriverError::TopicRefused { topic, reason, .. } if !reason.starts_with(IN_RESPONSE) => {
+            DriverError::TopicExists(topic) | DriverError::TopicRefused { topic, .. } => {
                 Some(topic)
             }
             _ => None,

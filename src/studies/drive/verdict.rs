@@ -6,6 +6,7 @@ use super::obstacles::{self, Obstacle};
 use super::target::{Plan, Target, advice_on_refusal};
 use super::{DriveError, Loaded};
 use crate::harness::runner::run::RunError;
+use crate::kafka::types::ErrorCode;
 use crate::kafka::types::striping::Stripe;
 use crate::load::client::gauges::LoadGauges;
 use crate::load::driver::error::DriverError;
@@ -49,19 +50,25 @@ pub(crate) fn run(
         Ok(loaded) => return Ok(ended(target, verdict, loaded)),
         Err(error) => error,
     };
-    if let DriveError::Run(RunError::Driver(DriverError::TopicRefused { code, reason, .. })) =
-        &error
-        && let Some(advice) = advice_on_refusal(*code)
+    if let DriveError::Run(RunError::Driver(error)) = &error
+        && let Some((code, refusal)) = refusal(error)
+        && let Some(advice) = advice_on_refusal(code)
     {
-        verdict.decide(
-            Outcome::Inconclusive,
-            format!("the topic was refused: {code}{reason}"),
-            advice,
-        );
+        verdict.decide(Outcome::Inconclusive, format!("the topic was refused: {refusal}"), advice);
     } else {
         verdict.stopped(target.remote.trouble().ok_or(error)?, false);
     }
     Ok(verdict.finish(None))
+}
+
+/// Returns the error code and its description, if the cluster refused to create or to serve the
+/// topic.
+fn refusal(error: &DriverError) -> Option<(ErrorCode, String)> {
+    match error {
+        DriverError::TopicRefused { code, reason, .. } => Some((*code, format!("{code}{reason}"))),
+        DriverError::RequestRefused { refusal, .. } => Some((refusal.code, refusal.to_string())),
+        _ => None,
+    }
 }
 
 /// Returns the partitions that need a record marking the topic as shared with an application, if a
