@@ -139,16 +139,11 @@ fn fetch(
     wire::encode_fetch_request(0, &shard.client_id, VERSION, &request)
 }
 
-/// Decodes the response to a fetch at offset `from`, for a broker that has acted on the records
-/// below `end`.
+/// Decodes the response to a fetch at offset `from`.
 ///
 /// # Errors
 /// A record has an unknown type or version, which is fatal for the broker.
-pub(super) fn parse_response(
-    frame: Bytes,
-    from: Offset,
-    end: Offset,
-) -> Result<FetchOutcome, HostError> {
+pub(super) fn parse_response(frame: Bytes, from: Offset) -> Result<FetchOutcome, HostError> {
     let response = wire::parse_response(ApiKey::Fetch, VERSION, frame);
     let Ok((_, Response::Fetch(response))) = response else { return Ok(FetchOutcome::Invalid) };
     if response.error == ErrorCode::InconsistentClusterId {
@@ -163,12 +158,8 @@ pub(super) fn parse_response(
         ErrorCode::None if partition.diverging.is_some() => return Ok(FetchOutcome::Diverged),
         ErrorCode::None => {}
         ErrorCode::NotLeaderOrFollower => return Ok(FetchOutcome::NotActive),
-        ErrorCode::OffsetOutOfRange => {
-            // A controller of an earlier release reports no divergence, so a log that ends below
-            // the broker's position is the only sign of one.
-            let is_shorter = partition.high_watermark.is_some_and(|committed| committed < end);
-            return Ok(if is_shorter { FetchOutcome::Diverged } else { FetchOutcome::Purged });
-        }
+        // A controller whose log ends below the broker's position reports a divergence instead.
+        ErrorCode::OffsetOutOfRange => return Ok(FetchOutcome::Purged),
         _ => return Ok(FetchOutcome::Invalid),
     }
     let committed_end = partition.high_watermark.unwrap_or(Offset::ZERO);
@@ -240,22 +231,18 @@ mod tests {
     }
 
     #[test]
-    fn out_of_range_is_a_divergence_only_beyond_the_end_of_the_log() {
-        let out_of_range = |high_watermark| {
-            let partition = FetchPartitionResponse {
-                error: ErrorCode::OffsetOutOfRange,
-                high_watermark: Some(Offset(high_watermark)),
-                ..FetchPartitionResponse::empty(PartitionId(0))
-            };
-            let topic = TopicRef::by_id(TopicId::METADATA);
-            let topics = vec![FetchTopicResponse { topic, partitions: vec![partition] }];
-            let response = FetchResponse { error: ErrorCode::None, session_id: 0, topics };
-            let api = ApiKey::Fetch;
-            let head = RequestHead { api, version: VERSION, correlation_id: 0, client_id: None };
-            let frame = wire::encode_fetch_response(&head, &response).concat();
-            parse_response(frame.into(), Offset(10), Offset(10))
+    fn out_of_range_means_that_a_snapshot_has_replaced_the_records() {
+        let partition = FetchPartitionResponse {
+            error: ErrorCode::OffsetOutOfRange,
+            high_watermark: Some(Offset(50)),
+            ..FetchPartitionResponse::empty(PartitionId(0))
         };
-        assert!(matches!(out_of_range(50), Ok(FetchOutcome::Purged)));
-        assert!(matches!(out_of_range(9), Ok(FetchOutcome::Diverged)));
+        let topic = TopicRef::by_id(TopicId::METADATA);
+        let topics = vec![FetchTopicResponse { topic, partitions: vec![partition] }];
+        let response = FetchResponse { error: ErrorCode::None, session_id: 0, topics };
+        let api = ApiKey::Fetch;
+        let head = RequestHead { api, version: VERSION, correlation_id: 0, client_id: None };
+        let frame = wire::encode_fetch_response(&head, &response).concat();
+        assert!(matches!(parse_response(frame.into(), Offset(10)), Ok(FetchOutcome::Purged)));
     }
 }

@@ -344,8 +344,7 @@ impl ControllerLink {
     }
 
     fn metadata_fetched<P: ShardEnv>(&mut self, cx: &mut Context<'_, P>, frame: Bytes) -> bool {
-        match metadata_feed::parse_response(frame, self.position.fetch_offset(), self.position.end)
-        {
+        match metadata_feed::parse_response(frame, self.position.fetch_offset()) {
             Ok(FetchOutcome::Records(records)) => {
                 if let Some(records) = self.position.advance(records) {
                     let records = Arc::new(records);

@@ -51,7 +51,7 @@ impl ControllerLink {
         frame: Bytes,
     ) -> bool {
         let end = self.probed_end;
-        match metadata_feed::parse_response(frame, end, end) {
+        match metadata_feed::parse_response(frame, end) {
             Ok(FetchOutcome::Records(_) | FetchOutcome::Purged) => {
                 if cx.shard.epoch.is_none() {
                     cx.shard.yields_logs = false;

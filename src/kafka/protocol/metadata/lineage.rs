@@ -95,8 +95,9 @@ impl Lineage {
     /// Decodes another broker's history of controller takeovers from `words`, and from `mark`,
     /// which says where its metadata ends.
     ///
-    /// An earlier release sends no `words`. The last takeover that `mark` names is then looked up
-    /// in this history and, if it is not there, assumed to follow it.
+    /// A broker with more than `TAKEOVERS_SENT_MAX` takeovers sends no `words`, and nor does any
+    /// fetch but a probe. The last takeover that `mark` names is then looked up in this history
+    /// and, if it is not there, assumed to follow it.
     pub(crate) fn of_other(&self, mark: MetadataMark, words: &[i32]) -> Lineage {
         let join = |high: i32, low: i32| (i64::from(high) << 32) | i64::from(low.cast_unsigned());
         let takeover = |words: &[i32; 5]| Takeover {
