@@ -75,6 +75,10 @@ impl Batcher {
             let write = |value: &mut [u8]| self.payload.write(due.sequence, intended, value);
             self.builder.push_in_place(key, value_bytes, write);
         });
+        debug_assert!(
+            self.times.is_sorted(),
+            "a batch holds its records in the order they were due"
+        );
         let facts = BatchFacts {
             partition,
             first_sequence: first_sequence?,

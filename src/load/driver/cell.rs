@@ -393,6 +393,7 @@ impl<'a> CellRun<'a> {
     }
 
     fn finish(&mut self, now: MonotonicTime, interrupted: bool) {
+        assert!(self.end.is_none(), "a cell ends once, and a failure is never overwritten");
         let warmup_ns = u64::try_from(self.warmup().as_nanos()).unwrap_or(u64::MAX);
         self.producers.abandon(&mut self.recorder, warmup_ns);
         self.trackers.close();
@@ -554,6 +555,7 @@ impl<'a> CellRun<'a> {
     }
 
     fn begin(&mut self, at: MonotonicTime) {
+        assert_eq!(self.phase, Phase::Connecting, "the load begins once, after the set-up");
         let Times { measured_from, load_until, .. } =
             *self.times.insert(Times::new(at, self.spec.warmup, self.spec));
         self.encoders = Some(Encoders::new(self.spec, self.role, at, self.bodies.take()));

@@ -17,6 +17,7 @@ pub(super) struct Part {
 /// Merges the threads' measurements in `parts`, which has one entry for each thread in `roles`. The
 /// per-second latencies are not merged here.
 pub(super) fn all(spec: &CellSpec, roles: &[Role], parts: Vec<Part>) -> Option<Part> {
+    assert_eq!(parts.len(), roles.len(), "every thread contributes its measurements");
     let mut parts = roles.iter().zip(parts);
     let (_, mut whole) = parts.next()?;
     for (role, part) in parts {

@@ -60,6 +60,7 @@ impl Slots {
     pub(super) fn key(&self, number: u64) -> Option<&[u8]> {
         // Either all records have a key or none has, so checking the first saves a division.
         self.own[0].1?;
+        debug_assert_eq!(self.run, 1, "each record with a key has a position of its own");
         self.own[(number % self.own.len() as u64) as usize].1.as_ref().map(Key::as_slice)
     }
 }

@@ -68,7 +68,9 @@ impl Shared {
     pub(super) fn connected(&self, now: MonotonicTime) {
         let earliest = now.plus(BEGIN_PAUSE);
         let start = self.start_at.unwrap_or(earliest);
-        if self.connecting.fetch_sub(1, Ordering::AcqRel) == 1 && earliest <= start {
+        let connecting = self.connecting.fetch_sub(1, Ordering::AcqRel);
+        assert!(connecting > 0, "each thread reports its connections once");
+        if connecting == 1 && earliest <= start {
             self.began.get_or_init(|| start);
         }
     }

@@ -69,6 +69,10 @@ impl Rate {
 
     #[inline]
     fn add(self, time: Exact, interval: Exact) -> Exact {
+        debug_assert!(
+            time.remainder.max(interval.remainder) < self.micro_records_per_s,
+            "remainders are below the divisor, so their sum carries at most once"
+        );
         let (ns, remainder) =
             (time.ns.saturating_add(interval.ns), time.remainder + interval.remainder);
         match remainder.checked_sub(self.micro_records_per_s) {

@@ -120,7 +120,8 @@ impl Trackers {
         let shared = &self.role.shared;
         for (rank, handover) in shared.handovers.iter().enumerate() {
             if shared.recipe.is_some() || rank == self.role.rank {
-                handover.writers.fetch_sub(1, Ordering::Release);
+                let writers = handover.writers.fetch_sub(1, Ordering::Release);
+                assert!(writers > 0, "only the writers of a queue close it, each once");
             }
         }
     }

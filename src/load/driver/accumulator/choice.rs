@@ -36,6 +36,7 @@ impl Choice {
     }
 
     pub(super) fn set_leaders(&mut self, leaders: &[Option<BrokerId>]) {
+        assert_eq!(leaders.len(), self.lengths.len(), "a view has an entry for every partition");
         let has_none = leaders.iter().all(Option::is_none);
         self.available.clear();
         self.available

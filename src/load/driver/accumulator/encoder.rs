@@ -232,6 +232,10 @@ impl Encoder {
         self.estimate(&encoded);
         self.times.clear();
         self.times.extend(records.iter().map(|record| MonotonicTime(self.began.0 + record.due_ns)));
+        debug_assert!(
+            self.times.is_sorted(),
+            "a batch holds its records in the order they were due"
+        );
         let dues = Dues::of(&self.times)?;
         if let Some(body) = encoded.body {
             let label = Label {

@@ -207,6 +207,10 @@ impl Accumulator {
             };
             let bytes = self.recipe.encoded_bytes(record, batch.records.len()) as f64;
             let fits = bytes <= batch.room_bytes;
+            debug_assert!(
+                fits || !batch.records.is_empty(),
+                "a batch has room for its first record"
+            );
             if fits {
                 let estimate = bytes * encoder.size_factor();
                 let header = if batch.records.is_empty() { HEADER_BYTES as f64 } else { 0.0 };
@@ -258,6 +262,7 @@ impl Accumulator {
     /// Opens a batch in `partition` that has room for the next record. The batch is ready when its
     /// linger time or the load ends, whichever is first.
     fn open(&mut self, partition: usize, records: Vec<Record>) {
+        debug_assert!(records.is_empty(), "a reused list holds no records of its last batch");
         let (recipe, phase) = (&self.recipe, std::mem::replace(&mut self.phase, 1.0));
         let least_bytes = recipe.encoded_bytes(self.next, 0) + OVERSIZE_SLACK_BYTES;
         let room_bytes =
@@ -265,6 +270,7 @@ impl Accumulator {
         let linger_ns = (phase * recipe.linger.as_nanos() as f64) as u64;
         let ready_ns = self.next.due_ns.saturating_add(linger_ns).min(self.end_ns);
         let queue = &mut self.queues[partition];
+        debug_assert!(queue.back().is_none_or(|last| last.is_full), "only the last batch is open");
         if queue.is_empty() {
             self.heads.insert((ready_ns, partition));
             self.changed.push(partition);
@@ -279,7 +285,8 @@ impl Accumulator {
     fn hasten(&mut self, partition: usize, place: usize, at_ns: u64) {
         let ready_ns = &mut self.queues[partition][place].ready_ns;
         if place == 0 && at_ns < *ready_ns {
-            self.heads.remove(&(*ready_ns, partition));
+            let was_listed = self.heads.remove(&(*ready_ns, partition));
+            debug_assert!(was_listed, "`heads` lists the oldest batch of every partition");
             self.heads.insert((at_ns, partition));
             self.changed.push(partition);
         }
@@ -299,9 +306,11 @@ impl Accumulator {
             return None;
         }
         let batch = queue.pop_front()?;
-        self.heads.remove(&(batch.ready_ns, partition));
+        let was_listed = self.heads.remove(&(batch.ready_ns, partition));
+        debug_assert!(was_listed, "`heads` lists the oldest batch of every partition");
         self.heads.extend(queue.front().map(|next| (next.ready_ns, partition)));
         self.batches -= 1;
+        debug_assert_eq!(self.batches == 0, self.heads.is_empty());
         self.choice.set_length(partition, queue.len());
         Some(batch.records)
     }

@@ -18,8 +18,18 @@ impl Unanswered {
         self.spare.pop().unwrap_or_default()
     }
 
+    pub(in crate::load::driver) fn batch_count(&self) -> usize {
+        self.batches.len()
+    }
+
     pub(in crate::load::driver) fn add(&mut self, first_sequence: u64, records: Vec<Record>) {
         let place = self.batches.partition_point(|(first, _)| *first < first_sequence);
+        debug_assert!(
+            self.batches
+                .get(place)
+                .is_none_or(|(next, _)| first_sequence + records.len() as u64 <= *next),
+            "no two batches share a sequence number"
+        );
         self.batches.insert(place, (first_sequence, records));
     }
 

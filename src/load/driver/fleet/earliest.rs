@@ -12,6 +12,7 @@ pub(super) struct Earliest(Vec<(MonotonicTime, usize)>);
 impl Earliest {
     /// Creates a tree of `count` entries that have no time yet. `count` must be at least 1.
     pub(super) fn new(count: usize) -> Earliest {
+        assert!(count > 0, "the tree needs a root");
         Earliest(vec![(NEVER, 0); 2 * count])
     }
 

@@ -139,6 +139,7 @@ impl Fleet {
 
     /// Sets the start of the load. Do not call `pump` before that time.
     pub(super) fn begin(&mut self, at: MonotonicTime) {
+        assert_eq!(self.joined, self.producers.len(), "every producer connects before the load");
         self.producers.iter_mut().for_each(|producer| producer.begin(at));
     }
 

@@ -53,6 +53,7 @@ impl Producer {
                 );
             }
             for channel in &mut self.channels[first..first + count] {
+                assert_eq!(channel.broker, leader, "the connections to a leader are adjacent");
                 view.redirect(io, &mut channel.link, leader, address);
                 channel.has_partitions = true;
             }
@@ -77,6 +78,10 @@ impl Producer {
     /// Moves partition `index` to its next connection that can take a request, if there is one.
     pub(super) fn rotate(&mut self, index: usize) {
         let partition = &mut self.partitions[index];
+        debug_assert!(
+            !self.rules.keeps_order || partition.in_flight == 0,
+            "a batch on another connection could overtake those in flight"
+        );
         let is_free = |&spare: &usize| {
             let channel = &self.channels[spare];
             channel.link.up().is_some() && channel.in_flight.len() < self.rules.window

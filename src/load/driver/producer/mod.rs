@@ -426,6 +426,7 @@ impl Producer {
             && !self.is_at_write_limit()
             && let Some(index) = self.active.pop_front()
         {
+            debug_assert!(self.channels[index].is_active, "`active` lists a connection only once");
             let count = self.send_next(round, encoders, index, PUMP_BATCHES_MAX - sent);
             match self.channels[index].is_idle() {
                 true => self.channels[index].is_active = false,
@@ -501,6 +502,31 @@ impl Producer {
         }
         let closes_ns = self.source.ready_ns(index, self.elapsed_ns(self.pumped_at));
         closes_ns.map(|closes_ns| MonotonicTime(self.began.0 + closes_ns))
+    }
+
+    /// Panics unless the connections, the partitions and the source agree on which batches are
+    /// outstanding.
+    fn check_invariants(&self) {
+        let requests = self.channels.iter().flat_map(|channel| &channel.in_flight);
+        let batches = requests.flat_map(|request| &request.batches);
+        assert_eq!(self.in_flight, batches.clone().count());
+        let partitions = self.partitions.iter();
+        assert_eq!(
+            self.in_flight,
+            partitions.clone().map(|partition| partition.in_flight).sum::<usize>()
+        );
+        assert_eq!(
+            batches.map(|out| u64::from(out.facts.dues.records())).sum::<u64>(),
+            partitions.clone().map(|partition| partition.unanswered_records).sum::<u64>(),
+        );
+        if let Source::Accumulated(accumulator) = &self.source {
+            let resends: usize = partitions.map(|partition| partition.resend.len()).sum();
+            assert_eq!(
+                accumulator.unanswered.batch_count(),
+                self.in_flight + resends,
+                "records are kept only while their batch is in flight or awaits a retry"
+            );
+        }
     }
 
     fn has_window(&self, channel: &Channel) -> bool {

@@ -26,6 +26,8 @@ impl Producer {
         let mut front = accumulator.unanswered.take(first_sequence)?;
         let back = front.split_off(front.len() / 2);
         let (whole, _) = resend.remove(place)?;
+        assert!(!front.is_empty(), "only a batch of several records is split");
+        assert_eq!(front.len() + back.len(), whole.dues.records() as usize);
         for (skipped, records) in [(front.len(), back), (0, front)] {
             let first_sequence = first_sequence + skipped as u64;
             let producer = sequence.as_ref().map(|_| {
@@ -68,6 +70,10 @@ impl Partition {
         else {
             return;
         };
+        assert!(
+            self.resend.iter().is_sorted_by_key(|(facts, _)| facts.first_sequence),
+            "batches are renumbered in their original order"
+        );
         sequence.begin_epoch();
         for (facts, batch) in &mut self.resend {
             let (_, epoch, base_sequence) = sequence.take(facts.dues.records() as i32);

@@ -92,6 +92,7 @@ impl Producer {
             };
             let Some((facts, batch)) = next else { break };
             if !self.is_admitted(&facts, &batch) {
+                self.source.release(&facts);
                 break;
             }
             last_bytes = batch.len();
@@ -135,7 +136,9 @@ impl Producer {
         let now = self.pumped_at;
         while let Some(partition_index) = self.channels[index].turns.take(now, places) {
             let closes = self.closes(partition_index).filter(|closes| *closes <= now);
-            let Partition { sequence, resend, turn, .. } = &mut self.partitions[partition_index];
+            let Partition { sequence, resend, turn, channel, .. } =
+                &mut self.partitions[partition_index];
+            debug_assert_eq!(*channel, Some(index), "a partition is queued on its own connection");
             *turn = None;
             let next = closes.and_then(|closes| {
                 *ready = closes.min(*ready);
@@ -217,6 +220,7 @@ impl Producer {
             round.io.submit_now();
         }
         let outstanding = batches.drain(..).map(|(mut facts, batch)| {
+            debug_assert!(facts.dues.newest() <= sent, "no record is sent before it is due");
             facts.attempts += 1;
             facts.sent = sent;
             if facts.attempts == 1 {
@@ -244,15 +248,23 @@ impl Producer {
         // Only a partition with several connections can move to another one. Such a partition has
         // its connections to itself, so it is the partition of the request's first batch.
         let partition = index_of(batches[0].facts.partition);
+        debug_assert!(batches.len() == 1 || self.partitions[partition].spare.is_empty());
         if expects_response {
             self.in_flight += batches.len();
+            debug_assert!(self.in_flight <= self.rules.window_total);
             for out in &batches {
                 let partition = &mut self.partitions[index_of(out.facts.partition)];
+                debug_assert!(
+                    partition.in_flight < partition.in_flight_max && !partition.awaits_records(),
+                    "a partition sends only within its in-flight limits"
+                );
                 partition.in_flight += 1;
                 partition.unanswered_records += u64::from(out.facts.dues.records());
             }
             channel.in_flight.push_back(Request { correlation_id, sent, ready, batches });
         } else {
+            // No response will end these batches.
+            batches.iter().for_each(|out| self.source.release(&out.facts));
             self.spare_batches.put(batches);
         }
         if !self.rules.keeps_order {

@@ -88,6 +88,7 @@ impl Producer {
         received: MonotonicTime,
     ) {
         let channel = &self.channels[index];
+        debug_assert!(channel.is_active, "a connection with a request in flight is polled");
         let (broker, address) = (channel.broker, channel.link.address());
         self.in_flight -= request.batches.len();
         // Kafka lists the partitions in no particular order.
@@ -234,6 +235,7 @@ impl Producer {
     /// unanswered. Records due from `measured_from_ns` on that were never sent are counted as
     /// unsent.
     pub fn abandon(&mut self, recorder: &mut Recorder, measured_from_ns: u64) {
+        self.check_invariants();
         for channel in &mut self.channels {
             let batches = channel.in_flight.drain(..).flat_map(|request| request.batches);
             batches.for_each(|out| recorder.unanswered(&out.facts));
@@ -320,6 +322,10 @@ impl Producer {
         if let Some(batch) = resend {
             let first = out.facts.first_sequence;
             let place = partition.resend.partition_point(|(facts, _)| facts.first_sequence < first);
+            debug_assert!(
+                partition.resend.get(place).is_none_or(|(next, _)| first < next.first_sequence),
+                "a batch waits for at most one retry"
+            );
             partition.resend.insert(place, (out.facts, batch));
             partition.resend_at = at.plus(if is_split { Duration::ZERO } else { RETRY_BACKOFF });
             self.oversized.extend(is_split.then_some((index, first)));

@@ -71,6 +71,7 @@ impl Sequence {
     }
 
     pub(super) fn begin_epoch(&mut self) {
+        assert_eq!(self.in_flight, 0, "an epoch begins only when no batch is in flight");
         let epoch = ProducerEpoch(self.epoch.0.saturating_add(1));
         *self = Sequence { epoch, ..Sequence::new(self.id) };
     }
@@ -86,6 +87,7 @@ impl Sequence {
     }
 
     pub(super) fn sent(&mut self) {
+        debug_assert!(self.has_room(), "a broker can deduplicate every batch in flight");
         self.in_flight += 1;
     }
 

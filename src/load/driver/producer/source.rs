@@ -111,7 +111,7 @@ impl Source {
         }
     }
 
-    /// Drops the records of a batch that was acknowledged or failed permanently.
+    /// Drops the records of a batch that will not be sent again.
     pub(super) fn release(&mut self, batch: &BatchFacts) {
         if let Source::Accumulated(accumulator) = self {
             accumulator.unanswered.release(batch.first_sequence);

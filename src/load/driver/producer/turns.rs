@@ -29,7 +29,7 @@ impl Turns {
         }
         self.count += 1;
         if let Some(turn) = known.replace((at, self.count)) {
-            self.order.remove(&(turn, partition));
+            self.remove(partition, turn);
         }
         self.order.insert(((at, self.count), partition));
     }
@@ -66,7 +66,8 @@ impl Turns {
     }
 
     pub(super) fn remove(&mut self, partition: usize, turn: Turn) {
-        self.order.remove(&(turn, partition));
+        let was_queued = self.order.remove(&(turn, partition));
+        debug_assert!(was_queued, "the turn that a partition stores is in its connection's queue");
     }
 
     pub(super) fn clear(&mut self) {

@@ -64,6 +64,15 @@ fn each_has_its_own_connections_id_and_sequence_in_every_partition() {
     }
 }
 
+/// The producer asserts at the end of the cell that it keeps only the records of outstanding
+/// batches.
+#[test]
+fn records_are_released_under_acks_0_although_no_response_arrives() {
+    let spec = CellSpec { acks: Acks::None, idempotent: false, ..java(2_000.0, 5) };
+    let counts = run_with(&mut Fake::new(3), &spec, &sticky(2)).unwrap().outcome.counts;
+    assert_eq!([counts.records_sent, counts.records_consumed], [2_000; 2]);
+}
+
 #[test]
 fn eight_windows_carry_what_one_cannot() {
     for (producers, expected) in [(1, 740.0..760.0), (8, 1_400.0..1_480.0)] {
