@@ -57,6 +57,10 @@ impl HelperPool {
         for (helper, files) in self.threads.iter_mut().filter(|(_, files)| !files.is_empty()) {
             let before = into.len();
             helper.drain(into);
+            debug_assert!(
+                into[before..].iter().zip(&*files).all(|(done, file)| done.file == *file),
+                "a helper thread completes its writes in order"
+            );
             files.drain(..into.len() - before);
         }
     }

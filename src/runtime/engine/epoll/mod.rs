@@ -199,6 +199,7 @@ impl Backend for Epoll {
 
     fn receive(&mut self, connection: &mut Connection) {
         let (socket, receive) = (self.socket(connection), Operation::Receive(connection.id));
+        debug_assert!(socket.on_readable.is_none(), "a connection has one receive at a time");
         if socket.is_readable {
             self.ready.push_back(receive);
         } else {
@@ -207,7 +208,9 @@ impl Backend for Epoll {
     }
 
     fn await_writable(&mut self, connection: &Connection) {
-        self.socket(connection).on_writable = Some(Operation::Send(connection.id));
+        let socket = self.socket(connection);
+        debug_assert!(socket.on_writable.is_none(), "one operation at a time waits for room");
+        socket.on_writable = Some(Operation::Send(connection.id));
     }
 
     fn write(reactor: &mut Reactor<Epoll>, fd: RawFd, write: Write, more: Vec<Bytes>) {

@@ -61,6 +61,7 @@ impl Readers {
 
     /// Queues a read for the threads. Call [`Readers::reserve`] first.
     pub(super) fn submit(&mut self, read: Read) {
+        debug_assert!(!self.threads.is_empty(), "a thread is reserved before a read is queued");
         let delivered = self.jobs.as_ref().is_some_and(|jobs| jobs.send(read).is_ok());
         assert!(delivered, "the queue of reads closed while its shard was running");
         self.in_flight += 1;

@@ -32,6 +32,7 @@ impl Timer {
         deadline: MonotonicTime,
         now: MonotonicTime,
     ) -> io::Result<()> {
+        debug_assert!(deadline > now, "a duration of zero would disarm the timer");
         if self.expires_at.is_some_and(|at| at <= deadline) {
             return Ok(());
         }

@@ -74,6 +74,7 @@ impl FrameReader {
             Some(frame) => (frame - self.buffer.len()).min(CHUNK_BYTES_MAX.max(self.buffer.len())),
             None => ROOM_BYTES_MIN,
         };
+        debug_assert!(needed > 0, "a read into no space would look like the end of the stream");
         let must_grow = std::mem::take(&mut self.must_grow);
         if must_grow || self.buffer.capacity() - self.buffer.len() < needed {
             self.buffer.reserve(needed.max(self.chunk_bytes.saturating_sub(self.buffer.len())));
@@ -218,6 +219,7 @@ impl SendQueue {
         }
         self.staged.advance(rest);
         if self.bytes == 0 {
+            debug_assert_eq!(self.pieces(), 0, "`bytes` counts every queued piece");
             rewind(&mut self.staged);
         }
     }
@@ -251,6 +253,7 @@ impl SendQueue {
 
     /// Queues a copy of at most [`COPY_BYTES_MAX`] bytes.
     fn stage(&mut self, piece: &[u8]) {
+        debug_assert!(piece.len() <= COPY_BYTES_MAX, "the piece fits a new staging buffer");
         if self.staged.capacity() - self.staged.len() < piece.len() {
             // Start a new buffer instead of growing this one, because growing could move bytes that
             // are already queued for sending.

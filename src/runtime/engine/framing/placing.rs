@@ -109,7 +109,8 @@ impl PlacingReader {
 
     /// Returns the address and length of the space to read into, like [`FrameReader::spare`].
     pub(in crate::runtime::engine) fn spare(&mut self) -> (*mut u8, usize) {
-        if let Some(Arriving { buffer, filled, .. }) = &mut self.arriving {
+        if let Some(Arriving { buffer, filled, frame_bytes }) = &mut self.arriving {
+            debug_assert!(filled < frame_bytes, "a complete frame is taken before the next read");
             let spare = &mut (**buffer).as_mut()[*filled..];
             return (spare.as_mut_ptr(), spare.len());
         }
@@ -126,6 +127,7 @@ impl PlacingReader {
     pub(in crate::runtime::engine) unsafe fn received(&mut self, length: usize) -> bool {
         if let Some(arriving) = &mut self.arriving {
             arriving.filled += length;
+            debug_assert!(arriving.filled <= arriving.frame_bytes + LOOKAHEAD_BYTES);
             return arriving.filled == arriving.frame_bytes + LOOKAHEAD_BYTES;
         }
         // SAFETY: the caller guarantees that the bytes were written.
@@ -178,6 +180,11 @@ impl PlacingReader {
         self.short_reads = if buffer.is_some() { SHORT_READS } else { 0 };
         match buffer {
             Some(mut buffer) if arrived.len() < frame_bytes => {
+                debug_assert_eq!(
+                    (*buffer).as_ref().len(),
+                    frame_bytes + LOOKAHEAD_BYTES,
+                    "a placer returns a buffer of the length that it was asked for"
+                );
                 (*buffer).as_mut()[..arrived.len()].copy_from_slice(arrived);
                 self.arriving = Some(Arriving { buffer, filled: arrived.len(), frame_bytes });
                 self.plain.buffer.clear();
@@ -188,6 +195,7 @@ impl PlacingReader {
 
     fn take_placed(&mut self) -> Option<Bytes> {
         let whole = self.arriving.take_if(|frame| frame.filled >= frame.frame_bytes)?;
+        debug_assert!(!self.plain.is_mid_frame(), "no bytes bypass a frame that is arriving");
         let mut bytes = whole.buffer.freeze();
         self.plain.extend(&bytes[whole.frame_bytes..whole.filled]);
         bytes.truncate(whole.frame_bytes);

@@ -251,6 +251,7 @@ impl<B: Backend> Reactor<B> {
         now: MonotonicTime,
     ) {
         let Some(connection) = self.connection(id) else { return };
+        assert!(connection.poll_in_flight && !connection.is_up, "a connect completes once");
         connection.poll_in_flight = false;
         if connection.is_closed {
             self.free_if_idle(id);
@@ -290,6 +291,10 @@ impl<B: Backend> Reactor<B> {
         result: i32,
         now: MonotonicTime,
     ) {
+        debug_assert!(
+            self.connection(id).is_some_and(|connection| connection.receive_in_flight),
+            "a connection outlives the receive into its buffer"
+        );
         self.take_in(id, result, now);
         let mut total = usize::try_from(result).unwrap_or(usize::MAX);
         while total < READ_ON_BYTES_MAX
@@ -298,6 +303,7 @@ impl<B: Backend> Reactor<B> {
             && !connection.is_drained
             && !connection.is_paused
         {
+            debug_assert!(!connection.receive_in_flight, "one receive at a time owns the buffer");
             let (fd, (spare, room)) = (connection.socket.as_raw_fd(), connection.spare());
             // SAFETY: `spare` points to `room` bytes of the connection, and no receive is in flight.
             let length = unsafe { libc::recv(fd, spare.cast(), room, libc::MSG_DONTWAIT) };
@@ -426,6 +432,11 @@ impl<B: Backend> Reactor<B> {
     }
 
     pub(in crate::runtime::engine) fn writable(&mut self, id: ConnectionId, now: MonotonicTime) {
+        debug_assert!(
+            self.connection(id)
+                .map_or(!B::BORROWS_CONNECTIONS, |connection| connection.poll_in_flight),
+            "a borrowed connection outlives its poll, which completes once"
+        );
         let Some(connection) = self.connection(id) else { return };
         connection.poll_in_flight = false;
         if connection.is_closed {
@@ -457,6 +468,10 @@ impl<B: Backend> Reactor<B> {
             .connection(id)
             .is_some_and(|c| c.is_closed && !c.receive_in_flight && !c.poll_in_flight);
         if idle || !B::BORROWS_CONNECTIONS {
+            assert!(
+                self.connection(id).is_some_and(|connection| connection.is_closed),
+                "a slot is freed only by the closed connection that holds it"
+            );
             self.connections[slot_of(id)] = None;
         }
     }

@@ -26,25 +26,27 @@ pub(super) struct Files {
 
 impl Files {
     pub(super) fn register(&mut self, file: OwnedFd, is_direct: bool) -> FileId {
-        let id = FileId((self.registered << SLOT_BITS) | self.slots.vacant_key() as u64);
+        let slot = self.slots.vacant_key() as u64;
+        assert!(slot < 1 << SLOT_BITS, "a slot that overflows its bits would name another file");
+        let id = FileId((self.registered << SLOT_BITS) | slot);
         self.registered += 1;
         self.slots.insert(File { id, file, in_flight: 0, closes_when_idle: false, is_direct });
         id
     }
 
-    pub(super) fn is_direct(&self, id: FileId) -> bool {
-        self.slots.get(slot(id)).is_some_and(|file| file.is_direct)
-    }
-
-    /// Returns the file's descriptor and keeps it open until [`Files::release`]. Returns `None` if
-    /// the file was closed.
-    pub(super) fn acquire(&mut self, id: FileId) -> Option<RawFd> {
+    /// Returns the file's descriptor and whether it uses O_DIRECT, and keeps it open until
+    /// [`Files::release`]. Returns `None` if the file was closed.
+    pub(super) fn acquire(&mut self, id: FileId) -> Option<(RawFd, bool)> {
         let file = self.get(id).filter(|file| !file.closes_when_idle)?;
         file.in_flight += 1;
-        Some(file.file.as_raw_fd())
+        Some((file.file.as_raw_fd(), file.is_direct))
     }
 
     pub(super) fn release(&mut self, id: FileId) {
+        debug_assert!(
+            self.get(id).is_some_and(|file| file.in_flight > 0),
+            "a file stays registered until each operation has released it once"
+        );
         self.update(id, |file| file.in_flight -= 1);
     }
 

@@ -171,6 +171,11 @@ impl<B: Backend> Reactor<B> {
     /// Submits what is queued, sleeps until something happens or `deadline`, and turns completions
     /// into events.
     pub(super) fn turn(&mut self, deadline: Option<MonotonicTime>) -> Result<(), EngineError> {
+        debug_assert!(self.events.is_empty(), "the loop sleeps only once every event is delivered");
+        debug_assert!(
+            self.deferred_sends.is_empty(),
+            "no frame is held back while the loop sleeps"
+        );
         let wake_at = match (deadline, self.housekeeping_at) {
             (Some(a), Some(b)) => Some(a.min(b)),
             (a, b) => a.or(b),
@@ -339,10 +344,7 @@ impl<B: Backend> Io for Reactor<B> {
     }
 
     fn submit_vectored(&mut self, write: Write, more: Vec<Bytes>) -> Option<io::Result<()>> {
-        if write.blocks(self.files.is_direct(write.file)) {
-            self.flush_deferred();
-        }
-        let Some(fd) = self.files.acquire(write.file) else {
+        let Some((fd, is_direct)) = self.files.acquire(write.file) else {
             let error = Err(io::Error::from_raw_os_error(libc::EBADF));
             if write.route == Route::Inline {
                 return Some(error);
@@ -350,6 +352,9 @@ impl<B: Backend> Io for Reactor<B> {
             self.written(write.operation, error, clock::now());
             return None;
         };
+        if write.blocks(is_direct) {
+            self.flush_deferred();
+        }
         match write.route {
             Route::Inline => {
                 let result = helper::perform_vectored(&write, &more, fd);
@@ -368,8 +373,7 @@ impl<B: Backend> Io for Reactor<B> {
     }
 
     fn submit_read(&mut self, operation: OperationId, file: FileId, position: u64, length: usize) {
-        let is_direct = self.files.is_direct(file);
-        let Some(fd) = self.files.acquire(file) else {
+        let Some((fd, is_direct)) = self.files.acquire(file) else {
             let result = Err(io::Error::from_raw_os_error(libc::EBADF));
             self.tell(Event::Read { operation, result });
             return;

@@ -183,6 +183,7 @@ impl Ring {
     /// Polls `eventfd`, so that a write to it ends a wait. With a multishot poll, every write does
     /// so and the eventfd need not be read. Otherwise only the next write does.
     pub(super) fn watch(&mut self, eventfd: RawFd) {
+        debug_assert!(!self.is_watching, "one poll at a time has the key `WATCH`");
         let poll = opcode::PollAdd::new(types::Fd(eventfd), libc::POLLIN as u32);
         // A kernel that grants `coop_taskrun` (5.19) also has multishot polls.
         self.push(poll.multi(self.flags.coop_taskrun).build(), WATCH);
@@ -280,6 +281,7 @@ impl Ring {
     /// Cancels by key, since IORING_ASYNC_CANCEL_ANY needs Linux 5.19, and in batches, since older
     /// kernels refuse submissions while the completion queue overflows.
     pub(super) fn cancel_all(&mut self, operations: &mut Operations) -> Result<(), EngineError> {
+        assert!(!operations.uses_disk(), "a cancelled write could leave a file half written");
         let mut keys = operations.keys();
         while !keys.is_empty() {
             let room = ENTRIES as usize - self.ring.submission().len();
