@@ -75,6 +75,11 @@ impl PartitionLog {
     /// the next start scans nothing) to the log's end. Blocks; all batches must be written. The
     /// active segment's index is stored only if `is_closing`.
     pub(super) fn checkpoint(&self, is_closing: bool) -> Result<(), StorageError> {
+        assert_eq!(
+            self.writes.tail.unissued_bytes(),
+            0,
+            "the recovery point passes only written batches"
+        );
         let (segments, end) = (&self.segments, self.log_end_offset());
         let mut files = segments.background.queue.drain();
         for (at, segment) in segments.list.iter().enumerate() {

@@ -79,6 +79,10 @@ impl Journaled {
     }
 
     pub(super) fn file_written(&mut self) {
+        debug_assert!(
+            !self.file_writes.is_empty(),
+            "every segment write has its end offset queued"
+        );
         self.written_offset = self.file_writes.pop_front().unwrap_or(self.written_offset);
     }
 
@@ -124,12 +128,17 @@ impl PartitionLog {
         if from == end {
             return Ok(last);
         }
+        debug_assert!(
+            (self.writes.tail.start_offset()..end).contains(&from),
+            "batches stay in memory until the journal has them"
+        );
         for (batch, end_offset) in self.writes.tail.batches_from(from) {
             let sequence =
                 journal.append(&Entry { topic_id, name, change: Change::Append, batch })?;
             log.commits.push_back(Commit { sequence, end_offset, bytes: batch.len() });
             last = Some(sequence);
         }
+        debug_assert_eq!(log.commits.back().map(|commit| commit.end_offset), Some(end));
         log.journaled_offset = end;
         StorageCounters::global().add(Counter::Records, end.0.abs_diff(from.0));
         if log.unwritten_bytes >= WRITE_BEHIND_BYTES {
@@ -148,6 +157,10 @@ impl PartitionLog {
             log.undurable_bytes -= commit.bytes;
             self.writes.durable_offset = self.writes.durable_offset.max(commit.end_offset);
         }
+        debug_assert!(
+            self.writes.durable_offset <= log.journaled_offset,
+            "only batches in the journal are durable"
+        );
         while let Some(&(sequence, start)) = log.pending_starts.front()
             && sequence < durable_sequence
         {
@@ -164,6 +177,10 @@ impl PartitionLog {
         let Some(log) = self.journaled.as_deref_mut() else { return };
         log.unwritten_bytes = 0;
         while let Some(group) = self.writes.tail.next_group() {
+            assert!(
+                group.more.is_empty(),
+                "a journaled log never splices, so a write is one piece"
+            );
             self.writes.count(&group);
             log.file_writes.push_back(group.end_offset);
             let (segment, position, data) = (group.segment, group.position, group.data);

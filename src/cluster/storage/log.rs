@@ -129,6 +129,7 @@ impl PartitionLog {
         // it), because the journal needs each batch in one piece.
         let may_splice = shared.is_some() && self.journaled.is_none();
         let (position, is_spliced) = self.place(batch, may_splice, leader_epoch)?;
+        debug_assert!(position >= self.segments.active().end_position, "batches never overlap");
         let spliced = shared.filter(|_| is_spliced);
         self.writes.tail.append(batch, spliced, base_offset, end_offset, |copy| {
             if stamp {

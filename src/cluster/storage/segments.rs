@@ -361,6 +361,10 @@ impl Segments {
     /// Rolls to a new active segment at the end offset of `contents`, and prepares the task that
     /// seals (syncs and indexes) the old one.
     pub(super) fn roll(&mut self, contents: &Contents) {
+        assert!(
+            self.active().base_offset < contents.log_end_offset,
+            "an empty segment never rolls"
+        );
         self.seals.push_back(self.seal_of_active(contents));
         self.begin(contents.log_end_offset);
         StorageCounters::global().mark(Counter::Rolls);
@@ -398,6 +402,7 @@ impl Segments {
             && let Some(seal) = self.seals.pop_front()
         {
             let at = self.holding(seal.segment);
+            assert_eq!(self.list[at].base_offset, seal.segment, "a removed segment has no seal");
             self.list[at].sealing = Sealing::Queued;
             self.seals_queued += 1;
             self.background.push(Task::Seal(Box::new(seal)));

@@ -152,6 +152,10 @@ impl Index {
         };
         let (rest, end_position) = body.split_last_chunk::<8>()?;
         let (rest, end_offset) = rest.split_last_chunk::<8>()?;
+        let end_offset = Offset(i64::from_be_bytes(*end_offset));
+        if end_offset < base_offset {
+            return None;
+        }
         let (entries, []) = rest.as_chunks::<ENTRY_BYTES>() else { return None };
         let entries = entries.iter().map(|entry| {
             let value = u64::from_be_bytes(*entry);
@@ -159,7 +163,7 @@ impl Index {
         });
         Some(StoredIndex {
             index: Index { base_offset, entries: entries.collect() },
-            end_offset: Offset(i64::from_be_bytes(*end_offset)),
+            end_offset,
             end_position: u64::from_be_bytes(*end_position),
             largest_timestamp_ms,
         })
@@ -214,6 +218,7 @@ mod tests {
             largest_timestamp_ms: Some(7),
         };
         assert_eq!(Index::load(&path, Offset(100)), Some(stored));
+        assert_eq!(Index::load(&path, Offset(121)), None, "it ends before its segment begins");
 
         let mut bytes = fs::read(&path).expect("bytes");
         bytes[3] ^= 1;

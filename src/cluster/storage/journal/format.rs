@@ -187,6 +187,7 @@ impl<'a> Entry<'a> {
 
     /// Encodes the fixed-size header that precedes the entry's name and batch.
     pub(super) fn header(&self) -> [u8; ENTRY_HEADER_BYTES] {
+        debug_assert_eq!(self.change == Change::Append, !self.batch.is_empty());
         let (kind, offset) = match self.change {
             Change::Append => (1, Offset::ZERO),
             Change::Truncate(to) => (2, to),

@@ -235,7 +235,13 @@ impl Journal {
     pub(super) fn submit(&mut self, io: &mut dyn Io) -> Result<(), StorageError> {
         let counters = StorageCounters::global();
         while let Some(stored) = self.headers.take_result() {
-            self.header.checkpoint = stored?;
+            let stored = stored?;
+            assert!(
+                (self.header.checkpoint.position..=self.durable.position)
+                    .contains(&stored.position),
+                "checkpoints are stored in order, and free only durable entries"
+            );
+            self.header.checkpoint = stored;
             counters.mark(Counter::Checkpoints);
         }
         while self.in_flight.len() - self.done_count() < self.in_flight_max
@@ -247,6 +253,16 @@ impl Journal {
             GroupHeader { length, incarnation, sequence, durable_sequence }.encode(buffer.edit());
             let padded = length.next_multiple_of(self.header.block_bytes);
             buffer.pad_to(padded);
+            let Header { ring_bytes, block_bytes, checkpoint, .. } = self.header;
+            debug_assert!(position.is_multiple_of(block_bytes as u64));
+            debug_assert!(
+                position % ring_bytes + padded as u64 <= ring_bytes,
+                "a group never wraps"
+            );
+            debug_assert!(
+                position + padded as u64 <= checkpoint.position + ring_bytes,
+                "a group overwrites only entries before the checkpoint"
+            );
             let operation = OperationId(OPERATION_FLAG | sequence);
             let write = Write {
                 operation,
@@ -305,9 +321,15 @@ impl Journal {
         result: io::Result<()>,
     ) -> Result<(), StorageError> {
         result.map_err(|source| StorageError::io("write the journal", &self.path)(source))?;
+        debug_assert_eq!(
+            self.in_flight.len() as u64,
+            self.submitted.sequence - self.durable.sequence,
+            "a sequence number indexes `in_flight`"
+        );
         let at = (operation.0 & !OPERATION_FLAG).wrapping_sub(self.durable.sequence);
         let group = self.in_flight.get_mut(at as usize);
         let group = group.ok_or(StorageError::UnknownOperation(operation.0))?;
+        debug_assert!(group.awaits.is_none(), "a write completes once");
         let last = if self.plan.shares_errors() { self.submitted } else { group.end };
         group.awaits = Some(last.sequence);
         let done = self.durable.sequence + self.done_count() as u64;
@@ -329,6 +351,7 @@ impl Journal {
     /// Queues the storing of a checkpoint at `mark`. The logs' files must durably hold everything
     /// before it.
     pub(super) fn store_checkpoint(&self, mark: Mark) {
+        assert!(mark.sequence <= self.durable.sequence, "a checkpoint covers only durable entries");
         self.headers.push(mark);
     }
 

@@ -88,6 +88,11 @@ impl Slab {
     fn put_back(&self, mut range: Range<usize>) {
         let mut free = self.free();
         let at = free.partition_point(|other| other.start < range.start);
+        debug_assert!(
+            free[..at].last().is_none_or(|previous| previous.end <= range.start)
+                && free.get(at).is_none_or(|next| range.end <= next.start),
+            "no byte is freed twice"
+        );
         if free.get(at).is_some_and(|next| next.start == range.end) {
             range.end = free.remove(at).end;
         }
@@ -124,6 +129,7 @@ impl Pool {
     /// Takes the first free run of pages that holds `bytes`. `alignment` must divide
     /// [`UNIT_BYTES`].
     fn take(&self, bytes: usize, alignment: usize) -> Option<Memory> {
+        debug_assert!(UNIT_BYTES.is_multiple_of(alignment), "a slab is aligned only to the unit");
         let bytes = bytes.max(1).checked_next_multiple_of(MEMORY_ALIGNMENT_BYTES)?;
         self.slabs.iter().find_map(|slab| {
             let range = slab.take(bytes, alignment)?;

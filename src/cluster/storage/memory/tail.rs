@@ -245,6 +245,7 @@ impl Tail {
     ) {
         let block_bytes = self.block_bytes;
         let chunk = self.active_mut();
+        debug_assert_eq!(base_offset, chunk.end_offset(), "a chunk's offsets have no gaps");
         let held_before = chunk.held_bytes();
         let start = chunk.memory.filled();
         match spliced {
@@ -275,6 +276,7 @@ impl Tail {
             start: (start + range.start) as u32,
             length: range.len() as u32,
         }));
+        debug_assert!(chunk.ends_with_batch(), "a run consists of whole, valid batches");
         let held_bytes = chunk.held_bytes();
         self.held_bytes += held_bytes - held_before;
     }
@@ -329,6 +331,7 @@ impl Tail {
         from: Offset,
     ) -> impl Iterator<Item = (&[u8], Offset)> {
         self.chunks_from(from).flat_map(move |chunk| {
+            debug_assert_eq!(chunk.memory.borrowed_bytes(), 0, "the batches are in one piece");
             let batches = chunk.batches_from(from).iter();
             batches.map(|batch| {
                 (chunk.memory.bytes(batch.start as usize..batch.end()), batch.end_offset)
@@ -400,6 +403,8 @@ impl Tail {
 
     /// Removes the oldest chunk, which must be written and durable, and must not be the only one.
     fn take_oldest(&mut self) -> Option<TailChunk> {
+        debug_assert!(self.chunks.len() > 1, "the chunk that takes appends is never evicted");
+        debug_assert!(self.is_issued(self.first_chunk), "unwritten batches are never evicted");
         if self.unissued.chunk == self.first_chunk {
             self.unissued = Cursor { chunk: self.first_chunk + 1, byte: 0 };
         }
@@ -473,6 +478,8 @@ impl Tail {
         let kept = chunk.batches.partition_point(|batch| batch.base_offset < boundary.offset);
         chunk.batches.truncate(kept);
         self.restart_after_kept(boundary);
+        assert_eq!(self.active().end_offset(), boundary.offset, "the tail ends at the truncation");
+        assert!(self.append_position() >= boundary.position, "kept batches keep their positions");
     }
 
     /// Begins a new chunk after the batches that a truncation kept in the last one. Kept batches

@@ -111,6 +111,7 @@ impl Checkpoints {
         ready: &mut Vec<TopicPartition>,
     ) -> Option<Step> {
         if now.stored == self.begun && now.durable != self.begun && now.usage >= BEGIN_USAGE {
+            assert!(self.running.is_none(), "a checkpoint is stored before the next one begins");
             self.begun = now.durable;
             let waiting: BTreeSet<_> = self.dirty.keys().copied().collect();
             self.dirty.retain(|_, last| *last >= now.durable.sequence);

@@ -304,6 +304,7 @@ impl ShardStorage {
         journal.raise_depth(log.writes.groups_max);
         let before = log.durable_offset();
         if let Some(sequence) = log.append_to_journal(journal)? {
+            debug_assert!(self.awaiting.back().is_none_or(|(last, _)| *last <= sequence));
             self.awaiting.push_back((sequence, id));
             self.checkpoints.journaled(id, sequence);
         }

@@ -74,6 +74,10 @@ impl Commits {
         end_offset: Offset,
         payload_bytes: usize,
     ) -> Progress {
+        debug_assert!(
+            payload_bytes == 0 || self.end_offset() <= Some(end_offset),
+            "batches are issued in the order of their offsets"
+        );
         if waits_for.is_none() && self.groups.is_empty() {
             return Progress { durable_offset: Some(end_offset), payload_bytes };
         }
@@ -119,6 +123,10 @@ impl Commits {
     }
 
     fn advance(&mut self) -> Progress {
+        debug_assert_eq!(
+            self.in_flight,
+            self.groups.iter().filter(|group| group.waits_for.is_some()).count()
+        );
         let mut progress = Progress::default();
         let oldest = self.operations().min();
         while let Some(group) = self.groups.front()

@@ -255,6 +255,19 @@ impl Writes {
         group: GroupBytes,
         is_last: bool,
     ) -> Result<(), StorageError> {
+        let (block_bytes, direct) = (segments.spec.block_bytes, segments.spec.direct);
+        debug_assert!(
+            segments
+                .starting_at(group.segment)
+                .is_some_and(|segment| segment.issued_end <= group.position),
+            "a write goes to a segment of the log, and never overlaps an earlier one"
+        );
+        debug_assert!(group.position.is_multiple_of(block_bytes as u64));
+        debug_assert!(
+            std::iter::once(&group.data).chain(&group.more).all(|piece| !direct
+                || (piece.as_ptr().addr() | piece.len()).is_multiple_of(block_bytes)),
+            "O_DIRECT needs every piece aligned to a block"
+        );
         segments.issued(group.segment, group.position + group.length as u64);
         self.count(&group);
         StorageCounters::global().add(Counter::Records, group.records);
@@ -549,6 +562,10 @@ impl PartitionLog {
     fn after_progress(&mut self) {
         self.writes.publish_wait();
         let durable_offset = self.writes.durable_offset;
+        debug_assert!(
+            durable_offset <= self.writes.tail.issued_offset(),
+            "only batches that were written are durable"
+        );
         self.writes.tail.trim(durable_offset);
         self.segments.send_seals(durable_offset);
     }
