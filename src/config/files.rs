@@ -1,12 +1,17 @@
 //! Reads paths and small text files as people write them: with `~`, byte order marks, UTF-16 and
 //! pasted invisible characters.
 
+use std::borrow::Cow;
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 /// The size limit of a configuration file, in bytes.
 pub(crate) const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// The problem of a value in which [`decode`] has replaced a byte. It omits the value, which may be
+/// a secret.
+pub(crate) const UNDECODABLE: &str = "has a byte that is not UTF-8: save the file as UTF-8";
 
 /// Returns `path` with a leading `~/` replaced by the home directory.
 pub(crate) fn expand_home(path: impl AsRef<Path>) -> PathBuf {
@@ -16,34 +21,35 @@ pub(crate) fn expand_home(path: impl AsRef<Path>) -> PathBuf {
     expanded.unwrap_or_else(|| path.to_owned())
 }
 
-/// Reads a configuration file, and strips its byte order mark. UTF-16, which PowerShell writes, is
-/// converted to UTF-8; anything else is returned unchanged.
-pub(crate) fn read_text(file: &Path) -> io::Result<Vec<u8>> {
+/// Reads a configuration file, and [decodes](decode) it.
+pub(crate) fn read_text(file: &Path) -> io::Result<String> {
+    Ok(decode(&read_bytes(file)?).0.into_owned())
+}
+
+/// Reads a file of at most [`FILE_BYTES_MAX`] bytes.
+pub(crate) fn read_bytes(file: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     File::open(file)?.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > FILE_BYTES_MAX {
         let limit = format!("must be at most {} MiB", FILE_BYTES_MAX >> 20);
         return Err(io::Error::new(io::ErrorKind::FileTooLarge, limit));
     }
-    Ok(decoded(bytes))
+    Ok(bytes)
 }
 
-/// Strips the byte order mark and converts UTF-16 as [`read_text`] does, for bytes that have
-/// already been read.
-pub(crate) fn decoded(bytes: Vec<u8>) -> Vec<u8> {
-    let decoded = match &bytes[..] {
-        [0xef, 0xbb, 0xbf, rest @ ..] => Some(rest.to_vec()),
-        [0xff, 0xfe, rest @ ..] => from_utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => from_utf16(rest, u16::from_be_bytes),
-        _ => None,
-    };
-    decoded.unwrap_or(bytes)
+/// Decodes `bytes` as UTF-8, or as the UTF-16 that a byte order mark announces. Returns the text
+/// without the mark, and whether any malformed bytes were replaced by U+FFFD.
+///
+/// Such bytes are harmless in a comment or an unused value. The code that uses a value refuses them
+/// with [`require_decoded`].
+pub(crate) fn decode(bytes: &[u8]) -> (Cow<'_, str>, bool) {
+    let (text, _encoding, is_malformed) = encoding_rs::UTF_8.decode(bytes);
+    (text, is_malformed)
 }
 
-fn from_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<Vec<u8>> {
-    let (pairs, []) = bytes.as_chunks::<2>() else { return None };
-    let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
-    String::from_utf16(&units).ok().map(String::into_bytes)
+/// Fails if `value` has the character with which [`decode`] replaces malformed bytes.
+pub(crate) fn require_decoded(value: &str) -> Result<(), &'static str> {
+    if value.contains(char::REPLACEMENT_CHARACTER) { Err(UNDECODABLE) } else { Ok(()) }
 }
 
 /// Returns whether `letter` looks like a space, or like nothing, but separates nothing in TOML or
@@ -65,4 +71,17 @@ pub(super) fn odd_space(text: &str) -> Option<(usize, String)> {
         position,
         format!("{name} (U+{:04X}): delete it, or type an ordinary space", u32::from(letter)),
     ))
+}
+
+/// Returns `text` as editors may save it: with a byte order mark and CRLF in UTF-8 and in both byte
+/// orders of UTF-16, and after a comment in Latin-1.
+#[cfg(test)]
+pub(crate) fn saved_forms(text: &str) -> [Vec<u8>; 4] {
+    let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    [
+        windows.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        windows.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        windows.into_bytes(),
+        [b"# J\xfcrgen's caf\xe9\n", text.as_bytes()].concat(),
+    ]
 }

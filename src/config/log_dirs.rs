@@ -84,7 +84,7 @@ fn is_log_dir(directory: &Path) -> bool {
         // cannot read.
         return true;
     };
-    let text = String::from_utf8_lossy(text.as_deref().unwrap_or_default());
+    let text = text.unwrap_or_default();
     let has = |key| text.lines().any(|line| line.split('=').next().map(str::trim) == Some(key));
     let has_checkpoint = || CHECKPOINTS.iter().any(|name| directory.join(name).exists());
     !has("role") && (has("broker.id") || has("node.id") || has_checkpoint())

@@ -53,7 +53,7 @@ const MODULES: [(&str, &str); 33] = [
     ("analysis/compare", "measure results report"),
     // `compare` says what makes two machines differ.
     ("analysis/cpu_model", "keys results report compare"),
-    ("analysis/history", "measure results report compare"),
+    ("analysis/history", "measure config results report compare"),
     // Here and in `runner`, `report` is for the document model.
     ("harness/machine", "measure storage engine config report"),
     ("harness/faults", "measure config"),

@@ -12,7 +12,7 @@ const DEFAULTS: &str = "sets nothing that a verdict applies, so the producers' d
 
 /// Runs `command` with `text` as the producers' file. Returns the exit status, and standard output and
 /// standard error with single spaces between their words.
-fn run_with(text: &str, command: &str) -> (i32, String, String) {
+fn run_with(text: impl AsRef<[u8]>, command: &str) -> (i32, String, String) {
     let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     fs::write(folder.path().join("app"), text).unwrap();
     let output = Command::new(env!("CARGO_BIN_EXE_ackmark"))
@@ -45,6 +45,17 @@ fn the_defaults_are_used_only_with_a_note_and_never_for_text_without_a_known_key
         assert!(said.contains("app: has no key of a Kafka producer"), "{text}: {said}");
         assert_eq!((status, printed.as_str()), (2, ""));
     }
+}
+
+#[test]
+fn a_latin_1_byte_is_refused_only_in_a_setting_that_is_applied() {
+    let (status, _, said) = run_with(b"# caf\xe9\nclient.id=caf\xe9\nlinger.ms=9", DRY_RUN);
+    assert_eq!(status, 0, "{said}");
+    let (status, _, said) = run_with(b"acks=all\nlinger.ms=9\xa0", DRY_RUN);
+    assert!(
+        status == 2 && said.contains("app:2: linger.ms: has a byte that is not UTF-8"),
+        "{said}"
+    );
 }
 
 #[test]

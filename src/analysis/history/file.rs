@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use crate::analysis::results;
+use crate::config::files;
 use crate::runtime::measure::machine;
 
 use super::entry::{Entry, HISTORY_VERSION};
@@ -17,7 +18,6 @@ use super::{machines, names};
 
 /// The extension of a history file, which is named after its workload.
 const SUFFIX: &str = "jsonl";
-const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// A history that cannot be read or written.
 #[derive(Debug, thiserror::Error)]
@@ -167,11 +167,17 @@ fn read(file: &Path) -> Result<(Vec<Run>, Vec<String>), HistoryError> {
     };
     let mut index_of_run = BTreeMap::new();
     let (mut valid, mut complaints) = (Vec::<Run>::new(), Vec::new());
-    // The file is split as bytes, so that invalid UTF-8 spoils only its own line.
-    let lines = bytes.split(|&byte| byte == b'\n');
-    let lines = lines.map(|line| line.strip_prefix(BYTE_ORDER_MARK).unwrap_or(line)).enumerate();
-    for (index, line) in lines.filter(|(_, line)| !line.trim_ascii().is_empty()) {
-        match serde_json::from_slice::<Run>(line) {
+    // Each line is decoded by itself, so that a malformed byte spoils only its own line, and so
+    // that joined copies of a history may each have a byte order mark.
+    let lines = bytes.split(|&byte| byte == b'\n').map(files::decode).enumerate();
+    for (index, (line, is_malformed)) in
+        lines.filter(|(_, (line, _))| !line.trim_ascii().is_empty())
+    {
+        let parsed = match is_malformed {
+            true => Err(serde::de::Error::custom("a byte is not UTF-8")),
+            false => serde_json::from_str::<Run>(&line),
+        };
+        match parsed {
             Ok(line) if line.entry.history_version == HISTORY_VERSION => {
                 let at = *index_of_run.entry(line.entry.run_id.clone()).or_insert(valid.len());
                 match valid.get_mut(at) {

@@ -8,6 +8,7 @@ use kafka_protocol::messages::SaslAuthenticateResponse;
 
 use super::*;
 use crate::config::client_files::Properties;
+use crate::config::files::{UNDECODABLE, saved_forms};
 use crate::config::workload::Client;
 use crate::kafka::wire::{Request, Response};
 use crate::load::client::sasl::{Login, Mechanism, Talk};
@@ -83,6 +84,56 @@ fn a_password_file_may_have_a_byte_order_mark() {
         let (_, access) = resolve("--bootstrap a:1 --user me --password-file", content).unwrap();
         assert_eq!(access.login, login(Mechanism::ScramSha512, "me", "pw"));
     }
+}
+
+#[test]
+fn a_client_s_file_is_the_same_however_it_was_saved() {
+    for text in [
+        "bootstrap.servers=a:1\nsecurity.protocol=SASL_PLAINTEXT\n\
+         sasl.jaas.config=M required \\\n username=me password=\"pä\";\n",
+        "spring.kafka:\n  bootstrap-servers: a:1\n  security.protocol: SASL_PLAINTEXT\n  \
+         properties.sasl.jaas.config: M required username=me password=pä;\n",
+    ] {
+        for saved in saved_forms(text).into_iter().chain([text.into()]) {
+            let (servers, access) = resolve("--command-config", saved).unwrap();
+            assert_eq!(servers, "a:1");
+            assert_eq!(access.login, login(Mechanism::ScramSha512, "me", "pä"));
+        }
+        let unmarked: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let error = resolve("--bootstrap a:1 --command-config", unmarked).unwrap_err();
+        assert!(error.contains("UTF-16 with a byte order mark"), "{error}");
+    }
+}
+
+#[test]
+fn a_latin_1_byte_is_refused_only_in_a_value_that_is_used() {
+    let resolve_with = |lines: &str| {
+        let text = format!(
+            "bootstrap.servers=a:1\nsecurity.protocol=SASL_PLAINTEXT\nsasl.username=me\n\
+             sasl.password=pw\n{lines}"
+        );
+        resolve("--command-config", text.chars().map(|c| c as u8).collect::<Vec<_>>())
+    };
+    let (_, access) = resolve_with("client.id=café\nssl.key.password=café").unwrap();
+    assert_eq!(access.login, login(Mechanism::ScramSha512, "me", "pw"));
+    for (lines, key) in [
+        ("sasl.password=hunter2é", ":5: sasl.password"),
+        ("sasl.jaas.config=M required password='hunter2é';", ":5: sasl.jaas.config: password"),
+        ("bootstrap.servers=café:1", ":5: bootstrap.servers"),
+        ("sasl.mechanism=PLAINé", ":5: sasl.mechanism"),
+        ("security.protocol=SSL\nssl.truststore.password=hunter2é", ":6: ssl.truststore.password"),
+        (
+            "sasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url=http://127.0.0.1:0/\n\
+             sasl.oauthbearer.client.id=id\nsasl.oauthbearer.client.secret=hunter2é",
+            ":8: sasl.oauthbearer.client.secret",
+        ),
+    ] {
+        let error = resolve_with(lines).unwrap_err();
+        assert!(error.ends_with(&format!("{key}: {UNDECODABLE}")), "{error}");
+        assert!(!error.contains("hunter2"), "{error}");
+    }
+    let error = resolve("--bootstrap a:1 --user me --password-file", b"pw\xe9").unwrap_err();
+    assert!(error.starts_with("--password-file") && error.ends_with(UNDECODABLE), "{error}");
 }
 
 #[test]

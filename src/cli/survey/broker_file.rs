@@ -103,7 +103,7 @@ impl BrokerFile {
                 file.faulty.extend(is_tuning(&key).then_some(key));
             } else if !is_tuning(&key) || value.is_empty() {
                 unused.insert(key, setting);
-            } else if let Some(allowed) = known.refusal(&key, value) {
+            } else if let Some(allowed) = known.refusal(&key, &setting.text()?) {
                 return Err(format!("{}: {allowed}", setting.quoted()));
             } else if can_apply {
                 if known.lacks(&key) {

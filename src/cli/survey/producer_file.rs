@@ -336,6 +336,10 @@ impl ProducerFile {
         parse: impl Fn(&str) -> Result<T, String>,
     ) -> bool {
         let (None, Some(setting)) = (&chosen, self.settings.get(name)) else { return false };
+        if let Err(undecodable) = setting.text() {
+            self.refusal.get_or_insert(undecodable);
+            return false;
+        }
         let Setting { origin, value, doubt, default_of, .. } = setting;
         // These are the placeholder marks of config providers, Spring expressions, Maven and
         // template engines.

@@ -15,7 +15,7 @@ use regex_lite::{Captures, Regex};
 
 use super::application::{Application, merged};
 use super::logged_block::{Block, CLIENT_ID, Override};
-use super::properties::{as_text, is_connection_key};
+use super::properties::is_connection_key;
 use super::{ClientFile, Setting, is_known};
 use crate::config::files::{self, FILE_BYTES_MAX};
 use crate::config::secrets;
@@ -73,7 +73,7 @@ static EVENT: LazyLock<Regex> = LazyLock::new(|| {
 pub(crate) fn text_or_log(file: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     let length = File::open(file)?.take(BYTES_MAX).read_to_end(&mut bytes)? as u64;
-    let text = (length < BYTES_MAX).then(|| as_text(files::decoded(bytes)));
+    let text = (length < BYTES_MAX).then(|| files::decode(&bytes).0.into_owned());
     text.filter(|text| length <= FILE_BYTES_MAX || is_log(text)).ok_or_else(|| {
         io::Error::other(format!(
             "must be at most {} MiB, or a log with `ProducerConfig values:` of less than {} MiB; \

@@ -85,11 +85,6 @@ impl ClientFile {
         if log::is_log(text) {
             return log::read(file, text);
         }
-        if text.contains('\0') {
-            return Err(format!(
-                "{file}: must be text in UTF-8, Latin-1, or UTF-16 with a byte order mark"
-            ));
-        }
         let text = &with_line_feeds(text);
         let documents = documents(file, text)?;
         if spring::is_spring_file(&documents) {

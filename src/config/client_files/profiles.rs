@@ -7,8 +7,9 @@ use std::str::SplitWhitespace;
 
 use super::application::{Application, Entries, SEE_LOG, find};
 use super::placeholders::{Environment, Placeholders};
-use super::properties::{entries_from, text_of};
+use super::properties::entries_from;
 use super::{Setting, dotted, with_line_feeds, yaml};
+use crate::config::files;
 
 /// The text that replaces the file and line in the origin of a setting from an environment
 /// variable.
@@ -155,7 +156,7 @@ fn read_beside(
     let mut all = Vec::new();
     for path in files_beside(file, stem) {
         let name = path.display().to_string();
-        let text = text_of(&path).map_err(|error| format!("{name}: {error}"))?;
+        let text = files::read_text(&path).map_err(|error| format!("{name}: {error}"))?;
         all.extend(documents(&name, &with_line_feeds(&text))?);
         application.source_notes.push(format!("{name}: read too, as Spring Boot would"));
     }

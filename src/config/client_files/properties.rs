@@ -139,7 +139,7 @@ pub(crate) fn read_properties(
     file: &Path,
 ) -> Result<BTreeMap<String, Setting>, String> {
     let name = file.display().to_string();
-    let text = text_of(file).map_err(|error| format!("{flag} {name}: {error}"))?;
+    let text = files::read_text(file).map_err(|error| format!("{flag} {name}: {error}"))?;
     let mut settings: BTreeMap<_, _> = entries(&name, &text)?.into_iter().collect();
     resolve_placeholders(name, &mut settings);
     Ok(settings)
@@ -200,17 +200,12 @@ pub(crate) fn unused<'a>(
     (!keys.is_empty()).then(|| format!("{file}: not used: {}", keys.join(", ")))
 }
 
-pub(super) fn text_of(file: &Path) -> std::io::Result<String> {
-    files::read_text(file).map(as_text)
-}
-
-pub(super) fn as_text(bytes: Vec<u8>) -> String {
-    // Text that is not UTF-8 is read as Latin-1, which is Java's encoding for properties files.
-    String::from_utf8(bytes)
-        .unwrap_or_else(|error| error.as_bytes().iter().copied().map(char::from).collect())
-}
-
 pub(super) fn check_key(place: &str, key: &str) -> Result<(), String> {
+    if key.contains('\0') {
+        return Err(format!(
+            "{place}: a key has a NUL character: must be text in UTF-8, or in UTF-16 with a byte order mark"
+        ));
+    }
     match key.len() {
         ..=KEY_BYTES_MAX => Ok(()),
         bytes => Err(format!(

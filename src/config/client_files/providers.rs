@@ -8,6 +8,7 @@ use std::path::Path;
 
 use super::properties::{self, Properties};
 use super::setting::Setting;
+use crate::config::files;
 
 /// The `config.providers.NAME.class` setting of each declared provider, by the provider's name.
 pub(super) struct Providers(BTreeMap<String, Setting>);
@@ -65,7 +66,7 @@ impl Providers {
         let value = match class.value.rsplit('.').next() {
             Some("FileConfigProvider") => from_file(path, key),
             Some("DirectoryConfigProvider") => {
-                properties::text_of(&Path::new(path).join(key)).map_err(|error| error.to_string())
+                files::read_text(&Path::new(path).join(key)).map_err(|error| error.to_string())
             }
             Some("EnvVarConfigProvider") => {
                 std::env::var(key).map_err(|_| "the environment variable is not set".to_owned())
@@ -83,7 +84,7 @@ impl Providers {
 }
 
 fn from_file(path: &str, key: &str) -> Result<String, String> {
-    let text = properties::text_of(Path::new(path)).map_err(|error| error.to_string())?;
+    let text = files::read_text(Path::new(path)).map_err(|error| error.to_string())?;
     let entry = properties::entries(path, &text)?.into_iter().rfind(|(name, _)| name == key);
     entry.map(|(_, setting)| setting.value).ok_or_else(|| "the file has no such key".to_owned())
 }

@@ -1,6 +1,7 @@
 //! One setting from a client's or a broker's file, and the rules for showing it in messages without
 //! revealing a secret.
 
+use crate::config::files;
 use crate::config::secrets::{self, HIDDEN, NO_KEY};
 use crate::config::units::{self, Scalar};
 
@@ -64,8 +65,15 @@ impl Setting {
         format!("{} = {}", self.origin, self.shown_value().unwrap_or(HIDDEN))
     }
 
+    /// Returns the value in order to use it. Fails if a byte of the value could not be decoded.
+    pub(crate) fn text(&self) -> Result<String, String> {
+        files::require_decoded(&self.value)
+            .map_err(|problem| format!("{}: {problem}", self.origin))?;
+        Ok(self.value.clone())
+    }
+
     pub(crate) fn choice<T: Copy>(&self, table: &[(&str, T)]) -> Result<T, String> {
-        units::choice(table)(&Scalar::Text(self.value.clone()))
+        units::choice(table)(&Scalar::Text(self.text()?))
             .map_err(|allowed| format!("{}: {allowed}", self.quoted()))
     }
 
@@ -74,6 +82,6 @@ impl Setting {
     }
 
     pub(crate) fn number(&self) -> Result<u32, String> {
-        self.value.parse().map_err(|_| format!("{}: must be a whole number", self.quoted()))
+        self.text()?.parse().map_err(|_| format!("{}: must be a whole number", self.quoted()))
     }
 }

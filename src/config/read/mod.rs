@@ -99,17 +99,9 @@ pub enum ConfigError {
 /// Reads the text of a configuration file.
 ///
 /// # Errors
-/// [`ConfigError`] if the file cannot be read, or is not UTF-8.
+/// [`ConfigError`] if the file cannot be read.
 pub(super) fn text_of(file: &Path) -> Result<String, ConfigError> {
-    let bytes = files::read_text(file)
-        .map_err(|source| ConfigError::Read { file: file.to_owned(), source })?;
-    String::from_utf8(bytes).map_err(|error| {
-        let good = error.utf8_error().valid_up_to();
-        let good = String::from_utf8_lossy(&error.as_bytes()[..good]).into_owned();
-        let (line, column) = Source::new(file, &good).place(good.len());
-        let problem = "a byte that is not UTF-8, which TOML is written in".to_owned();
-        ConfigError::Text { file: file.display().to_string(), line, column, problem }
-    })
+    files::read_text(file).map_err(|source| ConfigError::Read { file: file.to_owned(), source })
 }
 
 /// One file's path and text, for parsing its values and for building errors that point at them.
@@ -129,6 +121,12 @@ impl<'a> Source<'a> {
         let mut document = DeTable::parse(self.text).map_err(|error| {
             self.odd_space_error(&error).unwrap_or_else(|| self.text_error(&error))
         })?;
+        if let Some(position) =
+            document.get_ref().values().find_map(|value| self.undecodable(value))
+        {
+            let key = self.key_at(position).map(|key| key + ": ").unwrap_or_default();
+            return Err(self.error_at(position, key + files::UNDECODABLE));
+        }
         shapes::normalise(document.get_mut());
         T::deserialize(toml::de::Deserializer::from(document))
             .map_err(|error| self.text_error(&error))
@@ -276,6 +274,19 @@ impl<'a> Source<'a> {
     ) -> Result<T, ConfigError> {
         meaning(value.get_ref())
             .map_err(|problem| self.refused(key, value.span(), value.get_ref(), problem))
+    }
+
+    /// Returns the position of a byte that could not be decoded, in any string within `value`.
+    fn undecodable(&self, value: &Spanned<DeValue<'_>>) -> Option<usize> {
+        match value.get_ref() {
+            DeValue::String(_) => {
+                let offset = self.text[value.span()].find(char::REPLACEMENT_CHARACTER)?;
+                Some(value.span().start + offset)
+            }
+            DeValue::Array(items) => items.iter().find_map(|item| self.undecodable(item)),
+            DeValue::Table(table) => table.values().find_map(|inner| self.undecodable(inner)),
+            _ => None,
+        }
     }
 
     /// Returns an error that blames an invisible or no-break space for a syntax error, if its line

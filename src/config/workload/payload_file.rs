@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::Path;
 
+use encoding_rs::{Encoding, UTF_8};
 use flate2::read::MultiGzDecoder;
 use serde::de::IgnoredAny;
 
@@ -107,7 +108,12 @@ fn read_record(path: &Path) -> Result<Vec<u8>, String> {
 
 fn parse(bytes: Vec<u8>) -> Result<Samples, String> {
     let is_truncated = bytes.len() == Samples::BYTES_MAX;
-    let mut text = files::decoded(bytes);
+    // Records are bytes and need not be UTF-8, so only UTF-16 is converted.
+    let mut text = match Encoding::for_bom(&bytes) {
+        None => bytes,
+        Some((encoding, mark_bytes)) if encoding == UTF_8 => bytes[mark_bytes..].to_vec(),
+        Some(_) => files::decode(&bytes).0.into_owned().into_bytes(),
+    };
     if let Some(kind) = unreadable_kind(&text) {
         return Err(format!("is {kind}: {ALLOWED}"));
     }

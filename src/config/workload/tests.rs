@@ -67,8 +67,22 @@ fn a_byte_that_is_not_utf_8_has_a_place() {
     let file = folder.path().join("w.toml");
     std::fs::write(&file, b"# \xc3\xb6\nname = \"\xff\"\n").expect("a writable folder");
     let error = Workload::from_file(&file).expect_err("not UTF-8").to_string();
-    let expected = format!("{}:2:9: a byte that is not UTF-8", file.display());
+    let expected = format!("{}:2:9: name: has a byte that is not UTF-8", file.display());
     assert!(error.starts_with(&expected), "{error}");
+}
+
+#[test]
+fn a_workload_is_the_same_however_it_was_saved() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let file = folder.path().join("w.toml");
+    let read = |bytes: Vec<u8>| {
+        std::fs::write(&file, bytes).expect("a writable folder");
+        format!("{:?}", Workload::from_file(&file).expect("a valid workload"))
+    };
+    let text = "name = \"w\"\n[cluster]\nbrokers = 5\n";
+    for saved in crate::config::files::saved_forms(text) {
+        assert_eq!(read(saved), read(text.into()));
+    }
 }
 
 #[test]

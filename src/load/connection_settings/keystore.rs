@@ -10,6 +10,7 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::jks;
+use crate::config::files;
 use crate::runtime::measure::threads;
 
 /// The DER tag of a sequence, which is the first byte of a PKCS #12 file.
@@ -61,7 +62,7 @@ impl Keystore {
             })?;
             return Keystore::from_pem(&pem);
         }
-        let pem = with_line_breaks(&String::from_utf8_lossy(bytes));
+        let pem = with_line_breaks(&files::decode(bytes).0);
         if !pem.contains("BEGIN ENCRYPTED") && !pem.contains("4,ENCRYPTED") {
             return Keystore::from_pem(pem.as_bytes());
         }

@@ -103,12 +103,12 @@ fn servers(list: &str) -> Result<Vec<&str>, String> {
 /// of the next line.
 fn addresses(setting: &Setting, say: fn(&str)) -> Result<String, String> {
     let is_host = |host: &str| host.chars().all(|c| c.is_alphanumeric() || ".-_:[]%".contains(c));
-    let (good, bad): (Vec<&str>, Vec<&str>) =
-        servers(&setting.value)?.into_iter().partition(|server| {
-            server
-                .rsplit_once(':')
-                .is_some_and(|(host, port)| is_host(host) && port.parse::<u16>().is_ok())
-        });
+    let list = setting.text()?;
+    let (good, bad): (Vec<&str>, Vec<&str>) = servers(&list)?.into_iter().partition(|server| {
+        server
+            .rsplit_once(':')
+            .is_some_and(|(host, port)| is_host(host) && port.parse::<u16>().is_ok())
+    });
     if good.is_empty() {
         return Err(format!("{}: must be HOST:PORT, or several with commas", setting.quoted()));
     }

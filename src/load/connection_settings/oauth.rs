@@ -44,12 +44,12 @@ pub(super) fn resolve(file: &mut Properties, tls: Option<&Tls>) -> Result<Login,
         file.add_options(&origin, pairs(value.split_whitespace()));
     }
     let listed =
-        file.take("sasl.oauthbearer.extensions").map(|setting| setting.value).unwrap_or_default();
-    let mut extensions = pairs(listed.split(','));
+        file.take("sasl.oauthbearer.extensions").as_ref().map(Setting::text).transpose()?;
+    let mut extensions = pairs(listed.unwrap_or_default().split(','));
     for prefix in ["extension_", "unsecuredLoginExtension_", "oauth.sasl.extension."] {
-        extensions.extend(
-            file.take_options(prefix).into_iter().map(|(key, setting)| (key, setting.value)),
-        );
+        for (key, setting) in file.take_options(prefix) {
+            extensions.push((key, setting.text()?));
+        }
     }
     take_built_in(file);
     let Some(url) = file.take_any(&[URL], &["oauth.token.endpoint.uri"]) else {
@@ -59,11 +59,12 @@ pub(super) fn resolve(file: &mut Properties, tls: Option<&Tls>) -> Result<Login,
         return oauth::log_in(source.ok_or_else(missing)?, &extensions);
     };
     let failed = |error: String| format!("{}: {error}", url.quoted());
-    if let Some(path) = url.value.strip_prefix("file:") {
+    let location = url.text()?;
+    if let Some(path) = location.strip_prefix("file:") {
         let source = Source::File(path.strip_prefix("//").unwrap_or(path).into());
         return oauth::log_in(source, &extensions).map_err(failed);
     }
-    let (candidates, address) = match url.value.split_once("://") {
+    let (candidates, address) = match location.split_once("://") {
         Some(("http", address)) => {
             // Discard the endpoint's TLS settings, which have no effect over plain HTTP.
             take_tls_settings(file);
@@ -130,12 +131,15 @@ fn endpoint(file: &mut Properties, address: &str) -> Result<Endpoint, String> {
         &["sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.client.secret"],
         &["clientSecret", "oauth.client.secret"],
     );
-    let parameters = [
+    let mut parameters = Vec::new();
+    for (name, setting) in [
         ("scope", file.take_any(&["sasl.oauthbearer.scope"], &["scope", "oauth.scope"])),
         ("audience", file.take_any(&[], &["oauth.audience"])),
-    ];
-    let parameters =
-        parameters.into_iter().filter_map(|(name, setting)| Some((name, setting?.value)));
+    ] {
+        if let Some(setting) = setting.filter(|setting| !setting.value.is_empty()) {
+            parameters.push((name, setting.text()?));
+        }
+    }
     let is_encoded = file
         .take("sasl.oauthbearer.header.urlencode")
         .map_or(Ok(false), |setting| setting.flag())?;
@@ -151,16 +155,14 @@ fn endpoint(file: &mut Properties, address: &str) -> Result<Endpoint, String> {
             file.name()
         )
     })?;
-    let encoded = |setting: Setting| {
-        if is_encoded { oauth::form_encoded(&setting.value) } else { setting.value }
-    };
+    let encoded = |text: String| if is_encoded { oauth::form_encoded(&text) } else { text };
     let (authority, path) = address.split_once('/').unwrap_or((address, ""));
     Ok(Endpoint {
         authority: authority.to_owned(),
         path: format!("/{path}"),
         tls: None,
-        credentials: [id, secret].map(encoded).join(":"),
-        parameters: parameters.filter(|(_, value)| !value.is_empty()).collect(),
+        credentials: [id.text()?, secret.text()?].map(encoded).join(":"),
+        parameters,
         timing,
     })
 }
@@ -232,25 +234,27 @@ fn unsecured(file: &mut Properties) -> Result<Option<Source>, String> {
     file.take("enable.sasl.oauthbearer.unsecure.jwt");
     let mut claims: BTreeMap<String, Value> = BTreeMap::new();
     for (claim, setting) in file.take_options("unsecuredLoginStringClaim_") {
-        claims.insert(claim, setting.value.into());
+        claims.insert(claim, setting.text()?.into());
     }
     for (claim, Setting { origin, value, .. }) in file.take_options("unsecuredLoginNumberClaim_") {
         let number: f64 = value.parse().map_err(|_| format!("{origin}: must be a number"))?;
         claims.insert(claim, number.into());
     }
-    for (claim, Setting { value, .. }) in file.take_options("unsecuredLoginListClaim_") {
+    for (claim, setting) in file.take_options("unsecuredLoginListClaim_") {
+        let value = setting.text()?;
         // The first character of a list claim's value is the separator of its items.
         let items =
             value.chars().next().into_iter().flat_map(|separator| value.split(separator).skip(1));
         claims.insert(claim, items.collect());
     }
-    let mut option = |name: &str| file.take_any(&[], &[name]).map(|setting| setting.value);
-    if let Some(principal) = option("principal") {
-        claims.insert(option("principalClaimName").unwrap_or("sub".to_owned()), principal.into());
-        let scope = option("scope").map(|scope| scope.split(',').collect::<Value>());
-        claims.extend(
-            scope.map(|scope| (option("scopeClaimName").unwrap_or("scope".to_owned()), scope)),
-        );
+    let mut option =
+        |name: &str| file.take_any(&[], &[name]).as_ref().map(Setting::text).transpose();
+    if let Some(principal) = option("principal")? {
+        claims.insert(option("principalClaimName")?.unwrap_or("sub".to_owned()), principal.into());
+        if let Some(scope) = option("scope")? {
+            let claim = option("scopeClaimName")?.unwrap_or("scope".to_owned());
+            claims.insert(claim, scope.split(',').collect());
+        }
     }
     let lifetime = file.take_any(&[], &["unsecuredLoginLifetimeSeconds", "lifeSeconds"]);
     let lifetime_s = lifetime.map_or(Ok(UNSECURED_LIFETIME_S), |setting| setting.number())?.into();

@@ -54,18 +54,18 @@ impl SaslOptions {
             let origin = setting.origin;
             return Err(format!("{origin}: delegation tokens are not supported; log in as a user"));
         }
-        let [user, password] = ["username", "password"].map(|key| {
-            let setting = file.take_any(&[], &[key]).or_else(|| file.take(&format!("sasl.{key}")));
-            setting.map(|setting| setting.value)
-        });
-        let user = self.user.clone().or(user).ok_or_else(|| {
+        let [user, password] = ["username", "password"]
+            .map(|key| file.take_any(&[], &[key]).or_else(|| file.take(&format!("sasl.{key}"))));
+        let user = self.user.clone().map(Ok).or_else(|| user.as_ref().map(Setting::text));
+        let user = user.transpose()?.ok_or_else(|| {
             let places = "sasl.jaas.config, sasl.username or --user";
             format!("{}: security.protocol uses SASL: name the user in {places}", file.name())
         })?;
-        let password = match &self.password_file {
-            Some(file) => first_line(file)
+        let password = match (&self.password_file, password) {
+            (Some(file), _) => first_line(file)
                 .map_err(|error| format!("--password-file {}: {error}", file.display()))?,
-            None => password.or_else(|| std::env::var(PASSWORD).ok()).ok_or_else(|| {
+            (None, Some(setting)) => setting.text()?,
+            (None, None) => std::env::var(PASSWORD).map_err(|_| {
                 // A user name from the file is not shown, because a malformed line may have joined
                 // the password to it.
                 let who = match &self.user {
@@ -79,9 +79,11 @@ impl SaslOptions {
     }
 }
 
-fn first_line(file: &Path) -> std::io::Result<String> {
-    let text = String::from_utf8(files::read_text(file)?).map_err(std::io::Error::other)?;
-    Ok(text.split(['\r', '\n']).next().unwrap_or_default().to_owned())
+fn first_line(file: &Path) -> Result<String, String> {
+    let text = files::read_text(file).map_err(|error| error.to_string())?;
+    let line = text.split(['\r', '\n']).next().unwrap_or_default();
+    files::require_decoded(line)?;
+    Ok(line.to_owned())
 }
 
 /// Parses the options of a JAAS line such as `Module required key="value" key='value' key=value;`.

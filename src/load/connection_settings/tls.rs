@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use rustls::RootCertStore;
 
 use super::keystore::{Keystore, Passwords};
-use crate::config::client_files::Properties;
+use crate::config::client_files::{Properties, Setting};
 use crate::config::files;
 use crate::runtime::engine::tls::{ALGORITHM_HINT, Identity, Tls, Trust};
 
@@ -63,7 +63,7 @@ impl TlsOptions {
     }
 
     fn authorities(&self, file: &mut Properties) -> Result<Trust, String> {
-        let store = file.take("ssl.truststore.password").map(|setting| setting.value);
+        let store = file.take("ssl.truststore.password").as_ref().map(Setting::text).transpose()?;
         let passwords = Passwords { store, key: None };
         let flag = ("--tls-ca", self.tls_ca.as_deref());
         let Some((origin, store)) = load(flag, file, AUTHORITIES, &passwords)? else {
@@ -84,7 +84,8 @@ impl TlsOptions {
 
     fn identity(&self, file: &mut Properties) -> Result<Option<(String, Identity)>, String> {
         let [store, key] = ["ssl.keystore.password", "ssl.key.password"]
-            .map(|key| file.take(key).map(|setting| setting.value));
+            .map(|key| file.take(key).as_ref().map(Setting::text).transpose());
+        let (store, key) = (store?, key?);
         let passwords = Passwords { key: key.or(store.clone()), store };
         let flag = ("--tls-cert", self.tls_cert.as_deref());
         let Some((origin, chain)) = load(flag, file, CHAIN, &passwords)? else { return Ok(None) };
@@ -110,16 +111,16 @@ fn load(
     passwords: &Passwords,
 ) -> Result<Option<(String, Keystore)>, String> {
     let (origin, bytes) = if let Some(path) = path {
-        (format!("{flag} {}", path.display()), files::read_text(path))
+        (format!("{flag} {}", path.display()), files::read_bytes(path))
     } else {
         let set = |key| Some((key, file.take(key).filter(|setting| !setting.value.is_empty())?));
         match keys.iter().copied().find_map(set) {
             None => return Ok(None),
             Some((key, setting)) if key.ends_with("location") => {
-                let bytes = files::read_text(&files::expand_home(&setting.value));
+                let bytes = files::read_bytes(&files::expand_home(setting.text()?));
                 (setting.quoted(), bytes)
             }
-            Some((_, setting)) => (setting.origin, Ok(setting.value.into_bytes())),
+            Some((_, setting)) => (setting.origin.clone(), Ok(setting.text()?.into_bytes())),
         }
     };
     let bytes = bytes.map_err(|error| format!("{origin}: {error}"))?;

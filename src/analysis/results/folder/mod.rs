@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use crate::config::log_dirs;
+use crate::config::{files, log_dirs};
 use crate::runtime::measure::histogram::{HistogramError, LatencyHistogram};
 
 use super::schema::{Cell, Latency, RunResult, SCHEMA_VERSION};
@@ -160,13 +160,15 @@ pub fn parse(file: &Path, bytes: Vec<u8>) -> Result<RunResult, LoadError> {
         limits::check_json(&json)
             .map_err(|source| LoadError::Read { file: file.clone(), source })?;
     }
-    let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&json);
     let format = |source| LoadError::Format { file: file.clone(), source };
-    let mut value: Value = serde_json::from_slice(json).map_err(format)?;
+    let (json, false) = files::decode(&json) else {
+        return Err(format(serde::de::Error::custom("a byte is not UTF-8")));
+    };
+    let mut value: Value = serde_json::from_str(&json).map_err(format)?;
     let found = value.get("schema_version").cloned().unwrap_or(Value::Null);
     let mut result: RunResult = if found == SCHEMA_VERSION {
         drop(value);
-        serde_json::from_slice(json).map_err(format)?
+        serde_json::from_str(&json).map_err(format)?
     } else if migration::bring_up_to_date(&mut value) {
         parse_migrated(&value).map_err(format)?
     } else {

@@ -76,7 +76,7 @@ impl<'a> Yaml<'a> {
         let mut values = BTreeMap::new();
         for block in blocks {
             let Some((_, place)) = self.values.get(*block) else { continue };
-            let text = self.value(block, None, units::text)?.replace("\\\n", "");
+            let text = self.parsed(block, None, units::text)?.replace("\\\n", "");
             let lines = text.lines().map(str::trim).filter(|line| !line.starts_with(['#', '!']));
             for (key, rest) in
                 lines.filter_map(|line| Some(line.split_at(line.find(['=', ':', ' '])?)))
@@ -106,6 +106,19 @@ impl<'a> Yaml<'a> {
 
     /// Parses the value of `key` with `read`. The key is required if `default` is `None`.
     pub(super) fn value<T>(
+        &self,
+        key: &str,
+        default: Option<T>,
+        read: impl Fn(&Scalar) -> Result<T, String>,
+    ) -> Result<T, ConfigError> {
+        if let Some(Scalar::Text(text)) = self.get(key) {
+            files::require_decoded(text).map_err(|problem| self.refused(key, problem))?;
+        }
+        self.parsed(key, default, read)
+    }
+
+    /// Parses a value like [`Yaml::value`], but tolerates bytes that could not be decoded.
+    fn parsed<T>(
         &self,
         key: &str,
         default: Option<T>,
