@@ -31,7 +31,7 @@ use self::known_keys::require_known_key;
 pub(crate) use self::log::text_or_log;
 use self::placeholders::Environment;
 pub(crate) use self::properties::{JAAS, Properties, read_client_file, read_properties, unused};
-use self::properties::{entries, is_connection_key, librdkafka_entries};
+use self::properties::{entries, librdkafka_entries};
 pub(crate) use self::setting::Setting;
 use crate::config::setup::keys::{self, Role};
 use crate::config::workload::Client;
@@ -100,46 +100,6 @@ impl ClientFile {
             all = entries(file, text)?;
         }
         Ok(ClientFile::of_entries(file, client, all))
-    }
-
-    /// Reads a file's connection settings as Kafka's tools would: by Java's rules, ignoring keys
-    /// with framework prefixes. Returns `None` for a log or a file with several documents, where
-    /// this could pick the cluster of another client or profile.
-    pub(crate) fn parse_plainly(
-        file: &str,
-        text: &str,
-        named: Option<Client>,
-    ) -> Option<ClientFile> {
-        if log::is_log(text) || profiles::may_have_several(text) {
-            return None;
-        }
-        let mut all = entries(file, text).ok()?;
-        let has_spring_tree = all.iter().any(|(key, _)| key == "spring");
-        all.retain(|(key, _)| !matches!(plain(key), (1.., name) if is_connection_key(&name)));
-        let mut read = ClientFile::of_entries(file, named.or_else(|| client_of(&all)), all);
-        match ClientFile::parse(file, text, named) {
-            Ok(ClientFile { client, mut settings, application: application @ Some(_) }) => {
-                settings.retain(|key, _| !is_connection_key(key));
-                settings
-                    .extend(read.settings.into_iter().filter(|(key, _)| is_connection_key(key)));
-                read = ClientFile { client, settings, application };
-            }
-            Err(error) if has_spring_tree => {
-                read.application.get_or_insert_default().refusal = Some(error);
-            }
-            _ => {}
-        }
-        Some(read)
-    }
-
-    /// Returns the values of the connection settings (addresses, TLS and the login) by key.
-    pub(crate) fn connection(&self) -> BTreeMap<String, String> {
-        let settings = self.settings.iter().filter(|(key, _)| is_connection_key(key));
-        settings.map(|(key, setting)| (key.clone(), setting.value.clone())).collect()
-    }
-
-    pub(crate) fn has_connection_in_doubt(&self) -> bool {
-        self.settings.iter().any(|(key, setting)| is_connection_key(key) && setting.doubt.is_some())
     }
 
     pub(crate) fn is_log(&self) -> bool {

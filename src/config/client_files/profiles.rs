@@ -27,14 +27,6 @@ const PROFILES_MAX: usize = 100;
 /// The maximum length in bytes of a profile expression, which bounds the parser's recursion.
 const CONDITION_BYTES_MAX: usize = 1_000;
 
-/// Returns whether `text` may contain more than one YAML or properties document.
-pub(super) fn may_have_several(text: &str) -> bool {
-    let lines =
-        text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
-    lines.skip(1).any(|line| line.split(' ').next() == Some("---"))
-        || (text.contains("spring.") && text.lines().any(is_separator))
-}
-
 /// Returns the entries in effect under the active profiles. They come from `file`, from the profile
 /// files in the same directory, and from the environment.
 pub(super) fn active_entries(

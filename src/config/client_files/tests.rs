@@ -124,7 +124,6 @@ fn only_an_active_profile_gives_the_cluster() {
                 format!("bootstrap.servers={expected}"),
                 "{text}"
             );
-            assert!(ClientFile::parse_plainly(file, &text, None).is_none());
         }
     }
 }

@@ -4,16 +4,14 @@
 mod jks;
 mod keystore;
 mod oauth;
-mod readings;
 mod sasl;
 mod tls;
 
 use std::path::PathBuf;
 
-use self::readings::Resolved;
 pub(crate) use self::sasl::SaslOptions;
 pub(crate) use self::tls::TlsOptions;
-use crate::config::client_files::{ClientFile, Properties, Setting};
+use crate::config::client_files::{ClientFile, Properties, Setting, text_or_log};
 use crate::config::workload::Client;
 use crate::load::client::access::Access;
 
@@ -46,19 +44,27 @@ impl ConnectionOptions {
         client: Option<Client>,
         taken: &mut ClientFile,
     ) -> Result<(String, Access), String> {
-        let Resolved { servers, access, rest: mut file } = match &self.command_config {
-            Some(path) => readings::resolve(path, client, self.say, |file| self.combine(file))?,
-            None => self.combine(Properties::default())?,
-        };
+        let mut file = self.properties(client)?;
+        let connection = self.combine(&mut file)?;
         *taken = file.take_for_producers(is_wanted);
         if let Some(application) = &mut taken.application {
             application.source_notes.drain(..).for_each(|note| (self.say)(&note));
         }
         file.unused().iter().for_each(|note| (self.say)(note));
-        Ok((servers, access))
+        Ok(connection)
     }
 
-    fn combine(&self, mut file: Properties) -> Result<Resolved, String> {
+    /// Parses the `--command-config` file as its application would.
+    fn properties(&self, client: Option<Client>) -> Result<Properties, String> {
+        let Some(path) = &self.command_config else { return Ok(Properties::default()) };
+        let name = path.display().to_string();
+        let text =
+            text_or_log(path).map_err(|error| format!("--command-config {name}: {error}"))?;
+        Properties::of(&name, ClientFile::parse(&name, &text, client)?)
+    }
+
+    /// Takes the connection settings from `file`, and applies the options to them.
+    fn combine(&self, file: &mut Properties) -> Result<(String, Access), String> {
         if let (None, Some(doubt)) = (&self.bootstrap, file.doubts.remove("bootstrap.servers")) {
             return Err(format!(
                 "{doubt}; pass --bootstrap HOST:PORT, as under `ProducerConfig values:` in the application's log"
@@ -76,12 +82,12 @@ impl ConnectionOptions {
         };
         let protocol = file.take("security.protocol").map(|setting| setting.choice(&PROTOCOLS));
         let (uses_tls, uses_sasl) = protocol.transpose()?.unwrap_or_default();
-        let tls = self.tls.resolve(&mut file, uses_tls)?;
-        let login = self.sasl.resolve(&mut file, uses_sasl, tls.as_ref())?;
+        let tls = self.tls.resolve(file, uses_tls)?;
+        let login = self.sasl.resolve(file, uses_sasl, tls.as_ref())?;
         if let (Some(doubt), Some(_), None) = (file.doubts.get("security.protocol"), &login, &tls) {
             return Err(format!("{doubt}; pass --tls, or give the login in a file of its own"));
         }
-        Ok(Resolved { servers, access: Access { tls, login }, rest: file })
+        Ok((servers, Access { tls, login }))
     }
 }
 

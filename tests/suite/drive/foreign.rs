@@ -348,7 +348,7 @@ fn sasl_sessions_are_renewed_under_load_and_a_missing_user_is_explained() {
 }
 
 #[test]
-fn a_file_that_connects_only_as_plain_properties_is_read_so() {
+fn a_password_is_read_only_as_the_file_s_client_library_would() {
     let password = Some(r"a\b #c");
     let foreign = Foreign::start(Proxy { requires_sasl: true, password, ..Proxy::default() });
     let head = format!(
@@ -356,24 +356,20 @@ fn a_file_that_connects_only_as_plain_properties_is_read_so() {
          sasl.username=me\nsasl.password=",
         foreign.bootstrap
     );
-    let escaped = format!(r"{head}a\\b #c");
-    let yaml = escaped.replace('=', ": ");
-    for (text, status, is_plain) in [
-        (format!(r"{head}a\b #c"), 0, false),
-        (format!(r"{head}a\\b #d"), 3, false),
-        (format!("{head}a\\\\\\\n  b #c"), 0, true),
-        (format!("#\0\n{escaped}"), 0, true),
-        (format!("kafka:\n {}", yaml.replace('\n', "\n ")), 0, true),
-        (format!("name: a\n---\n{yaml}"), 2, false),
-        (escaped, 0, true),
-        (yaml, 0, true),
+    let java = head.replace("sasl.mechanisms", "sasl.mechanism").replace(
+        "sasl.username=me\nsasl.password=",
+        "sasl.jaas.config=M required username=me password=",
+    );
+    for (text, status) in [
+        (format!(r"{head}a\b #c"), 0),
+        (format!(r"{head}a\\b #c"), 3),
+        (format!(r"{java}'a\\\\b #c';"), 0),
     ] {
-        let file = foreign.folder.path().join("client.yaml");
+        let file = foreign.folder.path().join("client.properties");
         fs::write(&file, &text).unwrap();
         let words = ["topics", "--describe", "--command-config", file.to_str().unwrap()];
         let output = crate::client::ackmark(&words);
         let said = String::from_utf8_lossy(&output.stderr);
-        let found = (output.status.code(), said.contains("read as plain Java properties"));
-        assert_eq!(found, (Some(status), is_plain), "{text}\n{said}");
+        assert_eq!(output.status.code(), Some(status), "{text}\n{said}");
     }
 }
