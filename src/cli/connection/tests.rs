@@ -29,7 +29,7 @@ fn resolve(flags: &str, content: impl AsRef<[u8]>) -> Result<(String, Access), S
 }
 
 fn login(mechanism: Mechanism, user: &str, password: &str) -> Option<Login> {
-    Some(Login { mechanism, user: user.to_owned(), password: password.into() })
+    Some(Login::Password { mechanism, user: user.to_owned(), password: password.into() })
 }
 
 #[test]
@@ -166,7 +166,8 @@ fn placeholders_are_resolved_or_refused_but_never_sent() {
              config.providers.Env.class=a.EnvVarConfigProvider\nconfig.providers.vault.class=a.Vault"
         );
         let (_, access) = resolve("--bootstrap a:1 --command-config", text)?;
-        Ok::<_, String>(access.login.unwrap().password.to_string())
+        let Some(Login::Password { password, .. }) = access.login else { panic!("no password") };
+        Ok::<_, String>(password.to_string())
     };
     assert_eq!(password(&format!("${{f:{path}/secrets:word}}")).unwrap(), "${f:again}");
     assert_eq!(password(&format!("<${{d:{path}:word}}>${{x}}${{")).unwrap(), "<whole file>${x}${");
@@ -249,7 +250,7 @@ fn a_bearer_token_is_requested_with_the_client_s_credentials() {
         responses.map(|response| {
             let (mut socket, _) = listener.accept().unwrap();
             let mut request = Vec::new();
-            while !request.ends_with(b"grant_type=client_credentials&scope=a%20b&audience=k") {
+            while !request.ends_with(b"grant_type=client_credentials&scope=a+b&audience=k") {
                 let mut byte = [0];
                 socket.read_exact(&mut byte).unwrap();
                 request.extend(byte);

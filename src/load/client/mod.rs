@@ -20,7 +20,6 @@ pub(crate) mod errors;
 pub(crate) mod existing_topic;
 pub(crate) mod gauges;
 pub mod groups;
-mod http;
 pub(crate) mod inspection;
 pub mod leadership;
 pub mod link;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::access::Access;
-use super::oauth;
+use super::sasl::Login;
 use crate::kafka::wire::client_quotas::QuotaEntry;
 
 pub(crate) const PRODUCE_BYTES: &str = "producer_byte_rate";
@@ -27,7 +27,7 @@ impl Access {
     /// from a token or a certificate.
     pub(crate) fn user(&self) -> Option<&str> {
         match (&self.login, &self.tls) {
-            (Some(login), _) if oauth::message_of(login).is_none() => Some(&login.user),
+            (Some(Login::Password { user, .. }), _) => Some(user),
             (None, None) => Some("ANONYMOUS"),
             _ => None,
         }

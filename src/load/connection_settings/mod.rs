@@ -6,6 +6,8 @@ mod keystore;
 mod oauth;
 mod sasl;
 mod tls;
+mod token_endpoint;
+mod token_source;
 
 use std::path::PathBuf;
 

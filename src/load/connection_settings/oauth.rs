@@ -6,12 +6,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use hyper::Uri;
 use rustls::RootCertStore;
 use serde_json::Value;
 
 use super::tls::TlsOptions;
+use super::token_endpoint::{Endpoint, Timing};
+use super::token_source::{Source, TokenError};
 use crate::config::client_files::{JAAS, Properties, Setting};
-use crate::load::client::oauth::{self, Endpoint, Source, Timing};
 use crate::load::client::sasl::Login;
 use crate::runtime::engine::tls::Tls;
 
@@ -56,33 +58,32 @@ pub(super) fn resolve(file: &mut Properties, tls: Option<&Tls>) -> Result<Login,
         let source = unsecured(file)?;
         refuse_remaining(file)?;
         let missing = || format!("{}: OAUTHBEARER needs {URL}; or {ALTERNATIVE}", file.name());
-        return oauth::log_in(source.ok_or_else(missing)?, &extensions);
+        return source.ok_or_else(missing)?.log_in(&extensions).map_err(|error| error.to_string());
     };
     let failed = |error: String| format!("{}: {error}", url.quoted());
     let location = url.text()?;
     if let Some(path) = location.strip_prefix("file:") {
         let source = Source::File(path.strip_prefix("//").unwrap_or(path).into());
-        return oauth::log_in(source, &extensions).map_err(failed);
+        return source.log_in(&extensions).map_err(|error| failed(error.to_string()));
     }
-    let (candidates, address) = match location.split_once("://") {
-        Some(("http", address)) => {
+    let candidates = match location.split_once("://") {
+        Some(("http", _)) => {
             // Discard the endpoint's TLS settings, which have no effect over plain HTTP.
             take_tls_settings(file);
-            (vec![None], address)
+            vec![None]
         }
-        Some(("https", address)) => {
-            (endpoint_tls(file, tls)?.into_iter().map(Some).collect(), address)
-        }
+        Some(("https", _)) => endpoint_tls(file, tls)?.into_iter().map(Some).collect(),
         _ => return Err(failed("must begin with https://, http:// or file:".to_owned())),
     };
-    let endpoint = endpoint(file, address)?;
+    let parsed = location.parse::<Uri>().map_err(|error| failed(format!("not a URL: {error}")))?;
+    let endpoint = endpoint(file, parsed)?;
     let mut errors = Vec::new();
     for tls in candidates {
         let source = Source::Endpoint(Box::new(Endpoint { tls, ..endpoint.clone() }));
-        match oauth::log_in(source, &extensions) {
+        match source.log_in(&extensions) {
             Ok(login) => return Ok(login),
-            Err(error) if error.starts_with("HTTP") => return Err(failed(error)),
-            Err(error) => errors.push(error),
+            Err(error @ TokenError::Refused(_)) => return Err(failed(error.to_string())),
+            Err(error) => errors.push(error.to_string()),
         }
     }
     errors.dedup();
@@ -120,9 +121,8 @@ fn refuse_remaining(file: &Properties) -> Result<(), String> {
     }
 }
 
-/// Takes the token endpoint's client credentials, parameters and timeouts from `file`. `address` is
-/// the endpoint's URL without its scheme.
-fn endpoint(file: &mut Properties, address: &str) -> Result<Endpoint, String> {
+/// Takes the client credentials, parameters and timeouts of the token endpoint at `url` from `file`.
+fn endpoint(file: &mut Properties, url: Uri) -> Result<Endpoint, String> {
     let id = file.take_any(
         &["sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.id"],
         &["clientId", "oauth.client.id"],
@@ -155,11 +155,12 @@ fn endpoint(file: &mut Properties, address: &str) -> Result<Endpoint, String> {
             file.name()
         )
     })?;
-    let encoded = |text: String| if is_encoded { oauth::form_encoded(&text) } else { text };
-    let (authority, path) = address.split_once('/').unwrap_or((address, ""));
+    let encoded = |text: String| match is_encoded {
+        true => form_urlencoded::byte_serialize(text.as_bytes()).collect(),
+        false => text,
+    };
     Ok(Endpoint {
-        authority: authority.to_owned(),
-        path: format!("/{path}"),
+        url,
         tls: None,
         credentials: [id.text()?, secret.text()?].map(encoded).join(":"),
         parameters,

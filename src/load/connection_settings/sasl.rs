@@ -75,7 +75,7 @@ impl SaslOptions {
                 format!("{who} needs a password: in --password-file FILE or in {PASSWORD}")
             })?,
         };
-        Ok(Some(Login { mechanism, user, password: password.into() }))
+        Ok(Some(Login::Password { mechanism, user, password: password.into() }))
     }
 }
 

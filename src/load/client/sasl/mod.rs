@@ -14,7 +14,7 @@ use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use kafka_protocol::protocol::StrBytes;
 use ring::{digest, hmac, pbkdf2};
 
-use super::oauth;
+use super::oauth::Bearer;
 use crate::kafka::types::ErrorCode;
 use crate::kafka::wire::{ApiKey, Request, Response};
 
@@ -51,24 +51,35 @@ impl Mechanism {
     }
 }
 
-/// SASL credentials. The `Debug` output omits the password.
+/// SASL credentials. The `Debug` output omits the password and the token.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Login {
-    /// The SASL mechanism.
-    pub mechanism: Mechanism,
-    /// The user name.
-    pub user: String,
-    /// The password.
-    pub password: Arc<str>,
+pub enum Login {
+    /// A login with PLAIN or SCRAM.
+    Password {
+        /// The SASL mechanism.
+        mechanism: Mechanism,
+        /// The user name.
+        user: String,
+        /// The password.
+        password: Arc<str>,
+    },
+    /// A login with OAUTHBEARER.
+    Bearer(Bearer),
 }
 
 impl Login {
     fn mechanism_name(&self) -> &'static str {
-        oauth::message_of(self).map_or(self.mechanism.name(), |_| "OAUTHBEARER")
+        match self {
+            Login::Password { mechanism, .. } => mechanism.name(),
+            Login::Bearer(_) => "OAUTHBEARER",
+        }
     }
 
     fn user_name(&self) -> &str {
-        oauth::message_of(self).map_or(self.user.as_str(), |_| "(OAuth token)")
+        match self {
+            Login::Password { user, .. } => user,
+            Login::Bearer(_) => "(OAuth token)",
+        }
     }
 }
 
@@ -175,17 +186,19 @@ impl Talk {
 
     /// Returns the next request to send, and its version.
     pub fn question(&self) -> (i16, Request) {
-        let Login { mechanism, user, password } = &self.login;
         let message = match &self.step {
             Step::Handshake => {
                 let mechanism = StrBytes::from_static_str(self.login.mechanism_name());
                 let request = SaslHandshakeRequest::default().with_mechanism(mechanism);
                 return (HANDSHAKE_VERSION, Request::SaslHandshake(request));
             }
-            Step::First if *mechanism == Mechanism::Plain => {
-                oauth::message_of(&self.login).unwrap_or_else(|| format!("\0{user}\0{password}"))
-            }
-            Step::First => format!("{BINDING}{}", self.first_bare()),
+            Step::First => match &self.login {
+                Login::Password { mechanism: Mechanism::Plain, user, password } => {
+                    format!("\0{user}\0{password}")
+                }
+                Login::Password { .. } => format!("{BINDING}{}", self.first_bare()),
+                Login::Bearer(bearer) => bearer.message(),
+            },
             Step::Last { message, .. } => message.clone(),
         };
         let request = SaslAuthenticateRequest::default().with_auth_bytes(Bytes::from(message));
@@ -220,24 +233,25 @@ impl Talk {
         self.lifetime_ms = answer.session_lifetime_ms;
         let text = std::str::from_utf8(&answer.auth_bytes);
         let text = text.map_err(|_| LoginError::Malformed("its message is not UTF-8"))?;
-        match &self.step {
-            Step::Last { signature, .. } => {
+        match (&self.step, &self.login) {
+            (Step::Last { signature, .. }, _) => {
                 let is_proven = text.strip_prefix("v=") == Some(signature.as_str());
                 let unproven = LoginError::Malformed("the server's SCRAM signature is wrong");
                 is_proven.then_some(true).ok_or(unproven)
             }
+            (_, Login::Bearer(_)) if text.is_empty() => Ok(true),
             // OAUTHBEARER rejects a token with a challenge that holds the reason (RFC 7628, 3.2.2).
-            _ if !text.is_empty() && oauth::message_of(&self.login).is_some() => {
-                Err(LoginError::Refused {
-                    user: self.login.user_name().to_owned(),
-                    error: ErrorCode::SaslAuthenticationFailed,
-                    message: Some(text.to_owned()),
-                })
-            }
-            _ => match Hash::of(self.login.mechanism) {
+            (_, Login::Bearer(_)) => Err(LoginError::Refused {
+                user: self.login.user_name().to_owned(),
+                error: ErrorCode::SaslAuthenticationFailed,
+                message: Some(text.to_owned()),
+            }),
+            (_, Login::Password { mechanism, password, .. }) => match Hash::of(*mechanism) {
                 None => Ok(true),
                 Some(hash) => {
-                    self.step = self.proof(&hash, text).map_err(LoginError::Malformed)?;
+                    let password = Arc::clone(password);
+                    self.step =
+                        self.proof(&hash, &password, text).map_err(LoginError::Malformed)?;
                     Ok(false)
                 }
             },
@@ -253,12 +267,12 @@ impl Talk {
     }
 
     fn first_bare(&self) -> String {
-        let user = self.login.user.replace('=', "=3D").replace(',', "=2C");
+        let user = self.login.user_name().replace('=', "=3D").replace(',', "=2C");
         format!("n={user},r={}", self.nonce)
     }
 
     /// Computes the final step from the server's first message, `r=NONCE,s=SALT,i=ROUNDS`.
-    fn proof(&mut self, hash: &Hash, theirs: &str) -> Result<Step, &'static str> {
+    fn proof(&mut self, hash: &Hash, password: &str, theirs: &str) -> Result<Step, &'static str> {
         let field = |name| theirs.split(',').find_map(|field| field.strip_prefix(name));
         let nonce = field("r=")
             .filter(|nonce| nonce.len() > self.nonce.len() && nonce.starts_with(&self.nonce));
@@ -271,7 +285,7 @@ impl Talk {
         let rounds = rounds.ok_or("the iteration count must be 4096 to 1000000")?;
         let salted = match self.salted.take() {
             Some(known) if known.salt == salt && known.rounds == rounds => known.key,
-            _ => hash.salted(&self.login.password, &salt, rounds),
+            _ => hash.salted(password, &salt, rounds),
         };
         let last = format!("c={BINDING_BASE64},r={nonce}");
         let all = format!("{},{theirs},{last}", self.first_bare());

@@ -3,7 +3,7 @@ use kafka_protocol::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
 use super::*;
 
 fn talk(mechanism: Mechanism, user: &str, nonce: &str) -> Talk {
-    let login = Login { mechanism, user: user.to_owned(), password: "pencil".into() };
+    let login = Login::Password { mechanism, user: user.to_owned(), password: "pencil".into() };
     Talk { nonce: nonce.to_owned(), step: Step::First, ..Talk::new(&login) }
 }
 

@@ -98,7 +98,7 @@ fn a_cell_runs_over_sockets() {
 }
 
 fn as_user(mechanism: Mechanism, password: &str) -> Access {
-    let login = Login { mechanism, user: USER.to_owned(), password: password.into() };
+    let login = Login::Password { mechanism, user: USER.to_owned(), password: password.into() };
     Access { login: Some(login), ..Access::default() }
 }
 

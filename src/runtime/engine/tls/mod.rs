@@ -102,6 +102,11 @@ impl Tls {
         })
     }
 
+    /// Returns rustls' configuration, for a connection that another library drives.
+    pub(crate) fn config(&self) -> Arc<ClientConfig> {
+        Arc::clone(&self.config)
+    }
+
     /// Whether a certificate must be valid for the server's name.
     pub(crate) fn verifies_names(&self) -> bool {
         self.verifies_names
