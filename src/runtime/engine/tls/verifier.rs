@@ -68,7 +68,7 @@ impl Verifier {
     /// constraints are not evaluated, so an issuer that has them is passed over.
     fn verify_path(
         &self,
-        leaf: &Certificate<'_>,
+        leaf: &Certificate,
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<(), Error> {
@@ -79,15 +79,15 @@ impl Verifier {
         let mut current = leaf;
         for depth in 0..=sent.len() {
             check_usable(current, now)?;
-            let issued = |issuer: &&Certificate<'_>| {
+            let issued = |issuer: &&Certificate| {
                 let algorithms = self.algorithms.all.iter().copied();
                 let named = algorithms.filter(|algorithm| {
                     *algorithm.signature_alg_id() == *current.signature_algorithm
                 });
                 issuer.subject == current.issuer
                     && !issuer.has_name_constraints
-                    && issuer.path_length.is_none_or(|most| depth <= usize::from(most))
-                    && has_signed(issuer, named, current.signed, current.signature)
+                    && issuer.path_length.is_none_or(|most| depth <= most as usize)
+                    && has_signed(issuer, named, &current.signed, &current.signature)
             };
             if anchors.iter().any(|anchor| issued(&anchor)) {
                 return Ok(());
@@ -145,7 +145,7 @@ impl ServerCertVerifier for Verifier {
                 .filter(|_| is_judged_by_rustls)
                 .unwrap_or(error));
         }
-        match (web_name, leaf.common_name().filter(|_| !leaf.has_dns_names), name) {
+        match (web_name, leaf.common_name.as_deref().filter(|_| !leaf.has_dns_names), name) {
             (Ok(()), ..) => {}
             (_, Some(pattern), ServerName::DnsName(host)) if covers(pattern, host.as_ref()) => {}
             (_, Some(common_name), _) => {
@@ -193,18 +193,18 @@ impl ServerCertVerifier for Verifier {
     }
 }
 
-fn parse(der: &[u8]) -> Result<Certificate<'_>, Error> {
+fn parse(der: &[u8]) -> Result<Certificate, Error> {
     Certificate::parse(der).ok_or(CertificateError::BadEncoding.into())
 }
 
 /// Returns whether `certificate` may sign other certificates, by OpenSSL's rule.
-fn is_authority(certificate: &Certificate<'_>) -> bool {
-    let Certificate { is_ca, signs_certificates, is_version_1, subject, issuer, .. } = *certificate;
-    let is_old_root = is_version_1 && subject == issuer;
+fn is_authority(certificate: &Certificate) -> bool {
+    let Certificate { is_ca, signs_certificates, is_version_1, .. } = *certificate;
+    let is_old_root = is_version_1 && certificate.subject == certificate.issuer;
     signs_certificates != Some(false) && is_ca.or(signs_certificates).unwrap_or(is_old_root)
 }
 
-fn check_usable(certificate: &Certificate<'_>, time: UnixTime) -> Result<(), Error> {
+fn check_usable(certificate: &Certificate, time: UnixTime) -> Result<(), Error> {
     let [not_before, not_after] = [certificate.not_before, certificate.not_after]
         .map(|seconds| UnixTime::since_unix_epoch(Duration::from_secs(seconds)));
     let problem = if time < not_before {
@@ -222,14 +222,14 @@ fn check_usable(certificate: &Certificate<'_>, time: UnixTime) -> Result<(), Err
 }
 
 fn has_signed(
-    signer: &Certificate<'_>,
+    signer: &Certificate,
     algorithms: impl Iterator<Item = &'static dyn SignatureVerificationAlgorithm>,
     message: &[u8],
     signature: &[u8],
 ) -> bool {
     algorithms
         .filter(|algorithm| *algorithm.public_key_alg_id() == *signer.key_algorithm)
-        .any(|algorithm| algorithm.verify_signature(signer.key, message, signature).is_ok())
+        .any(|algorithm| algorithm.verify_signature(&signer.key, message, signature).is_ok())
 }
 
 /// Returns whether the name `pattern` matches `host`. A wildcard must be the whole first label, and
