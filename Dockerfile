@@ -4,7 +4,7 @@ ARG BASE_IMAGE=debian:trixie-slim
 FROM ${BASE_IMAGE}
 USER root
 
-# The certificates verify a managed cluster, and openssl opens PKCS #12 stores and encrypted keys.
+# The certificates verify a managed cluster, and openssl opens encrypted PEM keys.
 RUN if ! command -v openssl || ! test -s /etc/ssl/certs/ca-certificates.crt; then \
         apt-get update && \
         apt-get install --yes --no-install-recommends ca-certificates openssl && \

@@ -19,7 +19,7 @@ def write_properties(file: Path, properties: dict[str, object]) -> None:
 
 
 def write_login(port: int, password: str) -> None:
-    """Its trust store is PKCS #12, which only the image's openssl can open."""
+    """Its trust store is PKCS #12, which is Java's default format."""
     LOGIN.mkdir()
     store = LOGIN / "truststore.p12"
     keytool = ["keytool", "-importcert", "-noprompt", "-file", "broker.pem"]

@@ -1,11 +1,14 @@
 //! Reads certificates and private keys in PEM, JKS or PKCS #12 format.
 //!
-//! The `openssl` command decrypts PKCS #12 files and encrypted PEM keys. The data passes through
-//! pipes, so no secret reaches a file or a command line.
+//! The `openssl` command decrypts encrypted PEM keys, and the rare PKCS #12 files that the
+//! `p12-keystore` crate does not support. The data passes through pipes, so no secret reaches a file
+//! or a command line.
 
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
+use p12_keystore::Pkcs12Archive;
+use p12_keystore::error::Error as Pkcs12Error;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
@@ -15,11 +18,6 @@ use crate::runtime::measure::threads;
 
 /// The DER tag of a sequence, which is the first byte of a PKCS #12 file.
 const DER_SEQUENCE: u8 = 0x30;
-/// The object identifier of an elliptic-curve key, 1.2.840.10045.2.1, in DER.
-const EC_KEY_OID: &[u8] = &[0x06, 0x07, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01];
-/// The maximum size in bytes of a PKCS #8 EC key that lacks its public key. A key that includes the
-/// public key is longer.
-const BARE_EC_KEY_BYTES_MAX: usize = 120;
 /// The environment variable in which the password is passed to `openssl`.
 const PASSWORD_VARIABLE: &str = "ACKMARK_STORE_PASSWORD";
 
@@ -37,30 +35,11 @@ pub(super) struct Keystore {
 
 impl Keystore {
     pub(super) fn parse(bytes: &[u8], passwords: &Passwords) -> Result<Keystore, String> {
-        let store = Keystore::decode(bytes, passwords)?;
-        let key = store.key.as_ref().map_or(&[][..], |key| key.secret_der());
-        let is_ec = key.windows(EC_KEY_OID.len()).any(|window| window == EC_KEY_OID);
-        if !is_ec || key.len() > BARE_EC_KEY_BYTES_MAX {
-            return Ok(store);
-        }
-        // Java stores an EC key without its public key, which the `ring` crate requires, so have
-        // `openssl` add it.
-        let key = Keystore::from_pem(&openssl(&["ec", "-inform", "DER"], key, None)?)?.key;
-        Ok(Keystore { certificates: store.certificates, key })
-    }
-
-    fn decode(bytes: &[u8], passwords: &Passwords) -> Result<Keystore, String> {
         if bytes.starts_with(&jks::MAGIC) {
             return jks::parse(bytes, passwords).map_err(str::to_owned);
         }
         if bytes.starts_with(&[DER_SEQUENCE]) && str::from_utf8(bytes).is_err() {
-            let password = passwords.store.as_deref();
-            let pem = openssl(&["pkcs12", "-nodes"], bytes, password).or_else(|error| {
-                // Older Java versions encrypt with RC2, which OpenSSL 3 supports only with
-                // `-legacy`.
-                openssl(&["pkcs12", "-nodes", "-legacy"], bytes, password).map_err(|_| error)
-            })?;
-            return Keystore::from_pem(&pem);
+            return Keystore::from_pkcs12(bytes, passwords.store.as_deref().unwrap_or_default());
         }
         let pem = with_line_breaks(&files::decode(bytes).0);
         if !pem.contains("BEGIN ENCRYPTED") && !pem.contains("4,ENCRYPTED") {
@@ -69,15 +48,51 @@ impl Keystore {
         let password = passwords.key.as_deref();
         let password =
             password.ok_or("the key is encrypted: set ssl.key.password in --command-config")?;
-        let key = Keystore::from_pem(&openssl(&["pkey"], pem.as_bytes(), Some(password))?)?.key;
+        let key = Keystore::from_pem(&openssl(&["pkey"], pem.as_bytes(), password)?)?.key;
         let certificates = CertificateDer::pem_slice_iter(pem.as_bytes()).map_while(Result::ok);
         Ok(Keystore { certificates: certificates.collect(), key })
+    }
+
+    fn from_pkcs12(bytes: &[u8], password: &str) -> Result<Keystore, String> {
+        match Pkcs12Archive::from_pkcs12(bytes, password) {
+            Ok(archive) => Ok(archive.into()),
+            // OpenSSL before 1.1 encoded other passwords in its own way, which `openssl` still reads.
+            Err(Pkcs12Error::MacError(_)) if password.is_ascii() => {
+                Err("wrong password, or the PKCS #12 file is damaged".to_owned())
+            }
+            // The crate reads neither BER nor PBMAC1, and lacks old ciphers such as RC4, for which
+            // OpenSSL 3 needs `-legacy`.
+            Err(_) => {
+                let pem = openssl(&["pkcs12", "-nodes"], bytes, password).or_else(|error| {
+                    openssl(&["pkcs12", "-nodes", "-legacy"], bytes, password).map_err(|_| error)
+                })?;
+                Keystore::from_pem(&pem)
+            }
+        }
     }
 
     fn from_pem(pem: &[u8]) -> Result<Keystore, String> {
         let certificates: Result<_, _> = CertificateDer::pem_slice_iter(pem).collect();
         let certificates = certificates.map_err(|_| "its PEM text is truncated or damaged")?;
         Ok(Keystore { certificates, key: PrivateKeyDer::from_pem_slice(pem).ok() })
+    }
+}
+
+/// Takes the archive's first private key, and all its certificates with that key's own first.
+impl From<Pkcs12Archive> for Keystore {
+    fn from(archive: Pkcs12Archive) -> Keystore {
+        let first = archive.keys.first();
+        let id = first.and_then(|bag| bag.local_key_id.as_ref()).map(|id| &id.0);
+        let (own, others): (Vec<_>, Vec<_>) =
+            archive.certs.iter().partition(|bag| id.is_some() && bag.local_key_id.as_ref() == id);
+        Keystore {
+            certificates: own
+                .iter()
+                .chain(&others)
+                .map(|bag| bag.cert.as_der().to_vec().into())
+                .collect(),
+            key: first.map(|bag| PrivateKeyDer::Pkcs8(bag.key.as_der().to_vec().into())),
+        }
     }
 }
 
@@ -94,12 +109,12 @@ fn with_line_breaks(pem: &str) -> String {
     pem.split("-----").map(line).collect()
 }
 
-fn openssl(arguments: &[&str], input: &[u8], password: Option<&str>) -> Result<Vec<u8>, String> {
+fn openssl(arguments: &[&str], input: &[u8], password: &str) -> Result<Vec<u8>, String> {
     let failed = |error| format!("reading it needs the openssl command: {error}");
     let mut child = Command::new("openssl")
         .args(arguments)
         .args(["-passin", &format!("env:{PASSWORD_VARIABLE}")])
-        .env(PASSWORD_VARIABLE, password.unwrap_or_default())
+        .env(PASSWORD_VARIABLE, password)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -124,22 +139,68 @@ mod tests {
     use std::fs;
 
     use super::*;
+    use crate::load::connection_settings::ec_key;
+    use crate::runtime::engine::tls::Tls;
 
     fn open(bytes: &[u8], password: &str) -> Result<Keystore, String> {
         let password = Some(password.to_owned());
         Keystore::parse(bytes, &Passwords { store: password.clone(), key: password })
     }
 
+    fn fixture(name: &str) -> Vec<u8> {
+        fs::read(format!("fixtures/keystores/{name}")).unwrap()
+    }
+
+    /// Checks that the key of `store` can sign for its first certificate.
+    fn assert_usable(store: Keystore) {
+        let key = ec_key::completed(store.key.unwrap(), &store.certificates[0]).unwrap();
+        Tls::new(rustls::RootCertStore::empty(), Some((store.certificates, key)), true).unwrap();
+    }
+
+    #[test]
+    fn java_s_pkcs12_stores_open_without_openssl() {
+        let read =
+            |name| Keystore::from(Pkcs12Archive::from_pkcs12(&fixture(name), "changeit").unwrap());
+        for name in ["client.p12", "legacy.p12", "p384.p12"] {
+            assert_usable(read(name));
+        }
+        let trusted = read("trust.p12");
+        assert_eq!((trusted.certificates, trusted.key), (read("client.p12").certificates, None));
+        let mismatch =
+            ec_key::completed(read("p384.p12").key.unwrap(), &read("trust.p12").certificates[0]);
+        assert_eq!(mismatch, Err(rustls::InconsistentKeys::KeyMismatch.into()));
+    }
+
+    #[test]
+    fn stores_written_by_openssl_open_whatever_their_ciphers() {
+        let made = rcgen::generate_simple_self_signed(["a".to_owned()]).unwrap();
+        let pem = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&pem, made.cert.pem() + &made.signing_key.serialize_pem()).unwrap();
+        for (options, password) in [
+            ("", ""),
+            ("", "pä"),
+            ("-legacy", "pä"),
+            ("-nomac -keypbe NONE -certpbe NONE", "pw"),
+            ("-keypbe DES-EDE3-CBC", "pw"),
+            ("-legacy -certpbe PBE-SHA1-RC4-128", "pw"),
+        ] {
+            let mut export = Command::new("openssl");
+            export.args(["pkcs12", "-export", "-passout", &format!("pass:{password}"), "-in"]);
+            let bytes =
+                export.arg(pem.path()).args(options.split_whitespace()).output().unwrap().stdout;
+            let store = open(&bytes, password).unwrap_or_else(|error| panic!("{options}: {error}"));
+            assert_eq!(store.certificates, [made.cert.der().clone()], "{options}");
+            assert_usable(store);
+        }
+    }
+
     #[test]
     fn keystores_written_by_keytool_hold_a_usable_identity() {
-        let [jks, p12] = ["jks", "p12"]
-            .map(|kind| fs::read(format!("fixtures/keystores/client.{kind}")).unwrap());
+        let [jks, p12] = ["client.jks", "client.p12"].map(fixture);
         for bytes in [&jks, &p12] {
             let store = open(bytes, "changeit").unwrap();
             assert_eq!(store.certificates, open(&jks, "changeit").unwrap().certificates);
-            let identity = Some((store.certificates, store.key.unwrap()));
-            crate::runtime::engine::tls::Tls::new(rustls::RootCertStore::empty(), identity, true)
-                .unwrap();
+            assert_usable(store);
             assert!(open(bytes, "wrong").err().unwrap().contains("wrong password"));
         }
         let unchecked = Passwords { store: None, key: None };

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use rustls::RootCertStore;
 
+use super::ec_key;
 use super::keystore::{Keystore, Passwords};
 use crate::config::client_files::{Properties, Setting};
 use crate::config::files;
@@ -54,7 +55,12 @@ impl TlsOptions {
         let authorities = self.authorities(file)?;
         let (origin, identity) = self.identity(file)?.unzip();
         let origin = origin.as_deref().unwrap_or("--tls");
-        Tls::new(authorities, identity, verifies_names).map(Some).map_err(|error| match error {
+        let identity =
+            identity.map(|(chain, key)| ec_key::completed(key, &chain[0]).map(|key| (chain, key)));
+        let tls = identity
+            .transpose()
+            .and_then(|identity| Tls::new(authorities, identity, verifies_names));
+        tls.map(Some).map_err(|error| match error {
             rustls::Error::InconsistentKeys(_) => {
                 format!("{origin}: the private key does not belong to the first certificate")
             }
