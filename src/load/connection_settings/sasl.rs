@@ -40,7 +40,7 @@ impl SaslOptions {
         }
         let mechanism = match (self.sasl, named) {
             (Some(mechanism), _) => mechanism,
-            (None, Some(setting)) if setting.value.eq_ignore_ascii_case("OAUTHBEARER") => {
+            (None, Some(setting)) if setting.text()?.eq_ignore_ascii_case("OAUTHBEARER") => {
                 return super::oauth::resolve(file, tls).map(Some);
             }
             (None, Some(setting)) => setting.choice(&Mechanism::ALL).map_err(|error| {
