@@ -194,7 +194,7 @@ fn measure(
     let hosts = arguments.hosts.as_deref().map(HostFile::from_file).transpose();
     let hosts = hosts.map_err(|error| Failure::usage(&error))?;
     if let Some(file) = &hosts {
-        workload.cluster.set_zones(file.zones());
+        workload.cluster.zones = file.zones();
     }
     arguments.live.check(workload.cluster.brokers + workload.cluster.controllers)?;
     let journals = workload.cluster.journal_directory.as_ref();
@@ -206,7 +206,7 @@ fn measure(
     }
     let starts_kafka = workload.matrix.systems.contains(&SystemKind::Kafka);
     let kafka = starts_kafka.then(|| fetch_kafka::jars(&arguments.kafka)).transpose()?;
-    workload.notes.iter().for_each(|note| super::say(note));
+    workload.notes.iter().for_each(|note| super::say(&note.to_string()));
     if let Some(total) = total.take() {
         super::say(&format!("expected duration: {total}"));
     }
@@ -325,7 +325,7 @@ fn editions(arguments: &RunArguments, name: Option<&Path>) -> Result<Vec<Workloa
 fn with_flags(arguments: &RunArguments, mut workload: Workload) -> Workload {
     workload.cluster.precondition_bytes = arguments.precondition;
     if let Some(engine) = arguments.engine {
-        workload.set_engines(&[engine]);
+        workload.set_engine(engine);
     }
     if let Some(share) = arguments.inject_slowdown {
         workload = workload.slowed_down(share);

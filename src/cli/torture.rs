@@ -308,9 +308,9 @@ mod tests {
                 shards: 1,
             };
             let text = arguments.workload(&round);
-            let cluster = Workload::from_text(Path::new("torture"), &text).unwrap().cluster;
-            assert_eq!(cluster.presets(), [Preset::Fast]);
-            assert!(cluster.later_settings().preset_overrides.is_empty(), "{text}");
+            let workload = Workload::from_text(Path::new("torture"), &text).unwrap();
+            assert_eq!(workload.matrix.presets, [Preset::Fast]);
+            assert!(workload.cluster.preset_overrides.is_empty(), "{text}");
         }
     }
 }

@@ -92,7 +92,7 @@ pub fn run(arguments: &WorkloadsArguments) -> Result<Exit, Failure> {
 /// Returns the TOML of the workload `name`, and prints the notes from loading it on standard error.
 fn validated(name: &Path, overrides: &Overrides) -> Result<String, Failure> {
     let (workload, text) = overrides.read(name)?;
-    workload.notes.iter().for_each(|note| super::say(note));
+    workload.notes.iter().for_each(|note| super::say(&note.to_string()));
     Ok(text)
 }
 

@@ -7,22 +7,24 @@
 
 pub use crate::config::keys::replication::matrix::{Cell, ClusterVariant};
 
-use crate::kafka::types::{DurabilityMode, EngineKind, SystemKind};
+use crate::kafka::types::{DurabilityMode, Engine, SystemKind};
 
-use super::workload::{GroupExperiment, Workload};
+use super::workload::{GroupExperiment, Preset, Workload};
 
 /// Cells (combinations of the matrix's values) that run one after the other on one cluster.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Block {
     /// The system under test: ackmark or Apache Kafka.
     pub system: SystemKind,
+    /// The set of defaults with which the brokers are started.
+    pub preset: Preset,
     /// The brokers' I/O engine.
-    pub engine: EngineKind,
+    pub engine: Engine,
     /// The cluster's durability mode. For Kafka it is that of the first cell, because Kafka sets
     /// durability per topic.
     pub durability: DurabilityMode,
     /// The values of the matrix keys that the nodes are started with, such as `fetch_pipeline`,
-    /// apart from the system, the engine and the durability mode.
+    /// apart from the preset, the system, the engine and the durability mode.
     pub cluster: ClusterVariant,
     /// The cells, in the order in which they run.
     pub cells: Vec<Cell>,
@@ -42,19 +44,18 @@ impl Workload {
     /// slowly.
     pub fn cells(&self) -> Vec<Cell> {
         let plain = (0..self.matrix.cell_count()).map(|index| self.matrix.cell(index));
-        let Some(GroupExperiment { group, varied, .. }) = &self.group else {
-            return self.with_presets(plain.collect());
+        let groups = match &self.group {
+            Some(GroupExperiment { group, varied, .. }) => {
+                varied.groups(*group).into_iter().map(Some).collect()
+            }
+            None => vec![None],
         };
-        let groups = varied.groups(*group);
-        let with_groups = plain.flat_map(|cell| {
-            groups
-                .iter()
-                .enumerate()
-                .map(move |(index, group)| (index, Cell { group: Some(*group), ..cell }))
-        });
-        let numbered =
-            with_groups.map(|(at, cell)| Cell { index: cell.index * groups.len() + at, ..cell });
-        self.with_presets(numbered.collect())
+        let with_groups =
+            plain.flat_map(|cell| groups.iter().map(move |&group| Cell { group, ..cell }));
+        let mut cells: Vec<Cell> =
+            with_groups.enumerate().map(|(index, cell)| Cell { index, ..cell }).collect();
+        cells.iter_mut().for_each(|cell| self.apply_preset(cell));
+        cells
     }
 
     /// Returns one pass over the matrix for each repeat. Each pass has its blocks (cells that share
@@ -79,9 +80,8 @@ impl Workload {
                 b.system == SystemKind::Kafka && a.cluster.zone_rtt == b.cluster.zone_rtt
             }
             SystemKind::Ackmark => {
-                let started_with = |c: &Cell| {
-                    (c.system, self.preset_of(c), self.engine_of(c), c.durability, c.cluster)
-                };
+                let started_with =
+                    |c: &Cell| (c.system, c.preset, c.engine, c.durability, c.cluster);
                 let needs_own_cluster = |c: &Cell| {
                     !self.faults.is_empty() && c.partitions >= OWN_CLUSTER_PARTITIONS_MIN
                 };
@@ -90,6 +90,7 @@ impl Workload {
         };
         let block = |cells: &[Cell]| Block {
             system: cells[0].system,
+            preset: cells[0].preset,
             engine: cells[0].engine,
             durability: cells[0].durability,
             cluster: cells[0].cluster,

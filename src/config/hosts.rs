@@ -151,6 +151,7 @@ fn named(value: &Scalar) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::workload::Cluster;
     use crate::kafka::types::BrokerId;
 
     fn read(text: &str) -> Result<HostFile, String> {
@@ -170,8 +171,13 @@ mod tests {
         let zones = file.zones();
         let of = |id| zones.of(BrokerId(id));
         assert_eq!([1, 2, 3].map(of), [Some("192.0.2.1"), Some("r"), Some("192.0.2.1")]);
-        assert_eq!(zones.home(), Some("driver"));
-        assert_eq!([1, 3].map(|count| zones.of_controllers(count)), [Some("192.0.2.1"), None]);
+        let [one, three] = [1, 3].map(|controllers| Cluster {
+            controllers,
+            zones: file.zones(),
+            ..Cluster::plain()
+        });
+        assert_eq!(one.home_zone(), Some("driver"));
+        assert_eq!([one.controllers_zone(), three.controllers_zone()], [Some("192.0.2.1"), None]);
     }
 
     #[test]

@@ -14,7 +14,7 @@ use crate::config::keys::replication::preset::Preset;
 use crate::config::keys::table::{key, keys};
 use crate::config::keys::values::{Flag, bytes, count, time, time_above_zero};
 use crate::kafka::types::{
-    AlterPartitionPolicy, BrokerId, CommitRoute, DurabilityMode, Engine, EngineKind, FetchPipeline,
+    AlterPartitionPolicy, BrokerId, CommitRoute, DurabilityMode, Engine, FetchMode, FetchPipeline,
     Idle, Replication, ServeFollowers, StorePlace, StoreProfile,
 };
 
@@ -86,8 +86,6 @@ keys! {
     /// The configuration of one broker.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct BrokerConfig in "" {
-        /// The I/O engine of the broker's event loops.
-        engine: EngineKind = Cluster::engine();
         /// The number of shards, each an event loop on its own thread; at least 1.
         shards: usize = Cluster::shards();
         /// Whether shard (event-loop thread) *i* is pinned to the *i*-th CPU of the process's set.
@@ -138,6 +136,9 @@ keys! {
         /// Whether a leader serves an append to its followers before or after its own sync.
         replica_serve_followers as "replica.serve_followers": ServeFollowers =
             Cluster::serve_followers();
+        /// Above 1, a leader streams records to a pipelined follower, with at most this number times
+        /// `replica_fetch_bytes_max` in flight.
+        replica_fetch_depth as "replica.fetch_depth": usize = Cluster::fetch_depth();
         /// How records get from this broker to its followers. All brokers of a cluster should have
         /// the same value.
         replication: Replication = Cluster::replication();
@@ -162,6 +163,9 @@ keys! {
         /// The address that clients and followers are told to connect to (`advertised.listeners`);
         /// `None` uses `listen`.
         advertised: Option<SocketAddr> = None;
+        /// The I/O engine of the broker's event loops; `None` uses `uring`, or `epoll` where the
+        /// host denies io_uring.
+        engine: Option<Engine> = None;
         /// The directory that holds the partitions' directories.
         data_dir: PathBuf = PathBuf::new();
         /// The controllers' addresses, at least one. The broker asks them to find the active one.
@@ -198,30 +202,15 @@ impl BrokerConfig {
         let cluster = Cluster::plain().with_preset(Preset::Fast, plain.log.durability);
         BrokerConfig {
             replica_fetch_pipeline: cluster.fetch_pipeline,
+            replica_fetch_depth: cluster.fetch_depth,
             storage: StorageConfig::of(&cluster, plain.storage.layout),
             ..plain
         }
     }
 
-    /// Returns the engine that the configuration names, or `None` if the choice is left to what the
-    /// host allows.
-    pub(crate) fn named_engine(&self) -> Option<Engine> {
-        let named = self.storage.named_engine;
-        (named.is_some() || self.engine != EngineKind::Uring)
-            .then(|| Engine::of(self.engine, named))
-    }
-
-    pub(crate) fn on_engine(mut self, engine: Option<Engine>) -> BrokerConfig {
-        self.engine = engine.map_or(EngineKind::Uring, Engine::kind);
-        self.storage.named_engine = engine.filter(|engine| *engine != Engine::Glommio);
-        self
-    }
-
-    /// Returns the effective `replica.fetch_depth`. It is 1 unless followers are pipelined and get
-    /// records from the leader instead of object storage, since only those use fetch streams.
-    pub(crate) fn fetch_depth(&self) -> usize {
-        let is_pipelined = self.replica_fetch_pipeline == FetchPipeline::Pipelined;
-        if is_pipelined && !self.replication.has_store() { self.storage.fetch_depth } else { 1 }
+    /// Returns whether this broker's followers poll their leaders or get a stream.
+    pub(crate) fn fetch_mode(&self) -> FetchMode {
+        FetchMode::of(self.replica_fetch_pipeline, self.replication, self.replica_fetch_depth)
     }
 
     /// Returns the log configuration for the offsets topic.

@@ -3,11 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use crate::config::keys::replication::cluster::Cluster;
-use crate::config::keys::replication::later_settings::LaterSettings;
 use crate::config::keys::table::Read;
 use crate::config::keys::units::Scalar;
 use crate::config::keys::values::Values;
-use crate::kafka::types::{DurabilityMode, Engine, GroupCommit, LogLayout, Preparation, WriteBack};
+use crate::kafka::types::{DurabilityMode, GroupCommit, LogLayout, Preparation, WriteBack};
 
 /// A broker's log layout, segment preparation and journal settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,17 +23,10 @@ pub struct StorageConfig {
     pub journal_bytes: u64,
     pub(crate) group_commit: GroupCommit,
     pub(crate) write_back: WriteBack,
-    /// The I/O engine `uring` or `epoll`, if the configuration names one of them. The field is here
-    /// because adding one to the released `BrokerConfig` would break its users; use that type's
-    /// methods.
-    pub(crate) named_engine: Option<Engine>,
     /// The cluster size that a broker assumes when it assigns partitions to its shards (event-loop
     /// threads), so that the logs that it leads are spread evenly. It is not taken from the
     /// metadata, because an open log cannot change its shard.
     pub(crate) stripe_brokers: usize,
-    /// The setting `replica.fetch_depth`. The field is here because adding one to the released
-    /// `BrokerConfig` would break its users.
-    pub(crate) fetch_depth: usize,
 }
 
 impl Default for StorageConfig {
@@ -44,11 +36,9 @@ impl Default for StorageConfig {
             preparation: None,
             journal_directory: None,
             journal_bytes: Cluster::journal_bytes().default,
-            group_commit: LaterSettings::group_commit().default,
-            write_back: LaterSettings::write_back().default,
-            named_engine: None,
+            group_commit: Cluster::group_commit().default,
+            write_back: Cluster::write_back().default,
             stripe_brokers: Cluster::brokers().default,
-            fetch_depth: LaterSettings::fetch_depth().default,
         }
     }
 }
@@ -73,11 +63,9 @@ impl StorageConfig {
             preparation: cluster.segment_preparation,
             journal_directory: cluster.journal_directory.clone(),
             journal_bytes: cluster.journal_bytes,
-            group_commit: cluster.later_settings().group_commit,
-            write_back: cluster.later_settings().write_back,
-            named_engine: None,
+            group_commit: cluster.group_commit,
+            write_back: cluster.write_back,
             stripe_brokers: cluster.brokers,
-            fetch_depth: cluster.later_settings().fetch_depth,
         }
     }
 
@@ -89,11 +77,9 @@ impl StorageConfig {
             preparation: reader.one("segment_preparation", &Cluster::segment_preparation())?,
             journal_directory: directory.map(|directory| folder.join(directory)),
             journal_bytes: reader.one("journal_bytes", &Cluster::journal_bytes())?,
-            group_commit: reader.one("group_commit", &LaterSettings::group_commit())?,
-            write_back: reader.one("write_back", &LaterSettings::write_back())?,
-            named_engine: None,
+            group_commit: reader.one("group_commit", &Cluster::group_commit())?,
+            write_back: reader.one("write_back", &Cluster::write_back())?,
             stripe_brokers: reader.one("stripe_brokers", &Cluster::brokers())?,
-            fetch_depth: LaterSettings::fetch_depth().default,
         })
     }
 
@@ -103,8 +89,8 @@ impl StorageConfig {
             ("layout", Cluster::log_layout().values.write(&self.layout)),
             ("segment_preparation", Cluster::segment_preparation().values.write(&self.preparation)),
             ("journal_bytes", Cluster::journal_bytes().values.write(&self.journal_bytes)),
-            ("group_commit", LaterSettings::group_commit().values.write(&self.group_commit)),
-            ("write_back", LaterSettings::write_back().values.write(&self.write_back)),
+            ("group_commit", Cluster::group_commit().values.write(&self.group_commit)),
+            ("write_back", Cluster::write_back().values.write(&self.write_back)),
             ("stripe_brokers", Cluster::brokers().values.write(&self.stripe_brokers)),
         ]
     }

@@ -48,12 +48,6 @@ impl<T: Known, V: Clone> Raw<T, V> {
         self.fields.get(key).cloned()
     }
 
-    /// Returns the table as if `key` had been left out.
-    pub(super) fn without(mut self, key: &str) -> Raw<T, V> {
-        self.fields.remove(key);
-        self
-    }
-
     /// Returns the subtable whose keys begin with `prefix`, such as `a.` for the table `a`.
     pub(super) fn within<U>(&self, prefix: &str) -> Raw<U, V> {
         let inner = |(key, value): (&String, &V)| {

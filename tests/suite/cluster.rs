@@ -25,7 +25,7 @@ use ackmark::internals::measure::isr::IsrEvent;
 use ackmark::internals::record;
 use ackmark::internals::storage::default_route;
 use ackmark::internals::types::{
-    Acks, BrokerId, CommitRoute, DurabilityMode, EngineKind, LogLayout, Offset, PartitionId,
+    Acks, BrokerId, CommitRoute, DurabilityMode, Engine, LogLayout, Offset, PartitionId,
     Replication, StorePlace,
 };
 use ackmark::internals::wire::{Request, Response};
@@ -41,7 +41,7 @@ const CONTROLLER_ID: i32 = 100;
 /// How a test's cluster differs from the plain one.
 #[derive(Clone, Copy)]
 pub struct Shape {
-    pub engine: EngineKind,
+    pub engine: Engine,
     pub durability: DurabilityMode,
     /// The commit route and the layout, if not the defaults.
     pub write_path: Option<(CommitRoute, LogLayout)>,
@@ -71,7 +71,7 @@ pub struct Shape {
 impl Shape {
     pub fn plain(durability: DurabilityMode) -> Shape {
         Shape {
-            engine: EngineKind::Uring,
+            engine: Engine::Uring,
             durability,
             write_path: None,
             shards: 1,
@@ -535,7 +535,8 @@ fn broker_config(cluster: &Cluster, id: i32) -> BrokerConfig {
     config.node_id = BrokerId(id);
     config.rack = Some(zone(id));
     config.events_file = Some(events_file(id));
-    config.engine = shape.engine;
+    // The default engine is not named, so that a host that denies io_uring can use epoll.
+    config.engine = Some(shape.engine).filter(|engine| *engine != Engine::Uring);
     config.shards = shape.shards;
     config.heartbeat_interval = (shape.session_timeout / 8).min(Duration::from_millis(250));
     config.replica_lag_time_max = shape.replica_lag_time_max;

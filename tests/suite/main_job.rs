@@ -4,7 +4,7 @@ use std::thread;
 use std::time::Duration;
 
 use ackmark::internals::driver::spec::{CellSpec, Retry};
-use ackmark::internals::types::{Acks, DurabilityMode, EngineKind, Flush, Offset, PartitionId};
+use ackmark::internals::types::{Acks, DurabilityMode, Engine, Flush, Offset, PartitionId};
 
 use crate::client::{fetch, try_command_json, wait_for};
 use crate::cluster::{Cluster, Shape, run_at, small_cell};
@@ -18,7 +18,7 @@ const MODES: [DurabilityMode; 6] = [
     DurabilityMode::DirectDsync,
 ];
 
-fn every_mode_keeps_what_it_acknowledged(engine: EngineKind) {
+fn every_mode_keeps_what_it_acknowledged(engine: Engine) {
     for durability in MODES {
         let cluster = Cluster::start(Shape { engine, ..Shape::steady(durability) });
         for acks in [Acks::Leader, Acks::All] {
@@ -36,12 +36,12 @@ fn every_mode_keeps_what_it_acknowledged(engine: EngineKind) {
 
 #[test]
 fn every_mode_keeps_what_it_acknowledged_on_uring() {
-    every_mode_keeps_what_it_acknowledged(EngineKind::Uring);
+    every_mode_keeps_what_it_acknowledged(Engine::Uring);
 }
 
 #[test]
 fn every_mode_keeps_what_it_acknowledged_on_glommio() {
-    every_mode_keeps_what_it_acknowledged(EngineKind::Glommio);
+    every_mode_keeps_what_it_acknowledged(Engine::Glommio);
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn partitions_spread_over_shards() {
 
 /// Runs a long acks=all cell with retries, and kills the replica at this position of the assignment
 /// once records are acknowledged. The first is the leader.
-fn survives_the_death_of(position: usize, engine: EngineKind) {
+fn survives_the_death_of(position: usize, engine: Engine) {
     const TOPIC: &str = "survives";
     let mut cluster = Cluster::start(Shape { engine, ..Shape::plain(DurabilityMode::DirectDsync) });
     let spec = CellSpec {
@@ -102,11 +102,11 @@ fn survives_the_death_of(position: usize, engine: EngineKind) {
 #[test]
 fn survives_the_death_of_any_one_broker() {
     for position in 0..3 {
-        survives_the_death_of(position, EngineKind::Uring);
+        survives_the_death_of(position, Engine::Uring);
     }
 }
 
 #[test]
 fn survives_the_death_of_the_leader_on_glommio() {
-    survives_the_death_of(0, EngineKind::Glommio);
+    survives_the_death_of(0, Engine::Glommio);
 }

@@ -5,7 +5,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::Duration;
 
-use ackmark::internals::types::{Acks, DurabilityMode, EngineKind, PartitionId};
+use ackmark::internals::types::{Acks, DurabilityMode, Engine, PartitionId};
 use ackmark::internals::wire::{Request, Response};
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
@@ -13,10 +13,10 @@ use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 use crate::client::{ask, command, produce_to, wait_for};
 use crate::cluster::{Cluster, Shape, wait};
 
-const ENGINES: &[EngineKind] = &[
-    EngineKind::Uring,
+const ENGINES: &[Engine] = &[
+    Engine::Uring,
     #[cfg(feature = "glommio")]
-    EngineKind::Glommio,
+    Engine::Glommio,
 ];
 
 /// Creates topic `t`, whose partitions broker 1 leads and broker 2 follows.

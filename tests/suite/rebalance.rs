@@ -91,8 +91,12 @@ fn policies_that_have_no_initial_delay_are_named() {
             .unwrap()
             .notes
     };
-    assert!(notes("'eager', 'connect'")[0].contains("initial_delay has no effect under eager:"));
-    assert_eq!(notes("'coop-deferred', 'coop-incremental', 'connect'"), [""; 0]);
+    assert!(
+        notes("'eager', 'connect'")[0]
+            .to_string()
+            .contains("initial_delay has no effect under eager:")
+    );
+    assert_eq!(notes("'coop-deferred', 'coop-incremental', 'connect'"), []);
 }
 
 #[test]

@@ -119,10 +119,10 @@ fn compared(result: &RunResult, seed: u64) -> Vec<Compared> {
 fn twin<'a>(result: &'a RunResult, own: &Cell) -> Option<&'a Cell> {
     let factors = Factors { system: "kafka".to_owned(), ..own.factors.without_preset_choices() };
     result.cells.iter().find(|cell| {
-        // Presets (stored in `group`) and commit routes do not apply to Kafka, so they are ignored
-        // when matching.
-        let Factors { group, commit_route, .. } = cell.factors.clone();
-        cell.factors == Factors { group, commit_route, ..factors.clone() }
+        // Groups, presets and commit routes do not apply to Kafka, so they are ignored when
+        // matching.
+        let Factors { group, preset, preset_overrides, commit_route, .. } = cell.factors.clone();
+        cell.factors == Factors { group, preset, preset_overrides, commit_route, ..factors.clone() }
     })
 }
 

@@ -9,7 +9,6 @@ use crate::analysis::compare::comparable::{differences, machine};
 use crate::analysis::results::schema::{Cell, Factors, Repeat, RunResult, Status};
 use crate::config::keys::factor::Factor;
 use crate::config::keys::replication::factors::FACTORS;
-use crate::config::keys::replication::later_factors;
 use crate::config::keys::units;
 
 use super::costs::Busy;
@@ -157,8 +156,7 @@ fn name(key: &Factors, groups: &[(Factors, Group)]) -> String {
         ["acks", "durability"].contains(&factor.key)
             || groups.iter().any(|(other, _)| (factor.value)(other) != value)
     };
-    let factors = FACTORS.iter().chain(later_factors::FACTORS);
-    let words = factors.filter(is_told).filter_map(|factor| factor.name(key));
+    let words = FACTORS.iter().filter(is_told).filter_map(|factor| factor.name(key));
     words.collect::<Vec<_>>().join(" ")
 }
 

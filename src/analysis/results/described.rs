@@ -31,7 +31,6 @@ pub fn workload(workload: &Workload) -> schema::Workload {
     let group = workload.group.as_ref();
     let events = group.map_or(&[][..], |group| &group.events);
     let mut varied = described_matrix(matrix);
-    varied.insert("engine".to_owned(), workload.engines().map(Engine::name).collect());
     varied.extend(group.map(|group| group.varied.described()).unwrap_or_default());
     let mut described = schema::Workload {
         name: workload.name.clone(),
@@ -45,14 +44,6 @@ pub fn workload(workload: &Workload) -> schema::Workload {
         offsets_topic: group.map(|_| cluster.offsets_topic.described()).unwrap_or_default(),
         group_event: events.iter().map(|one| object(group_event(one))).collect(),
     };
-    described.load.extend(workload.later_load().described());
-    described.load.extend(
-        workload
-            .later_load()
-            .samples
-            .iter()
-            .map(|all| (PAYLOAD_DIGEST.to_owned(), all.digest().into())),
-    );
     add_presets(workload, &mut described);
     migration::add_deprecated_fields(&mut described);
     described
@@ -62,13 +53,8 @@ pub fn workload(workload: &Workload) -> schema::Workload {
 /// of settings) set. If the presets give a `[cluster]` key different values, the default stays, and
 /// the `preset` observation of each cell of the matrix records that cell's value.
 fn add_presets(workload: &Workload, described: &mut schema::Workload) {
-    let (cluster, presets) = (&workload.cluster, workload.cluster.presets());
-    described.cluster.remove(PRESET);
-    described
-        .matrix
-        .insert(PRESET.to_owned(), presets.iter().map(|preset| preset.name()).collect());
-    let keys = presets.iter().flat_map(|preset| preset.keys());
-    for key in keys.filter(|key| !cluster.later_settings().preset_overrides.contains(key)) {
+    let keys = workload.matrix.presets.iter().flat_map(|preset| preset.keys());
+    for key in keys.filter(|key| !workload.cluster.preset_overrides.contains(key)) {
         let mut values = Vec::new();
         for block in workload.blocks() {
             let own = workload.cluster_of(&block.cells[0]);
@@ -119,7 +105,6 @@ fn group_event(event: &GroupEvent) -> Value {
 /// under the workload's `matrix`.
 fn described_cluster(cluster: &Cluster) -> Described {
     let mut described = cluster.described();
-    described.extend(cluster.later_settings().described());
     described.retain(|key, _| !Matrix::KEYS.contains(&key.as_str()));
     // Unlike other sizes, this one has been stored as text since schema version 1.
     let fetch_bytes_max = show_size(cluster.replica_fetch_bytes_max as u64);
@@ -141,6 +126,9 @@ fn described_load(load: &Load) -> Described {
     }
     if load.until_steady {
         described.insert("duration".to_owned(), "steady".into());
+    }
+    if let Some(samples) = &load.samples {
+        described.insert(PAYLOAD_DIGEST.to_owned(), samples.digest().into());
     }
     if load.injected_slowdown > 0.0 {
         described.insert("injected_slowdown".to_owned(), load.injected_slowdown.into());
@@ -181,7 +169,7 @@ pub(super) fn mode_name(workload: &Workload, cell: &Planned) -> String {
         "engine" if is_epoll => true,
         // The default preset is left out of the name, so that a cell's history series continues
         // when a matrix adds another preset.
-        PRESET => workload.preset_of(cell) != Preset::Default,
+        PRESET => cell.preset != Preset::Default,
         _ => ALWAYS_NAMED.contains(&key) || workload.varies(key),
     };
     let said = keys::factors().filter(|factor| is_said(factor.key));
@@ -193,10 +181,7 @@ const ALWAYS_NAMED: [&str; 2] = ["acks", "durability"];
 
 /// Returns all factors of a cell, in their form in a result.
 pub(super) fn factors(workload: &Workload, cell: &Planned) -> schema::Factors {
-    let engine = workload.engine_of(cell).name().to_owned();
-    let cluster = workload.cluster_of(cell);
-    schema::Factors { engine, ..schema::Factors::of(cell, cluster.commit_route) }
-        .with_preset(workload.preset_of(cell), &cluster.later_settings().preset_overrides)
+    schema::Factors::of(cell, &workload.cluster_of(cell))
 }
 
 #[cfg(test)]

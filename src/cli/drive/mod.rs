@@ -330,7 +330,7 @@ impl DriveCommand<'_> {
         check_resolvable(&servers)?;
         self.prepare_out(&workload.name)?;
         subject::check_external(&workload, &servers).map_err(|error| Failure::usage(&error))?;
-        if workload.cluster.presets() != [Preset::Default] {
+        if workload.matrix.presets != [Preset::Default] {
             return Err(Failure::unusable(format!(
                 "preset: must be \"default\", since the cluster at {servers} was started elsewhere; \
              a preset needs `ackmark run`"
@@ -415,7 +415,11 @@ impl DriveCommand<'_> {
         }
         plan.check_space().map_err(failure)?;
         self.tell(
-            plan.announcement.iter().chain(&plan.topic_notes).chain(&plan.workload.notes).cloned(),
+            plan.announcement
+                .iter()
+                .chain(&plan.topic_notes)
+                .cloned()
+                .chain(plan.workload.notes.iter().map(ToString::to_string)),
         )?;
         if !self.arguments.dry_run && self.conduct.choice.given().is_none() {
             let prefix = self.conduct.topics.prefix();

@@ -141,7 +141,7 @@ impl Arguments {
     /// path. Both executables run the copy.
     fn workload(&self, file: Option<&Path>, folder: &Path) -> Result<PathBuf, Failure> {
         let (workload, text) = self.overrides.read_or(file, "gate")?;
-        workload.notes.iter().for_each(|note| say(note));
+        workload.notes.iter().for_each(|note| say(&note.to_string()));
         let journals = workload.cluster.journal_directory.as_ref();
         directories::check_setting("cluster.journal_directory", journals)?;
         let copy = folder.join("workload.toml");

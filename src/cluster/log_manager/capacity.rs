@@ -14,7 +14,7 @@ use crate::config::node::BrokerConfig;
 use crate::kafka::protocol::controller::{
     FILES_PER_REPLICA, Resources, connections_max, limit_beside, replicas_max,
 };
-use crate::kafka::types::{EngineKind, Preparation};
+use crate::kafka::types::{Engine, Preparation};
 
 /// The settings that decide how many of the process's file descriptors are reserved for
 /// connections.
@@ -27,10 +27,10 @@ struct Connections {
 impl Connections {
     fn of(config: &BrokerConfig) -> Connections {
         let files_each = match config.engine {
-            EngineKind::Uring => 1,
+            None | Some(Engine::Uring | Engine::Epoll) => 1,
             // A connection takes its socket, and a second descriptor for operations that glommio
             // lacks.
-            EngineKind::Glommio => 2,
+            Some(Engine::Glommio) => 2,
         };
         let is_asked = config.connections_max < i32::MAX as usize;
         Connections { files_each, asked: is_asked.then_some(config.connections_max as u64) }

@@ -9,7 +9,7 @@ use kafka_protocol::messages::{DescribeClusterRequest, DescribeClusterResponse};
 use super::env::ShardEnv;
 use super::state::{Context, Shard};
 use crate::config::units::show_duration;
-use crate::kafka::types::{BrokerId, Purpose, ToldTraffic, TopicId};
+use crate::kafka::types::{BrokerId, Engine, Purpose, ToldTraffic, TopicId};
 use crate::kafka::wire::{ApiKey, status};
 use crate::runtime::engine::ConnectionId;
 use crate::runtime::measure::traffic::{Traffic, WithZone};
@@ -81,18 +81,12 @@ impl<P: ShardEnv> Context<'_, P> {
         }
         let config = &self.shard.config;
         let mut entries = vec![
-            (
-                "engine",
-                config
-                    .named_engine()
-                    .map_or(config.engine.name(), |engine| engine.name())
-                    .to_owned(),
-            ),
+            ("engine", config.engine.unwrap_or(Engine::Uring).name().to_owned()),
             ("durability", config.log.durability.name().to_owned()),
             ("commit_route", config.log.commit_route.name().to_owned()),
             ("commit_pipeline_depth", config.log.commit_pipeline_depth.to_string()),
             ("fetch_pipeline", config.replica_fetch_pipeline.name().to_owned()),
-            ("fetch_depth", config.fetch_depth().to_string()),
+            ("fetch_depth", config.fetch_mode().depth().to_string()),
             ("serve_followers", config.replica_serve_followers.name().to_owned()),
             ("replication", config.replication.name().to_owned()),
             ("upload_interval", show_duration(config.upload_interval)),

@@ -41,7 +41,7 @@ pub trait Kind {
 /// Returns the settings that distinguish cells (factors) for all kinds of experiment, in the order
 /// in which they appear in a cell's name.
 pub fn factors() -> impl Iterator<Item = &'static Factor<Factors>> {
-    Replication::FACTORS.iter().chain(replication::later_factors::FACTORS).chain(Rebalance::FACTORS)
+    Replication::FACTORS.iter().chain(Rebalance::FACTORS)
 }
 
 /// Returns the tables of all kinds of experiment. Rows of a shared table are merged.

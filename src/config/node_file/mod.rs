@@ -17,7 +17,6 @@ use super::typed::{Known, Lines, Raw, Reader};
 use super::units::{self, Scalar};
 use crate::config::keys::replication::cluster::Cluster;
 use crate::config::keys::replication::election::ElectionConfig;
-use crate::config::keys::replication::later_settings::LaterSettings;
 use crate::config::keys::replication::load::FlushTable;
 use crate::config::keys::replication::matrix::Modes;
 use crate::config::keys::table::{Read, Table};
@@ -32,7 +31,7 @@ pub use self::new_node::NewNode;
 
 /// The keys of a broker's file that are not in the key table of `BrokerConfig`. These are listed
 /// before the table's keys, and `BROKER_TAIL` after them.
-const BROKER_HEAD: [&str; 10] = [
+const BROKER_HEAD: [&str; 11] = [
     "node_id",
     "cluster_id",
     "listen",
@@ -43,10 +42,10 @@ const BROKER_HEAD: [&str; 10] = [
     "metrics_listen",
     "events_file",
     "remote_wal.buckets",
+    "engine",
 ];
-const BROKER_TAIL: [&str; 4] =
-    [FETCH_DEPTH, "fault_control", "alter_partition_single_flight", "alter_partition_batched"];
-const FETCH_DEPTH: &str = "replica.fetch_depth";
+const BROKER_TAIL: [&str; 3] =
+    ["fault_control", "alter_partition_single_flight", "alter_partition_batched"];
 const LOG_HEAD: [&str; 4] = ["durability", "flush_messages", "flush_interval", "commit_route"];
 const CONTROLLER_HEAD: [&str; 6] =
     ["node_id", "cluster_id", "listen", "data_dir", "voters", "metrics_listen"];
@@ -147,11 +146,12 @@ impl BrokerConfig {
         let engine = source.or("engine", &typed("engine"), None, |value| {
             units::choice(&Engine::ALL)(value).map(Some)
         })?;
-        let config = BrokerConfig {
+        Ok(BrokerConfig {
             node_id: node_id(&source, &typed("node_id"))?,
             cluster_id: source.needed("cluster_id", &typed("cluster_id"), units::text)?,
             listen: source.needed("listen", &typed("listen"), listen)?,
             advertised,
+            engine,
             data_dir: data_dir(&source, file, &typed("data_dir"))?,
             controllers: source.needed("controllers", &typed("controllers"), addresses)?,
             rack: source.or("rack", &typed("rack"), None, |value| units::text(value).map(Some))?,
@@ -159,10 +159,7 @@ impl BrokerConfig {
             events_file: beside(&source, file, "events_file", &typed("events_file"))?,
             buckets,
             log: log(&log_reader)?,
-            storage: StorageConfig {
-                fetch_depth: reader.one(FETCH_DEPTH, &LaterSettings::fetch_depth())?,
-                ..StorageConfig::read(&log_reader, folder)?
-            },
+            storage: StorageConfig::read(&log_reader, folder)?,
             group: GroupConfig::read(&Reader {
                 source: &source,
                 prefix: "group.",
@@ -188,8 +185,7 @@ impl BrokerConfig {
                     .one("alter_partition_batched", &Cluster::alter_partition_batched())?,
             },
             ..BrokerConfig::read(&reader)?
-        };
-        Ok(config.on_engine(engine))
+        })
     }
 
     /// Returns the TOML text that reads back as this configuration, with every value written out.
@@ -221,9 +217,8 @@ impl BrokerConfig {
         let offsets_topic = &self.offsets_topic;
         file.text("offsets_topic.durability", offsets_topic.durability.map(DurabilityMode::name));
         file.all("offsets_topic.", offsets_topic.written());
-        file.text("engine", self.named_engine().map(Engine::name));
-        file.all("", self.written().into_iter().filter(|(key, _)| *key != "engine").collect());
-        file.add(FETCH_DEPTH, LaterSettings::fetch_depth().values.write(&self.storage.fetch_depth));
+        file.text("engine", self.engine.map(Engine::name));
+        file.all("", self.written());
         if self.fault_control {
             file.add("fault_control", Scalar::Boolean(true));
         }

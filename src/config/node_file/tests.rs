@@ -42,7 +42,7 @@ fn a_broker_file_reads_back_as_it_was_written() {
     assert_eq!(broker.events_file.as_deref(), Some(Path::new("/run/events.jsonl")));
     let flush = Flush { messages: 7, interval: Duration::from_secs(90) };
     assert_eq!(broker.log.durability, DurabilityMode::PageCacheFlush(flush));
-    assert_eq!(broker.engine, crate::kafka::types::EngineKind::Uring);
+    assert_eq!(broker.engine, None);
     let policy = AlterPartitionPolicy { single_flight: true, batched: false };
     assert_eq!(broker.alter_partition, policy);
     let storage = StorageConfig {
@@ -52,9 +52,7 @@ fn a_broker_file_reads_back_as_it_was_written() {
         journal_bytes: 4 << 20,
         group_commit: crate::kafka::types::GroupCommit::Whole,
         write_back: crate::kafka::types::WriteBack::Paced,
-        named_engine: None,
         stripe_brokers: 5,
-        fetch_depth: 1,
     };
     assert_eq!(broker.storage, storage);
 
@@ -69,8 +67,8 @@ fn a_broker_file_reads_back_as_it_was_written() {
 #[test]
 fn a_broker_file_keeps_its_engine_or_the_lack_of_one() {
     for engine in Engine::ALL.map(|(_, engine)| Some(engine)).into_iter().chain([None]) {
-        let text = broker().on_engine(engine).to_toml().unwrap();
-        assert_eq!(BrokerConfig::from_text(Path::new("b"), &text).unwrap().named_engine(), engine);
+        let text = BrokerConfig { engine, ..broker() }.to_toml().unwrap();
+        assert_eq!(BrokerConfig::from_text(Path::new("b"), &text).unwrap().engine, engine);
     }
 }
 

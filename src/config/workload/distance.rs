@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use super::{Cluster, Workload};
-use crate::config::keys::replication::later_settings::LaterSettings;
 use crate::config::keys::replication::zones::{OWN_ZONE, Site};
 use crate::config::read::ConfigError;
 use crate::config::typed::Reader;
@@ -21,18 +20,14 @@ impl Workload {
     }
 
     fn shortest_distance(&self) -> Option<Duration> {
-        let controller_rtt = &self.cluster.later_settings().controller_rtt;
+        let controller_rtt = &self.cluster.controller_rtt;
         let all = self.matrix.zone_rtts.iter().chain([controller_rtt]);
         all.copied().filter(|round_trip| !round_trip.is_zero()).min()
     }
 }
 
-pub(super) fn check(
-    reader: &Reader<'_, LaterSettings>,
-    workload: &Workload,
-) -> Result<(), ConfigError> {
-    let (zones, brokers) = (&workload.cluster.zones, workload.cluster.brokers);
-    let LaterSettings { zone_jitter, driver_zone, .. } = workload.cluster.later_settings();
+pub(super) fn check(reader: &Reader<'_, Cluster>, workload: &Workload) -> Result<(), ConfigError> {
+    let Cluster { brokers, zone_jitter, driver_zone, .. } = &workload.cluster;
     let shortest = workload.shortest_distance();
     if *zone_jitter > shortest.unwrap_or_default() {
         let problem = match shortest.map(show_duration) {
@@ -41,8 +36,8 @@ pub(super) fn check(
         };
         return Err(reader.clash("zone_jitter", show_duration(*zone_jitter), "zone_rtt", problem));
     }
-    let ids = (1..).map(BrokerId).take(brokers);
-    let mut names: Vec<_> = ids.map(|id| zones.name(Site::Broker(id))).collect();
+    let ids = (1..).map(BrokerId).take(*brokers);
+    let mut names: Vec<_> = ids.map(|id| workload.cluster.zone_of(Site::Broker(id))).collect();
     names.push(OWN_ZONE.to_owned());
     names.sort_unstable();
     names.dedup();
@@ -58,15 +53,15 @@ pub(super) fn check_timeouts(
     reader: &Reader<'_, Cluster>,
     workload: &Workload,
 ) -> Result<(), ConfigError> {
-    let (cluster, zones) = (&workload.cluster, &workload.cluster.zones);
+    let cluster = &workload.cluster;
     let zone_rtt = workload.matrix.zone_rtts.iter().copied().max().unwrap_or_default();
-    let to_controller = |site| zones.round_trip(site, Site::Controller(0), zone_rtt);
+    let to_controller = |site| cluster.round_trip(site, Site::Controller(0), zone_rtt);
     let refuse = |key: &str, value: Duration, problem: String| {
         Err(reader.clash(key, show_duration(value), "controllers", problem))
     };
     let voters = (1..cluster.controllers).map(Site::Controller).map(to_controller).max();
     if let Some(round_trip) = voters.filter(|round_trip| !round_trip.is_zero()) {
-        let least = ROUND_TRIPS_PER_ELECTION_TIMEOUT * (round_trip + zones.jitter() / 2);
+        let least = ROUND_TRIPS_PER_ELECTION_TIMEOUT * (round_trip + cluster.zone_jitter / 2);
         if cluster.controller_election_timeout < least {
             let [least, round_trip] = [least, round_trip].map(show_duration);
             let problem =
@@ -152,9 +147,9 @@ mod tests {
             ("zones = 'a,a,b'\ndriver_zone = 'own'", [1, 1, 0, 1, 0, 0, 1, 0]),
             ("controller_rtt = '5ms'", [1, 1, 1, 1, 5, 5, 1, 1]),
         ] {
-            let zones = read(&format!("[cluster]\n{keys}")).unwrap().cluster.zones;
+            let cluster = read(&format!("[cluster]\n{keys}")).unwrap().cluster;
             let ms =
-                |one, other| zones.round_trip(one, other, Duration::from_millis(1)).as_millis();
+                |one, other| cluster.round_trip(one, other, Duration::from_millis(1)).as_millis();
             assert_eq!(pairs.map(|(one, other)| ms(one, other)), expected, "{keys}");
             assert_eq!(pairs.map(|(one, other)| ms(other, one)), expected, "{keys}");
         }

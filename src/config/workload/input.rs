@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::overrides::Override;
 use super::shipped::Shipped;
-use super::{Workload, omb};
+use super::{Note, Workload, omb};
 use crate::config::{ConfigError, files, read};
 
 #[derive(Debug, thiserror::Error)]
@@ -72,7 +72,7 @@ impl Input {
             [] => (unchanged?, self.text),
             _ => self.overridden(overrides, unchanged.err())?,
         };
-        workload.notes.extend(self.notes);
+        workload.notes.extend(self.notes.into_iter().map(Note::Setting));
         Ok((workload, text))
     }
 
@@ -87,9 +87,9 @@ impl Input {
                 Ok((earlier, _)) if earlier.matrix.pacings == editions[0].matrix.pacings => {}
                 Ok((earlier, _)) => editions.push(earlier),
                 Err(error) => {
-                    editions[0]
-                        .notes
-                        .push(format!("an earlier release's cells are left out: {error}"));
+                    editions[0].notes.push(Note::Setting(format!(
+                        "an earlier release's cells are left out: {error}"
+                    )));
                 }
             }
         }

@@ -9,7 +9,7 @@ use crate::config::keys::replication::factors::Factors;
 use crate::config::units::{show_duration, show_size};
 use crate::kafka::types::{DurabilityMode, SystemKind};
 
-use super::{Cluster, FaultKind, Load, PRESET, Workload};
+use super::{Cluster, FaultKind, Load, Note, PRESET, Workload};
 
 /// Kafka's default of `max.in.flight.requests.per.connection`.
 const IN_FLIGHT: usize = 5;
@@ -27,33 +27,24 @@ pub(super) fn apply_defaults(workload: &mut Workload, is_set: impl Fn(&str) -> b
     let Workload { cluster, load, notes, .. } = workload;
     if !is_set(IN_FLIGHT_KEY) {
         load.in_flight_max = IN_FLIGHT;
-        notes.push(format!(
-            "{}{IN_FLIGHT} for every system, as in Kafka's producer",
-            note(IN_FLIGHT_KEY)
-        ));
+        let default = format!("{IN_FLIGHT} for every system, as in Kafka's producer");
+        notes.push(Note::KafkaDefault { key: IN_FLIGHT_KEY, default });
     }
     if !is_set(LEVEL_KEY) {
         load.level_window = LEVEL_WINDOW;
-        notes.push(format!(
-            "{}{}, to warm up the JVMs",
-            note(LEVEL_KEY),
-            show_duration(LEVEL_WINDOW)
-        ));
+        let default = format!("{}, to warm up the JVMs", show_duration(LEVEL_WINDOW));
+        notes.push(Note::KafkaDefault { key: LEVEL_KEY, default });
     }
     if !is_set(HEAP_KEY) {
         cluster.kafka_heap_bytes = heap_bytes(memory_bytes().unwrap_or(0), cluster.brokers);
-        let heap = show_size(cluster.kafka_heap_bytes);
-        notes.push(format!("{}{heap}, by this host's memory", note(HEAP_KEY)));
+        let default = format!("{}, by this host's memory", show_size(cluster.kafka_heap_bytes));
+        notes.push(Note::KafkaDefault { key: HEAP_KEY, default });
     }
 }
 
 const IN_FLIGHT_KEY: &str = "load.in_flight_max";
 const LEVEL_KEY: &str = "load.level_window";
 const HEAP_KEY: &str = "cluster.kafka_heap_bytes";
-
-fn note(key: &str) -> String {
-    format!("change of method with Kafka: {key} defaults to ")
-}
 
 /// Returns the default heap of each broker, in bytes. All heaps together take at most half the
 /// memory. The size is rounded down to a power of two, so that similar hosts get the same one.
@@ -66,8 +57,11 @@ impl Workload {
     /// Returns the workload without the default heap and JVM warm-up, which apply only to brokers
     /// that the run starts itself.
     pub(crate) fn for_running_cluster(mut self) -> Workload {
-        let mut was_defaulted = |key| {
-            let position = self.notes.iter().position(|text| text.starts_with(&note(key)));
+        let mut was_defaulted = |wanted: &str| {
+            let position = self
+                .notes
+                .iter()
+                .position(|note| matches!(note, Note::KafkaDefault { key, .. } if *key == wanted));
             position.map(|position| self.notes.remove(position)).is_some()
         };
         if was_defaulted(LEVEL_KEY) {

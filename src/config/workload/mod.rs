@@ -6,12 +6,12 @@
 
 mod backlog;
 mod distance;
-mod engines;
 mod fault;
 mod group;
 pub(crate) mod input;
 mod kafka;
 pub(crate) mod limits;
+mod note;
 mod omb;
 pub(crate) mod overrides;
 mod payload_file;
@@ -32,18 +32,19 @@ pub use crate::config::keys::rebalance::group::{
 };
 pub(crate) use crate::config::keys::rebalance::upgrade::Offers;
 pub use crate::config::keys::replication::cluster::{Cluster, CommitRouteChoice};
-pub(crate) use crate::config::keys::replication::later_load::{
-    Client, Codec, JAVA_SEND_BUFFER_BYTES, LaterLoad, PRODUCERS_MAX, STICKY_MS_MAX,
-};
 pub use crate::config::keys::replication::load::{
     Arrival, ConsumerThread, LingerScope, Load, Mode, Pacing, Partitioner, Retry,
 };
 pub use crate::config::keys::replication::matrix::Matrix;
 pub(crate) use crate::config::keys::replication::preset::{PRESET, Preset};
+pub(crate) use crate::config::keys::replication::producers::{
+    Client, Codec, JAVA_SEND_BUFFER_BYTES, PRODUCERS_MAX, STICKY_MS_MAX,
+};
 pub(crate) use crate::config::keys::replication::samples::Samples;
-pub(crate) use crate::config::keys::replication::zones::{Site, Zones};
+pub(crate) use crate::config::keys::replication::zones::Site;
 pub use fault::{Fault, FaultKind};
 pub use group::GroupExperiment;
+pub use note::Note;
 pub use schema::json_schema;
 pub use target::{Link, Role, Target};
 
@@ -52,6 +53,7 @@ use std::time::Duration;
 
 use super::keys::defaults;
 use super::{ConfigError, files, read};
+use crate::kafka::types::Engine;
 
 /// One experiment.
 #[derive(Clone, Debug, PartialEq)]
@@ -70,9 +72,11 @@ pub struct Workload {
     pub faults: Vec<Fault>,
     /// The consumer group that reads the topic, in an experiment that has one.
     pub group: Option<GroupExperiment>,
-    /// Notes on settings that the file asks for but that are not applied, which readers of the
-    /// results must know.
-    pub notes: Vec<String>,
+    /// Whether the file or a flag names the I/O engine. If not, `uring` is replaced by `epoll` where
+    /// a broker's host denies io_uring.
+    pub names_engine: bool,
+    /// What readers of the results must know about the settings.
+    pub notes: Vec<Note>,
 }
 
 impl Workload {
@@ -138,7 +142,13 @@ impl Workload {
     /// Returns whether the matrix lists more than one value for the key `name`.
     pub fn varies(&self, name: &str) -> bool {
         let of_group = self.group.as_ref().is_some_and(|group| group.varied.varies(name));
-        of_group || self.matrix.varies(name) || (name == PRESET && self.cluster.presets().len() > 1)
+        of_group || self.matrix.varies(name)
+    }
+
+    /// Puts all cells on `engine`.
+    pub(crate) fn set_engine(&mut self, engine: Engine) {
+        self.matrix.engines = vec![engine];
+        self.names_engine = true;
     }
 
     /// Returns the workload with each acknowledgement delayed by the fraction `share` of its

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use toml::{Table, Value};
 
-use super::{Matrix, PRESET, unknown_keys};
+use super::{Matrix, unknown_keys};
 use crate::config::keys;
 use crate::config::keys::rebalance::varied::Varied;
 use crate::config::keys::table::Table as _;
@@ -105,7 +105,7 @@ impl Override {
 /// Returns `[matrix]` and the tables that may set `key` in its place, or nothing if the matrix
 /// cannot vary `key`.
 fn tables_sharing(key: &str) -> &'static [&'static str] {
-    if Matrix::KEYS.contains(&key) || key == PRESET {
+    if Matrix::KEYS.contains(&key) {
         &["matrix", "cluster", "load"]
     } else if Varied::KEYS.contains(&key) {
         &["matrix", "group"]

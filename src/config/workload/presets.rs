@@ -1,56 +1,38 @@
 //! Applies presets (named sets of `[cluster]` defaults) to the cells of a workload's matrix.
-//! `Matrix` and `Cell` cannot gain a field, so the whole matrix is repeated for each preset, and a
-//! cell's index tells which preset it has.
 
 use super::{Cluster, Preset, Workload};
 use crate::config::cells::Cell;
 use crate::kafka::types::SystemKind;
 
 impl Workload {
-    /// Returns the preset of `cell`. Kafka's cells always have the default one.
-    pub(crate) fn preset_of(&self, cell: &Cell) -> Preset {
-        match self.cluster.presets() {
-            _ if cell.system == SystemKind::Kafka => Preset::Default,
-            [only] => *only,
-            several => {
-                let groups = self
-                    .group
-                    .as_ref()
-                    .map_or(1, |experiment| experiment.varied.groups(experiment.group).len());
-                several[cell.index / (groups * self.matrix.cell_count()) % several.len()]
-            }
-        }
-    }
-
     /// Returns the `[cluster]` settings with the preset of `cell` applied.
     pub(crate) fn cluster_of(&self, cell: &Cell) -> Cluster {
-        self.cluster.with_preset(self.preset_of(cell), cell.durability)
+        self.cluster.with_preset(cell.preset, cell.durability)
     }
 
-    /// Returns `cells` once for each preset, with the matrix keys that the preset sets applied.
-    pub(in crate::config) fn with_presets(&self, cells: Vec<Cell>) -> Vec<Cell> {
-        if self.cluster.presets() == [Preset::Default] {
-            return cells;
+    /// Sets the matrix keys of `cell` that its preset chooses. Kafka's cells always get the default
+    /// preset.
+    pub(in crate::config) fn apply_preset(&self, cell: &mut Cell) {
+        if cell.system == SystemKind::Kafka {
+            cell.preset = Preset::Default;
         }
-        let mut cells = cells.repeat(self.cluster.presets().len());
-        for (index, cell) in cells.iter_mut().enumerate() {
-            cell.index = index;
-            let mut cluster = self.cluster.clone();
-            let changed = cluster.apply_preset(self.preset_of(cell), cell.durability);
-            let variant = &mut cell.cluster;
-            for (key, _) in changed.into_iter().filter(|(key, _)| !self.matrix.varies(key)) {
-                match key {
-                    "fetch_pipeline" => variant.fetch_pipeline = cluster.fetch_pipeline,
-                    "commit_pipeline_depth" => {
-                        variant.commit_pipeline_depth = cluster.commit_pipeline_depth;
-                    }
-                    "idle" => variant.idle = cluster.idle,
-                    "log_layout" => variant.log_layout = cluster.log_layout,
-                    _ => {}
+        if cell.preset == Preset::Default {
+            return;
+        }
+        let mut cluster = self.cluster.clone();
+        let changed = cluster.apply_preset(cell.preset, cell.durability);
+        let variant = &mut cell.cluster;
+        for (key, _) in changed.into_iter().filter(|(key, _)| !self.matrix.varies(key)) {
+            match key {
+                "fetch_pipeline" => variant.fetch_pipeline = cluster.fetch_pipeline,
+                "commit_pipeline_depth" => {
+                    variant.commit_pipeline_depth = cluster.commit_pipeline_depth;
                 }
+                "idle" => variant.idle = cluster.idle,
+                "log_layout" => variant.log_layout = cluster.log_layout,
+                _ => {}
             }
         }
-        cells
     }
 }
 
@@ -71,9 +53,7 @@ mod tests {
         for other in ["acks = [1, 'all']", "policy = ['eager', 'coop-deferred']\n[group]"] {
             let keys = "[matrix]\npreset = ['fast', 'default']\nengine = ['epoll', 'uring']";
             let workload = read(&format!("{keys}\n{other}")).unwrap();
-            let name = |cell: &Cell| {
-                format!("{} {}", workload.preset_of(cell).name(), workload.engine_of(cell).name())
-            };
+            let name = |cell: &Cell| format!("{} {}", cell.preset.name(), cell.engine.name());
             let blocks = workload.blocks();
             let names = blocks.iter().map(|block| block.cells.iter().map(name).collect::<Vec<_>>());
             let expected = ["fast epoll", "fast uring", "default epoll", "default uring"];

@@ -1,12 +1,11 @@
-//! Reads the keys of `[load]` for independent producers (`load.producers`, each like a separate
-//! Kafka client), and checks them against the workload's remaining keys.
+//! Checks the keys of `[load]` for independent producers (`load.producers`, each like a separate
+//! Kafka client) against the workload's remaining keys, and reads their payload file.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-use super::{LaterLoad, Pacing, Samples, Workload};
+use super::{Load, Pacing, Samples, Workload};
 use crate::config::files::expand_home;
-use crate::config::keys::replication::later_settings::LaterSettings;
 use crate::config::read::ConfigError;
 use crate::config::typed::Reader;
 
@@ -14,12 +13,6 @@ use crate::config::typed::Reader;
 /// bytes.
 pub(crate) const QUEUES_MAX: u32 = 1_000_000;
 pub(crate) const CLIENT_ID_BYTES_MAX: usize = 255;
-
-impl Workload {
-    pub(crate) fn later_load(&self) -> &LaterLoad {
-        &self.cluster.later_settings().load
-    }
-}
 
 /// Reads a payload file, or returns its samples if they are still in memory. `ackmark survey`
 /// parses many workloads that name the same file, and a pipe can be read only once.
@@ -34,38 +27,40 @@ pub(crate) fn read_samples(path: &str) -> Result<Arc<Samples>, String> {
     Ok(samples)
 }
 
-pub(super) fn add(
-    reader: &Reader<'_, LaterLoad>,
-    workload: &mut Workload,
-) -> Result<(), ConfigError> {
-    let mut load = LaterLoad::read(reader)?;
-    // Only a key that the file sets can be rejected, so there is no default to show.
-    let refused = |key, problem| reader.clash(key, String::new(), "producers", problem);
-    if let Some((key, problem)) = problem(&load, workload) {
-        return Err(refused(key, problem));
-    }
-    if !load.payload_file.is_empty() {
-        let samples =
-            read_samples(&load.payload_file).map_err(|why| refused("payload_file", why))?;
-        let mean = samples.mean_bytes();
-        if workload.cells().iter().any(|cell| cell.record_bytes != mean) {
-            let problem =
-                format!("matrix.record_bytes must be {mean}, the mean length of its lines");
-            return Err(refused("payload_file", problem));
-        }
-        load.samples = Some(samples);
-    }
-    let cluster = &mut workload.cluster;
-    cluster.set_later_settings(LaterSettings { load, ..cluster.later_settings().clone() });
-    Ok(())
+pub(super) fn check(reader: &Reader<'_, Load>, workload: &Workload) -> Result<(), ConfigError> {
+    problem(workload).map_or(Ok(()), |(key, problem)| Err(refused(reader, key, problem)))
 }
 
-fn problem(load: &LaterLoad, workload: &Workload) -> Option<(&'static str, String)> {
+/// Returns the samples of `load.payload_file`, if that key is set.
+pub(super) fn samples(
+    reader: &Reader<'_, Load>,
+    workload: &Workload,
+) -> Result<Option<Arc<Samples>>, ConfigError> {
+    let path = &workload.load.payload_file;
+    if path.is_empty() {
+        return Ok(None);
+    }
+    let samples = read_samples(path).map_err(|why| refused(reader, "payload_file", why))?;
+    let mean = samples.mean_bytes();
+    if workload.matrix.record_bytes != [mean] {
+        let problem = format!("matrix.record_bytes must be {mean}, the mean length of its lines");
+        return Err(refused(reader, "payload_file", problem));
+    }
+    Ok(Some(samples))
+}
+
+fn refused(reader: &Reader<'_, Load>, key: &str, problem: String) -> ConfigError {
+    // Only a key that the file sets can be rejected, so there is no default to show.
+    reader.clash(key, String::new(), "producers", problem)
+}
+
+fn problem(workload: &Workload) -> Option<(&'static str, String)> {
+    let load = &workload.load;
     if load.client_id.len() > CLIENT_ID_BYTES_MAX {
         return Some(("client_id", format!("must be at most {CLIENT_ID_BYTES_MAX} bytes")));
     }
     if load.producers == 0 {
-        let plain = LaterLoad::plain();
+        let plain = Load::plain();
         let changes = [
             ("buffer_bytes", load.buffer_bytes != plain.buffer_bytes),
             ("client", load.client != plain.client),

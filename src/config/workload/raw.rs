@@ -10,24 +10,18 @@ use crate::config::keys::defaults;
 use crate::config::keys::rebalance::group::{Group, OffsetsTopic};
 use crate::config::keys::rebalance::varied::Varied;
 use crate::config::keys::replication::election::ElectionConfig;
-use crate::config::keys::replication::later_settings::{LaterMatrix, LaterSettings};
 use crate::config::keys::replication::load::FlushTable;
 use crate::config::keys::replication::matrix::RECORD_BYTES_MIN;
-use crate::config::keys::table::{ReadLists, Table, key};
-use crate::config::keys::values::choice;
+use crate::config::keys::table::Table;
 use crate::config::read::{ConfigError, Field, Source};
 use crate::config::typed::{Known, MatrixReader, Raw, RawLists, Reader};
 use crate::config::units::Scalar;
 use crate::config::{election, units};
-use crate::kafka::types::{
-    Acks, DurabilityMode, Engine, FetchPipeline, Replication, UncleanRecovery,
-};
+use crate::kafka::types::{Acks, DurabilityMode, FetchMode, Replication, UncleanRecovery};
 
 use super::fault::{self, RawFault};
 use super::group::{self, GroupExperiment, RawGroup, RawGroupEvent};
-use super::{
-    Cluster, CommitRouteChoice, LaterLoad, Load, Matrix, Mode, PRESET, Pacing, Retry, Workload,
-};
+use super::{Cluster, CommitRouteChoice, Load, Matrix, Mode, Note, Pacing, Retry, Workload};
 use super::{kafka, unknown_keys};
 
 #[derive(Deserialize)]
@@ -35,11 +29,11 @@ use super::{kafka, unknown_keys};
 struct RawWorkload {
     name: Field,
     #[serde(default)]
-    cluster: Raw<ClusterTable>,
+    cluster: Raw<Cluster>,
     #[serde(default)]
     election: Raw<ElectionConfig>,
     #[serde(default)]
-    load: Raw<LoadTable>,
+    load: Raw<Load>,
     #[serde(default)]
     matrix: RawLists<Varying>,
     #[serde(default)]
@@ -53,30 +47,12 @@ struct RawWorkload {
     group_event: Vec<Spanned<RawGroupEvent>>,
 }
 
-/// The marker type for the keys of `[cluster]`.
-struct ClusterTable;
-
-impl Known for ClusterTable {
-    fn keys() -> Vec<String> {
-        Cluster::KEYS.iter().chain(LaterSettings::KEYS).map(|&key| key.to_owned()).collect()
-    }
-}
-
-/// The marker type for the keys of `[load]`.
-struct LoadTable;
-
-impl Known for LoadTable {
-    fn keys() -> Vec<String> {
-        Load::KEYS.iter().chain(LaterLoad::KEYS).map(|&key| key.to_owned()).collect()
-    }
-}
-
 /// The marker type for the keys of `[matrix]`, including those of the consumer group.
 struct Varying;
 
 impl Known for Varying {
     fn keys() -> Vec<String> {
-        let keys = Matrix::KEYS.iter().chain(LaterMatrix::KEYS).chain(Varied::KEYS);
+        let keys = Matrix::KEYS.iter().chain(Varied::KEYS);
         keys.map(|&key| key.to_owned()).collect()
     }
 }
@@ -99,13 +75,7 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
     let election = Reader { source: &source, prefix: "election.", raw: &raw.election };
     let cluster = cluster(&source, &raw.cluster, election::checked(&election)?)?;
     let offsets_topic = group::offsets_topic(&source, &raw.offsets_topic, &cluster)?;
-    let later = Reader {
-        source: &source,
-        prefix: "cluster.",
-        raw: &raw.cluster.within::<LaterSettings>(""),
-    };
     let mut cluster = Cluster { offsets_topic, ..cluster };
-    cluster.set_later_settings(LaterSettings::read(&later)?);
     let load = load(&source, &raw, &cluster)?;
     if load.batch_bytes > cluster.message_bytes_max {
         let problem =
@@ -115,7 +85,13 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
         let limit = raw.cluster.get("message_bytes_max");
         return Err(source.clash(batch_bytes, shown, problem, (MESSAGE_LIMIT, &limit)));
     }
-    let matrix = matrix(&source, &raw, &mut cluster, &load)?;
+    let matrix = matrix(&source, &raw, &cluster, &load)?;
+    let is_set = |key: &str| {
+        raw.cluster.get(key).is_some()
+            || (Matrix::KEYS.contains(&key) && raw.matrix.get(key).is_some())
+    };
+    let preset_keys = matrix.presets.iter().flat_map(|preset| preset.keys());
+    cluster.preset_overrides = preset_keys.filter(|key| is_set(key)).collect();
     let acks = raw.matrix.get("acks");
     if matrix.pacings.contains(&Pacing::Closed) && matrix.acks.contains(&Acks::None) {
         let problem =
@@ -141,8 +117,8 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
     let premises =
         (group.is_some(), matrix.replications.iter().any(|replication| replication.has_store()));
     let faults = fault::faults(&source, of_nodes, (&cluster, &load), premises)?;
-    let notes = Vec::new();
-    let mut workload = Workload { name, cluster, load, matrix, faults, group, notes };
+    let (names_engine, notes) = (is_set("engine"), Vec::new());
+    let mut workload = Workload { name, cluster, load, matrix, faults, group, names_engine, notes };
     kafka::apply_defaults(&mut workload, |key| match key.split_once('.') {
         Some(("load", key)) => raw.load.get(key).is_some(),
         Some((_, key)) => raw.cluster.get(key).is_some(),
@@ -152,30 +128,28 @@ pub(super) fn read(file: &Path, text: &str) -> Result<Workload, ConfigError> {
         return Err(source.refused("matrix.system", list.span(), "[…]", problem));
     }
     if raw.cluster.get("unclean_recovery").is_some() {
-        workload.notes.extend(strategy_note(&workload));
+        workload.notes.extend(strategy_note(&workload).map(Note::Setting));
     }
-    workload.notes.extend(fetch_depth_note(&workload));
+    workload.notes.extend(fetch_depth_note(&workload).map(Note::Setting));
     check_journal_directory(&source, &raw.cluster, &workload)?;
-    super::distance::check(&later, &workload)?;
-    let reader =
-        Reader { source: &source, prefix: "cluster.", raw: &raw.cluster.within::<Cluster>("") };
+    let reader = Reader { source: &source, prefix: "cluster.", raw: &raw.cluster };
+    super::distance::check(&reader, &workload)?;
     super::distance::check_timeouts(&reader, &workload)?;
-    workload.notes.extend(workload.group.as_ref().and_then(GroupExperiment::initial_delay_note));
-    let (load, later_load) = (&raw.load.within(""), &raw.load.within(""));
-    super::backlog::check(&Reader { source: &source, prefix: "load.", raw: load }, &workload)?;
-    super::producers::add(
-        &Reader { source: &source, prefix: "load.", raw: later_load },
-        &mut workload,
-    )?;
+    let initial_delay = workload.group.as_ref().and_then(GroupExperiment::initial_delay_note);
+    workload.notes.extend(initial_delay.map(Note::Setting));
+    let reader = Reader { source: &source, prefix: "load.", raw: &raw.load };
+    super::backlog::check(&reader, &workload)?;
+    super::producers::check(&reader, &workload)?;
+    workload.load.samples = super::producers::samples(&reader, &workload)?;
     Ok(workload)
 }
 
 /// Returns a note if the workload sets a `fetch_depth` that no cell uses.
 fn fetch_depth_note(workload: &Workload) -> Option<String> {
-    let depth = workload.cluster.later_settings().fetch_depth;
+    let depth = workload.cluster.fetch_depth;
     let is_unused = depth > 1
         && workload.cells().iter().map(|cell| &cell.cluster).all(|cluster| {
-            cluster.fetch_pipeline == FetchPipeline::Classic || cluster.replication.has_store()
+            FetchMode::of(cluster.fetch_pipeline, cluster.replication, depth) == FetchMode::Polled
         });
     is_unused.then(|| {
         format!(
@@ -230,7 +204,7 @@ fn group(
 /// Checks that a fixed `commit_route` is allowed in every durability mode of the matrix.
 fn check_routes(
     source: &Source<'_>,
-    raw: &Raw<ClusterTable>,
+    raw: &Raw<Cluster>,
     cluster: &Cluster,
     matrix: &Matrix,
 ) -> Result<(), ConfigError> {
@@ -250,7 +224,7 @@ fn check_routes(
 
 fn check_journal_directory(
     source: &Source<'_>,
-    raw: &Raw<ClusterTable>,
+    raw: &Raw<Cluster>,
     workload: &Workload,
 ) -> Result<(), ConfigError> {
     let is_set = workload.cluster.journal_directory.is_some();
@@ -300,7 +274,7 @@ const MESSAGE_LIMIT: &str = "cluster.message_bytes_max";
 
 fn cluster(
     source: &Source<'_>,
-    raw: &Raw<ClusterTable>,
+    raw: &Raw<Cluster>,
     election: ElectionConfig,
 ) -> Result<Cluster, ConfigError> {
     let reader = Reader { source, prefix: "cluster.", raw };
@@ -341,7 +315,7 @@ fn load(
     workload: &RawWorkload,
     cluster: &Cluster,
 ) -> Result<Load, ConfigError> {
-    let raw = &workload.load.within::<Load>("");
+    let raw = &workload.load;
     let has_faults = !workload.fault.is_empty();
     let reader = Reader { source, prefix: "load.", raw };
     let mut load = Load::read(&reader)?;
@@ -380,7 +354,7 @@ fn load(
 fn matrix(
     source: &Source<'_>,
     raw: &RawWorkload,
-    cluster: &mut Cluster,
+    cluster: &Cluster,
     load: &Load,
 ) -> Result<Matrix, ConfigError> {
     let length = |key: String| raw.matrix.get(&key).map(|list| (key, list.get_ref().len()));
@@ -391,33 +365,15 @@ fn matrix(
     let unpaced = unpaced(source, raw, load.mode)?;
     let flush = Reader { source, prefix: "flush.", raw: &raw.flush };
     let flush = FlushTable::read(&flush)?.flush();
-    let cluster_reader = (
-        Reader { source, prefix: "cluster.", raw: &raw.cluster.within::<Cluster>("") },
-        Reader { source, prefix: "cluster.", raw: &raw.cluster.within::<LaterSettings>("") },
-    );
     let reader = MatrixReader {
         source,
         lists: &raw.matrix.within::<Matrix>(""),
         elsewhere: (
-            cluster_reader,
-            Reader { source, prefix: "load.", raw: &raw.load.within::<Load>("") },
+            Reader { source, prefix: "cluster.", raw: &raw.cluster },
+            Reader { source, prefix: "load.", raw: &raw.load },
         ),
     };
-    // Read the engines separately, since `uring` and `epoll` have the same `EngineKind` and would
-    // count as a value listed twice.
-    let engines = reader.several("engine", &key(Engine::Uring, choice(&Engine::ALL)))?;
-    if raw.matrix.get("engine").is_some() || raw.cluster.get("engine").is_some() {
-        cluster.set_engines(&engines);
-    }
-    let engines = engines.into_iter().map(Engine::kind).collect();
-    let reader =
-        MatrixReader { lists: &raw.matrix.within::<Matrix>("").without("engine"), ..reader };
-    let mut matrix = Matrix { flush, engines, ..Matrix::read(&reader)? };
-    let later = &raw.matrix.within::<LaterMatrix>("");
-    let reader = MatrixReader { source, lists: later, elsewhere: reader.elsewhere };
-    let is_set =
-        |key: &str| raw.cluster.get(key).is_some() || lists.iter().any(|(name, _)| name == key);
-    cluster.set_presets(&reader.several(PRESET, &LaterSettings::preset())?, is_set);
+    let mut matrix = Matrix { flush, ..Matrix::read(&reader)? };
     if raw.matrix.get("isr_expand").is_none() {
         matrix.isr_expands = vec![defaults::isr_expand(&cluster.election)];
     }

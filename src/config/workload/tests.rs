@@ -1,6 +1,6 @@
 use super::*;
 use crate::config::node::ElectionConfig;
-use crate::kafka::types::{AlterPartitionPolicy, CommitRoute, DurabilityMode, EngineKind};
+use crate::kafka::types::{AlterPartitionPolicy, CommitRoute, DurabilityMode, Engine};
 
 fn read(text: &str) -> Result<Workload, String> {
     Workload::from_text(Path::new("w.toml"), text).map_err(|error| error.to_string())
@@ -14,7 +14,7 @@ fn refusal(text: &str) -> String {
 fn a_name_alone_is_a_workload() {
     let workload = read("name = \"n\"").expect("defaults are a good workload");
     assert_eq!(workload.cluster.brokers, 3);
-    assert_eq!(workload.matrix.engines, [EngineKind::Uring]);
+    assert_eq!(workload.matrix.engines, [Engine::Uring]);
     assert_eq!(workload.matrix.durabilities, [DurabilityMode::PageCache]);
     assert_eq!(
         workload.matrix.pacings,
@@ -167,7 +167,14 @@ fn the_controller_path_is_chosen_by_the_workload() {
 
 #[test]
 fn a_recovery_strategy_without_effect_is_noted() {
-    let notes = |keys: &str| read(&format!("name = 'n'\n{keys}")).unwrap().notes.concat();
+    let notes = |keys: &str| {
+        read(&format!("name = 'n'\n{keys}"))
+            .unwrap()
+            .notes
+            .iter()
+            .map(Note::to_string)
+            .collect::<String>()
+    };
     let manual = "cluster.unclean_recovery = 'Manual'";
     assert_eq!(notes(manual), "");
     for (key, reason) in [
@@ -179,4 +186,39 @@ fn a_recovery_strategy_without_effect_is_noted() {
         let note = notes(&format!("{manual}\n{key}"));
         assert!(note.contains(&format!("Manual has no effect {reason}")), "{note}");
     }
+}
+
+fn with_keys(keys: &str) -> Result<Workload, String> {
+    Workload::from_text(Path::new("w"), &format!("name = 'w'\n{keys}"))
+        .map_err(|error| error.to_string())
+}
+
+#[test]
+fn each_engine_has_a_cluster_of_its_own() {
+    for other in ["acks = [1, 'all']", "policy = ['eager', 'coop-deferred']\n[group]"] {
+        let workload =
+            with_keys(&format!("[matrix]\nengine = ['epoll', 'uring', 'glommio']\n{other}"))
+                .unwrap();
+        let engines = |cells: &[crate::config::cells::Cell]| {
+            cells.iter().map(|cell| cell.engine.name()).collect::<Vec<_>>()
+        };
+        let blocks: Vec<_> = workload.blocks().iter().map(|block| engines(&block.cells)).collect();
+        assert_eq!(blocks, [["epoll"; 2], ["uring"; 2], ["glommio"; 2]]);
+    }
+    assert!(
+        with_keys("matrix.engine = ['epoll', 'epoll']").unwrap_err().ends_with("is listed twice")
+    );
+}
+
+#[test]
+fn the_default_engine_can_be_named_and_a_flag_wins() {
+    let mut workload = with_keys("").unwrap();
+    assert!(!workload.names_engine);
+    workload.set_engine(Engine::Uring);
+    assert!(workload.names_engine);
+    assert!(with_keys("cluster.engine = 'uring'").unwrap().names_engine);
+    let mut workload = with_keys("cluster.engine = 'epoll'").unwrap();
+    assert_eq!(workload.matrix.engines, [Engine::Epoll]);
+    workload.set_engine(Engine::Uring);
+    assert_eq!(workload.cells()[0].engine, Engine::Uring);
 }

@@ -61,7 +61,7 @@ pub(super) fn broker_config(
     id: BrokerId,
     doors: &BrokerAddresses,
 ) -> BrokerConfig {
-    let settings = &plan.settings.with_preset(plan.settings.presets()[0], plan.durability);
+    let settings = &plan.settings.with_preset(plan.preset, plan.durability);
     BrokerConfig {
         node_id: id,
         cluster_id: cluster_id(plan),
@@ -72,6 +72,7 @@ pub(super) fn broker_config(
         rack: settings.zones.of(id).map(str::to_owned),
         metrics_listen: usize::try_from(id.0).ok().and_then(|id| plan.metrics_of(id, doors.listen)),
         events_file: Some(PathBuf::from(events_file(id))),
+        engine: Some(plan.engine),
         shards: plan.variant.shards,
         idle: plan.variant.idle,
         pin: settings.pin,
@@ -97,6 +98,7 @@ pub(super) fn broker_config(
         replica_fetch_bytes_max: settings.replica_fetch_bytes_max,
         replica_fetch_pipeline: plan.variant.fetch_pipeline,
         replica_serve_followers: plan.variant.serve_followers,
+        replica_fetch_depth: settings.fetch_depth,
         undurable_bytes_max: settings.undurable_bytes_max,
         memory_bytes_max: settings.memory_bytes_max,
         replication: plan.variant.replication,
@@ -116,7 +118,6 @@ pub(super) fn broker_config(
         },
         ..BrokerConfig::plain()
     }
-    .on_engine(Some(settings.engine_at(0, plan.engine)))
 }
 
 /// Returns `RUN/CLUSTER/broker-ID` below the workload's journal directory, if the workload sets

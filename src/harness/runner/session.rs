@@ -124,7 +124,7 @@ impl Session {
         hosts: Option<&SharedHosts>,
     ) -> Result<Session, RunError> {
         if let Some(hosts) = hosts {
-            workload.cluster.set_zones(hosts.file.zones());
+            workload.cluster.zones = hosts.file.zones();
         }
         engines::resolve(&mut workload, hosts.map(|shared| &shared.hosts), None);
         let run_id = uuid::Uuid::new_v4().to_string();

@@ -4,16 +4,6 @@
 use std::fmt;
 use std::time::Duration;
 
-/// The implementation of the event loop that runs a shard (one thread of a broker).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum EngineKind {
-    /// One io_uring per event loop for disk, sockets, wake-ups and timers. This variant also stands
-    /// for the `epoll` engine, which only configuration files and results distinguish from it.
-    Uring,
-    /// Each event loop runs on its own glommio executor.
-    Glommio,
-}
-
 /// What an event loop does once it has nothing to do.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Idle {
@@ -173,15 +163,5 @@ impl Idle {
     /// Returns the name used in configuration files.
     pub fn name(self) -> &'static str {
         Idle::ALL[self as usize].0
-    }
-}
-
-impl EngineKind {
-    /// Returns the engine's name in configuration and reports.
-    pub fn name(self) -> &'static str {
-        match self {
-            EngineKind::Uring => "uring",
-            EngineKind::Glommio => "glommio",
-        }
     }
 }

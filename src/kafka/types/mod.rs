@@ -29,8 +29,8 @@ mod time;
 mod traffic;
 
 pub use bucket_url::{BucketUrl, StorePlace};
-pub use durability::{CommitRoute, DurabilityMode, EngineKind, FilePreparation, Flush, Idle, Sync};
-pub(crate) use engine::Engine;
+pub use durability::{CommitRoute, DurabilityMode, FilePreparation, Flush, Idle, Sync};
+pub use engine::Engine;
 pub use error_code::ErrorCode;
 pub(crate) use format::{Format, UnsupportedVersion};
 pub(crate) use id_map::IdMap;
@@ -42,6 +42,7 @@ pub(crate) use log_layout::{GroupCommit, WriteBack};
 pub use log_layout::{LogLayout, Preparation};
 pub use producer::{KnownProducer, LastBatches, SequencedBatch};
 pub use recovery::{Compat, UncleanRecovery};
+pub(crate) use replication::FetchMode;
 pub use replication::{
     FetchPipeline, HwmGate, IsrExpand, IsrWait, ProduceUnderMinIsr, ServeFollowers,
 };

@@ -1,6 +1,8 @@
 //! The variants of the replication rules that an experiment compares: the types that the
 //! configuration and the state machines share. Source: spec/kip966.md 1.2 to 1.8, 5.3.
 
+use super::Replication;
+
 /// When the leader's high watermark may advance (`hwm.gate`, spec/kip966.md 1.4), and how far the
 /// leader itself may shrink the ISR.
 ///
@@ -72,6 +74,36 @@ pub enum FetchPipeline {
     /// reports its durable offset in a separate field whenever that advances, so an acknowledgement
     /// guarantees as much as under `Classic`.
     Pipelined,
+}
+
+/// How the responses to a follower's fetches are triggered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FetchMode {
+    /// The leader sends one response for each fetch.
+    Polled,
+    /// The leader sends records without waiting for the next fetch, until `depth` times the size
+    /// limit of a fetch is in flight.
+    Streamed { depth: usize },
+}
+
+impl FetchMode {
+    /// Returns the mode that the keys `fetch_pipeline`, `replication` and `fetch_depth` select. Only
+    /// pipelined followers that get their records from the leader can stream.
+    pub(crate) fn of(pipeline: FetchPipeline, replication: Replication, depth: usize) -> FetchMode {
+        if depth > 1 && pipeline == FetchPipeline::Pipelined && !replication.has_store() {
+            FetchMode::Streamed { depth }
+        } else {
+            FetchMode::Polled
+        }
+    }
+
+    /// Returns the effective `fetch_depth`.
+    pub(crate) fn depth(self) -> usize {
+        match self {
+            FetchMode::Polled => 1,
+            FetchMode::Streamed { depth } => depth,
+        }
+    }
 }
 
 /// When an append becomes available to followers (`replica.serve.followers`).

@@ -38,6 +38,7 @@ pub mod outcome;
 mod partitioner;
 pub mod payload;
 mod producer;
+pub(crate) mod producer_settings;
 mod progress;
 mod recorder;
 mod role;

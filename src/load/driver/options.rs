@@ -6,11 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use crate::config::workload::{ConsumerThread, LaterLoad, LingerScope, Load, Partitioner};
+use crate::config::workload::{ConsumerThread, LingerScope, Load, Partitioner};
 use crate::kafka::types::{BrokerId, MonotonicTime};
 use crate::load::client::gauges::LoadGauges;
 use crate::load::client::write_limit::WriteLimit;
 use crate::load::driver::load::LoadMode;
+use crate::load::driver::producer_settings::ProducerSettings;
 use crate::load::driver::spec::CellSpec;
 use crate::load::driver::standing_topic::StandingTopic;
 use crate::load::driver::tap::Tap;
@@ -27,7 +28,7 @@ pub(crate) struct Options {
     pub(crate) pin: bool,
     /// The number of brokers over which the partitions' leaders are spread round-robin, at least 1.
     pub(crate) brokers: usize,
-    pub(crate) later: LaterLoad,
+    pub(crate) producers: ProducerSettings,
     pub(crate) partitioner: Partitioner,
     pub(crate) linger_scope: LingerScope,
     /// The brokers that are tried one after another if the bootstrap broker cannot be reached.
@@ -77,7 +78,7 @@ impl Default for Options {
             separate_consumers: false,
             pin: false,
             brokers: 1,
-            later: LaterLoad::plain(),
+            producers: ProducerSettings::default(),
             partitioner: Partitioner::RoundRobin,
             linger_scope: LingerScope::Broker,
             other_brokers: Vec::new(),
@@ -111,6 +112,7 @@ impl Options {
                 ConsumerThread::Separate => true,
             },
             pin,
+            producers: ProducerSettings::of(load),
             partitioner: load.partitioner,
             linger_scope: load.linger_scope,
             key_count: load.key_count,
@@ -123,7 +125,7 @@ impl Options {
     /// Kafka, has none.
     pub(super) fn producers(&self, spec: &CellSpec) -> usize {
         if matches!(spec.load, LoadMode::OpenLoop { .. }) {
-            self.later.producers as usize
+            self.producers.count as usize
         } else {
             0
         }

@@ -100,7 +100,7 @@ impl Role {
         let recipe = Recipe::new(spec, options).map(Arc::new);
         let writers = if recipe.is_some() { ranks } else { 1 };
         let readers = if is_split || (spec.consume && writers > 1) { ranks } else { 0 };
-        let client_id = &options.later.client_id;
+        let client_id = &options.producers.client_id;
         let shared = Arc::new(Shared {
             recipe,
             client_id: if client_id.is_empty() { CLIENT_ID } else { client_id }.to_owned(),

@@ -102,7 +102,7 @@ pub(crate) struct Clients {
 impl Clients {
     pub(crate) fn of(workload: &Workload, consumers: u32) -> Clients {
         Clients {
-            producers: workload.later_load().producers.max(1),
+            producers: workload.load.producers.max(1),
             consumers,
             threads: workload.load.threads as u32,
             per_producer: workload.cells().first().map_or(1, |cell| cell.connections as u32),

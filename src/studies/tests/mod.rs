@@ -644,10 +644,8 @@ fn the_gain_of_the_preset_leaves_out_the_slices_that_fill_the_logs() {
     let with_slices = |count: usize| {
         survey(Part::Preset, |cells| {
             cells.truncate(2);
-            for (cell, (preset, ms)) in
-                cells.iter_mut().zip([(Preset::Default, 8), (Preset::Fast, 2)])
-            {
-                cell.factors = cell.factors.clone().with_preset(preset, &[]);
+            for (cell, (preset, ms)) in cells.iter_mut().zip([(None, 8), (Some(Preset::Fast), 2)]) {
+                cell.factors.preset = preset.map(|preset| preset.name().to_owned());
                 cell.rate.asked_per_s = Some(1.2e6);
                 cell.repeats = vec![cell.repeats[0].clone(); count];
                 for repeat in cell.repeats.iter_mut().skip(PRESET_SLICES / 2) {

@@ -378,7 +378,7 @@ fn the_control_gets_the_users_producers_and_flushes_as_kafka_does() {
         Site { modes: MODES.into(), free_bytes: 1 << 36, memory_bytes: u64::MAX, run_s: 20.0 };
     for part in [Part::Need, Part::Control, Part::Fast] {
         let workload = Workload::from_text(Path::new("w"), &part.toml(&record, &site, 1)).unwrap();
-        assert_eq!((workload.later_load().producers, workload.load.in_flight_max), (7, 2));
+        assert_eq!((workload.load.producers, workload.load.in_flight_max), (7, 2));
         let flushes =
             matches!(workload.cells()[0].durability, PageCacheFlush(flush) if flush.messages == 50);
         assert_eq!(flushes, part != Part::Need);

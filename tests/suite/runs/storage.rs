@@ -64,7 +64,7 @@ fn the_brokers_of_each_cell_run_with_its_preset() {
         let depth = cell.observation("fetch_depth").and_then(|it| it.observed.as_deref());
         assert_eq!(depth, (pipeline == Some("pipelined")).then_some("64"));
         let preparation = &cell.storage.as_ref().expect("brokers report").segment_preparation;
-        (cell.factors.preset(), pipeline, preparation == "fallocate")
+        (cell.factors.preset.as_deref(), pipeline, preparation == "fallocate")
     });
     let expected = [(None, Some("classic"), true), (Some("fast"), Some("pipelined"), false)];
     assert_eq!(reported.into_iter().collect::<Vec<_>>(), expected);

@@ -93,7 +93,7 @@ pub(super) fn connections(context: &Context<'_>) -> Observation {
 
 pub(super) fn threads(context: &Context<'_>) -> Observation {
     let used = context.evidence.load.threads.producers;
-    let detail = match context.workload.later_load().producers {
+    let detail = match context.workload.load.producers {
         0 => "at most one per partition, and in a closed loop one per connection",
         _ => "at most one per producer",
     };
@@ -115,7 +115,7 @@ pub(super) fn idempotent(context: &Context<'_>) -> Observation {
 }
 
 pub(super) fn record_bytes(context: &Context<'_>) -> Observation {
-    if context.workload.later_load().samples.is_some() {
+    if context.workload.load.samples.is_some() {
         return context.unobserved("the mean of the sample records");
     }
     match context.evidence.load.consumer.value_bytes {

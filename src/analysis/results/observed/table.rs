@@ -7,7 +7,8 @@ use crate::analysis::results::schema::Factors;
 use crate::config::keys;
 use crate::config::setup::producers::LIBRDKAFKA_UNANSWERED_MAX;
 use crate::config::units::show_duration;
-use crate::config::workload::{Client, Codec, LaterLoad, LingerScope, PRESET, Preset, Workload};
+use crate::config::workload::{Client, Codec, LingerScope, Load, PRESET, Preset, Workload};
+use crate::kafka::types::{FetchMode, FetchPipeline, Replication};
 
 #[derive(Clone, Copy)]
 pub(super) enum Source {
@@ -135,7 +136,7 @@ pub(super) fn asked(workload: &Workload, factors: &Factors) -> Vec<(&'static str
     let rate = factors.rate_per_s.map_or("unpaced".to_owned(), |rate| format!("{rate}/s"));
     let of_factors = keys::factors().map(|factor| match factor.key {
         "rate" => (factor.key, rate.clone()),
-        PRESET => (PRESET, factors.preset().unwrap_or_default().to_owned()),
+        PRESET => (PRESET, factors.preset.clone().unwrap_or_default()),
         key => (key, (factor.value)(factors)),
     });
     let cluster = &workload.cluster;
@@ -152,9 +153,9 @@ pub(super) fn asked(workload: &Workload, factors: &Factors) -> Vec<(&'static str
         ("driver", "load on schedule".to_owned()),
     ];
     let scope = linger_scope(workload, factors).map(|name| ("linger_scope", name.to_owned()));
-    let LaterLoad { producers, client, compression, .. } = *workload.later_load();
+    let Load { producers, client, compression, .. } = workload.load;
     let counts_records = client == Client::Librdkafka && factors.idempotent;
-    let controller_rtt = cluster.later_settings().controller_rtt;
+    let controller_rtt = cluster.controller_rtt;
     let distant =
         (!controller_rtt.is_zero()).then(|| ("controller_rtt", show_duration(controller_rtt)));
     of_factors
@@ -172,7 +173,7 @@ pub(super) fn asked(workload: &Workload, factors: &Factors) -> Vec<(&'static str
 
 /// Returns the cell's `fetch_depth`, if its leaders are configured to stream to their followers.
 fn fetch_depth(workload: &Workload, factors: &Factors) -> Option<usize> {
-    let preset = Preset::ALL.into_iter().find(|(name, _)| Some(*name) == factors.preset());
+    let preset = Preset::ALL.into_iter().find(|(name, _)| Some(*name) == factors.preset.as_deref());
     let mode = workload
         .matrix
         .durabilities
@@ -180,9 +181,14 @@ fn fetch_depth(workload: &Workload, factors: &Factors) -> Option<usize> {
         .find(|durability| durability.name() == factors.durability)?;
     let cluster =
         workload.cluster.with_preset(preset.map_or(Preset::Default, |named| named.1), *mode);
-    let depth = cluster.later_settings().fetch_depth;
-    let streams = factors.fetch_pipeline == "pipelined" && factors.replication == "direct";
-    (streams && depth > 1).then_some(depth)
+    let (_, pipeline) =
+        FetchPipeline::ALL.into_iter().find(|(name, _)| *name == factors.fetch_pipeline)?;
+    let (_, replication) =
+        Replication::ALL.into_iter().find(|(name, _)| *name == factors.replication)?;
+    match FetchMode::of(pipeline, replication, cluster.fetch_depth) {
+        FetchMode::Polled => None,
+        FetchMode::Streamed { depth } => Some(depth),
+    }
 }
 
 /// Returns the workload's `linger_scope` (whether batches linger per broker or per partition) if it

@@ -127,10 +127,10 @@ pub fn run(config: BrokerConfig, stops_with_input: bool) -> Result<(), BrokerErr
         .map_err(|source| BrokerError::DataDirectory { path: config.data_dir.clone(), source })?;
     let cpus = cpus(&config)?;
     let engine = engine_of(&config);
-    if engine == Engine::Epoll && config.named_engine().is_none() {
+    if engine == Engine::Epoll && config.engine.is_none() {
         warn(format_args!("io_uring is denied here, so this broker runs on engine epoll"));
     }
-    let config = Arc::new(config.on_engine(Some(engine)));
+    let config = Arc::new(BrokerConfig { engine: Some(engine), ..config });
     let bucket_faults = Arc::default();
     let switches = config.fault_control.then(|| Switches {
         disk: Arc::default(),
@@ -272,7 +272,7 @@ fn repeat_heartbeats(
 }
 
 fn engine_of(config: &BrokerConfig) -> Engine {
-    config.named_engine().unwrap_or_else(engine::available)
+    config.engine.unwrap_or_else(engine::available)
 }
 
 fn run_shard(shard: Shard, config: &BrokerConfig, cpu: Option<usize>) -> Result<(), BrokerError> {

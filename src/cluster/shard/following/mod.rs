@@ -9,7 +9,7 @@
 //!
 //! This file sends requests; `response` handles what comes back. `fetch` converts between the wire and
 //! the state machine, `leader_offsets` looks up the ends of the leader's log, and `objects` reads
-//! batches from the object store. With a `fetch_depth` above 1, `stream` replaces the session.
+//! batches from the object store. In `FetchMode::Streamed`, `stream` replaces the session.
 
 mod fetch;
 mod leader_offsets;
@@ -30,7 +30,7 @@ use super::replicas::Replicas;
 use super::state::Context;
 use crate::kafka::protocol::fetch_session::FetchSessionHandler;
 use crate::kafka::protocol::partition::FollowerFetch;
-use crate::kafka::types::{BrokerId, FetchPipeline, MonotonicTime, TopicPartition};
+use crate::kafka::types::{BrokerId, FetchMode, FetchPipeline, MonotonicTime, TopicPartition};
 use crate::kafka::wire::FetchedTopics;
 use crate::runtime::engine::ConnectionId;
 
@@ -133,7 +133,7 @@ impl Following {
                 self.deadline = MonotonicTime::earliest([self.deadline, open.renewal()]);
                 continue;
             }
-            let streams = cx.shard.config.fetch_depth() > 1
+            let streams = matches!(cx.shard.config.fetch_mode(), FetchMode::Streamed { .. })
                 && !matches!(fetcher.streaming, Streaming::Unsupported);
             let backoff_end = match fetcher.link {
                 Link::Down { retry_at } if replicas.followed.has_any(leader) => {

@@ -58,7 +58,7 @@ impl OpenStream {
 }
 
 fn window_bytes(config: &BrokerConfig) -> u64 {
-    config.fetch_depth() as u64 * config.replica_fetch_bytes_max as u64
+    config.fetch_mode().depth() as u64 * config.replica_fetch_bytes_max as u64
 }
 
 impl Fetcher {

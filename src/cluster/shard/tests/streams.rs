@@ -141,7 +141,7 @@ fn a_follower_opens_a_session_with_a_leader_that_has_no_streams() {
     let mut broker = Leader::of(0);
     let config = Arc::make_mut(&mut broker.host.shard.config);
     config.replica_fetch_pipeline = crate::kafka::types::FetchPipeline::Pipelined;
-    config.storage.fetch_depth = 4;
+    config.replica_fetch_depth = 4;
     let followed = Record::Partition(id(0), PartitionRegistration::created(&[FOLLOWER, OWN]));
     let records = Arc::new(vec![(Offset(3), followed)]);
     broker.host.on_message(&mut broker.io, Message::Metadata(records));

@@ -9,18 +9,20 @@ use serde_json::{Value, json};
 use super::buckets::BucketUrls;
 use super::election::ElectionConfig;
 use super::kafka::Properties;
-use super::storage::{Directory, PREPARATIONS, SizeLimit};
-use super::zones::{ZoneNames, Zones};
+use super::preset::Preset;
+use super::storage::{Directory, PREPARATIONS, SizeLimit, TimeLimit};
+use super::zones::{RoundTrip, ZoneNames, Zones};
 use crate::config::keys::defaults;
 use crate::config::keys::rebalance::group::OffsetsTopic;
 use crate::config::keys::table::{key, keys};
 use crate::config::keys::units::{self, Scalar};
 use crate::config::keys::values::{
-    Flag, Values, bytes, choice, count, listed, time, time_above_zero,
+    Flag, Values, bytes, choice, count, listed, time, time_above_zero, words,
 };
 use crate::kafka::types::{
-    AlterPartitionPolicy, BucketUrl, CommitRoute, DurabilityMode, EngineKind, FetchPipeline, Idle,
-    LogLayout, Preparation, Replication, Republish, ServeFollowers, StoreProfile, UncleanRecovery,
+    AlterPartitionPolicy, BucketUrl, CommitRoute, DurabilityMode, Engine, FetchPipeline,
+    GroupCommit, Idle, LogLayout, Preparation, Replication, Republish, ServeFollowers,
+    StoreProfile, UncleanRecovery, WriteBack,
 };
 
 keys! {
@@ -51,7 +53,7 @@ keys! {
             key(UncleanRecovery::Balanced, choice(&UncleanRecovery::ACCEPTED));
         /// The I/O engine of the brokers' event loops. If the key is not set and io_uring is
         /// denied, epoll is used.
-        engine: EngineKind = key(EngineKind::Uring, choice(&ENGINE_KINDS));
+        engine: Engine = key(Engine::Uring, choice(&Engine::ALL));
         /// The number of event loops per broker, each on its own thread.
         // The default is one shard (event-loop thread) per broker, because several brokers share a
         // host.
@@ -183,8 +185,43 @@ keys! {
         kafka_heap_bytes: u64 = key(256 << 20, bytes(128 << 20..=1 << 40));
         /// Additional properties for Apache Kafka's brokers, such as "num.io.threads=4".
         kafka_properties: Vec<(String, String)> = key(Vec::new(), Properties);
+        /// A set of defaults for other keys. With default, brokers replicate as Kafka does, except
+        /// that waiting appends share a sync, segments are smaller and metadata_append_linger is 0.
+        /// With fast, they use faster settings that keep each durability mode's guarantees and help
+        /// the synced modes most. Keys that the workload sets override the preset.
+        preset: Preset = key(Preset::Default, choice(&Preset::ALL));
+        /// The round-trip time that is added to every connection between zones. Without zones, each
+        /// broker is its own zone.
+        zone_rtt: Duration = key(Duration::ZERO, RoundTrip);
+        /// The most by which each emulated round trip is randomly shorter or longer; at most the
+        /// shortest of zone_rtt and controller_rtt that is not 0.
+        zone_jitter: Duration = key(Duration::ZERO, RoundTrip);
+        /// The zone of the load generator under zone_rtt; own means a zone without brokers. It
+        /// defaults to the first of zones, or to own if there are none.
+        driver_zone: String = key(String::new(), words("one of zones (without them `broker-1`, …), or `own`"));
+        /// The round-trip time that is added between brokers and controllers. With 0, zone_rtt
+        /// applies.
+        controller_rtt: Duration = key(Duration::ZERO, RoundTrip);
+        /// The local.retention.ms of the cells' topics, which matters only under the remote WAL
+        /// with republish = "comprehensive". A new leader that uploads its log again because a
+        /// bucket is lost then skips segments older than this. No segment is deleted.
+        local_retention: Option<Duration> = key(None, TimeLimit);
+        /// Above 1, a leader streams records to a follower without waiting for its next fetch. The
+        /// bytes in flight are then limited to this number times replica_fetch_bytes_max. It needs
+        /// fetch_pipeline = "pipelined", and does not apply to the remote WAL.
+        fetch_depth: usize = key(1, count(1..=1_024));
+        /// How much a commit group (the appends that share a sync) may hold. With bounded, it is
+        /// one write of at most about 1 MiB. With whole, it takes all of a partition's waiting
+        /// appends to one segment, in up to 16 writes.
+        group_commit: GroupCommit = key(GroupCommit::Bounded, choice(&GroupCommit::ALL));
+        /// When the segments of the page-cache mode are written to the disk. With at-roll, they are
+        /// synced when they roll, as in Kafka. With paced, write-back also follows the appends
+        /// closely, so that this sync has little left to do.
+        write_back: WriteBack = key(WriteBack::AtRoll, choice(&WriteBack::ALL));
     }
     besides {
+        /// The keys of the workload's presets that the workload sets itself.
+        preset_overrides: Vec<&'static str> = Vec::new();
         /// The `[election]` table: the rules for electing leaders and for unclean recovery.
         election: ElectionConfig = ElectionConfig::plain();
         /// The `[offsets_topic]` table: the settings of the topic that stores consumer groups and
@@ -207,14 +244,6 @@ impl Cluster {
         }
     }
 }
-
-/// The engine kinds by their names in a workload.
-pub const ENGINES: [(&str, EngineKind); 2] =
-    [("uring", EngineKind::Uring), ("glommio", EngineKind::Glommio)];
-
-/// Every engine name with its kind. `epoll` has the same kind as `uring`.
-const ENGINE_KINDS: [(&str, EngineKind); 3] =
-    [ENGINES[0], ENGINES[1], ("epoll", EngineKind::Uring)];
 
 /// The value of `cluster.commit_route`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

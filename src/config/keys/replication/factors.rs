@@ -6,8 +6,9 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::cluster::CommitRouteChoice;
+use super::cluster::Cluster;
 use super::matrix::Cell;
+use super::preset::{PRESET, Preset};
 use crate::config::keys::factor::{Factor, Level, Said, setting};
 use crate::config::keys::rebalance::varied;
 use crate::config::keys::units::{show_duration, show_size};
@@ -91,11 +92,17 @@ pub struct Factors {
     pub idempotent: bool,
     /// The kind of I/O with which appends were written and synced, such as `blocking-helper`.
     pub commit_route: String,
-    /// The consumer group's values for those keys of `[group]` that a matrix can vary; empty
-    /// without a group. The map also holds [`Factors::preset`], if there is one.
-    #[serde(flatten, with = "super::later_factors")]
-    #[schemars(with = "super::later_factors::Stored")]
+    /// The values of those keys of `[group]` that a matrix can vary; absent without a consumer
+    /// group.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub group: BTreeMap<String, String>,
+    /// The cell's preset, which is `fast`, or absent for `default`. The cell's `observed` lists the
+    /// keys that the preset set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preset: Option<String>,
+    /// The preset's keys that the workload set itself, separated by commas.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preset_overrides: Option<String>,
     /// The layout that was configured, `segments` or `journal`; absent for `segments`. The cell's
     /// `storage` has the layout that was used.
     #[serde(default = "unvaried::log_layout", skip_serializing_if = "unvaried::is_log_layout")]
@@ -170,9 +177,11 @@ mod unvaried {
 }
 
 impl Factors {
-    /// Returns the settings that identify `cell` in a result. `route` is its cluster's
-    /// `commit_route`: the kind of I/O that writes and syncs appends.
-    pub fn of(cell: &Cell, route: CommitRouteChoice) -> Factors {
+    /// Returns the settings that identify `cell` in a result. `cluster` is the `[cluster]` table
+    /// with the cell's preset applied.
+    pub fn of(cell: &Cell, cluster: &Cluster) -> Factors {
+        let has_preset = cell.preset != Preset::Default;
+        let overrides = &cluster.preset_overrides;
         Factors {
             acks: cell.acks.to_string(),
             durability: cell.durability.name().to_owned(),
@@ -199,17 +208,43 @@ impl Factors {
             idle_partitions: cell.cluster.idle_partitions,
             connections: Some(cell.connections),
             idempotent: cell.idempotent,
-            commit_route: route.under(cell.durability).name().to_owned(),
+            commit_route: cluster.commit_route.under(cell.durability).name().to_owned(),
             group: cell.group.as_ref().map(varied::factors).unwrap_or_default(),
+            preset: has_preset.then(|| cell.preset.name().to_owned()),
+            preset_overrides: (has_preset && !overrides.is_empty()).then(|| overrides.join(",")),
             log_layout: cell.cluster.log_layout.name().to_owned(),
             zone_rtt: show_duration(cell.cluster.zone_rtt),
         }
+    }
+
+    /// Returns these factors with the settings that the cell's preset chose, such as
+    /// `fetch_pipeline`, reset to their defaults. A preset's choices depend on the durability mode
+    /// and on whether ackmark or Kafka runs.
+    pub(crate) fn without_preset_choices(&self) -> Factors {
+        let mut factors = self.clone();
+        if self.preset.is_none() {
+            return factors;
+        }
+        let (plain, overrides) = (Cluster::plain(), self.preset_overrides.as_deref());
+        for key in Preset::Fast.keys() {
+            match key {
+                _ if overrides.is_some_and(|keys| keys.split(',').any(|other| other == key)) => {}
+                "fetch_pipeline" => factors.fetch_pipeline = plain.fetch_pipeline.name().into(),
+                "commit_pipeline_depth" => {
+                    factors.commit_pipeline_depth = plain.commit_pipeline_depth;
+                }
+                "idle" => factors.idle = plain.idle.name().into(),
+                "log_layout" => factors.log_layout = plain.log_layout.name().into(),
+                _ => {}
+            }
+        }
+        factors
     }
 }
 
 /// The factors (settings that distinguish the cells of a matrix), in the order in which they appear
 /// in a cell's name.
-pub const FACTORS: [Factor<Factors>; 26] = [
+pub const FACTORS: [Factor<Factors>; 27] = [
     Factor {
         key: "acks",
         level: Level::Load,
@@ -343,6 +378,9 @@ pub const FACTORS: [Factor<Factors>; 26] = [
         in_name: Said::Never,
         in_words: Said::Never,
     },
+    setting(PRESET, Level::Block, PRESET, PRESET, |factors| {
+        factors.preset.as_deref().unwrap_or(Preset::Default.name()).to_owned()
+    }),
 ];
 
 /// Returns whether `log_layout` is not the default although it has no effect, because the system is
@@ -393,6 +431,6 @@ mod tests {
             "zone_rtt",
         ];
         let load = ["partitions", "connections", "idempotent", "record_bytes", "mode", "rate"];
-        assert_eq!(keys, [&["system", "engine"][..], &rules, &nodes, &load].concat());
+        assert_eq!(keys, [&["system", "engine", "preset"][..], &rules, &nodes, &load].concat());
     }
 }

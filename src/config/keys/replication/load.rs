@@ -1,14 +1,17 @@
 //! The `[load]` and `[flush]` tables, and the types that say when records are sent.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use super::backlog::Pace;
+use super::producers::{Client, Codec, JAVA_SEND_BUFFER_BYTES, PRODUCERS_MAX, STICKY_MS_MAX};
+use super::samples::Samples;
 use crate::config::keys::table::{key, keys};
 use crate::config::keys::units::Scalar;
 use crate::config::keys::values::{
-    Flag, Ratio, Values, bytes, choice, count, time, time_above_zero, time_up_to,
+    Flag, Ratio, Values, bytes, choice, count, time, time_above_zero, time_up_to, words,
 };
 use crate::kafka::types::Flush;
 
@@ -107,8 +110,39 @@ keys! {
         backlog_subscriptions: usize = key(1, count(1..=1024));
         /// The rate at which the backlog is read, as a multiple of the producers' rate.
         backlog_pace: Option<f64> = key(None, Pace);
+        /// The number of independent producers, each of which writes to all partitions and batches
+        /// like the library that the key client names. They need a fixed rate, no faults and no
+        /// consumer group. With 0, the load generator's threads divide the partitions among
+        /// themselves instead.
+        producers: u32 = key(0, count(0..=PRODUCERS_MAX.into()));
+        /// The client library whose batching the independent producers imitate. It does not change
+        /// the default of any other key.
+        client: Client = key(Client::Java, choice(&Client::ALL));
+        /// The size of each producer socket's send buffer (send.buffer.bytes). With 0, the kernel
+        /// chooses it.
+        send_buffer_bytes: u64 = key(JAVA_SEND_BUFFER_BYTES, bytes(0..=1 << 31));
+        /// The size at which an independent producer stops adding batches to a produce request
+        /// (max.request.size). A single batch that is larger is still sent.
+        request_bytes_max: u64 = key(1 << 20, bytes(1..=1 << 31));
+        /// The most records in one batch (batch.num.messages); only for client = "librdkafka".
+        batch_records_max: u32 = key(10_000, count(1..=1_000_000));
+        /// The milliseconds for which a producer sends to one partition before it picks another
+        /// (sticky.partitioning.linger.ms); only for client = "librdkafka".
+        sticky_ms: u32 = key(10, count(0..=STICKY_MS_MAX));
+        /// The memory that each producer has for records that are not yet acknowledged
+        /// (buffer.memory); only for client = "java".
+        buffer_bytes: u64 = key(32 << 20, bytes(1 << 10..=1 << 40));
+        /// The codec with which the producers compress their batches (compression.type).
+        compression: Codec = key(Codec::None, choice(&Codec::ALL));
+        /// A file or directory of sample records from which the producers draw their values.
+        /// matrix.record_bytes must be the samples' mean length.
+        payload_file: String = key(String::new(), words("a path"));
+        /// The client.id of produce requests. If it is empty, ackmark-driver is used.
+        client_id: String = key(String::new(), words("up to 255 bytes"));
     }
     besides {
+        /// The sample records read from `payload_file`.
+        samples: Option<Arc<Samples>> = None;
         /// A deliberate delay of each acknowledgement, as a fraction of its latency, to show that
         /// the regression gate notices it. Only `--inject-slowdown` sets it, and the result then
         /// carries a warning.

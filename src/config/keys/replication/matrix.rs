@@ -6,14 +6,14 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::cluster::Cluster;
-use super::later_settings::LaterSettings;
 use super::load::{Arrival, FlushTable, Load, Pacing};
+use super::preset::Preset;
 use crate::config::keys::rebalance::group::Group;
 use crate::config::keys::table::{Described, Key, ReadLists, Row, Table, key, name_of};
 use crate::config::keys::units::{self, Scalar};
 use crate::config::keys::values::{Values, bytes, choice, count, listed, one_of};
 use crate::kafka::types::{
-    Acks, DurabilityMode, EngineKind, FetchPipeline, Flush, HwmGate, Idle, IsrExpand, IsrWait,
+    Acks, DurabilityMode, Engine, FetchPipeline, Flush, HwmGate, Idle, IsrExpand, IsrWait,
     LogLayout, Replication, Republish, ServeFollowers, StoreProfile, SystemKind,
 };
 
@@ -22,8 +22,8 @@ use crate::kafka::types::{
 pub const RECORD_BYTES_MIN: u64 = 32;
 
 /// Declares the keys of the matrix in the order in which cells nest, the last varying fastest.
-/// `block` has the system, the engine and the durability mode, `cluster` the other settings that a
-/// cluster is started with, and `cell` those that may differ on one cluster.
+/// `block` has the preset, the system, the engine and the durability mode, `cluster` the other
+/// settings that a cluster is started with, and `cell` those that may differ on one cluster.
 macro_rules! matrix {
     (
         block { $($block:tt)* }
@@ -45,7 +45,7 @@ macro_rules! matrix {
             )*
         }
     ) => {
-        /// The node settings that a matrix varies, besides engine and durability mode.
+        /// The node settings that a matrix varies, besides preset, engine and durability mode.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub struct ClusterVariant {
             $( $(#[doc = $cd])+ pub $cluster: $C, )*
@@ -57,7 +57,7 @@ macro_rules! matrix {
             /// The cell's position in the matrix, from 0, which identifies it in results.
             pub index: usize,
             $( $(#[doc = $bd])+ pub $block: $B, )*
-            /// The cell's cluster settings apart from its system, engine and durability mode.
+            /// The cell's cluster settings apart from its preset, system, engine and durability.
             pub cluster: ClusterVariant,
             $( $(#[doc = $doc])+ pub $cell: $T, )*
             /// The consumer group that reads the topic, in an experiment that has one.
@@ -173,10 +173,12 @@ macro_rules! matrix {
 
 matrix! {
     block {
+        /// Values of cluster.preset to compare.
+        preset in presets: Preset = Cluster::preset();
         /// The system under test: ackmark, or Apache Kafka, which `ackmark fetch-kafka` downloads.
         system in systems: SystemKind = key(SystemKind::Ackmark, choice(&SystemKind::ALL));
         /// The I/O engines of the brokers' event loops.
-        engine in engines: EngineKind = Cluster::engine();
+        engine in engines: Engine = Cluster::engine();
         /// How a replica stores a record before acknowledging it.
         durability in durabilities: DurabilityMode = key(DurabilityMode::PageCache, Modes);
     }
@@ -204,7 +206,7 @@ matrix! {
         /// Values of cluster.log_layout to compare.
         log_layout in log_layouts: LogLayout = Cluster::log_layout();
         /// Values of cluster.zone_rtt to compare.
-        zone_rtt in zone_rtts: Duration = LaterSettings::zone_rtt();
+        zone_rtt in zone_rtts: Duration = Cluster::zone_rtt();
     }
     cell {
         /// The min-ISR gate: whether the high watermark advances only while the ISR has min ISR

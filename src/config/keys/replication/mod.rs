@@ -7,12 +7,10 @@ pub mod cluster;
 pub mod election;
 pub mod factors;
 mod kafka;
-pub(crate) mod later_factors;
-pub(crate) mod later_load;
-pub(crate) mod later_settings;
 pub mod load;
 pub mod matrix;
 pub(crate) mod preset;
+pub(crate) mod producers;
 pub(crate) mod samples;
 mod storage;
 pub mod zones;
@@ -23,8 +21,6 @@ use crate::config::keys::factor::Factor;
 use cluster::Cluster;
 use election::ElectionConfig;
 use factors::Factors;
-use later_load::LaterLoad;
-use later_settings::{LaterMatrix, LaterSettings};
 use load::{FlushTable, Load};
 use matrix::Matrix;
 
@@ -37,18 +33,22 @@ impl Kind for Replication {
 
     fn tables() -> Vec<TableRows> {
         let mut varied = Matrix::rows();
-        varied.extend(LaterMatrix::rows());
-        let cluster: Vec<_> = Cluster::rows().into_iter().chain(LaterSettings::rows()).collect();
+        // The matrix declares `preset` first, since it varies most slowly. The reference lists it last.
+        varied.rotate_left(1);
+        let cluster = Cluster::rows();
         for row in
             varied.iter_mut().filter(|row| cluster.iter().any(|other| other.name == row.name))
         {
             row.default_shown = format!("`{}.{}`", Cluster::NAME, row.name);
         }
-        let load: Vec<_> = Load::rows().into_iter().chain(LaterLoad::rows()).collect();
         let table = |name, about, rows: Vec<Row>| TableRows { name, about, rows };
         vec![
             table(Cluster::NAME, "The cluster each cell runs on.", cluster),
-            table(Load::NAME, "The load that the load generator puts on the cluster.", load),
+            table(
+                Load::NAME,
+                "The load that the load generator puts on the cluster.",
+                Load::rows(),
+            ),
             table(
                 Matrix::NAME,
                 "The settings that are varied. Each combination of their values is one cell.",

@@ -1,7 +1,6 @@
 //! Applies `cluster.preset`, which changes the defaults of some keys of `[cluster]`.
 
 use super::cluster::Cluster;
-use super::later_settings::LaterSettings;
 use crate::config::keys::units::Scalar;
 use crate::kafka::types::DurabilityMode;
 
@@ -58,24 +57,6 @@ impl Preset {
 }
 
 impl Cluster {
-    /// Returns the presets that `matrix.preset` lists, or else that of `cluster.preset`.
-    pub(crate) fn presets(&self) -> &[Preset] {
-        let LaterSettings { preset, presets, .. } = self.later_settings();
-        if presets.is_empty() { std::slice::from_ref(preset) } else { presets }
-    }
-
-    /// Stores the workload's `presets`, which must not be empty, and notes which of their keys the
-    /// workload overrides. `is_set` returns whether the workload's file sets a key.
-    pub(crate) fn set_presets(&mut self, presets: &[Preset], is_set: impl Fn(&str) -> bool) {
-        let keys = presets.iter().flat_map(|preset| preset.keys());
-        self.set_later_settings(LaterSettings {
-            preset: presets[0],
-            presets: if presets.len() > 1 { presets.to_vec() } else { Vec::new() },
-            preset_overrides: keys.filter(|key| is_set(key)).collect(),
-            ..self.later_settings().clone()
-        });
-    }
-
     /// Returns a copy of these `[cluster]` settings with `preset` applied for the durability mode
     /// `mode`.
     pub(crate) fn with_preset(&self, preset: Preset, mode: DurabilityMode) -> Cluster {
@@ -91,8 +72,7 @@ impl Cluster {
         preset: Preset,
         mode: DurabilityMode,
     ) -> Vec<(&'static str, &'static str)> {
-        let mut later =
-            LaterSettings { preset, presets: Vec::new(), ..self.later_settings().clone() };
+        self.preset = preset;
         let mut changed = Vec::new();
         for &(key, value, applies_to) in preset.rows() {
             // Without a retention limit no segment expires, so `recycle` would act like
@@ -101,13 +81,12 @@ impl Cluster {
             let value = if is_futile { "fallocate" } else { value };
             let written = Scalar::Text(value.to_owned());
             if applies_to(mode)
-                && !later.preset_overrides.contains(&key)
-                && (self.replace_default(key, &written) || later.replace_default(key, &written))
+                && !self.preset_overrides.contains(&key)
+                && self.replace_default(key, &written)
             {
                 changed.push((key, value));
             }
         }
-        self.set_later_settings(later);
         changed
     }
 }

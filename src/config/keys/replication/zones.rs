@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::later_settings::Holder;
-use crate::config::keys::units::{self, Scalar};
-use crate::config::keys::values::Values;
+use super::cluster::Cluster;
+use crate::config::keys::units::{self, Scalar, show_duration};
+use crate::config::keys::values::{Values, time};
 use crate::kafka::types::BrokerId;
 
 /// The value of `driver_zone` that puts the load generator into a zone without brokers.
 pub(crate) const OWN_ZONE: &str = "own";
+const ROUND_TRIP_MAX: Duration = Duration::from_secs(1);
 const ALLOWED: &str = "must be zone names separated by commas, such as \"a,b,c\"; a name may have letters, digits, \
      . _ and -";
 
@@ -30,45 +31,45 @@ pub struct Zones {
     names: Vec<String>,
     /// The load generator's zone in a multi-host run.
     load: Option<String>,
-    /// The keys of `[cluster]` that were added after `Cluster` was released, and are stored here
-    /// because it cannot gain a field: see [`super::later_settings`].
-    pub(super) later: Holder,
 }
 
 impl Zones {
     /// The value for a cluster without zones.
-    pub const NONE: Zones = Zones { names: Vec::new(), load: None, later: Holder::EMPTY };
+    pub const NONE: Zones = Zones { names: Vec::new(), load: None };
 
     /// Returns the zones of a multi-host run. Brokers and controllers are assigned to `names`
     /// round-robin, and the load generator is in `load`.
     pub fn of_hosts(names: Vec<String>, load: String) -> Zones {
-        Zones { names, load: Some(load), later: Holder::EMPTY }
+        Zones { names, load: Some(load) }
     }
 
-    /// Returns the emulated round-trip time between brokers and controllers. Zero means that the
-    /// round trip between their zones (`zone_rtt`) applies instead.
-    pub(crate) fn controller_rtt(&self) -> Duration {
-        self.later.get().controller_rtt
+    /// Returns the zone of broker `id`. Ids start at 1.
+    pub fn of(&self, id: BrokerId) -> Option<&str> {
+        let index = usize::try_from(id.0 - 1).ok()?.checked_rem(self.names.len())?;
+        self.names.get(index).map(String::as_str)
     }
 
-    /// Returns the most by which each emulated round trip varies.
-    pub(crate) fn jitter(&self) -> Duration {
-        self.later.get().zone_jitter
+    fn first(&self) -> Option<&str> {
+        self.names.first().map(String::as_str)
     }
+}
 
+impl Cluster {
     /// Returns the zone of `site`. Without named zones, each broker is its own zone, and so is the
     /// load generator.
-    pub(crate) fn name(&self, site: Site) -> String {
+    pub(crate) fn zone_of(&self, site: Site) -> String {
         let (name, number) = match site {
             Site::Driver => {
-                let chosen =
-                    Some(self.later.get().driver_zone.as_str()).filter(|zone| !zone.is_empty());
-                return chosen.or(self.first()).unwrap_or(OWN_ZONE).to_owned();
+                return self
+                    .chosen_driver_zone()
+                    .or(self.zones.first())
+                    .unwrap_or(OWN_ZONE)
+                    .to_owned();
             }
-            Site::Broker(id) => (self.of(id), i64::from(id.0)),
+            Site::Broker(id) => (self.zones.of(id), i64::from(id.0)),
             Site::Controller(index) => {
                 let mut distinct = Vec::new();
-                for name in &self.names {
+                for name in &self.zones.names {
                     if !distinct.contains(&name.as_str()) {
                         distinct.push(name.as_str());
                     }
@@ -80,46 +81,66 @@ impl Zones {
     }
 
     pub(crate) fn are_apart(&self, one: Site, other: Site) -> bool {
-        self.name(one) != self.name(other)
+        self.zone_of(one) != self.zone_of(other)
     }
 
     /// Returns whether the emulated round trip between the processes `one` and `other` is
     /// `controller_rtt`, and not the round trip between their zones.
     pub(crate) fn has_controller_rtt(&self, one: Site, other: Site) -> bool {
         let is_controller = |site| matches!(site, Site::Controller(_));
-        is_controller(one) != is_controller(other) && !self.controller_rtt().is_zero()
+        is_controller(one) != is_controller(other) && !self.controller_rtt.is_zero()
     }
 
     /// Returns the round trip that is added between two processes in a cell with `zone_rtt`.
     pub(crate) fn round_trip(&self, one: Site, other: Site, zone_rtt: Duration) -> Duration {
         if self.has_controller_rtt(one, other) {
-            return self.controller_rtt();
+            return self.controller_rtt;
         }
         if self.are_apart(one, other) { zone_rtt } else { Duration::ZERO }
     }
 
-    /// Returns the zone of broker `id`. Ids start at 1.
-    pub fn of(&self, id: BrokerId) -> Option<&str> {
-        let index = usize::try_from(id.0 - 1).ok()?.checked_rem(self.names.len())?;
-        self.names.get(index).map(String::as_str)
-    }
-
     /// Returns the load generator's zone, or `None` without zones.
-    pub fn home(&self) -> Option<&str> {
-        let chosen = Some(self.later.get().driver_zone.as_str()).filter(|zone| !zone.is_empty());
-        self.load.as_deref().or(self.first().map(|first| chosen.unwrap_or(first)))
+    pub(crate) fn home_zone(&self) -> Option<&str> {
+        let local = self.zones.first().map(|first| self.chosen_driver_zone().unwrap_or(first));
+        self.zones.load.as_deref().or(local)
     }
 
-    /// Returns the zone of all `count` controllers; `None` unless they share one.
-    pub fn of_controllers(&self, count: usize) -> Option<&str> {
-        let is_one_zone =
-            self.load.is_none() && self.names.iter().all(|name| *name == self.names[0]);
-        let first = self.first().filter(|_| count == 1 || is_one_zone);
-        first.map(|first| if self.controller_rtt().is_zero() { first } else { "controllers" })
+    /// Returns the zone of all controllers; `None` unless they share one.
+    pub(crate) fn controllers_zone(&self) -> Option<&str> {
+        let Zones { names, load } = &self.zones;
+        let is_one_zone = load.is_none() && names.iter().all(|name| *name == names[0]);
+        let first = self.zones.first().filter(|_| self.controllers == 1 || is_one_zone);
+        first.map(|first| if self.controller_rtt.is_zero() { first } else { "controllers" })
     }
 
-    fn first(&self) -> Option<&str> {
-        self.names.first().map(String::as_str)
+    fn chosen_driver_zone(&self) -> Option<&str> {
+        Some(self.driver_zone.as_str()).filter(|zone| !zone.is_empty())
+    }
+}
+
+/// Reads an emulated round-trip time.
+pub(super) struct RoundTrip;
+
+impl Values for RoundTrip {
+    type Value = Duration;
+
+    fn read(&self, written: &Scalar) -> Result<Duration, String> {
+        match time().read(written)? {
+            duration if duration <= ROUND_TRIP_MAX => Ok(duration),
+            _ => Err(format!("must be {}", self.allowed())),
+        }
+    }
+
+    fn write(&self, value: &Duration) -> Scalar {
+        time().write(value)
+    }
+
+    fn schema(&self) -> Value {
+        time().schema()
+    }
+
+    fn allowed(&self) -> String {
+        format!("0 to {}", show_duration(ROUND_TRIP_MAX))
     }
 }
 
@@ -169,7 +190,8 @@ mod tests {
         let zones = read("a, b").expect("two names");
         let of = |id| zones.of(BrokerId(id));
         assert_eq!([1, 2, 3].map(of), [Some("a"), Some("b"), Some("a")]);
-        assert_eq!(zones.home(), Some("a"));
+        let cluster = Cluster { zones: zones.clone(), ..Cluster::plain() };
+        assert_eq!(cluster.home_zone(), Some("a"));
         assert_eq!(ZoneNames.write(&zones), Scalar::Text("a,b".to_owned()));
         assert_eq!(read("").expect("none").of(BrokerId(1)), None);
         for wrong in ["a,,b", ",", "a b", "a;b"] {

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use self::driver::Driver;
 use self::yaml::Yaml;
-use super::{Cluster, Workload};
+use super::{Cluster, Note, Workload};
 use crate::config::files::expand_home;
 use crate::config::keys::replication::matrix::RECORD_BYTES_MIN;
 use crate::config::read::{ConfigError, text_of};
@@ -68,6 +68,7 @@ const UNPACED_BYTES_PER_S: u64 = 100_000_000;
 /// allowed.
 pub(super) fn from_file(file: &Path) -> Result<Workload, ConfigError> {
     let (workload, notes) = as_toml(file)?;
+    let notes = notes.into_iter().map(Note::Setting).collect();
     Ok(Workload { notes, ..Workload::from_text(file, &workload)? })
 }
 
@@ -329,7 +330,7 @@ mod tests {
         assert_eq!(matrix.acks, [crate::kafka::types::Acks::Leader]);
         assert_eq!(matrix.durabilities, [crate::kafka::types::DurabilityMode::Fsync]);
         let ignored = "ignored in the driver file: compression.type, ssl.key.password";
-        assert!(notes.iter().any(|note| note.ends_with(ignored)), "{notes:?}");
+        assert!(notes.iter().any(|note| note.to_string().ends_with(ignored)), "{notes:?}");
     }
 
     #[test]

@@ -200,7 +200,7 @@ fn the_choices_and_defaults_are_the_reader_s() {
             let is_beside = (table, key.as_str()) == ("group", "heartbeat_interval");
             if key == "engine" {
                 // Naming the default engine rules out the fallback to epoll.
-                assert_eq!(spelled_out, default.clone().on_engine(default.matrix.engines[0]));
+                assert_eq!(spelled_out, Workload { names_engine: true, ..default.clone() });
             } else if !CLASHING.contains(&key.as_str()) && !is_beside {
                 let default = if has_group { &with_group } else { &default };
                 assert_eq!(spelled_out, *default, "{table}.{key}");

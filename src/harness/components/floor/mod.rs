@@ -28,7 +28,7 @@ use crate::harness::machine::scratch::{Scratch, ScratchError};
 use crate::harness::machine::{
     Contamination, DirectIoUnavailable, HostSample, NotEnoughSpace, direct_io, require_free_space,
 };
-use crate::kafka::types::{CommitRoute, DurabilityMode, EngineKind, Preparation};
+use crate::kafka::types::{CommitRoute, DurabilityMode, Engine, Preparation};
 
 pub(crate) use render::render;
 pub use writer::WriterError;
@@ -218,12 +218,12 @@ impl Cell<'_> {
         for round in 0..pairs {
             for side in interleaved(round, routes.len() + 1) {
                 match routes.get(side) {
-                    Some(&route) => uring[side].push(self.log_writer(EngineKind::Uring, route)?),
+                    Some(&route) => uring[side].push(self.log_writer(Engine::Uring, route)?),
                     None => fio.push(run_fio(&job)?),
                 }
             }
             if round < GLOMMIO_ROUNDS {
-                glommio.push(self.log_writer(EngineKind::Glommio, routes[0])?);
+                glommio.push(self.log_writer(Engine::Glommio, routes[0])?);
             }
         }
         let cell = |(index, uring): (usize, &Vec<Side>)| BenchCell {
@@ -243,7 +243,7 @@ impl Cell<'_> {
         Ok(uring.iter().enumerate().map(cell).zip(ranges).collect())
     }
 
-    fn log_writer(&self, engine: EngineKind, route: CommitRoute) -> Result<Side, WriterError> {
+    fn log_writer(&self, engine: Engine, route: CommitRoute) -> Result<Side, WriterError> {
         writer::measure(&writer::Job {
             folder: &self.folder.join("log"),
             engine,

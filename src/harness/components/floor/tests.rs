@@ -58,7 +58,7 @@ fn the_better_of_two_routes_counts() {
 #[test]
 fn the_log_writer_measures_a_buffered_log_and_leaves_nothing() {
     let directory = tempfile::tempdir().unwrap();
-    for engine in [EngineKind::Uring, EngineKind::Glommio] {
+    for engine in [Engine::Uring, Engine::Glommio] {
         for mode in [DurabilityMode::PageCache, DurabilityMode::Direct] {
             if mode.is_direct() && direct_io(directory.path()).is_err() {
                 println!("skipped: no O_DIRECT in {}", directory.path().display());

@@ -12,8 +12,7 @@ use crate::config::node::LogConfig;
 use crate::harness::machine::{Samples, drop_cached};
 use crate::kafka::record::BatchBuilder;
 use crate::kafka::types::{
-    CommitRoute, DurabilityMode, EngineKind, LeaderEpoch, MonotonicTime, Offset, Preparation,
-    TopicId,
+    CommitRoute, DurabilityMode, Engine, LeaderEpoch, MonotonicTime, Offset, Preparation, TopicId,
 };
 use crate::runtime::engine::{self, App, EngineError, Event, Io, Limits, LoopOptions};
 use crate::runtime::measure::threads;
@@ -24,7 +23,7 @@ use super::Side;
 pub(super) struct Job<'a> {
     /// The log's directory. It must not exist yet, and is removed afterwards.
     pub folder: &'a Path,
-    pub engine: EngineKind,
+    pub engine: Engine,
     pub mode: DurabilityMode,
     pub route: CommitRoute,
     /// The size of one batch, in bytes.
@@ -86,10 +85,7 @@ pub(super) fn measure(job: &Job<'_>) -> Result<Side, WriterError> {
     let limits = Limits { frame_bytes_max: 1 << 20, half_frame_idle_max: Duration::from_secs(1) };
     let writer = Writer::new(job, Preparer::start()?);
     let engine = job.engine;
-    let run = move || match engine {
-        EngineKind::Uring => engine::uring::run(writer, limits, LoopOptions::default()),
-        EngineKind::Glommio => engine::glommio::run(writer, limits, LoopOptions::default()),
-    };
+    let run = move || engine::run(engine, writer, limits, LoopOptions::default());
     let thread = threads::start("log-writer", run).map_err(WriterError::Thread)?;
     let writer = thread.join().map_err(|_| WriterError::Panicked)??;
     if let Some(error) = writer.error {

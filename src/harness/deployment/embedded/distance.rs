@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use super::Plan;
 use crate::config::keys::defaults::CONTROLLER_NODE_ID;
-use crate::config::workload::{Site, Zones};
+use crate::config::workload::{Cluster as Settings, Site};
 use crate::harness::faults::relay::{End, Relay};
 use crate::kafka::types::BrokerId;
 use crate::runtime::measure::delay::{
@@ -20,7 +20,7 @@ use crate::runtime::measure::delay::{
 
 #[derive(Debug)]
 pub(crate) struct Distance {
-    pub(crate) zones: Zones,
+    pub(crate) settings: Settings,
     zone_rtt: Duration,
     /// The brokers' advertised addresses, in id order.
     brokers: Vec<SocketAddr>,
@@ -34,7 +34,7 @@ impl Distance {
     pub(super) fn of(plan: &Plan<'_>) -> Option<Box<Distance>> {
         plan.hosts.is_none().then(|| {
             Box::new(Distance {
-                zones: plan.settings.zones.clone(),
+                settings: plan.settings.clone(),
                 zone_rtt: plan.variant.zone_rtt,
                 brokers: Vec::new(),
                 driver: Installed::default(),
@@ -44,7 +44,7 @@ impl Distance {
     }
 
     pub(super) fn is_zero(&self) -> bool {
-        self.zone_rtt.is_zero() && self.zones.controller_rtt().is_zero()
+        self.zone_rtt.is_zero() && self.settings.controller_rtt.is_zero()
     }
 
     /// Records the brokers' addresses, and makes this process delay its connections to them.
@@ -82,12 +82,12 @@ impl Distance {
     }
 
     fn delay(&self, one: Site, other: Site) -> Delay {
-        let round_trip = self.zones.round_trip(one, other, self.zone_rtt);
-        let setting = match self.zones.has_controller_rtt(one, other) {
+        let round_trip = self.settings.round_trip(one, other, self.zone_rtt);
+        let setting = match self.settings.has_controller_rtt(one, other) {
             true => Setting::ControllerRtt,
             false => Setting::ZoneRtt,
         };
-        Delay { round_trip, jitter: self.zones.jitter(), setting }
+        Delay { round_trip, jitter: self.settings.zone_jitter, setting }
     }
 
     fn routes(&self, from: Site, controllers: &[SocketAddr]) -> Vec<Route> {
@@ -95,7 +95,7 @@ impl Distance {
         let peers = brokers.chain((0..).map(Site::Controller).zip(controllers));
         let routes = peers.map(|(to, &address)| Route { address, delay: self.delay(from, to) });
         let buckets = matches!(from, Site::Broker(_)).then(|| {
-            let (round_trip, jitter) = (self.zone_rtt, self.zones.jitter());
+            let (round_trip, jitter) = (self.zone_rtt, self.settings.zone_jitter);
             let delay = Delay { round_trip, jitter, setting: Setting::ZoneRtt };
             Route { address: OTHER_BUCKETS, delay }
         });

@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 use super::ClusterError;
 use crate::config::cells::ClusterVariant;
 use crate::config::log_dirs;
-use crate::config::workload::{Cluster as Settings, GroupExperiment, Workload};
+use crate::config::workload::{Cluster as Settings, GroupExperiment, Preset, Workload};
 use crate::harness::deployment::child::reserve_addresses;
 use crate::harness::deployment::hosts::Hosts;
 use crate::harness::deployment::kafka::Jars;
 use crate::harness::deployment::layout;
 use crate::harness::deployment::node_files::{BROKER_ADDRESS, CONTROLLER_ADDRESS};
-use crate::kafka::types::{DurabilityMode, EngineKind};
+use crate::kafka::types::{DurabilityMode, Engine};
 
 /// A cluster's launch parameters.
 #[derive(Clone, Debug)]
@@ -24,9 +24,10 @@ pub struct Plan<'a> {
     pub folder: PathBuf,
     /// The workload's cluster settings.
     pub settings: &'a Settings,
-    /// The brokers' I/O engine. `EngineKind` has no variant for epoll, so `Uring` selects epoll if
-    /// that is the first engine that the workload names.
-    pub engine: EngineKind,
+    /// The preset that is applied to `settings`.
+    pub preset: Preset,
+    /// The brokers' I/O engine.
+    pub engine: Engine,
     /// Durability mode of the brokers.
     pub durability: DurabilityMode,
     /// The cluster settings that the workload's matrix can vary besides the system, the engine and
@@ -60,6 +61,7 @@ impl<'a> Plan<'a> {
             executable,
             folder,
             settings: &workload.cluster,
+            preset: cell.preset,
             engine: cell.engine,
             durability: cell.durability,
             variant: cell.cluster,

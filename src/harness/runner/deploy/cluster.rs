@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::deployment::Deployment;
 use crate::analysis::results::clocks::Link;
 use crate::config::cells::Block;
-use crate::config::workload::{Fault, GroupExperiment, Preset, Workload};
+use crate::config::workload::{Fault, GroupExperiment, Preset};
 use crate::harness::deployment::System;
 use crate::harness::deployment::child::ChildError;
 use crate::harness::deployment::embedded::{Cluster, Plan};
@@ -65,10 +65,7 @@ impl<'a> Run<'a> {
             Deployment::Managed { launch, folder, .. } => (launch, folder),
         };
         let name = format!("repeat-{repeat}-block-{index}");
-        self.progress.note(&format!(
-            "starting a new cluster ({})",
-            describe(&self.settings.workload, block)
-        ));
+        self.progress.note(&format!("starting a new cluster ({})", describe(block)));
         let plan = self.plan(launch, folder.join(name), block);
         // Ignore a lack of space here. It is reported later, before a load that needs the space.
         let _ = self.make_room(2 * self.settings.workload.planned_bytes());
@@ -161,9 +158,7 @@ impl<'a> Run<'a> {
         repeat: usize,
     ) -> Result<(RunningCluster, bool), RunError> {
         let hosts = plan.hosts.map(|hosts| hosts.reserve(plan.settings, self.stop)).transpose()?;
-        let mut settings = self.settings.workload.cluster_of(&block.cells[0]);
-        settings.set_engines(&[self.settings.workload.engine_of(&block.cells[0])]);
-        let plan = &Plan { hosts: hosts.as_ref(), settings: &settings, ..plan.clone() };
+        let plan = &Plan { hosts: hosts.as_ref(), ..plan.clone() };
         let rested = match block.system {
             SystemKind::Ackmark => None,
             SystemKind::Kafka => self.rest.take()?,
@@ -233,7 +228,7 @@ impl<'a> Run<'a> {
                 self.measurements.add_events(cell, repeat, &mut of_standing_topic);
             }
         }
-        let what = describe(&self.settings.workload, &running.block);
+        let what = describe(&running.block);
         let warnings = complaints.into_iter().map(Warning::background).chain(hung_disk);
         self.measurements.warnings.extend(warnings.map(|warning| warning.about(&what)));
     }
@@ -282,6 +277,7 @@ impl<'a> Run<'a> {
             executable: &launch.executable,
             folder,
             settings: &workload.cluster,
+            preset: block.preset,
             engine: block.engine,
             durability: block.durability,
             variant: block.cluster,
@@ -302,11 +298,11 @@ fn on_each_device(plan: &Plan<'_>, folder: &Path) -> Vec<PathBuf> {
     more.chain([folder.to_owned()]).collect()
 }
 
-fn describe(workload: &Workload, block: &Block) -> String {
+fn describe(block: &Block) -> String {
     match block.system {
         SystemKind::Ackmark => {
-            let engine = workload.engine_of(&block.cells[0]).name();
-            match workload.preset_of(&block.cells[0]) {
+            let engine = block.engine.name();
+            match block.preset {
                 Preset::Default => format!("{}, I/O engine {engine}", block.durability),
                 preset => {
                     format!("{}, I/O engine {engine}, preset {}", block.durability, preset.name())
@@ -322,6 +318,7 @@ mod tests {
     use std::sync::atomic::AtomicBool;
 
     use super::*;
+    use crate::config::workload::Workload;
     use crate::harness::runner::plan::subject::Subject;
     use crate::harness::runner::progress::Progress;
     use crate::harness::runner::result::Measurements;

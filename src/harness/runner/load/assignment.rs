@@ -15,7 +15,7 @@ use crate::kafka::types::BrokerId;
 /// leads the first list. A controller also lets broker 1 lead its first topic, so results stay
 /// comparable with those of releases that left the assignment to the controller.
 pub(super) fn assignment(cluster: &Cluster, are_apart: bool) -> Vec<Vec<BrokerId>> {
-    let zone = |id: &BrokerId| cluster.zones.name(Site::Broker(*id));
+    let zone = |id: &BrokerId| cluster.zone_of(Site::Broker(*id));
     let in_zone_of = |id: &BrokerId, others: &[BrokerId]| {
         others.iter().filter(|other| zone(other) == zone(id)).count()
     };

@@ -55,7 +55,6 @@ impl BlockRun<'_, '_> {
         let free_cpus = if self.method().has_one_thread { 1 } else { cpus.saturating_sub(taken) };
         let mut options = Options::new(&workload.load, free_cpus, pin);
         options.brokers = workload.cluster.brokers;
-        options.later = workload.later_load().clone();
         options.topic = self.topic.clone().unwrap_or_default();
         options.late_limit = self.method().late_limit;
         if let System::External(external) = &self.system {
@@ -205,7 +204,7 @@ impl BlockRun<'_, '_> {
         spec: &CellSpec,
     ) -> Result<(CellOutcome, LoadEvidence), RunError> {
         let mut options = Options { partitioner: Partitioner::RoundRobin, ..self.driver_options() };
-        options.later.producers = 0;
+        options.producers.count = 0;
         self.drive_with(spec, options)
     }
 

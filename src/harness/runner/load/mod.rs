@@ -324,9 +324,7 @@ impl<'a, 'b> BlockRun<'a, 'b> {
         self.run.measurements.clocks.clone_from(&drift.first);
         let offsets = drift.finish();
         let exchanged = exchanged.zip(traffic(&access, self.system.bootstrap(), TRAFFIC_TIMEOUT));
-        let zones = &workload.cluster.zones;
-        let controllers = zones.of_controllers(workload.cluster.controllers);
-        let unnamed = (zones.home(), controllers);
+        let unnamed = (workload.cluster.home_zone(), workload.cluster.controllers_zone());
         let sent = sample(&self.run.deployment).zip(before).map(|(now, then)| now.since(&then));
         let needed = cell::flushes_needed(workload, planned, &outcome.counts);
         let mut surroundings = CellObservations {

@@ -155,7 +155,7 @@ fn describe_topic(system: &System, name: &str) -> Result<TopicEvidence, String> 
     let distance = system.seen().and_then(Cluster::distance);
     Ok(TopicEvidence {
         crossings: distance
-            .map(|distance| crossings(&distance.zones, replicas))
+            .map(|distance| crossings(&distance.settings, replicas))
             .unwrap_or_default(),
         partitions: topic.partitions.len(),
         replicas: topic

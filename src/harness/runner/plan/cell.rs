@@ -141,7 +141,7 @@ pub(crate) fn topic_configs(workload: &Workload, cell: &Cell) -> Vec<(String, St
     let strategy = workload.cluster.unclean_recovery;
     let elects_uncleanly = strategy == UncleanRecovery::Proactive;
     let republish = (REPUBLISH, cell.republish.name().to_owned());
-    let local_retention = workload.cluster.later_settings().local_retention;
+    let local_retention = workload.cluster.local_retention;
     let local_retention =
         local_retention.map(|time| (LOCAL_RETENTION, time.as_millis().to_string()));
     let has_store = cell.cluster.replication.has_store();
@@ -169,7 +169,7 @@ pub(crate) fn flushes_needed(workload: &Workload, cell: &Cell, counts: &Counts) 
     }
     let Workload { cluster, load, .. } = workload;
     let of_request = cell.partitions as usize;
-    let producers = load.threads.max(workload.later_load().producers as usize);
+    let producers = load.threads.max(load.producers as usize);
     let in_flight =
         cluster.brokers * producers * cell.connections * load.in_flight_max * of_request;
     counts.batches_acknowledged.div_ceil(in_flight.max(1) as u64)

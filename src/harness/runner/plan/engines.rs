@@ -4,16 +4,13 @@
 use std::time::Duration;
 
 use super::cell::HWM_GATE;
-use crate::config::workload::Workload;
+use crate::config::workload::{Note, Workload};
 use crate::harness::deployment::external::External;
 use crate::harness::deployment::hosts::{Hosts, Machine};
 use crate::kafka::types::{Engine, SystemKind};
 use crate::load::client::traffic::statuses;
 use crate::runtime::engine::uring;
 use crate::runtime::measure::warning::{Severity, Warning};
-
-/// The prefix of the note which says that the brokers or the load generator use epoll.
-const EPOLL_NOTE: &str = "engine epoll";
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -27,8 +24,7 @@ pub(crate) fn resolve(
     hosts: Option<&Hosts>,
     external: Option<&External>,
 ) -> Option<String> {
-    let is_open =
-        !workload.names_engine() && workload.matrix.systems.contains(&SystemKind::Ackmark);
+    let is_open = !workload.names_engine && workload.matrix.systems.contains(&SystemKind::Ackmark);
     let denies = |host: &Machine| host.facts.environment["io_uring"]["denied"] == true;
     let takes_epoll = is_open
         && match (external, hosts) {
@@ -39,10 +35,9 @@ pub(crate) fn resolve(
             (None, None) => uring::is_denied(),
         };
     if takes_epoll {
-        workload.set_engines(&[Engine::Epoll]);
+        workload.set_engine(Engine::Epoll);
     }
-    let users = match (workload.engines().any(|engine| engine == Engine::Epoll), uring::is_denied())
-    {
+    let users = match (workload.matrix.engines.contains(&Engine::Epoll), uring::is_denied()) {
         (false, false) => return None,
         (false, true) => "the load generator uses it",
         (true, false) => "brokers use it, with helper threads for asynchronous writes",
@@ -53,18 +48,19 @@ pub(crate) fn resolve(
     };
     let is_denied = uring::is_denied() || (takes_epoll && external.is_none());
     let cause = if is_denied { " (io_uring is denied)" } else { "" };
-    let note = format!("{EPOLL_NOTE}{cause}: {users}");
+    let note = Note::Distortion { brief: format!("engine epoll{cause}"), detail: users };
     workload.notes.push(note.clone());
-    Some(note)
+    Some(note.to_string())
 }
 
-/// Converts one of a workload's notes to a warning. The note on `epoll` is recognised by its
-/// prefix, because the released `Workload::notes` holds only strings. All other notes merely report
-/// chosen settings, and get the severity `Background`.
-pub(in crate::harness::runner) fn typed_note(note: &str) -> Warning {
-    match note.split_once(':').filter(|_| note.starts_with(EPOLL_NOTE)) {
-        Some((gist, _)) => Warning::new(Severity::Distortion, note).with_brief(gist),
-        None => Warning::background(note),
+/// Converts one of a workload's notes to a warning of its result.
+pub(in crate::harness::runner) fn typed_note(note: &Note) -> Warning {
+    let text = note.to_string();
+    match note {
+        Note::Distortion { brief, .. } => {
+            Warning::new(Severity::Distortion, text).with_brief(brief)
+        }
+        Note::Setting(_) | Note::KafkaDefault { .. } => Warning::background(text),
     }
 }
 

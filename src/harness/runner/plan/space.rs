@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::config::units::show_size;
-use crate::config::workload::{Pacing, Workload};
+use crate::config::workload::{Note, Pacing, Workload};
 use crate::harness::deployment::hosts::Hosts;
 use crate::harness::machine::host_facts::{HostFacts, Space};
 use crate::harness::machine::{NotEnoughSpace, direct_io, require_free_space};
@@ -113,7 +113,7 @@ pub(crate) fn with_retention(
         if has_room {
             progress.note(&note);
         }
-        workload.notes.push(note);
+        workload.notes.push(Note::Setting(note));
     }
     fitted
 }

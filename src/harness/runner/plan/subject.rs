@@ -15,7 +15,7 @@ use crate::harness::machine::{
     DirectIoUnavailable, LimitFacts, NotEnoughSpace, UringUnavailable, direct_io,
     require_locked_memory, uring_available,
 };
-use crate::kafka::types::{BrokerId, Engine, EngineKind, SystemKind};
+use crate::kafka::types::{BrokerId, Engine, SystemKind};
 use crate::load::client::access::Access;
 use crate::load::client::blocking::ClientError;
 use crate::load::client::run_topics::RunTopics;
@@ -151,13 +151,12 @@ impl LaunchOptions {
             }
             return Ok(());
         }
-        let names_rings =
-            workload.names_engine() && workload.engines().any(|engine| engine != Engine::Epoll);
+        let names_rings = workload.names_engine && workload.matrix.engines != [Engine::Epoll];
         if names_rings || !uring::is_denied() {
             // Each producer thread may have a consumer thread beside it.
             uring_available(broker_rings(workload) + 2 * workload.load.threads)?;
         }
-        if workload.matrix.engines.contains(&EngineKind::Glommio) {
+        if workload.matrix.engines.contains(&Engine::Glommio) {
             require_locked_memory(LimitFacts::capture().locked_memory)?;
         }
         if let Some(mode) = workload.matrix.durabilities.iter().find(|mode| mode.is_direct()) {
@@ -223,7 +222,7 @@ fn check_hosts(workload: &Workload) -> Result<(), UnfitError> {
 /// Returns the number of io_uring instances that one cluster's brokers need: one per shard, or none
 /// with only `epoll`. Glommio's needs are checked separately.
 pub(crate) fn broker_rings(workload: &Workload) -> usize {
-    if workload.engines().all(|engine| engine == Engine::Epoll) {
+    if workload.matrix.engines == [Engine::Epoll] {
         return 0;
     }
     let shards = workload.matrix.shards.iter().max();
@@ -239,7 +238,7 @@ pub fn check_external(workload: &Workload, bootstrap: &str) -> Result<(), UnfitE
     let bootstrap = || bootstrap.to_owned();
     for (key, count) in [
         ("system", matrix.systems.len()),
-        ("preset", workload.cluster.presets().len()),
+        ("preset", matrix.presets.len()),
         ("engine", matrix.engines.len()),
         ("durability", matrix.durabilities.len()),
         ("fetch_pipeline", matrix.fetch_pipelines.len()),

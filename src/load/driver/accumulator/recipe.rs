@@ -77,7 +77,7 @@ impl Recipe {
         else {
             return None;
         };
-        let Options { later, partitioner, .. } = options;
+        let Options { producers: settings, partitioner, .. } = options;
         let key_count = match partitioner {
             Partitioner::KeyRoundRobin | Partitioner::KeyRandom => options.key_count,
             Partitioner::RoundRobin | Partitioner::Sticky => 0,
@@ -87,19 +87,19 @@ impl Recipe {
         let keys = std::iter::repeat_with(|| random_key(&mut random))
             .map(|key| (partition_of(&key, spec.partitions) as usize, key))
             .take(key_count);
-        let (batches_max, batch_records_max) = match later.client {
+        let (batches_max, batch_records_max) = match settings.client {
             Client::Java => (
-                (later.buffer_bytes as usize / spec.batch_bytes.max(spec.record_bytes)).max(1),
+                (settings.buffer_bytes as usize / spec.batch_bytes.max(spec.record_bytes)).max(1),
                 usize::MAX,
             ),
-            Client::Librdkafka => (LIBRDKAFKA_QUEUE_MAX, later.batch_records_max as usize),
+            Client::Librdkafka => (LIBRDKAFKA_QUEUE_MAX, settings.batch_records_max as usize),
         };
         Some(Recipe {
-            client: later.client,
-            send_buffer_bytes: later.send_buffer_bytes as usize,
-            request_bytes_max: later.request_bytes_max as usize,
+            client: settings.client,
+            send_buffer_bytes: settings.send_buffer_bytes as usize,
+            request_bytes_max: settings.request_bytes_max as usize,
             batch_records_max,
-            sticky_ns: 1_000_000 * u64::from(later.sticky_ms),
+            sticky_ns: 1_000_000 * u64::from(settings.sticky_ms),
             producers,
             partitions: spec.partitions as usize,
             has_first_producer: options.topic.read_partitions.index == 0,
@@ -112,21 +112,21 @@ impl Recipe {
             partitioner: *partitioner,
             keys: keys.collect(),
             payload: Payload::new(spec.seed, spec.record_bytes, spec.compressible),
-            samples: later.samples.clone(),
-            compression: match later.compression {
+            samples: settings.samples.clone(),
+            compression: match settings.compression {
                 Codec::None => Compression::None,
                 Codec::Gzip => Compression::Gzip,
                 Codec::Snappy => Compression::Snappy,
                 Codec::Lz4 => Compression::Lz4,
                 Codec::Zstd => Compression::Zstd,
             },
-            has_random_values: later.samples.is_none() && spec.compressible == 0.0,
+            has_random_values: settings.samples.is_none() && spec.compressible == 0.0,
             sequence: AtomicU64::new(0),
             // Reuse compressed batch bodies only for the user's sample values, since generated
             // values must never repeat, and only if the checker need not tell all records apart.
             reuses_bodies: options.may_reuse_bodies
-                && later.compression != Codec::None
-                && later.samples.is_some()
+                && settings.compression != Codec::None
+                && settings.samples.is_some()
                 && !spec.keep_history,
             preparation_max: options.preparation_max,
             next_body: AtomicU64::new(0),

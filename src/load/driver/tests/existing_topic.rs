@@ -96,7 +96,7 @@ fn run_within(fake: &mut Fake, spec: &CellSpec, client: Client, room_bytes: u64)
     let gauges =
         LoadGauges::new(spec.partitions, Stripe::default(), false, Some(Arc::clone(&room)));
     let mut options = Options { gauges: Some(Arc::new(gauges)), ..sticky(2) };
-    options.later.client = client;
+    options.producers.client = client;
     let options = on_existing_topic(spec, Stripe::default(), options);
     let outcome = run_with(fake, spec, &options).unwrap().outcome;
     assert_eq!(outcome.interrupted, room.full_partition().is_some());

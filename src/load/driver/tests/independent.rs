@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::*;
-use crate::config::workload::{Client, Codec, LaterLoad, Partitioner, Samples};
+use crate::config::workload::{Client, Codec, Partitioner, Samples};
+use crate::load::driver::producer_settings::ProducerSettings;
 use crate::load::driver::run::observe_cell;
 
 pub(super) fn java(rate: f64, linger_ms: u64) -> CellSpec {
@@ -21,8 +22,8 @@ pub(super) fn java(rate: f64, linger_ms: u64) -> CellSpec {
 }
 
 pub(super) fn sticky(producers: u32) -> Options {
-    let later = LaterLoad { producers, ..LaterLoad::plain() };
-    Options { later, partitioner: Partitioner::Sticky, key_count: 999, ..Options::default() }
+    let producers = ProducerSettings { count: producers, ..ProducerSettings::default() };
+    Options { producers, partitioner: Partitioner::Sticky, key_count: 999, ..Options::default() }
 }
 
 /// Runs the load of `spec` against `fake`, and asserts that every record is acknowledged and
@@ -46,7 +47,7 @@ pub(super) fn headers(log: &fake::Log) -> impl Iterator<Item = record::BatchHead
 fn each_has_its_own_connections_id_and_sequence_in_every_partition() {
     for partitioner in [Partitioner::Sticky, Partitioner::KeyRandom, Partitioner::RoundRobin] {
         let (mut fake, mut options) = (Fake::new(3), Options { partitioner, ..sticky(4) });
-        options.later.client_id = "orders".to_owned();
+        options.producers.client_id = "orders".to_owned();
         let outcome = sustain(&mut fake, &java(2_000.0, 5), &options);
         assert!(outcome.acknowledged_latency.response.max_ns() < Some(6 * MS));
         assert_eq!(fake.producing.values().collect::<Vec<_>>(), ["orders"; 12]);
@@ -106,7 +107,7 @@ fn only_keyless_records_avoid_a_slow_broker() {
 #[test]
 fn a_full_buffer_ends_the_linger_and_what_never_left_it_is_counted() {
     let mut options = Options { partitioner: Partitioner::RoundRobin, ..sticky(2) };
-    options.later.buffer_bytes = 2 * 16_384;
+    options.producers.buffer_bytes = 2 * 16_384;
     let outcome = sustain(&mut Fake::new(3), &java(1_000.0, 500), &options);
     assert!(outcome.acknowledged_latency.response.max_ns() < Some(5 * MS));
     let mut silent = Fake::new(3);
@@ -133,7 +134,8 @@ fn the_batch_size_counts_compressed_bytes() {
         Arc::new(Samples::of_lines((0..999).map(line).collect::<String>().as_bytes()).unwrap());
     for (bits, (_, codec)) in (0..).zip(Codec::ALL) {
         let (mut fake, mut options) = (Fake::new(3), sticky(1));
-        (options.later.compression, options.later.samples) = (codec, Some(Arc::clone(&samples)));
+        (options.producers.compression, options.producers.samples) =
+            (codec, Some(Arc::clone(&samples)));
         let spec = CellSpec {
             record_bytes: samples.mean_bytes(),
             batch_bytes: 2_048,
@@ -186,7 +188,7 @@ fn java_splits_a_batch_that_is_too_large_and_librdkafka_gives_it_up() {
         let mut fake = Fake::new(1);
         fake.message_bytes_max = Some(1_200);
         let mut options = Options { partitioner: Partitioner::RoundRobin, ..sticky(1) };
-        options.later.client = client;
+        options.producers.client = client;
         let spec = CellSpec { idempotent, partitions: 1, ..java(1_000.0, 50) };
         let counts = run_with(&mut fake, &spec, &options).unwrap().outcome.counts;
         assert_eq!(
@@ -218,7 +220,7 @@ fn a_batch_that_is_given_up_takes_none_of_those_behind_it_along() {
 fn only_the_client_and_its_limit_decide_how_many_batches_a_request_takes() {
     let per_request = |client, in_flight_max, request_bytes_max| {
         let mut options = Options { partitioner: Partitioner::RoundRobin, ..sticky(1) };
-        options.later = LaterLoad { client, request_bytes_max, ..options.later };
+        options.producers = ProducerSettings { client, request_bytes_max, ..options.producers };
         let spec =
             CellSpec { partitions: 10, in_flight_max, idempotent: false, ..java(1_000.0, 100) };
         let part = run_with(&mut Fake::new(1), &spec, &options).unwrap();
@@ -241,7 +243,7 @@ fn idempotent_librdkafka_waits_while_five_records_of_a_partition_are_unanswered(
     ] {
         let (mut fake, mut options) = (Fake::new(1), sticky(1));
         fake.answer_ns = answer_ms * MS;
-        options.later.client = client;
+        options.producers.client = client;
         let spec = CellSpec { idempotent, partitions: 1, ..java(rate, 45) };
         let part = run_with(&mut fake, &spec, &options).unwrap();
         let slowest_ns = part.outcome.acknowledged_latency.response.max_ns().unwrap();
@@ -258,7 +260,7 @@ fn idempotent_librdkafka_waits_while_five_records_of_a_partition_are_unanswered(
 fn a_record_beyond_the_batch_size_travels_alone() {
     for (_, client) in Client::ALL {
         let mut options = sticky(1);
-        options.later.client = client;
+        options.producers.client = client;
         let spec = CellSpec { record_bytes: 1_040_000, ..java(4.0, 5) };
         assert_eq!(sustain(&mut Fake::new(1), &spec, &options).counts.batches_sent, 4);
     }

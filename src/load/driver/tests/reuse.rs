@@ -31,7 +31,8 @@ fn compressing(may_reuse_bodies: bool, partitioner: Partitioner) -> Options {
     // Without an effective time limit, the prepared bodies depend only on the seed, however busy
     // the machine is.
     options.preparation_max = Duration::from_secs(3_600);
-    (options.later.compression, options.later.samples) = (Codec::Lz4, Some(Arc::new(samples)));
+    (options.producers.compression, options.producers.samples) =
+        (Codec::Lz4, Some(Arc::new(samples)));
     options
 }
 
@@ -122,8 +123,8 @@ fn only_compressed_samples_are_reused_and_never_in_an_audited_cell() {
     };
     assert!(reuses(|_, _| {}));
     assert!(!reuses(|spec, _| spec.keep_history = true));
-    assert!(!reuses(|_, options| options.later.samples = None));
-    assert!(!reuses(|_, options| options.later.compression = Codec::None));
+    assert!(!reuses(|_, options| options.producers.samples = None));
+    assert!(!reuses(|_, options| options.producers.compression = Codec::None));
 }
 
 #[test]

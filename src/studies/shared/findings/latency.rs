@@ -275,8 +275,9 @@ pub(crate) struct Presets {
 
 impl Presets {
     pub(super) fn of(survey: &Survey) -> Presets {
-        let cells = [None, Some(Preset::Fast.name())]
-            .map(|preset| find(survey, Part::Preset, |factors| factors.preset() == preset));
+        let cells = [None, Some(Preset::Fast.name())].map(|preset| {
+            find(survey, Part::Preset, |factors| factors.preset.as_deref() == preset)
+        });
         let [default, fast] = cells.map(|cell| {
             Series::new(Slice::all(cell).get(PRESET_SLICES / 2..)?, is_marked(cell)).p50()
         });

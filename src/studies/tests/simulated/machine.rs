@@ -305,7 +305,7 @@ impl Session {
             record_bytes: cell.record_bytes as f64,
             is_synced: cell.durability != DurabilityMode::PageCache,
             waits_for_all: cell.acks == Acks::All,
-            is_fast: workload.cluster.presets() == [Preset::Fast] || self.method.writes_back,
+            is_fast: workload.matrix.presets == [Preset::Fast] || self.method.writes_back,
             is_kafka: cell.system == SystemKind::Kafka,
             partitions: cell.partitions.into(),
             segment_bytes: workload.cluster.segment_bytes as f64,

@@ -451,7 +451,7 @@ impl Remote for Running {
         }
 
         let leaders = f64::from(cell.partitions.min(self.conditions.brokers));
-        let producers = workload.later_load().producers;
+        let producers = workload.load.producers;
         let consumers = external.load.fetch_connections as u32;
         let request_s = COMMIT_S.max((COMMIT_S + round_trip_s) / 5.0);
         let by_producers = leaders * f64::from(producers) * BATCH_BYTES / request_s;

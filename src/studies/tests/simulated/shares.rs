@@ -90,7 +90,7 @@ fn the_records_and_producers_of_all_shares_are_those_of_one_process() {
         need.setup.producers.count = producers;
         let sizes = |share| {
             let workload = planned(&Running::new(HEALTHY), &need, share).1.workload;
-            (workload.matrix.pacings[0].rate_per_s().unwrap(), workload.later_load().producers)
+            (workload.matrix.pacings[0].rate_per_s().unwrap(), workload.load.producers)
         };
         let parts = (0..3).map(|index| sizes(share(index, 3)));
         assert_eq!(parts.reduce(|a, b| (a.0 + b.0, a.1 + b.1)), Some(sizes(None)));

@@ -77,7 +77,7 @@ fn a_ratio_names_the_factor_s_values() {
     assert!(concluded(&acks).ends_with(expected), "{}", concluded(&acks));
     let presets = result_of(2, |index, cell| {
         if index == 1 {
-            cell.factors.group.insert("preset".to_owned(), "fast".to_owned());
+            cell.factors.preset = Some("fast".to_owned());
             cell.factors.fetch_pipeline = "pipelined".to_owned();
         }
     });

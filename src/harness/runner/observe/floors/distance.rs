@@ -4,17 +4,17 @@ use std::time::Duration;
 
 use crate::analysis::results::observed::evidence::Crossings;
 use crate::analysis::results::schema::Floor;
-use crate::config::workload::{Site, Zones};
+use crate::config::workload::{Cluster, Site};
 use crate::kafka::types::{Acks, BrokerId};
 
 /// Returns how many round trips between zones an acknowledgement needs in the median partition, for
 /// `acks=1` and for `acks=all`. `partitions` yields each partition's leader and replicas.
 pub(crate) fn crossings(
-    zones: &Zones,
+    cluster: &Cluster,
     partitions: impl Iterator<Item = (BrokerId, Vec<BrokerId>)>,
 ) -> Crossings {
     let of_partition = |(leader, replicas): (BrokerId, Vec<BrokerId>)| {
-        let is_far = |site| zones.are_apart(Site::Broker(leader), site);
+        let is_far = |site| cluster.are_apart(Site::Broker(leader), site);
         let to_leader = u32::from(is_far(Site::Driver));
         let to_followers = u32::from(replicas.into_iter().map(Site::Broker).any(is_far));
         (to_leader, to_leader + to_followers)
@@ -69,10 +69,10 @@ mod tests {
             ("a", &[2], [("R", 100), ("R", 100)]),
         ] {
             let text = format!("name = 't'\ncluster.zones = '{zones}'");
-            let zones = Workload::from_text(Path::new("t.toml"), &text).unwrap().cluster.zones;
+            let cluster = Workload::from_text(Path::new("t.toml"), &text).unwrap().cluster;
             let replicas = [1, 2, 3].map(BrokerId).to_vec();
             let found =
-                crossings(&zones, leaders.iter().map(|id| (BrokerId(*id), replicas.clone())));
+                crossings(&cluster, leaders.iter().map(|id| (BrokerId(*id), replicas.clone())));
             for (acks, expected) in [Acks::Leader, Acks::All].into_iter().zip(expected) {
                 let parts_ns = Default::default();
                 let floor = Floor { formula: "R".to_owned(), parts_ns, floor_ns: 100, ratio: None };
