@@ -65,7 +65,7 @@ pub fn run(arguments: &MemberArguments) -> Result<Exit, Failure> {
         group: config.group,
     };
     let _links = arguments.link_delays.install();
-    run::run_alone_offering(config.bootstrap, spec, notes, ordered, wakers, arguments.offers)
+    run::run_alone(config.bootstrap, spec, notes, ordered, wakers, arguments.offers)
         .map_err(|error| Failure::failed(&error))?;
     Ok(Exit::Done)
 }

@@ -16,6 +16,7 @@ use ackmark::internals::client::cluster_view::describe;
 use ackmark::internals::config::node::{BrokerConfig, ControllerConfig};
 use ackmark::internals::config::workload::Workload;
 use ackmark::internals::deployment::child::free_addresses;
+use ackmark::internals::driver::controls::Controls;
 use ackmark::internals::driver::run::run_cell;
 use ackmark::internals::driver::{Phase, Progress};
 use ackmark::internals::node::{broker, controller};
@@ -117,7 +118,10 @@ fn allocations(shards: usize, partitions: u64, settings: &str) -> Vec<f64> {
             stop.store(now.records_acknowledged >= samples[0].0 + batches, Ordering::Relaxed);
         }
     };
-    let counts = run_cell(address, &spec, &stop, &mut sample).expect("a working cluster").counts;
+    let counts = run_cell(address, &spec, &Controls::default(), &stop, &mut sample)
+        .expect("a working cluster")
+        .0
+        .counts;
     assert_eq!(counts.batches_acknowledged, counts.records_acknowledged);
 
     let ((first, began, before), (last, ended, after)) = (&samples[0], &samples[samples.len() - 1]);

@@ -14,9 +14,12 @@ use ackmark::internals::checker::verdict::{self, Promise, Replicas};
 use ackmark::internals::client::access::Access;
 use ackmark::internals::client::quorum;
 use ackmark::internals::config::node::{BrokerConfig, ControllerConfig, LogConfig};
+use ackmark::internals::config::workload::{LingerScope, Partitioner};
+use ackmark::internals::driver::controls::Controls;
 use ackmark::internals::driver::inspect::Inspector;
 use ackmark::internals::driver::load::LoadMode;
 use ackmark::internals::driver::outcome::CellOutcome;
+use ackmark::internals::driver::producer_settings::ProducerSettings;
 use ackmark::internals::driver::run::run_cell;
 use ackmark::internals::driver::schedule::{Arrivals, Rate};
 use ackmark::internals::driver::spec::{CellSpec, Retry};
@@ -475,7 +478,9 @@ impl Cluster {
 /// Runs a cell against whoever listens there.
 pub fn run_at(bootstrap: SocketAddr, spec: &CellSpec) -> CellOutcome {
     let stop = AtomicBool::new(false);
-    run_cell(bootstrap, spec, &stop, &mut |_| {}).unwrap_or_else(|error| panic!("{error}"))
+    run_cell(bootstrap, spec, &Controls::default(), &stop, &mut |_| {})
+        .unwrap_or_else(|error| panic!("{error}"))
+        .0
 }
 
 /// Asks a broker how many brokers it would tell a client of.
@@ -603,6 +608,23 @@ pub fn small_cell(topic: &str, acks: Acks) -> CellSpec {
         access: Access::default(),
         clocks: Clocks::default(),
         injected_slowdown: 0.0,
+        threads: 1,
+        separate_consumers: false,
+        pin: false,
+        brokers: 1,
+        producers: ProducerSettings::default(),
+        partitioner: Partitioner::RoundRobin,
+        linger_scope: LingerScope::Broker,
+        other_brokers: Vec::new(),
+        assignment: Vec::new(),
+        key_count: 1,
+        key_seed: None,
+        late_limit: None,
+        backs_off: false,
+        fetch_connections: 1,
+        may_reuse_bodies: false,
+        preparation_max: Duration::ZERO,
+        start_at: None,
     }
 }
 

@@ -5,6 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use ackmark::internals::driver::controls::Controls;
+use ackmark::internals::driver::run::run_cell;
 use ackmark::internals::driver::spec::{CellSpec, Retry};
 use ackmark::internals::measure::isr::{
     IsrEvent, IsrEventKind, IsrInterval, IsrTotals, StallReason,
@@ -46,9 +48,8 @@ fn a_follower_that_dies_and_returns_under_min_isr_is_told_interval_by_interval()
     };
     let (address, stop) = (cluster.address(1), AtomicBool::new(false));
     let told = thread::scope(|scope| {
-        let load = scope.spawn(|| {
-            ackmark::internals::driver::run::run_cell(address, &spec, &stop, &mut |_| {}).map(drop)
-        });
+        let load = scope
+            .spawn(|| run_cell(address, &spec, &Controls::default(), &stop, &mut |_| {}).map(drop));
         wait_for(&cluster, "leader", |event| matches!(event.kind, IsrEventKind::Led { .. }));
         cluster.kill_broker(3);
         cluster.restart_broker(3);

@@ -8,6 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
+use ackmark::internals::driver::controls::Controls;
+use ackmark::internals::driver::run::run_cell;
 use ackmark::internals::driver::spec::CellSpec;
 use ackmark::internals::measure::isr::{IsrEvent, IsrEventKind};
 use ackmark::internals::types::{Acks, DurabilityMode};
@@ -168,9 +170,8 @@ fn figures_move_when_their_causes_happen() {
     };
     let (address, stop) = (cluster.address(1), AtomicBool::new(false));
     let leader = thread::scope(|scope| {
-        let running = scope.spawn(|| {
-            ackmark::internals::driver::run::run_cell(address, &spec, &stop, &mut |_| {})
-        });
+        let running =
+            scope.spawn(|| run_cell(address, &spec, &Controls::default(), &stop, &mut |_| {}));
         let leader = under_load(&mut cluster);
         stop.store(true, Ordering::Relaxed);
         running.join().expect("the driver").unwrap_or_else(|error| panic!("{error}"));

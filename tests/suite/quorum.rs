@@ -6,6 +6,8 @@ use std::sync::atomic::AtomicBool;
 use std::thread;
 use std::time::Duration;
 
+use ackmark::internals::driver::controls::Controls;
+use ackmark::internals::driver::run::run_cell;
 use ackmark::internals::driver::spec::{CellSpec, Retry};
 use ackmark::internals::protocol::metadata::{ClusterMetadata, Record};
 use ackmark::internals::record::{batches, check_crc, records};
@@ -42,7 +44,8 @@ fn no_isr_change_is_lost_or_made_twice_when_the_active_controller_is_killed() {
     let outcome = thread::scope(|scope| {
         let running = scope.spawn(|| {
             let stop = AtomicBool::new(false);
-            ackmark::internals::driver::run::run_cell(address, &spec, &stop, &mut |_| {})
+            run_cell(address, &spec, &Controls::default(), &stop, &mut |_| {})
+                .map(|(outcome, _)| outcome)
         });
         wait("the topic", || {
             let described = cluster.ask(1, &["topics", "--describe"]);

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use ackmark::internals::client::access::Access;
 use ackmark::internals::client::traffic::traffic;
+use ackmark::internals::driver::controls::Controls;
 use ackmark::internals::driver::run::run_cell;
 use ackmark::internals::driver::spec::{CellSpec, Retry};
 use ackmark::internals::protocol::remote_wal::event::METADATA_TOPIC;
@@ -361,7 +362,9 @@ fn damaged_objects_are_refused_and_counted_and_cost_no_record() {
     };
     let stop = AtomicBool::new(false);
     let outcome = std::thread::scope(|scope| {
-        let load = scope.spawn(|| run_cell(cluster.address(1), &spec, &stop, &mut |_| {}).unwrap());
+        let load = scope.spawn(|| {
+            run_cell(cluster.address(1), &spec, &Controls::default(), &stop, &mut |_| {}).unwrap().0
+        });
         let (mut seen, mut last) = (BTreeSet::new(), Vec::new());
         for (name, damage) in DAMAGES {
             let before = refused(&cluster);

@@ -7,8 +7,8 @@ use std::sync::atomic::AtomicBool;
 
 use crate::config::workload::Workload;
 use crate::harness::runner::cell;
-use crate::load::driver::options::Options;
-use crate::load::driver::run::{CpuMeter, observe_cell};
+use crate::load::driver::controls::Controls;
+use crate::load::driver::run::{CpuMeter, run_cell};
 use crate::load::driver::sink::with_sink;
 use crate::load::driver::spec::CellSpec;
 
@@ -40,10 +40,9 @@ impl Trial {
         let workload = Workload::from_text(Path::new("bench-driver"), &self.workload())?;
         let planned = *workload.cells().first().ok_or("the workload has no cell")?;
         let spec = CellSpec { consume: false, ..cell::spec(&workload, &planned, 0)? };
-        let options = Options::new(&workload.load, 0, false);
         let (stop, mut caller) = (AtomicBool::new(false), CpuMeter::default());
         let (outcome, evidence) = with_sink(spec.partitions, |sink| {
-            observe_cell(sink, &spec, &options, &stop, &mut |now| caller.sample(&now))
+            run_cell(sink, &spec, &Controls::default(), &stop, &mut |now| caller.sample(&now))
         })??;
         let (acknowledged, due) = (outcome.counts.records_acknowledged, outcome.counts.records_due);
         if acknowledged == 0 || acknowledged < due {

@@ -13,7 +13,6 @@ use rand_chacha::ChaCha8Rng;
 use crate::config::workload::{LingerScope, Partitioner};
 use crate::kafka::record;
 use crate::load::driver::load::{Batching, LoadMode, PartitionLoad};
-use crate::load::driver::options::Options;
 use crate::load::driver::schedule::Share;
 use crate::load::driver::spec::CellSpec;
 
@@ -77,8 +76,8 @@ pub(super) struct Partitioning {
 
 impl Partitioning {
     /// Draws the assignment from the cell's seed. `spec` must have passed [`CellSpec::check`].
-    pub(super) fn new(spec: &CellSpec, options: &Options) -> Partitioning {
-        let linger_scope = options.linger_scope;
+    pub(super) fn new(spec: &CellSpec) -> Partitioning {
+        let linger_scope = spec.linger_scope;
         let mut random = ChaCha8Rng::seed_from_u64(spec.seed);
         // Use the random generator's last stream, since its low stream numbers are used for the
         // partitions' arrival times.
@@ -87,8 +86,7 @@ impl Partitioning {
             let key = random_key(&mut random);
             (partition_of(&key, spec.partitions), Some(key))
         };
-        let (mut cycle, run, key_bytes): (Vec<(u32, Option<Key>)>, _, _) = match options.partitioner
-        {
+        let (mut cycle, run, key_bytes): (Vec<(u32, Option<Key>)>, _, _) = match spec.partitioner {
             Partitioner::RoundRobin => {
                 return Partitioning { batching: spec.batching(), linger_scope, slots: Vec::new() };
             }
@@ -97,10 +95,10 @@ impl Partitioning {
                 ((0..spec.partitions).map(|index| (index, None)).collect(), run, 0)
             }
             Partitioner::KeyRoundRobin | Partitioner::KeyRandom => {
-                ((0..options.key_count).map(keyed).collect(), 1, KEY_BYTES)
+                ((0..spec.key_count).map(keyed).collect(), 1, KEY_BYTES)
             }
         };
-        if options.partitioner != Partitioner::KeyRoundRobin {
+        if spec.partitioner != Partitioner::KeyRoundRobin {
             // Shuffle copies of the list instead of drawing independently, which would favour the
             // same partitions in every cycle.
             cycle = cycle.repeat(RANDOM_CYCLE_MIN.div_ceil(cycle.len()));

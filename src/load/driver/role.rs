@@ -12,8 +12,8 @@ use crate::load::client::gauges::LoadGauges;
 use crate::load::client::write_limit::WriteLimit;
 use crate::load::driver::CLIENT_ID;
 use crate::load::driver::accumulator::Recipe;
+use crate::load::driver::controls::Controls;
 use crate::load::driver::metadata::View;
-use crate::load::driver::options::Options;
 use crate::load::driver::partitioner::Partitioning;
 use crate::load::driver::spec::CellSpec;
 use crate::load::driver::standing_topic::StandingTopic;
@@ -94,38 +94,38 @@ pub(super) struct Role {
 
 impl Role {
     /// Returns the role of each thread, producers first. `spec` must be valid.
-    pub(super) fn all(spec: &CellSpec, options: &Options) -> Vec<Role> {
-        let ranks = options.producer_threads(spec);
-        let is_split = spec.consume && options.separate_consumers;
-        let recipe = Recipe::new(spec, options).map(Arc::new);
+    pub(super) fn all(spec: &CellSpec, controls: &Controls) -> Vec<Role> {
+        let ranks = spec.producer_threads();
+        let is_split = spec.consume && spec.separate_consumers;
+        let recipe = Recipe::new(spec, controls).map(Arc::new);
         let writers = if recipe.is_some() { ranks } else { 1 };
         let readers = if is_split || (spec.consume && writers > 1) { ranks } else { 0 };
-        let client_id = &options.producers.client_id;
+        let client_id = &spec.producers.client_id;
         let shared = Arc::new(Shared {
             recipe,
             client_id: if client_id.is_empty() { CLIENT_ID } else { client_id }.to_owned(),
             handovers: (0..readers).map(|_| Handover::new(writers)).collect(),
-            partitioning: Partitioning::new(spec, options),
-            other_brokers: options.other_brokers.clone(),
-            assignment: options.assignment.clone(),
-            late_limit: options.late_limit,
-            write_limit: options.write_limit.clone(),
-            gauges: options.gauges.clone(),
-            backs_off: options.backs_off,
-            start_at: options.start_at,
-            fetch_connections: options.fetch_connections.div_ceil(ranks),
-            has_topic: AtomicBool::new(options.topic.exists()),
-            topic: Arc::clone(&options.topic),
+            partitioning: Partitioning::new(spec),
+            other_brokers: spec.other_brokers.clone(),
+            assignment: spec.assignment.clone(),
+            late_limit: spec.late_limit,
+            write_limit: controls.write_limit.clone(),
+            gauges: controls.gauges.clone(),
+            backs_off: spec.backs_off,
+            start_at: spec.start_at,
+            fetch_connections: spec.fetch_connections.div_ceil(ranks),
+            has_topic: AtomicBool::new(controls.topic.exists()),
+            topic: Arc::clone(&controls.topic),
             has_failed: AtomicBool::new(false),
             began: OnceLock::new(),
-            tap: Arc::clone(&options.tap),
-            warmup_ns: Arc::clone(&options.warmup_ns),
+            tap: Arc::clone(&controls.tap),
+            warmup_ns: Arc::clone(&controls.warmup_ns),
             connecting: AtomicUsize::new(if is_split { 2 * ranks } else { ranks }),
         });
         let producer = |rank| Role {
             rank,
             ranks,
-            brokers: options.brokers,
+            brokers: spec.brokers,
             produces: true,
             consumes: spec.consume && !is_split,
             shared: Arc::clone(&shared),

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use crate::load::client::logged_in::LoggedIn;
 use crate::load::driver::cell::CellRun;
+use crate::load::driver::controls::Controls;
 use crate::load::driver::error::DriverError;
 use crate::load::driver::merge::Part;
-use crate::load::driver::options::Options;
 use crate::load::driver::outcome::CellOutcome;
 use crate::load::driver::progress::{Phase, Progress};
 use crate::load::driver::role::Role;
@@ -25,52 +25,33 @@ use crate::runtime::measure::{clock, pages};
 /// response may exceed by one batch.
 const FRAME_BYTES_MAX: usize = 64 << 20;
 
-/// Runs one cell against the cluster at `bootstrap`, on the calling thread. If `stop` is set,
-/// returns a partial outcome marked as interrupted. `progress` is called ten times a second on the
-/// same thread, so time spent in it adds to the schedule lag.
+/// Runs one cell against the cluster at `bootstrap`. Returns its outcome, and what the load
+/// generator observed of its own load. If `stop` is set, the outcome is partial and marked as
+/// interrupted. `progress` is called ten times a second on the calling thread. A cell with only one
+/// thread runs on that thread, so time spent in `progress` then adds to the schedule lag.
 ///
 /// Errors: [`DriverError`] if the cell is invalid, its topic cannot be created, or the cluster is
 /// unreachable. Failed records are reported in the outcome.
 pub fn run_cell(
     bootstrap: SocketAddr,
     spec: &CellSpec,
-    stop: &AtomicBool,
-    progress: &mut dyn FnMut(Progress<'_>),
-) -> Result<CellOutcome, DriverError> {
-    run_roles(bootstrap, spec, &Options::default(), stop, progress).map(|part| part.outcome)
-}
-
-/// Works like [`run_cell`], but on the threads that `options` specify, and also returns what the
-/// load generator observed of its own load. `progress` is called on the calling thread.
-pub(crate) fn observe_cell(
-    bootstrap: SocketAddr,
-    spec: &CellSpec,
-    options: &Options,
+    controls: &Controls,
     stop: &AtomicBool,
     progress: &mut dyn FnMut(Progress<'_>),
 ) -> Result<(CellOutcome, LoadEvidence), DriverError> {
     pages::avoid_huge_pages();
-    run_roles(bootstrap, spec, options, stop, progress).map(|part| (part.outcome, part.evidence))
-}
-
-fn run_roles(
-    bootstrap: SocketAddr,
-    spec: &CellSpec,
-    options: &Options,
-    stop: &AtomicBool,
-    progress: &mut dyn FnMut(Progress<'_>),
-) -> Result<Part, DriverError> {
     spec.check()?;
-    let roles = Role::all(spec, options);
+    let roles = Role::all(spec, controls);
     if let [role] = &roles[..] {
-        return run_role(bootstrap, spec, role, None, None, stop, progress);
+        let part = run_role(bootstrap, spec, role, None, None, stop, progress)?;
+        return Ok((part.outcome, part.evidence));
     }
     let cpus = allowed_cpus().map_err(DriverError::Thread)?;
-    let pinned = cpus.get(..roles.len()).filter(|_| options.pin).unwrap_or_default();
+    let pinned = cpus.get(..roles.len()).filter(|_| spec.pin).unwrap_or_default();
     let mut whole = threads::run(bootstrap, spec, &roles, pinned, stop, progress)?;
     let used = &mut whole.evidence.threads;
     used.busy = used.busy.map(|busiest| busiest.max(used.cpus / cpus.len() as f64));
-    Ok(whole)
+    Ok((whole.outcome, whole.evidence))
 }
 
 /// Runs one thread's part of a cell on the calling thread.

@@ -1,13 +1,16 @@
 //! The complete parameters of one cell (a run of the load with one combination of settings),
 //! without defaults.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::config::workload::{LingerScope, Partitioner};
 use crate::kafka::record::{self, varint};
-use crate::kafka::types::Acks;
+use crate::kafka::types::{Acks, BrokerId, MonotonicTime};
 use crate::load::client::access::Access;
 use crate::load::driver::load::{Batching, LoadMode};
 use crate::load::driver::payload;
+use crate::load::driver::producer_settings::ProducerSettings;
 use crate::runtime::measure::clocks::Clocks;
 
 /// What to do with a batch whose produce request failed.
@@ -83,6 +86,49 @@ pub struct CellSpec {
     /// The fraction of each acknowledgement's latency for which the load generator blocks, in order
     /// to test that a regression is detected. It is normally 0.
     pub injected_slowdown: f64,
+    /// The requested number of producer threads; at least 1.
+    pub threads: usize,
+    /// Whether each producer thread has its own consumer thread.
+    pub separate_consumers: bool,
+    /// Whether each thread is pinned to one of the caller's CPUs, if there are enough.
+    pub pin: bool,
+    /// The number of brokers over which the partitions' leaders are spread round-robin, at least 1.
+    pub brokers: usize,
+    /// The independent producers, and the client id.
+    pub producers: ProducerSettings,
+    /// How records are assigned to partitions.
+    pub partitioner: Partitioner,
+    /// Which batches a ready batch is sent with.
+    pub linger_scope: LingerScope,
+    /// The brokers that are tried one after another if the bootstrap broker cannot be reached.
+    pub other_brokers: Vec<SocketAddr>,
+    /// The replica lists that are assigned round-robin to a new topic's partitions. If there are
+    /// none, the cluster chooses the replicas.
+    pub assignment: Vec<Vec<BrokerId>>,
+    /// The number of distinct keys; at least 1.
+    pub key_count: usize,
+    /// The seed from which the producers of `load.producers` draw their keys, if several processes
+    /// must use the same keys.
+    pub key_seed: Option<u64>,
+    /// The latency above which a record counts as late. If it is set, late records are counted for
+    /// each leader.
+    pub late_limit: Option<Duration>,
+    /// Whether the clients back off as Kafka's Java client does before they reconnect or refresh
+    /// metadata. Experiments on a dedicated cluster use shorter pauses, since the pauses add to
+    /// every outage that they measure.
+    pub backs_off: bool,
+    /// The number of consumer connections to each broker. Each consumer thread opens at least one,
+    /// and at most one per partition.
+    pub fetch_connections: usize,
+    /// Whether the producers of `load.producers` may send the same compressed records again in
+    /// later batches, to save CPU time.
+    pub may_reuse_bodies: bool,
+    /// The longest time that a thread may spend on preparing reusable batch bodies. The threads
+    /// prepare them in parallel.
+    pub preparation_max: Duration,
+    /// The scheduled start of the warm-up, if there is one. A cell that is not connected by then
+    /// stops and sends nothing.
+    pub start_at: Option<MonotonicTime>,
 }
 
 /// The error for a cell that cannot be run, which names the field, its value, and what is allowed.
@@ -184,5 +230,30 @@ impl CellSpec {
             LoadMode::OpenLoop { .. } | LoadMode::MaxThroughput => fitting.max(1) as u64,
         };
         Batching { records_max, linger: self.linger }
+    }
+
+    /// Returns the number of independent producers (`load.producers`), each of which batches like a
+    /// separate Kafka client. A load that is not open-loop, such as the one that warms up Apache
+    /// Kafka, has none.
+    pub(super) fn independent_producers(&self) -> usize {
+        if matches!(self.load, LoadMode::OpenLoop { .. }) {
+            self.producers.count as usize
+        } else {
+            0
+        }
+    }
+
+    /// Returns the number of producer threads that would have work. With `load.producers`, each
+    /// thread needs at least one of those producers. Otherwise each thread needs a partition and,
+    /// in a closed loop, one of the batches in flight.
+    pub(super) fn producer_threads(&self) -> usize {
+        if let producers @ 1.. = self.independent_producers() {
+            return self.threads.min(producers);
+        }
+        let threads = self.threads.min(self.partitions as usize);
+        match self.load {
+            LoadMode::ClosedLoop { in_flight } => threads.min(in_flight),
+            LoadMode::OpenLoop { .. } | LoadMode::MaxThroughput => threads,
+        }
     }
 }

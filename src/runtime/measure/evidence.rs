@@ -10,7 +10,7 @@ use crate::kafka::types::{BrokerId, MonotonicTime};
 /// The load generator's observations in one repeat. Counts cover only the measured period, unless a
 /// field says otherwise.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct LoadEvidence {
+pub struct LoadEvidence {
     pub(crate) producer: ProducerEvidence,
     pub(crate) consumer: ConsumerEvidence,
     pub(crate) threads: ThreadEvidence,

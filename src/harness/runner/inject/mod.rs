@@ -29,10 +29,10 @@ use crate::kafka::wire::{ElectLeadersRequest, ElectLeadersTopic, Request, Respon
 use crate::load::client::blocking::{Client, ClientError};
 use crate::load::client::cluster_view::PartitionDescription;
 use crate::load::client::groups::OFFSETS_TOPIC;
+use crate::load::driver::controls::Controls;
 use crate::load::driver::error::DriverError;
-use crate::load::driver::options::Options;
 use crate::load::driver::outcome::CellOutcome;
-use crate::load::driver::run::observe_cell;
+use crate::load::driver::run::run_cell;
 use crate::load::driver::spec::CellSpec;
 use crate::load::driver::{self, Phase};
 use crate::runtime::measure::evidence::LoadEvidence;
@@ -91,7 +91,7 @@ impl LoadOutcome {
 /// [`RunError`] if the cell could not be run, or if a node does not rejoin.
 pub(crate) fn drive(
     cluster: &mut Cluster,
-    (spec, options): (&CellSpec, &Options),
+    (spec, controls): (&CellSpec, &Controls),
     (workload, group): (&Workload, Option<Group>),
     fault_jitter: Duration,
     executable: &Path,
@@ -116,7 +116,7 @@ pub(crate) fn drive(
         let watch = || leader_watch::watch(&controllers, topic, &is_over);
         let watch = threads::start_in(scope, "leader watch", watch).map_err(RunError::Thread)?;
         let outcome =
-            load(cluster, (spec, options), (&mut injector, group_run.as_mut()), stop, progress);
+            load(cluster, (spec, controls), (&mut injector, group_run.as_mut()), stop, progress);
         let needs_operator = workload.cluster.unclean_recovery == UncleanRecovery::Manual;
         if outcome.is_ok() && needs_operator {
             elect_manually(cluster, spec, &mut injector);
@@ -152,7 +152,7 @@ pub(crate) fn drive(
 /// Runs the load and the faults, then waits for all brokers to rejoin.
 fn load(
     cluster: &mut Cluster,
-    (spec, options): (&CellSpec, &Options),
+    (spec, controls): (&CellSpec, &Controls),
     (injector, mut group_run): (&mut Injector<'_>, Option<&mut GroupRun<'_>>),
     stop: &AtomicBool,
     progress: &Progress,
@@ -162,7 +162,7 @@ fn load(
     let (outcome, failure) = thread::scope(|scope| {
         let (start_sender, told) = mpsc::channel();
         let halt = &halt;
-        let run = move || run_driver(bootstrap, spec, options, halt, progress, &start_sender);
+        let run = move || run_driver(bootstrap, spec, controls, halt, progress, &start_sender);
         let cell = threads::start_in(scope, "driver", run).map_err(RunError::Thread)?;
         let mut failure = None;
         let mut measured_from = None;
@@ -248,7 +248,7 @@ fn elect(
 fn run_driver(
     bootstrap: SocketAddr,
     spec: &CellSpec,
-    options: &Options,
+    controls: &Controls,
     halt: &AtomicBool,
     progress: &Progress,
     start_sender: &mpsc::Sender<MonotonicTime>,
@@ -264,7 +264,7 @@ fn run_driver(
             is_reported = true;
         }
     };
-    observe_cell(bootstrap, spec, options, halt, &mut hear)
+    run_cell(bootstrap, spec, controls, halt, &mut hear)
 }
 
 /// Performs the fault and consumer group steps that are due, then sleeps until the next step or

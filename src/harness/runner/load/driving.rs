@@ -9,7 +9,7 @@ use super::assignment::assignment;
 use super::long_outage::{LongOutage, lead_from_one_broker};
 use super::subscribers::Subscribers;
 use super::{BlockRun, Run};
-use crate::config::workload::{Group, Load, Partitioner};
+use crate::config::workload::{ConsumerThread, Group, Load, Partitioner};
 use crate::harness::deployment::System;
 use crate::harness::deployment::embedded::ClusterError;
 use crate::harness::machine::samplers::stall_sampler::{Effort, LocalBroker, StallSampler};
@@ -22,11 +22,11 @@ use crate::harness::runner::run::RunError;
 use crate::kafka::types::{Acks, ErrorCode};
 use crate::load::client::cluster_view::unfenced;
 use crate::load::client::gauges::LoadGauges;
+use crate::load::driver::controls::Controls;
 use crate::load::driver::error::DriverError;
 use crate::load::driver::load::LoadMode;
-use crate::load::driver::options::Options;
 use crate::load::driver::outcome::CellOutcome;
-use crate::load::driver::run::observe_cell;
+use crate::load::driver::run::run_cell;
 use crate::load::driver::spec::CellSpec;
 use crate::load::driver::tap::Tap;
 use crate::load::driver::{self, Phase};
@@ -41,7 +41,9 @@ const REGISTER_POLL: Duration = Duration::from_millis(20);
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl BlockRun<'_, '_> {
-    fn driver_options(&mut self) -> Options {
+    /// Completes `spec` for this block's cluster and this machine's CPUs, and returns it with the
+    /// controls for one run of it.
+    fn complete_spec(&mut self, spec: &CellSpec) -> (CellSpec, Controls) {
         let workload = &self.run.settings.workload;
         let is_local = self.system.seen().is_some() && self.run.deployment.hosts().is_none();
         let pin = is_local && workload.cluster.pin;
@@ -53,30 +55,33 @@ impl BlockRun<'_, '_> {
         let taken = if is_local && !pin { workload.cluster.brokers * shards + 1 } else { 0 };
         let cpus = allowed_cpus().map_or(1, |cpus| cpus.len());
         let free_cpus = if self.method().has_one_thread { 1 } else { cpus.saturating_sub(taken) };
-        let mut options = Options::new(&workload.load, free_cpus, pin);
-        options.brokers = workload.cluster.brokers;
-        options.topic = self.topic.clone().unwrap_or_default();
-        options.late_limit = self.method().late_limit;
+        let mut spec = CellSpec { pin, late_limit: self.method().late_limit, ..spec.clone() };
+        if workload.load.consumer_thread == ConsumerThread::Auto {
+            spec.separate_consumers = free_cpus >= 2 * spec.threads;
+        }
+        let mut controls =
+            Controls { topic: self.topic.clone().unwrap_or_default(), ..Controls::default() };
         if let System::External(external) = &self.system {
-            options.other_brokers = external.broker_addresses();
-            options.brokers = options.other_brokers.len().max(1);
-            options.assignment = external.assignment().to_vec();
-            options.write_limit.clone_from(&external.load.write_limit);
-            options.gauges.clone_from(&external.load.gauges);
-            options.fetch_connections = external.load.fetch_connections;
-            options.backs_off = true;
-            options.may_reuse_bodies = true;
-            options.key_seed = external.load.key_seed;
-            options.start_at = external.load.start_at;
+            spec.other_brokers = external.broker_addresses();
+            spec.brokers = spec.other_brokers.len().max(1);
+            spec.assignment = external.assignment().to_vec();
+            spec.fetch_connections = external.load.fetch_connections;
+            spec.backs_off = true;
+            spec.may_reuse_bodies = true;
+            spec.key_seed = external.load.key_seed;
+            spec.start_at = external.load.start_at;
+            controls.write_limit.clone_from(&external.load.write_limit);
+            controls.gauges.clone_from(&external.load.gauges);
         } else {
+            spec.brokers = workload.cluster.brokers;
             let are_apart = workload.has_distance() || self.run.deployment.hosts().is_some();
-            options.assignment = assignment(&workload.cluster, are_apart);
-            self.await_unfenced(options.assignment.len());
+            spec.assignment = assignment(&workload.cluster, are_apart);
+            self.await_unfenced(spec.assignment.len());
             if self.method().follows_long_outage {
-                lead_from_one_broker(&mut options);
+                lead_from_one_broker(&mut spec);
             }
         }
-        options
+        (spec, controls)
     }
 
     /// Waits until `brokers` brokers are unfenced, since a fenced broker would not become the
@@ -106,7 +111,8 @@ impl BlockRun<'_, '_> {
         tap.consumed_seconds = self.method().times_reads.then(Default::default);
         tap.longest_read_ns = self.method().follows_long_outage.then(Default::default);
         let tap = Arc::new(tap);
-        let options = Options { tap: Arc::clone(&tap), ..self.driver_options() };
+        let (spec, mut controls) = self.complete_spec(spec);
+        controls.tap = Arc::clone(&tap);
         let effort = match spec.load {
             LoadMode::OpenLoop { .. } | LoadMode::ClosedLoop { .. } => Effort::PACED,
             LoadMode::MaxThroughput => Effort::MAX_THROUGHPUT,
@@ -114,9 +120,9 @@ impl BlockRun<'_, '_> {
         let start = || StallSampler::start(&self.local_brokers(), Arc::clone(&tap.stalls), effort);
         let sampler =
             (spec.acks != Acks::None).then(start).transpose().map_err(RunError::Thread)?;
-        let driven = Subscribers::new(load, spec, &tap, &self.system)
-            .on(&options.topic)
-            .beside(|| self.drive_under_faults(spec, options, group))?;
+        let driven = Subscribers::new(load, &spec, &tap, &self.system)
+            .on(&controls.topic)
+            .beside(|| self.drive_under_faults(&spec, controls, group))?;
         if let Some((sampler, watch)) = sampler.zip(self.watch.as_mut()) {
             let (evidence, episodes) = (sampler.finish(), tap.stalls.take());
             watch.stalls = Some(ObservedStalls { acks: spec.acks, episodes, evidence });
@@ -147,17 +153,17 @@ impl BlockRun<'_, '_> {
         spec: &CellSpec,
     ) -> Result<(CellOutcome, LoadEvidence), RunError> {
         let load = Load { backlog_bytes: 0, ..self.run.settings.workload.load.clone() };
-        let options = self.driver_options();
-        let tap = Arc::clone(&options.tap);
-        Subscribers::new(&load, spec, &tap, &self.system)
-            .beside(|| self.drive_with(spec, options).map(LoadOutcome::undisturbed))
+        let (spec, controls) = self.complete_spec(spec);
+        let tap = Arc::clone(&controls.tap);
+        Subscribers::new(&load, &spec, &tap, &self.system)
+            .beside(|| self.drive_with(&spec, controls).map(LoadOutcome::undisturbed))
             .map(|driven| (driven.outcome, driven.load))
     }
 
     fn drive_under_faults(
         &mut self,
         spec: &CellSpec,
-        options: Options,
+        controls: Controls,
         group: Option<Group>,
     ) -> Result<LoadOutcome, RunError> {
         let workload = &self.run.settings.workload;
@@ -168,10 +174,10 @@ impl BlockRun<'_, '_> {
             let experiment = (workload, group);
             let Run { deployment, stop, progress, slices, .. } = &mut *self.run;
             if let Deployment::Managed { launch, .. } = deployment {
-                let (leader, options, executable) =
-                    (cluster.bootstrap(), &options, &launch.executable);
+                let (leader, controls, executable) =
+                    (cluster.bootstrap(), &controls, &launch.executable);
                 let mut drive = |stop: &AtomicBool| {
-                    let (load, jitter) = ((spec, options), method.fault_jitter);
+                    let (load, jitter) = ((spec, controls), method.fault_jitter);
                     inject::drive(cluster, load, experiment, jitter, executable, stop, progress)
                 };
                 let Some(slices) = slices.as_mut().filter(|_| method.follows_long_outage) else {
@@ -179,13 +185,13 @@ impl BlockRun<'_, '_> {
                 };
                 let driven = {
                     let is_capped = &slices.cap_check();
-                    LongOutage { workload, spec, options, leader, stop, is_capped }.beside(drive)
+                    LongOutage { workload, spec, controls, leader, stop, is_capped }.beside(drive)
                 };
                 slices.check_cap();
                 return driven;
             }
         }
-        self.drive_with(spec, options).map(LoadOutcome::undisturbed)
+        self.drive_with(spec, controls).map(LoadOutcome::undisturbed)
     }
 
     /// Runs the load generator. Retries topic creation while newly started brokers are registering.
@@ -193,8 +199,8 @@ impl BlockRun<'_, '_> {
         &mut self,
         spec: &CellSpec,
     ) -> Result<(CellOutcome, LoadEvidence), RunError> {
-        let options = self.driver_options();
-        self.drive_with(spec, options)
+        let (spec, controls) = self.complete_spec(spec);
+        self.drive_with(&spec, controls)
     }
 
     /// Runs the load generator like [`BlockRun::drive`], but with round-robin partitioning, so that
@@ -203,15 +209,15 @@ impl BlockRun<'_, '_> {
         &mut self,
         spec: &CellSpec,
     ) -> Result<(CellOutcome, LoadEvidence), RunError> {
-        let mut options = Options { partitioner: Partitioner::RoundRobin, ..self.driver_options() };
-        options.producers.count = 0;
-        self.drive_with(spec, options)
+        let mut spec = CellSpec { partitioner: Partitioner::RoundRobin, ..spec.clone() };
+        spec.producers.count = 0;
+        self.drive(&spec)
     }
 
     fn drive_with(
         &mut self,
         spec: &CellSpec,
-        options: Options,
+        controls: Controls,
     ) -> Result<(CellOutcome, LoadEvidence), RunError> {
         let mut cutoff = self.cutoff.or(self.method().cutoff);
         let mut overload = self.method().overload;
@@ -223,7 +229,7 @@ impl BlockRun<'_, '_> {
             spec.topic_configs = external.topic_settings(&spec.topic_configs);
             cutoff.take_if(|_| external.load.outlasts_backlog);
         }
-        if options.gauges.as_ref().is_some_and(|gauges| gauges.take_stop()) {
+        if controls.gauges.as_ref().is_some_and(|gauges| gauges.take_stop()) {
             return Err(DriverError::Stopped.into());
         }
         let mut is_reported = false;
@@ -232,7 +238,7 @@ impl BlockRun<'_, '_> {
             let mut show = |now: driver::Progress| {
                 cpu.look(system.seen(), &now);
                 if let Some((warmup, note)) = watch.as_mut().and_then(|watch| watch.observe(&now)) {
-                    options.warmup_ns.store(warmup.as_nanos() as u64, Ordering::Relaxed);
+                    controls.warmup_ns.store(warmup.as_nanos() as u64, Ordering::Relaxed);
                     progress.event(&note);
                 }
                 if now.phase == Phase::WarmUp {
@@ -254,10 +260,13 @@ impl BlockRun<'_, '_> {
                     || (now.phase == Phase::Measuring
                         && slices.as_mut().is_some_and(|slices| slices.check_cap()))
                     || overload.as_mut().is_some_and(|overload| overload.watch(&spec, &now))
-                    || options.gauges.as_ref().is_some_and(|gauges| report_to(gauges, &spec, &now));
+                    || controls
+                        .gauges
+                        .as_ref()
+                        .is_some_and(|gauges| report_to(gauges, &spec, &now));
                 halt.store(lost || is_cut_off || stop.load(Ordering::Relaxed), Ordering::Relaxed);
             };
-            let error = match observe_cell(bootstrap, &spec, &options, &halt, &mut show) {
+            let error = match run_cell(bootstrap, &spec, &controls, &halt, &mut show) {
                 Ok(outcome) => return Ok(outcome),
                 Err(error) => error,
             };

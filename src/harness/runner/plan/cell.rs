@@ -10,13 +10,14 @@ use crate::analysis::results::measured::Measured;
 use crate::analysis::results::schema;
 use crate::analysis::results::traffic::Flow;
 use crate::config::cells::Cell;
-use crate::config::workload::{Arrival, Pacing, Retry as RetryChoice, Workload};
+use crate::config::workload::{Arrival, ConsumerThread, Pacing, Retry as RetryChoice, Workload};
 use crate::harness::deployment::kafka::RETENTION_KEY;
 use crate::kafka::types::{Acks, MonotonicTime, UncleanRecovery};
 use crate::load::checker::verdict::{Promise, Verdict};
 use crate::load::client::access::Access;
 use crate::load::driver::load::LoadMode;
 use crate::load::driver::outcome::{CellOutcome, Counts, FailureCount, Interval};
+use crate::load::driver::producer_settings::ProducerSettings;
 use crate::load::driver::schedule::{Arrivals, Rate, RateError};
 use crate::load::driver::spec::{CellSpec, Retry};
 use crate::runtime::measure::clocks::Clocks;
@@ -27,8 +28,11 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a new topic may take to have full ISRs. This allows for brokers that zero-fill the
 /// topic's segments first.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long each producer thread may spend on preparing reusable batch bodies.
+const PREPARATION_MAX: Duration = Duration::from_millis(1_500);
 
-/// Returns the load generator's specification for repeat `repeat` of `cell`.
+/// Returns the load generator's specification for repeat `repeat` of `cell`. The fields that depend
+/// on the cluster or on this machine's CPUs are set when the load is about to run.
 ///
 /// # Errors
 /// [`RateError`] if the rate is invalid, which cannot happen for a validated workload.
@@ -68,6 +72,23 @@ pub fn spec(workload: &Workload, cell: &Cell, repeat: usize) -> Result<CellSpec,
         access: Access::default(),
         clocks: Clocks::default(),
         injected_slowdown: load.injected_slowdown,
+        threads: load.threads,
+        separate_consumers: load.consumer_thread == ConsumerThread::Separate,
+        pin: false,
+        brokers: 1,
+        producers: ProducerSettings::of(load),
+        partitioner: load.partitioner,
+        linger_scope: load.linger_scope,
+        other_brokers: Vec::new(),
+        assignment: Vec::new(),
+        key_count: load.key_count,
+        key_seed: None,
+        late_limit: None,
+        backs_off: false,
+        fetch_connections: 1,
+        may_reuse_bodies: false,
+        preparation_max: PREPARATION_MAX,
+        start_at: None,
     })
 }
 

@@ -11,8 +11,8 @@ use rand_chacha::ChaCha8Rng;
 use super::Record;
 use crate::config::workload::{Client, Codec, Partitioner, Samples};
 use crate::kafka::record::{Compression, varint};
+use crate::load::driver::controls::Controls;
 use crate::load::driver::load::LoadMode;
-use crate::load::driver::options::Options;
 use crate::load::driver::partitioner::{KEY_BYTES, Key, partition_of, random_key};
 use crate::load::driver::payload::Payload;
 use crate::load::driver::schedule::{Arrivals, Rate};
@@ -71,18 +71,18 @@ pub(in crate::load::driver) struct Recipe {
 impl Recipe {
     /// Collects the settings, keys and values that the producers of `load.producers` share. Returns
     /// `None` if the load has no such producers.
-    pub(in crate::load::driver) fn new(spec: &CellSpec, options: &Options) -> Option<Recipe> {
+    pub(in crate::load::driver) fn new(spec: &CellSpec, controls: &Controls) -> Option<Recipe> {
         let (LoadMode::OpenLoop { rate, arrivals }, producers @ 1..) =
-            (spec.load, options.producers(spec))
+            (spec.load, spec.independent_producers())
         else {
             return None;
         };
-        let Options { producers: settings, partitioner, .. } = options;
+        let CellSpec { producers: settings, partitioner, .. } = spec;
         let key_count = match partitioner {
-            Partitioner::KeyRoundRobin | Partitioner::KeyRandom => options.key_count,
+            Partitioner::KeyRoundRobin | Partitioner::KeyRandom => spec.key_count,
             Partitioner::RoundRobin | Partitioner::Sticky => 0,
         };
-        let mut random = ChaCha8Rng::seed_from_u64(options.key_seed.unwrap_or(spec.seed));
+        let mut random = ChaCha8Rng::seed_from_u64(spec.key_seed.unwrap_or(spec.seed));
         random.set_stream(u64::MAX);
         let keys = std::iter::repeat_with(|| random_key(&mut random))
             .map(|key| (partition_of(&key, spec.partitions) as usize, key))
@@ -102,7 +102,7 @@ impl Recipe {
             sticky_ns: 1_000_000 * u64::from(settings.sticky_ms),
             producers,
             partitions: spec.partitions as usize,
-            has_first_producer: options.topic.read_partitions.index == 0,
+            has_first_producer: controls.topic.read_partitions.index == 0,
             rate,
             arrivals,
             seed: spec.seed,
@@ -124,11 +124,11 @@ impl Recipe {
             sequence: AtomicU64::new(0),
             // Reuse compressed batch bodies only for the user's sample values, since generated
             // values must never repeat, and only if the checker need not tell all records apart.
-            reuses_bodies: options.may_reuse_bodies
+            reuses_bodies: spec.may_reuse_bodies
                 && settings.compression != Codec::None
                 && settings.samples.is_some()
                 && !spec.keep_history,
-            preparation_max: options.preparation_max,
+            preparation_max: spec.preparation_max,
             next_body: AtomicU64::new(0),
         })
     }

@@ -93,22 +93,12 @@ fn joined(
     thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-/// Runs a member on the calling thread until `orders` stop it. What the member observes is written
-/// to `notes` before any request that results from it is sent to the cluster.
+/// Runs a member on the calling thread until `orders` stop it. The member offers the protocols of
+/// `offers`. What it observes is written to `notes` before any request that results from it is sent
+/// to the cluster.
 ///
 /// Errors: [`DriverError::Engine`].
-pub fn run_alone(
-    bootstrap: SocketAddr,
-    spec: GroupSpec,
-    notes: File,
-    orders: Receiver<Order>,
-    wakers: Sender<Waker>,
-) -> Result<(), DriverError> {
-    run_alone_offering(bootstrap, spec, notes, orders, wakers, Offers::Policy)
-}
-
-/// Works like [`run_alone`], and also sets the protocols that the member offers.
-pub(crate) fn run_alone_offering(
+pub(crate) fn run_alone(
     bootstrap: SocketAddr,
     spec: GroupSpec,
     notes: File,

@@ -6,7 +6,7 @@ use crate::runtime::measure::evidence::LoadEvidence;
 use crate::runtime::measure::stage::Stage;
 
 fn observe(fake: &mut Fake, spec: &CellSpec) -> (CellOutcome, LoadEvidence) {
-    let part = run_with(fake, spec, &Options::default()).unwrap();
+    let part = run_part(fake, spec).unwrap();
     (part.outcome, part.evidence)
 }
 
@@ -104,9 +104,8 @@ fn linger_is_a_stage_of_its_own_and_ends_when_the_batch_is_full() {
         [(Broker, 1 << 16, 10), (Broker, 400, 3), (Partition, 1 << 16, 10), (Partition, 400, 2)]
     {
         let linger = Duration::from_millis(10);
-        let spec = CellSpec { partitions: 1, linger, batch_bytes, ..spec() };
-        let options = Options { linger_scope, ..Options::default() };
-        let stages = run_with(&mut Fake::new(1), &spec, &options).unwrap().outcome.stages;
+        let spec = CellSpec { partitions: 1, linger, batch_bytes, linger_scope, ..spec() };
+        let stages = run(&mut Fake::new(1), &spec).unwrap().stages;
         assert_eq!(stages.get(Stage::Linger).max_ns(), Some(linger_ms * MS));
         assert!(stages.get(Stage::ScheduleLag).max_ns() < Some(MS / 10));
     }

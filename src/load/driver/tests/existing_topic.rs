@@ -21,9 +21,9 @@ fn cluster_for(spec: &CellSpec) -> Fake {
     fake
 }
 
-fn on_existing_topic(spec: &CellSpec, read_partitions: Stripe, options: Options) -> Options {
+fn on_existing_topic(spec: &CellSpec, read_partitions: Stripe) -> Controls {
     let topic = StandingTopic::ending_at(&vec![0; spec.partitions as usize], read_partitions);
-    Options { topic: Arc::new(topic), ..options }
+    Controls { topic: Arc::new(topic), ..Controls::default() }
 }
 
 /// Returns the numbers of batches and of records that each partition gets from a load that is split
@@ -36,14 +36,15 @@ fn sent_by(shares: usize, partitions: u32, partitioner: Partitioner, keys: usize
             record_bytes: 100,
             batch_bytes: 2_048,
             seed: 42 + index as u64,
-            ..java(RECORDS_PER_S / shares as f64, 50)
+            partitioner,
+            key_count: keys,
+            key_seed: Some(7),
+            ..sticky(PRODUCERS / shares as u32, java(RECORDS_PER_S / shares as f64, 50))
         };
-        let producers = sticky(PRODUCERS / shares as u32);
-        let options = Options { partitioner, key_count: keys, key_seed: Some(7), ..producers };
         let read_partitions = Stripe { index, count: shares };
         let mut fake = cluster_for(&spec);
-        let options = on_existing_topic(&spec, read_partitions, options);
-        let Part { outcome, evidence } = run_with(&mut fake, &spec, &options).unwrap();
+        let controls = on_existing_topic(&spec, read_partitions);
+        let Part { outcome, evidence } = run_with(&mut fake, &spec, &controls).unwrap();
         let for_others = evidence.consumer.records_for_other_readers;
         assert_eq!(outcome.counts.records_acknowledged, outcome.counts.records_due);
         assert_eq!(outcome.counts.records_consumed + for_others, outcome.counts.records_due);
@@ -95,10 +96,11 @@ fn run_within(fake: &mut Fake, spec: &CellSpec, client: Client, room_bytes: u64)
     room.enforce();
     let gauges =
         LoadGauges::new(spec.partitions, Stripe::default(), false, Some(Arc::clone(&room)));
-    let mut options = Options { gauges: Some(Arc::new(gauges)), ..sticky(2) };
-    options.producers.client = client;
-    let options = on_existing_topic(spec, Stripe::default(), options);
-    let outcome = run_with(fake, spec, &options).unwrap().outcome;
+    let mut spec = sticky(2, spec.clone());
+    spec.producers.client = client;
+    let controls =
+        Controls { gauges: Some(Arc::new(gauges)), ..on_existing_topic(&spec, Stripe::default()) };
+    let outcome = run_with(fake, &spec, &controls).unwrap().outcome;
     assert_eq!(outcome.interrupted, room.full_partition().is_some());
     outcome.interrupted
 }
@@ -147,10 +149,12 @@ fn a_share_sends_no_more_than_its_allowance_to_a_partition_that_nobody_checks() 
         let read_partitions = Stripe { index: 0, count: shares };
         let gauges = LoadGauges::new(2, read_partitions, true, None).with_checked(Some(checked));
         let gauges = Arc::new(gauges);
-        let options = Options { gauges: Some(Arc::clone(&gauges)), ..sticky(2) };
+        let controls = Controls {
+            gauges: Some(Arc::clone(&gauges)),
+            ..on_existing_topic(&spec, read_partitions)
+        };
         let mut fake = cluster_for(&spec);
-        let options = on_existing_topic(&spec, read_partitions, options);
-        let outcome = run_with(&mut fake, &spec, &options).unwrap().outcome;
+        let outcome = run_with(&mut fake, &sticky(2, spec.clone()), &controls).unwrap().outcome;
         assert_eq!(gauges.checked.as_ref().unwrap().exhausted_partition(), exhausted);
         assert_eq!(outcome.interrupted, exhausted.is_some());
         let stored: usize = fake.logs[1].batches.iter().map(|batch| batch.len()).sum();

@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use super::*;
 use crate::config::workload::{Client, Codec, Partitioner, Samples};
-use crate::load::driver::producer_settings::ProducerSettings;
-use crate::load::driver::run::observe_cell;
+use crate::load::driver::run::run_cell;
 
 pub(super) fn java(rate: f64, linger_ms: u64) -> CellSpec {
     CellSpec {
@@ -21,15 +20,16 @@ pub(super) fn java(rate: f64, linger_ms: u64) -> CellSpec {
     }
 }
 
-pub(super) fn sticky(producers: u32) -> Options {
-    let producers = ProducerSettings { count: producers, ..ProducerSettings::default() };
-    Options { producers, partitioner: Partitioner::Sticky, key_count: 999, ..Options::default() }
+/// Returns `spec` with `count` independent producers that use the sticky partitioner.
+pub(super) fn sticky(count: u32, spec: CellSpec) -> CellSpec {
+    let producers = ProducerSettings { count, ..ProducerSettings::default() };
+    CellSpec { producers, partitioner: Partitioner::Sticky, key_count: 999, ..spec }
 }
 
 /// Runs the load of `spec` against `fake`, and asserts that every record is acknowledged and
 /// consumed.
-pub(super) fn sustain(fake: &mut Fake, spec: &CellSpec, options: &Options) -> CellOutcome {
-    let outcome = run_with(fake, spec, options).unwrap().outcome;
+pub(super) fn sustain(fake: &mut Fake, spec: &CellSpec) -> CellOutcome {
+    let outcome = run(fake, spec).unwrap();
     let due = outcome.asked_records_per_s.unwrap() * spec.duration.as_secs_f64();
     let counts = &outcome.counts;
     assert_eq!(
@@ -46,9 +46,10 @@ pub(super) fn headers(log: &fake::Log) -> impl Iterator<Item = record::BatchHead
 #[test]
 fn each_has_its_own_connections_id_and_sequence_in_every_partition() {
     for partitioner in [Partitioner::Sticky, Partitioner::KeyRandom, Partitioner::RoundRobin] {
-        let (mut fake, mut options) = (Fake::new(3), Options { partitioner, ..sticky(4) });
-        options.producers.client_id = "orders".to_owned();
-        let outcome = sustain(&mut fake, &java(2_000.0, 5), &options);
+        let mut fake = Fake::new(3);
+        let mut spec = CellSpec { partitioner, ..sticky(4, java(2_000.0, 5)) };
+        spec.producers.client_id = "orders".to_owned();
+        let outcome = sustain(&mut fake, &spec);
         assert!(outcome.acknowledged_latency.response.max_ns() < Some(6 * MS));
         assert_eq!(fake.producing.values().collect::<Vec<_>>(), ["orders"; 12]);
         for log in &fake.logs {
@@ -70,7 +71,7 @@ fn each_has_its_own_connections_id_and_sequence_in_every_partition() {
 #[test]
 fn records_are_released_under_acks_0_although_no_response_arrives() {
     let spec = CellSpec { acks: Acks::None, idempotent: false, ..java(2_000.0, 5) };
-    let counts = run_with(&mut Fake::new(3), &spec, &sticky(2)).unwrap().outcome.counts;
+    let counts = run(&mut Fake::new(3), &sticky(2, spec)).unwrap().counts;
     assert_eq!([counts.records_sent, counts.records_consumed], [2_000; 2]);
 }
 
@@ -80,7 +81,7 @@ fn eight_windows_carry_what_one_cannot() {
         let mut fake = Fake::new(1);
         fake.answer_ns = 100 * MS;
         let spec = CellSpec { partitions: 1, ..java(1_440.0, 5) };
-        let rate = sustain(&mut fake, &spec, &sticky(producers)).achieved_records_per_s;
+        let rate = sustain(&mut fake, &sticky(producers, spec)).achieved_records_per_s;
         assert!(expected.contains(&rate), "{producers}: {rate}");
     }
 }
@@ -88,7 +89,7 @@ fn eight_windows_carry_what_one_cannot() {
 #[test]
 fn a_partition_is_left_between_two_batches_so_that_no_record_waits_out_a_long_linger() {
     let spec = CellSpec { partitions: 12, ..java(1_000.0, 60_000) };
-    let outcome = sustain(&mut Fake::new(3), &spec, &sticky(1));
+    let outcome = sustain(&mut Fake::new(3), &sticky(1, spec));
     assert!((15 * MS..16 * MS).contains(&outcome.acknowledged_latency.response.max_ns().unwrap()));
 }
 
@@ -98,7 +99,7 @@ fn only_keyless_records_avoid_a_slow_broker() {
     {
         let mut fake = Fake::new(3);
         fake.slow = Some((2, 200 * MS));
-        sustain(&mut fake, &java(4_000.0, 5), &Options { partitioner, ..sticky(1) });
+        sustain(&mut fake, &CellSpec { partitioner, ..sticky(1, java(4_000.0, 5)) });
         let percent = fake.logs[2].end / 60;
         assert!(expected.contains(&percent), "{partitioner:?}: {percent}");
     }
@@ -106,14 +107,15 @@ fn only_keyless_records_avoid_a_slow_broker() {
 
 #[test]
 fn a_full_buffer_ends_the_linger_and_what_never_left_it_is_counted() {
-    let mut options = Options { partitioner: Partitioner::RoundRobin, ..sticky(2) };
-    options.producers.buffer_bytes = 2 * 16_384;
-    let outcome = sustain(&mut Fake::new(3), &java(1_000.0, 500), &options);
+    let mut spec =
+        CellSpec { partitioner: Partitioner::RoundRobin, ..sticky(2, java(1_000.0, 500)) };
+    spec.producers.buffer_bytes = 2 * 16_384;
+    let outcome = sustain(&mut Fake::new(3), &spec);
     assert!(outcome.acknowledged_latency.response.max_ns() < Some(5 * MS));
     let mut silent = Fake::new(3);
     silent.answers = false;
-    options.topic = Arc::default();
-    let counts = run_with(&mut silent, &java(1_000.0, 5), &options).unwrap().outcome.counts;
+    spec.linger = Duration::from_millis(5);
+    let counts = run(&mut silent, &spec).unwrap().counts;
     assert_eq!((counts.records_due, counts.records_unsent), (1_000, 1_000));
 }
 
@@ -121,7 +123,7 @@ fn a_full_buffer_ends_the_linger_and_what_never_left_it_is_counted() {
 fn all_follow_a_new_leader() {
     let mut fake = Fake::new(3);
     fake.kill_at(1, 2 * S);
-    let outcome = sustain(&mut fake, &java(1_000.0, 5), &sticky(9));
+    let outcome = sustain(&mut fake, &sticky(9, java(1_000.0, 5)));
     assert!(
         (190 * MS..300 * MS).contains(&outcome.acknowledged_latency.response.max_ns().unwrap())
     );
@@ -133,15 +135,14 @@ fn the_batch_size_counts_compressed_bytes() {
     let samples =
         Arc::new(Samples::of_lines((0..999).map(line).collect::<String>().as_bytes()).unwrap());
     for (bits, (_, codec)) in (0..).zip(Codec::ALL) {
-        let (mut fake, mut options) = (Fake::new(3), sticky(1));
-        (options.producers.compression, options.producers.samples) =
-            (codec, Some(Arc::clone(&samples)));
-        let spec = CellSpec {
+        let mut fake = Fake::new(3);
+        let mut spec = CellSpec {
             record_bytes: samples.mean_bytes(),
             batch_bytes: 2_048,
-            ..java(1_000.0, 999)
+            ..sticky(1, java(1_000.0, 999))
         };
-        sustain(&mut fake, &spec, &options);
+        (spec.producers.compression, spec.producers.samples) = (codec, Some(Arc::clone(&samples)));
+        sustain(&mut fake, &spec);
         let all: Vec<_> = fake.logs.iter().flat_map(headers).collect();
         assert!(
             all.iter().all(|header| header.attributes == bits && header.size_bytes < 2_200),
@@ -167,11 +168,13 @@ fn threads_divide_the_producers_and_their_consumers_count_every_record_once() {
             duration,
             request_timeout: long,
             drain_timeout: long,
-            ..java(1_000.0, 5)
+            threads: 3,
+            separate_consumers,
+            ..sticky(20, java(1_000.0, 5))
         };
-        let options = Options { threads: 3, separate_consumers, ..sticky(20) };
         let (outcome, evidence) =
-            observe_cell(bootstrap, &spec, &options, &AtomicBool::new(false), &mut |_| {}).unwrap();
+            run_cell(bootstrap, &spec, &Controls::default(), &AtomicBool::new(false), &mut |_| {})
+                .unwrap();
         assert_eq!((evidence.threads.producers, evidence.producer.sockets), (3, 20));
         assert_eq!(
             [outcome.counts.records_acknowledged, outcome.counts.records_consumed],
@@ -187,10 +190,14 @@ fn java_splits_a_batch_that_is_too_large_and_librdkafka_gives_it_up() {
     {
         let mut fake = Fake::new(1);
         fake.message_bytes_max = Some(1_200);
-        let mut options = Options { partitioner: Partitioner::RoundRobin, ..sticky(1) };
-        options.producers.client = client;
-        let spec = CellSpec { idempotent, partitions: 1, ..java(1_000.0, 50) };
-        let counts = run_with(&mut fake, &spec, &options).unwrap().outcome.counts;
+        let mut spec = CellSpec {
+            idempotent,
+            partitions: 1,
+            partitioner: Partitioner::RoundRobin,
+            ..sticky(1, java(1_000.0, 50))
+        };
+        spec.producers.client = client;
+        let counts = run(&mut fake, &spec).unwrap().counts;
         assert_eq!(
             [counts.records_acknowledged, counts.records_consumed, 1_000 - counts.records_failed],
             [acknowledged; 3],
@@ -206,7 +213,7 @@ fn a_batch_that_is_given_up_takes_none_of_those_behind_it_along() {
     fake.answer_ns = 40 * MS;
     fake.refuse = [ErrorCode::None; 50].into_iter().chain([ErrorCode::InvalidRecord]).collect();
     let spec = CellSpec { partitions: 1, ..java(1_000.0, 50) };
-    let part = run_with(&mut fake, &spec, &sticky(1)).unwrap();
+    let part = run_part(&mut fake, &sticky(1, spec)).unwrap();
     assert_eq!(
         (part.outcome.counts.records_failed, part.outcome.counts.records_consumed),
         (15, 985)
@@ -219,11 +226,15 @@ fn a_batch_that_is_given_up_takes_none_of_those_behind_it_along() {
 #[test]
 fn only_the_client_and_its_limit_decide_how_many_batches_a_request_takes() {
     let per_request = |client, in_flight_max, request_bytes_max| {
-        let mut options = Options { partitioner: Partitioner::RoundRobin, ..sticky(1) };
-        options.producers = ProducerSettings { client, request_bytes_max, ..options.producers };
-        let spec =
-            CellSpec { partitions: 10, in_flight_max, idempotent: false, ..java(1_000.0, 100) };
-        let part = run_with(&mut Fake::new(1), &spec, &options).unwrap();
+        let mut spec = CellSpec {
+            partitions: 10,
+            in_flight_max,
+            idempotent: false,
+            partitioner: Partitioner::RoundRobin,
+            ..sticky(1, java(1_000.0, 100))
+        };
+        (spec.producers.client, spec.producers.request_bytes_max) = (client, request_bytes_max);
+        let part = run_part(&mut Fake::new(1), &spec).unwrap();
         part.outcome.counts.batches_sent as f64 / part.evidence.producer.requests as f64
     };
     assert!(per_request(Client::Java, 60_000, 1 << 20) > 9.0);
@@ -241,11 +252,11 @@ fn idempotent_librdkafka_waits_while_five_records_of_a_partition_are_unanswered(
         (Client::Librdkafka, false, 100.0, 120, false),
         (Client::Java, true, 100.0, 120, false),
     ] {
-        let (mut fake, mut options) = (Fake::new(1), sticky(1));
+        let mut fake = Fake::new(1);
         fake.answer_ns = answer_ms * MS;
-        options.producers.client = client;
-        let spec = CellSpec { idempotent, partitions: 1, ..java(rate, 45) };
-        let part = run_with(&mut fake, &spec, &options).unwrap();
+        let mut spec = CellSpec { idempotent, partitions: 1, ..sticky(1, java(rate, 45)) };
+        spec.producers.client = client;
+        let part = run_part(&mut fake, &spec).unwrap();
         let slowest_ns = part.outcome.acknowledged_latency.response.max_ns().unwrap();
         assert_eq!(part.outcome.counts.records_acknowledged, rate as u64);
         assert_eq!(
@@ -259,9 +270,8 @@ fn idempotent_librdkafka_waits_while_five_records_of_a_partition_are_unanswered(
 #[test]
 fn a_record_beyond_the_batch_size_travels_alone() {
     for (_, client) in Client::ALL {
-        let mut options = sticky(1);
-        options.producers.client = client;
-        let spec = CellSpec { record_bytes: 1_040_000, ..java(4.0, 5) };
-        assert_eq!(sustain(&mut Fake::new(1), &spec, &options).counts.batches_sent, 4);
+        let mut spec = CellSpec { record_bytes: 1_040_000, ..sticky(1, java(4.0, 5)) };
+        spec.producers.client = client;
+        assert_eq!(sustain(&mut Fake::new(1), &spec).counts.batches_sent, 4);
     }
 }

@@ -18,8 +18,8 @@ fn keyed() -> CellSpec {
 
 fn run_keyed(fake: &mut Fake, spec: &CellSpec, linger_scope: LingerScope) -> CellOutcome {
     let partitioner = Partitioner::KeyRandom;
-    let options = Options { linger_scope, partitioner, key_count: 10_000, ..Options::default() };
-    let outcome = run_with(fake, spec, &options).unwrap().outcome;
+    let spec = &CellSpec { linger_scope, partitioner, key_count: 10_000, ..spec.clone() };
+    let outcome = run(fake, spec).unwrap();
     assert_eq!(outcome.counts.records_acknowledged, outcome.counts.records_due);
     assert!(read_back(fake, spec, &outcome).is_sound());
     outcome

@@ -19,16 +19,18 @@ use std::time::Duration;
 
 use self::fake::Fake;
 use super::cell::CellRun;
+use super::controls::Controls;
 use super::error::DriverError;
 use super::inspect::Inspector;
 use super::load::LoadMode;
 use super::merge::Part;
-use super::options::Options;
 use super::outcome::{CellOutcome, Failure};
+use super::producer_settings::ProducerSettings;
 use super::progress::Progress;
 use super::role::Role;
 use super::schedule::{Arrivals, Rate};
 use super::spec::{CellSpec, Retry};
+use crate::config::workload::{LingerScope, Partitioner};
 use crate::kafka::record;
 use crate::kafka::types::{Acks, BrokerId, ClockId, ErrorCode, Offset, PartitionId};
 use crate::load::checker::replica::Replica;
@@ -74,16 +76,37 @@ fn spec() -> CellSpec {
         access: Access::default(),
         clocks: Clocks::default(),
         injected_slowdown: 0.0,
+        threads: 1,
+        separate_consumers: false,
+        pin: false,
+        brokers: 1,
+        producers: ProducerSettings::default(),
+        partitioner: Partitioner::RoundRobin,
+        linger_scope: LingerScope::Broker,
+        other_brokers: Vec::new(),
+        assignment: Vec::new(),
+        key_count: 1,
+        key_seed: None,
+        late_limit: None,
+        backs_off: false,
+        fetch_connections: 1,
+        may_reuse_bodies: false,
+        preparation_max: Duration::ZERO,
+        start_at: None,
     }
 }
 
 fn run(fake: &mut Fake, spec: &CellSpec) -> Result<CellOutcome, DriverError> {
-    run_with(fake, spec, &Options::default()).map(|part| part.outcome)
+    run_part(fake, spec).map(|part| part.outcome)
 }
 
-fn run_with(fake: &mut Fake, spec: &CellSpec, options: &Options) -> Result<Part, DriverError> {
+fn run_part(fake: &mut Fake, spec: &CellSpec) -> Result<Part, DriverError> {
+    run_with(fake, spec, &Controls::default())
+}
+
+fn run_with(fake: &mut Fake, spec: &CellSpec, controls: &Controls) -> Result<Part, DriverError> {
     spec.check()?;
-    let roles = Role::all(spec, options);
+    let roles = Role::all(spec, controls);
     let stop = AtomicBool::new(false);
     let mut progress = |_: Progress| {};
     let cell = CellRun::new(fake.address(0), spec, &roles[0], None, &stop, &mut progress);
@@ -588,7 +611,7 @@ fn an_interrupted_cell_gives_what_it_has() {
     };
     let spec = spec();
     let mut fake = Fake::new(1);
-    let roles = Role::all(&spec, &Options::default());
+    let roles = Role::all(&spec, &Controls::default());
     let cell = CellRun::new(fake.address(0), &spec, &roles[0], None, &stop, &mut progress);
     let outcome = fake.run(cell).into_result().unwrap().outcome;
     assert!(outcome.interrupted);

@@ -18,8 +18,8 @@ fn stored(
     key_count: usize,
 ) -> Vec<(u32, Option<Vec<u8>>)> {
     let mut fake = Fake::new(3);
-    let options = Options { partitioner, key_count, ..Options::default() };
-    let outcome = run_with(&mut fake, spec, &options).unwrap().outcome;
+    let spec = &CellSpec { partitioner, key_count, ..spec.clone() };
+    let outcome = run(&mut fake, spec).unwrap();
     assert_eq!(outcome.counts.records_consumed, 1_000);
     assert!(read_back(&fake, spec, &outcome).is_sound());
     let mut found = Vec::new();
@@ -85,8 +85,8 @@ fn arrivals_stay_poisson_under_every_partitioner() {
     let spec =
         CellSpec { load: LoadMode::OpenLoop { rate, arrivals: Arrivals::Poisson }, ..batched(0) };
     for partitioner in DRAWN {
-        let options = Options { partitioner, key_count: 40, ..Options::default() };
-        let partitioning = Partitioning::new(&spec, &options);
+        let spec = CellSpec { partitioner, key_count: 40, ..spec.clone() };
+        let partitioning = Partitioning::new(&spec);
         let mut times = Vec::new();
         for partition in 0..spec.partitions {
             let (mut load, first) = (partitioning.load(&spec, partition, 20 * S), times.len());

@@ -50,8 +50,8 @@ fn a_timeout_in_set_up_reports_the_error_behind_it() {
 fn a_cell_begins_at_another_broker_if_the_bootstrap_broker_is_down() {
     let mut fake = Fake::new(3);
     fake.kill_at(0, 0);
-    let options = Options { other_brokers: vec![fake.address(1)], ..Options::default() };
-    let outcome = run_with(&mut fake, &spec(), &options).unwrap().outcome;
+    let spec = CellSpec { other_brokers: vec![fake.address(1)], ..spec() };
+    let outcome = run(&mut fake, &spec).unwrap();
     assert_eq!(outcome.counts.records_acknowledged, 1_000);
 }
 
@@ -62,7 +62,7 @@ fn under_acks_0_closed_connections_and_a_missing_write_permission_are_seen() {
     // The user may Read and Describe, but not Write.
     fake.authorized_operations = 0x108;
     let spec = CellSpec { acks: Acks::None, ..spec() };
-    let evidence = run_with(&mut fake, &spec, &Options::default()).unwrap().evidence;
+    let evidence = run_part(&mut fake, &spec).unwrap().evidence;
     assert!(evidence.producer.disconnects > 20 && evidence.producer.lacks_write_permission);
     assert_eq!(evidence.consumer.committed_records, 0);
 }

@@ -11,12 +11,12 @@ use super::*;
 use crate::config::workload::{Codec, Partitioner, Samples};
 use crate::load::driver::mark;
 use crate::load::driver::partitioner::partition_of;
-use crate::load::driver::run::observe_cell;
+use crate::load::driver::run::run_cell;
 use crate::load::driver::subscriber::{Shared, subscribe};
 
-/// Returns options with sample records of 200 to 4,000 bytes, of which half of each is
+/// Returns a load of `rate` sample records a second. They have 200 to 4,000 bytes, of which half is
 /// compressible.
-fn compressing(may_reuse_bodies: bool, partitioner: Partitioner) -> Options {
+fn compressing(rate: f64) -> CellSpec {
     let mut random = ChaCha8Rng::seed_from_u64(3);
     let values: Vec<_> = (0..1_000)
         .map(|_| {
@@ -27,17 +27,13 @@ fn compressing(may_reuse_bodies: bool, partitioner: Partitioner) -> Options {
         })
         .collect();
     let samples = Samples::of("file", &mut values.iter().map(Vec::as_slice)).unwrap();
-    let mut options = Options { may_reuse_bodies, partitioner, ..sticky(2) };
+    let mut spec =
+        CellSpec { record_bytes: 2_100, may_reuse_bodies: true, ..sticky(2, java(rate, 5)) };
     // Without an effective time limit, the prepared bodies depend only on the seed, however busy
     // the machine is.
-    options.preparation_max = Duration::from_secs(3_600);
-    (options.producers.compression, options.producers.samples) =
-        (Codec::Lz4, Some(Arc::new(samples)));
-    options
-}
-
-fn load(rate: f64) -> CellSpec {
-    CellSpec { record_bytes: 2_100, ..java(rate, 5) }
+    spec.preparation_max = Duration::from_secs(3_600);
+    (spec.producers.compression, spec.producers.samples) = (Codec::Lz4, Some(Arc::new(samples)));
+    spec
 }
 
 /// Returns the number of stored batches, their total bytes, and the 10th, 50th and 90th percentiles
@@ -75,11 +71,12 @@ fn keys_and_distances(log: &fake::Log) -> (BTreeSet<Vec<u8>>, Vec<usize>) {
 #[test]
 fn the_brokers_get_the_same_sizes_counts_and_keys_and_no_body_twice_in_a_block() {
     for partitioner in [Partitioner::Sticky, Partitioner::KeyRandom] {
-        let spec = CellSpec { duration: Duration::from_secs(3), ..load(8_000.0) };
-        let [(fresh, expected), (reused, outcome)] = [false, true].map(|reuses| {
+        let spec =
+            CellSpec { duration: Duration::from_secs(3), partitioner, ..compressing(8_000.0) };
+        let [(fresh, expected), (reused, outcome)] = [false, true].map(|may_reuse_bodies| {
             let mut fake = Fake::new(3);
             fake.stall = Some((3 * S, 3 * S + 100 * MS));
-            let outcome = sustain(&mut fake, &spec, &compressing(reuses, partitioner));
+            let outcome = sustain(&mut fake, &CellSpec { may_reuse_bodies, ..spec.clone() });
             (fake, outcome)
         });
         for (expected, found) in spread(&fresh).into_iter().zip(spread(&reused)) {
@@ -109,22 +106,22 @@ fn every_record_is_consumed_once_after_a_split_or_a_failover() {
     failing.answer_ns = 40 * MS;
     failing.kill_at(1, 2 * S);
     for fake in [&mut refusing, &mut failing] {
-        let outcome = sustain(fake, &load(1_000.0), &compressing(true, Partitioner::Sticky));
+        let outcome = sustain(fake, &compressing(1_000.0));
         assert!(outcome.counts.batches_resent > 0);
     }
 }
 
 #[test]
 fn only_compressed_samples_are_reused_and_never_in_an_audited_cell() {
-    let reuses = |change: fn(&mut CellSpec, &mut Options)| {
-        let (mut spec, mut options) = (load(1.0), compressing(true, Partitioner::Sticky));
-        change(&mut spec, &mut options);
-        Role::all(&spec, &options)[0].shared.recipe.as_ref().unwrap().reuses_bodies
+    let reuses = |change: fn(&mut CellSpec)| {
+        let mut spec = compressing(1.0);
+        change(&mut spec);
+        Role::all(&spec, &Controls::default())[0].shared.recipe.as_ref().unwrap().reuses_bodies
     };
-    assert!(reuses(|_, _| {}));
-    assert!(!reuses(|spec, _| spec.keep_history = true));
-    assert!(!reuses(|_, options| options.producers.samples = None));
-    assert!(!reuses(|_, options| options.producers.compression = Codec::None));
+    assert!(reuses(|_| {}));
+    assert!(!reuses(|spec| spec.keep_history = true));
+    assert!(!reuses(|spec| spec.producers.samples = None));
+    assert!(!reuses(|spec| spec.producers.compression = Codec::None));
 }
 
 #[test]
@@ -137,17 +134,18 @@ fn consumers_on_other_threads_and_a_further_subscription_count_the_measured_reco
         duration,
         request_timeout: long,
         drain_timeout: long,
-        ..load(1_000.0)
+        threads: 2,
+        separate_consumers: true,
+        ..compressing(1_000.0)
     };
-    let options =
-        Options { threads: 2, separate_consumers: true, ..compressing(true, Partitioner::Sticky) };
-    options.tap.expect_subscribers(1);
+    let controls = Controls::default();
+    controls.tap.expect_subscribers(1);
     let (outcome, _) =
-        observe_cell(bootstrap, &spec, &options, &AtomicBool::new(false), &mut |_| {}).unwrap();
+        run_cell(bootstrap, &spec, &controls, &AtomicBool::new(false), &mut |_| {}).unwrap();
     let shared = Shared {
         bootstrap,
         spec: &spec,
-        tap: &options.tap,
+        tap: &controls.tap,
         topic: Arc::default(),
         pace: None,
         behind: 0.into(),

@@ -7,26 +7,26 @@ use crate::kafka::types::MonotonicTime;
 /// The scheduled start, which is later than the set-up timeout would allow.
 const START: MonotonicTime = MonotonicTime(15 * S);
 
-fn options() -> Options {
-    Options { start_at: Some(START), ..sticky(2) }
+fn scheduled() -> CellSpec {
+    CellSpec { start_at: Some(START), ..sticky(2, java(1_000.0, 5)) }
 }
 
 #[test]
 fn the_warm_up_begins_at_the_given_time() {
-    let spec = java(1_000.0, 5);
-    let outcome = sustain(&mut Fake::new(3), &spec, &options());
+    let spec = scheduled();
+    let outcome = sustain(&mut Fake::new(3), &spec);
     assert_eq!(outcome.measured_from, START.plus(spec.warmup));
 }
 
 #[test]
 fn a_cell_that_is_unready_or_frozen_at_its_start_sends_nothing() {
-    let spec = CellSpec { setup_timeout: Duration::from_secs(60), ..java(1_000.0, 5) };
+    let spec = CellSpec { setup_timeout: Duration::from_secs(60), ..scheduled() };
     let mut unready = Fake::new(3);
     unready.producer_id_error = ErrorCode::CoordinatorLoadInProgress;
     let mut frozen = Fake::new(3);
     frozen.freeze = Some((START.0 - S, START.0 + S));
     for mut fake in [unready, frozen] {
-        let error = run_with(&mut fake, &spec, &options()).err();
+        let error = run(&mut fake, &spec).err();
         assert!(matches!(error, Some(DriverError::Stopped)), "{error:?}");
         assert_eq!(fake.produce_requests, 0);
     }

@@ -18,6 +18,7 @@ use crate::load::client::access::Access;
 use crate::load::client::blocking::{Client, ClientError};
 use crate::load::client::sasl::{Login, LoginError, Mechanism};
 use crate::load::client::versions;
+use crate::load::driver::controls::Controls;
 use crate::load::driver::run::run_cell;
 use crate::load::driver::spec::CellSpec;
 use crate::runtime::engine::ConnectionId;
@@ -84,7 +85,8 @@ fn a_cell_runs_over_sockets() {
         let spec = CellSpec { acks, warmup: Duration::from_millis(200), ..spec() };
         let stop = AtomicBool::new(false);
         let mut told = 0;
-        let outcome = run_cell(bootstrap, &spec, &stop, &mut |_| told += 1).unwrap();
+        let (outcome, _) =
+            run_cell(bootstrap, &spec, &Controls::default(), &stop, &mut |_| told += 1).unwrap();
         assert_eq!(outcome.counts.records_due, 1_000);
         assert_eq!(outcome.counts.records_acknowledged, 1_000, "{:?}", outcome.failures);
         assert_eq!(outcome.counts.records_consumed, 1_000);
@@ -108,7 +110,9 @@ fn a_cell_runs_where_every_connection_has_to_log_in() {
         let server = listen(true);
         let bootstrap = server.lock().unwrap().fake.address(0);
         let spec = CellSpec { access: as_user(mechanism, PASSWORD), ..spec() };
-        let outcome = run_cell(bootstrap, &spec, &AtomicBool::new(false), &mut |_| {}).unwrap();
+        let (outcome, _) =
+            run_cell(bootstrap, &spec, &Controls::default(), &AtomicBool::new(false), &mut |_| {})
+                .unwrap();
         assert_eq!(outcome.counts.records_acknowledged, 1_000, "{:?}", outcome.failures);
         assert_eq!(outcome.counts.records_consumed, 1_000);
     }

@@ -22,7 +22,7 @@ use crate::kafka::types::BrokerId;
 use crate::load::client::blocking::Client;
 use crate::load::client::cluster_view::describe;
 use crate::load::client::topics::{assigned, creatable};
-use crate::load::driver::options::Options;
+use crate::load::driver::controls::Controls;
 use crate::load::driver::spec::CellSpec;
 use crate::load::driver::tap::Tap;
 use crate::runtime::measure::evidence::LongOutageEvidence;
@@ -48,7 +48,7 @@ const MIN_ISR_KEY: &str = "min.insync.replicas";
 pub(super) struct LongOutage<'a> {
     pub(super) workload: &'a Workload,
     pub(super) spec: &'a CellSpec,
-    pub(super) options: &'a Options,
+    pub(super) controls: &'a Controls,
     /// The address of the broker that leads every partition.
     pub(super) leader: SocketAddr,
     pub(super) stop: &'a AtomicBool,
@@ -58,9 +58,9 @@ pub(super) struct LongOutage<'a> {
 
 /// Lets broker 1 lead every partition. The clients ask that broker for metadata, so it must not be
 /// one of the paused followers.
-pub(super) fn lead_from_one_broker(options: &mut Options) {
-    options.assignment.retain(|replicas| replicas.first() == Some(&BrokerId(1)));
-    options.brokers = 1;
+pub(super) fn lead_from_one_broker(spec: &mut CellSpec) {
+    spec.assignment.retain(|replicas| replicas.first() == Some(&BrokerId(1)));
+    spec.brokers = 1;
 }
 
 impl LongOutage<'_> {
@@ -112,7 +112,7 @@ impl LongOutage<'_> {
                 settings.push((MIN_ISR_KEY.to_owned(), "1".to_owned()));
             }
             let topic = creatable(name, (1, spec.replication_factor), &settings);
-            assigned(topic, &self.options.assignment)
+            assigned(topic, &self.spec.assignment)
         };
         let mut client = Client::connect(&self.leader.to_string(), spec.setup_timeout)?;
         client.create_topics(names.iter().enumerate().map(topic).collect())?;
@@ -121,7 +121,7 @@ impl LongOutage<'_> {
 
     /// Samples the leader and the readers until the load is over, and sets `halt` to end it.
     fn watch(&self, halt: &AtomicBool, is_over: &AtomicBool) -> LongOutageEvidence {
-        let tap = &*self.options.tap;
+        let tap = &*self.controls.tap;
         let (mut course, mut ending) = (self.course(), None);
         let (mut interval, mut checked) = (POLL_INTERVAL, Instant::now());
         while !is_over.load(Ordering::Relaxed) && !halt.load(Ordering::Relaxed) {
