@@ -82,7 +82,7 @@ impl From<FilePreparation> for Preparation {
 /// How much of a log's unwritten data goes into one commit group: the batches that are written and
 /// synced together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum GroupCommit {
+pub enum GroupCommit {
     /// The batches that are synced together are limited to one write of at most about 1 MiB.
     Bounded,
     /// All of a log's unwritten batches are synced together, after several writes if necessary.
@@ -96,7 +96,7 @@ impl GroupCommit {
 
 /// When a `page-cache` log has its pages written to the device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum WriteBack {
+pub enum WriteBack {
     /// A rolled segment is synced, as in Kafka.
     AtRoll,
     /// A rolled segment is synced, but write-back of its pages is already started as they are
