@@ -35,6 +35,8 @@ pub(super) enum Served {
     Broker,
     Controller,
     Both,
+    /// ackmark only sends the request, to other clusters.
+    Neither,
     /// Brokers serve every version, and the controller serves this version and later ones.
     ControllerFrom(i16),
 }
@@ -122,7 +124,9 @@ impl ApiKey {
             (Served::ControllerFrom(min), Listener::Controller) => {
                 Some(VersionRange { min, ..all })
             }
-            (Served::Broker, Listener::Controller) | (Served::Controller, Listener::Broker) => None,
+            (Served::Neither, _)
+            | (Served::Broker, Listener::Controller)
+            | (Served::Controller, Listener::Broker) => None,
         }
     }
 

@@ -20,7 +20,6 @@ mod apis;
 mod body;
 mod bounds;
 mod by_topic;
-pub(crate) mod client_quotas;
 pub mod config_numbers;
 mod embedded_protocol;
 mod error;

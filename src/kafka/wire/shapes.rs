@@ -12,6 +12,7 @@ pub(super) const I8: Shape = Fixed(1);
 pub(super) const I16: Shape = Fixed(2);
 pub(super) const I32: Shape = Fixed(4);
 pub(super) const I64: Shape = Fixed(8);
+pub(super) const F64: Shape = Fixed(8);
 pub(super) const UUID: Shape = Fixed(16);
 /// A byte string encodes its length, and null, as an array does.
 pub(super) const BYTES: Shape = Shape::Array(&Fixed(1));

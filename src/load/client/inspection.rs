@@ -149,8 +149,7 @@ impl Inspection {
             .endpoint
             .connect(access, TIMEOUT)
             .ok()
-            .and_then(|mut client| client.client_quotas())
-            .map(Quotas);
+            .and_then(|mut client| Quotas::describe(&mut client));
         // Before Kafka 4, a fenced broker is not listed, and shows only in the replica lists of
         // partitions.
         let registered =

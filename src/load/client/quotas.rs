@@ -2,9 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use kafka_protocol::messages::DescribeClientQuotasRequest;
+use kafka_protocol::messages::describe_client_quotas_response::EntryData;
+
 use super::access::Access;
+use super::blocking::Client;
 use super::sasl::Login;
-use crate::kafka::wire::client_quotas::QuotaEntry;
+use crate::kafka::types::ErrorCode;
 
 pub(crate) const PRODUCE_BYTES: &str = "producer_byte_rate";
 pub(crate) const FETCH_BYTES: &str = "consumer_byte_rate";
@@ -13,7 +17,26 @@ pub(crate) const REQUEST_TIME: &str = "request_percentage";
 pub(crate) const DRIVER_CLIENT_ID: &str = "ackmark-driver";
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Quotas(pub(crate) Vec<QuotaEntry>);
+pub(crate) struct Quotas(Vec<QuotaEntry>);
+
+/// The quotas of one entity.
+#[derive(Clone, Debug)]
+struct QuotaEntry {
+    /// The parts of the quota's entity, as a map from entity type (such as `user`) to name. A name
+    /// of `None` means the default entity of that type.
+    entity: BTreeMap<String, Option<String>>,
+    values: BTreeMap<String, f64>,
+}
+
+impl From<EntryData> for QuotaEntry {
+    fn from(entry: EntryData) -> QuotaEntry {
+        let entity = entry.entity.iter().map(|part| {
+            (part.entity_type.to_string(), part.entity_name.as_ref().map(ToString::to_string))
+        });
+        let values = entry.values.iter().map(|quota| (quota.key.to_string(), quota.value));
+        QuotaEntry { entity: entity.collect(), values: values.collect() }
+    }
+}
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Quota {
@@ -44,6 +67,14 @@ enum Match {
 }
 
 impl Quotas {
+    /// Returns every client quota of the cluster, or `None` if the cluster does not describe them
+    /// to this user.
+    pub(super) fn describe(client: &mut Client) -> Option<Quotas> {
+        let response = client.request(0, DescribeClientQuotasRequest::default()).ok()?;
+        let entries = response.entries.filter(|_| response.error_code == ErrorCode::None.code())?;
+        Some(Quotas(entries.into_iter().map(QuotaEntry::from).collect()))
+    }
+
     /// Returns the quotas that apply to `user` and `client_id`, by quota name. If `user` is `None`,
     /// entries that name a user do not apply, but the defaults do.
     pub(crate) fn of(&self, user: Option<&str>, client_id: &str) -> BTreeMap<String, Quota> {

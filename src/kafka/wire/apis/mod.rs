@@ -15,6 +15,7 @@ mod create_topics;
 mod delete_groups;
 mod delete_records;
 mod delete_topics;
+mod describe_client_quotas;
 mod describe_cluster;
 mod describe_configs;
 mod describe_groups;
@@ -87,7 +88,7 @@ mod prelude {
     pub(super) use crate::kafka::wire::bounds::{Field, NEWEST, Shape, Tag};
     pub(super) use crate::kafka::wire::error::{Problem, WireError};
     pub(super) use crate::kafka::wire::reader::Reader;
-    pub(super) use crate::kafka::wire::shapes::{BOOL, BYTES, I8, I16, I32, I64, UUID};
+    pub(super) use crate::kafka::wire::shapes::{BOOL, BYTES, F64, I8, I16, I32, I64, UUID};
     pub(super) use crate::kafka::wire::writer::Writer;
 }
 
@@ -233,8 +234,7 @@ macro_rules! apis {
     };
 }
 
-// New rows go last, so that the existing discriminants do not change. Brokers pass a `forwarded`
-// request on to the controller unchanged.
+// Brokers pass a `forwarded` request on to the controller unchanged.
 apis! {
     /// Appends batches.
     Produce in produce;
@@ -315,4 +315,6 @@ apis! {
     GetReplicaLogInfo in get_replica_log_info;
     /// Raises log start offsets.
     DeleteRecords in delete_records;
+    /// Lists the client quotas of a cluster that has any.
+    DescribeClientQuotas in describe_client_quotas;
 }

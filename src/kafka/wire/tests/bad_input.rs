@@ -171,7 +171,7 @@ fn short_and_foreign_frames_are_refused() {
 
 #[test]
 fn trailing_bytes_of_a_request_are_ignored_as_by_kafka() {
-    for (api, version) in super::samples::versions() {
+    for (api, version) in super::samples::served_versions() {
         let mut frame = request_frame(api, version).to_vec();
         frame.push(0);
         let listener = super::samples::listener(api);

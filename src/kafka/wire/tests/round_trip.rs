@@ -7,7 +7,7 @@ use kafka_protocol::protocol::{Decodable, Encodable};
 use serde_json::json;
 
 use super::group_record::hex;
-use super::samples::{self, listener, text, versions};
+use super::samples::{self, listener, served_versions, text, versions};
 use crate::kafka::wire::*;
 
 pub(super) fn head(api: ApiKey, version: i16) -> RequestHead {
@@ -24,7 +24,7 @@ pub(super) fn response_frame(api: ApiKey, version: i16) -> Bytes {
 
 #[test]
 fn every_request_of_every_version_comes_back_equal() {
-    for (api, version) in versions() {
+    for (api, version) in served_versions() {
         let frame = request_frame(api, version);
         let (found, request) = parse_request(listener(api), frame).unwrap();
         assert_eq!(found, head(api, version));
@@ -104,6 +104,16 @@ fn codec_ranges_lie_within_the_schema_crates() {
         assert!(range.max >= ours.max - kips_own, "{api}");
         assert_eq!(ApiKey::from_code(api.code()), Some(api));
         assert_eq!(api.name(), format!("{key:?}"));
+    }
+}
+
+#[test]
+fn client_quotas_are_neither_advertised_nor_served() {
+    let api = ApiKey::DescribeClientQuotas;
+    for listener in [Listener::Broker, Listener::Controller] {
+        assert_eq!(api.advertised_range(listener), None);
+        let parsed = parse_request(listener, request_frame(api, 0));
+        assert!(matches!(parsed, Err(WireError::UnknownApi(48))), "{parsed:?}");
     }
 }
 

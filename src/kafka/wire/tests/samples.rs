@@ -32,6 +32,11 @@ pub(super) fn versions() -> impl Iterator<Item = (ApiKey, i16)> {
     })
 }
 
+/// Returns the [`versions`] of the APIs that a listener serves.
+pub(super) fn served_versions() -> impl Iterator<Item = (ApiKey, i16)> {
+    versions().filter(|&(api, _)| api.served_range(listener(api)).is_some())
+}
+
 /// Returns a listener that serves the API.
 pub(super) fn listener(api: ApiKey) -> Listener {
     match api.served_range(Listener::Broker) {

@@ -16,7 +16,6 @@ use rustls::StreamOwned;
 use super::access::Access;
 use super::sasl::{LoginError, Talk};
 use crate::kafka::types::ErrorCode;
-use crate::kafka::wire::client_quotas::{self, QuotaEntry};
 use crate::kafka::wire::{self, Request, Response, WireError};
 use crate::runtime::engine::tls::{CLIENT_CERTIFICATE_HINT, Tls, TlsError};
 
@@ -283,16 +282,6 @@ impl Client {
         let mut answer = vec![0; size_bytes as usize];
         self.stream.read_exact(&mut answer).map_err(|source| self.broken(api, source))?;
         Ok(Bytes::from(answer))
-    }
-
-    /// Returns every client quota of the cluster, or `None` if the cluster does not describe them
-    /// to this user.
-    pub(super) fn client_quotas(&mut self) -> Option<Vec<QuotaEntry>> {
-        let served = &self.versions.as_ref()?.api_keys;
-        served.iter().find(|api| api.api_key == client_quotas::API_KEY && api.min_version == 0)?;
-        self.correlation_id += 1;
-        let request = client_quotas::request(self.correlation_id, self.client_id);
-        client_quotas::entries(&self.exchange(wire::ApiKey::DescribeConfigs, &request).ok()?)
     }
 
     fn send(&mut self, frame: &Bytes) -> io::Result<()> {
