@@ -27,9 +27,9 @@ pub fn run(arguments: &BenchControllerArguments) -> Result<Exit, Failure> {
     super::signals::exit_without_scratch()?;
     let executable = std::env::current_exe()
         .map_err(|error| Failure::invalid(format!("cannot find this program: {error}")))?;
-    let (bench, ranges) = controller::run(&executable, &data, arguments.rounds)
+    let bench = controller::run(&executable, &data, arguments.rounds)
         .map_err(|error| Failure::usage(&error))?;
-    super::print(&controller::render(&bench, &ranges))?;
+    super::print(&controller::render(&bench))?;
     super::sync_warnings::of_directory(&data);
     Ok(if bench.shortfalls().is_empty() { Exit::Done } else { Exit::Short })
 }

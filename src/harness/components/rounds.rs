@@ -1,19 +1,25 @@
 //! Helpers for benchmarks that measure several alternatives (sides) in interleaved rounds: the
 //! order within a round, and the range of a ratio over the rounds.
 
+use crate::analysis::statistics::median::median_of_rounds;
+
 /// Yields `0..sides`, reversed in odd rounds so that no side always runs first.
 pub(crate) fn interleaved(round: usize, sides: usize) -> impl Iterator<Item = usize> {
     (0..sides).map(move |side| if round % 2 == 1 { sides - 1 - side } else { side })
 }
 
 /// The ratio of ackmark's measurement to that of its reference, such as fio, in each round of a
-/// benchmark. The list is empty if only the median ratio is known.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Ratios(pub(crate) Vec<f64>);
+/// benchmark.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Ratios(pub(crate) Vec<f64>);
 
 impl Ratios {
     pub(crate) fn of(ours: &[f64], reference: &[f64]) -> Ratios {
         Ratios(ours.iter().zip(reference).map(|(ours, reference)| ours / reference).collect())
+    }
+
+    pub(crate) fn median(&self) -> f64 {
+        median_of_rounds(self.0.iter().copied())
     }
 
     /// Formats `median` with the range of the rounds, as in `1.26 (1.10-2.30, 3 rounds)`. Appends
@@ -23,7 +29,6 @@ impl Ratios {
         let high = self.0.iter().copied().fold(f64::NEG_INFINITY, f64::max);
         let doubt = if meets(low) == meets(high) { "" } else { ", undecided" };
         match self.0.len() {
-            0 => format!("{median:.2}"),
             1 => format!("{median:.2} (1 round)"),
             rounds => format!("{median:.2} ({low:.2}-{high:.2}, {rounds} rounds){doubt}"),
         }

@@ -27,7 +27,7 @@ use crate::harness::machine::scratch::{Scratch, ScratchError};
 use crate::kafka::types::{BrokerId, ErrorCode};
 use crate::load::client::workbench::{Workbench, WorkbenchError};
 
-use self::parts::{Loopback, SyncedFile, cold_read, median_ratio, timed};
+use self::parts::{Loopback, SyncedFile, cold_read, timed};
 
 pub(crate) use render::render;
 
@@ -84,10 +84,10 @@ pub struct BenchController {
     /// microseconds.
     pub three_voters_us: f64,
     /// The latency with one voter, divided by the same round's write, sync and loopback round trip.
-    pub one_voter_ratio: f64,
+    pub one_voter_ratio: Ratios,
     /// The latency with three voters, divided by the same round's write, sync and loopback round
     /// trip.
-    pub three_voters_ratio: f64,
+    pub three_voters_ratio: Ratios,
     /// The partition changes per second that batched requests reach with one voter.
     pub changes_per_s: f64,
     /// The partition changes per second that batched requests reach with three voters.
@@ -99,16 +99,8 @@ pub struct BenchController {
     /// The time from the controller's start to its first line of output, in milliseconds, with the
     /// snapshot not in the page cache.
     pub start_ms: f64,
-    /// The startup time divided by the snapshot's read time, as the median over the rounds.
-    pub start_ratio: f64,
-}
-
-/// The per-round ratios whose medians a [`BenchController`] reports.
-#[derive(Debug, Default)]
-pub(crate) struct Ranges {
-    one_voter: Ratios,
-    three_voters: Ratios,
-    start: Ratios,
+    /// The startup time divided by the snapshot's read time in each round.
+    pub start_ratio: Ratios,
 }
 
 /// An error that ended the controller benchmark.
@@ -157,10 +149,10 @@ impl BenchController {
         let throughput = throughput
             .then(|| format!("{:.0} changes/s below {CHANGES_PER_S_MIN}", self.changes_per_s));
         [
-            above("one voter", self.one_voter_ratio, ONE_VOTER_RATIO_MAX),
-            above("three voters", self.three_voters_ratio, THREE_VOTERS_RATIO_MAX),
+            above("one voter", self.one_voter_ratio.median(), ONE_VOTER_RATIO_MAX),
+            above("three voters", self.three_voters_ratio.median(), THREE_VOTERS_RATIO_MAX),
             throughput,
-            above("start", self.start_ratio, START_RATIO_MAX),
+            above("start", self.start_ratio.median(), START_RATIO_MAX),
         ]
         .into_iter()
         .flatten()
@@ -175,20 +167,15 @@ impl BenchController {
 ///
 /// # Errors
 /// [`BenchControllerError`].
-pub(crate) fn run(
-    executable: &Path,
-    directory: &Path,
-    rounds: usize,
-) -> Result<(BenchController, Ranges)> {
+pub(crate) fn run(executable: &Path, directory: &Path, rounds: usize) -> Result<BenchController> {
     if rounds == 0 {
         return Err(BenchControllerError::NoRounds);
     }
     let scratch = Scratch::create(directory)?;
     let nodes = Nodes { executable, folder: scratch.path() };
-    let mut ranges = Ranges::default();
-    let mut found = latencies(&nodes, rounds, &mut ranges)?;
-    ranges.start = starts(&nodes, &mut found)?;
-    Ok((found, ranges))
+    let mut found = latencies(&nodes, rounds)?;
+    starts(&nodes, &mut found)?;
+    Ok(found)
 }
 
 struct Nodes<'a> {
@@ -196,7 +183,7 @@ struct Nodes<'a> {
     folder: &'a Path,
 }
 
-fn latencies(nodes: &Nodes<'_>, rounds: usize, ranges: &mut Ranges) -> Result<BenchController> {
+fn latencies(nodes: &Nodes<'_>, rounds: usize) -> Result<BenchController> {
     let mut alone = nodes.start("alone", 100, Vec::new())?;
     let address = alone.listening(TIMEOUT)?;
     let mut one = Workbench::prepare(address, CLUSTER_ID, BATCH_PARTITIONS)?;
@@ -224,12 +211,10 @@ fn latencies(nodes: &Nodes<'_>, rounds: usize, ranges: &mut Ranges) -> Result<Be
     let three_voters_changes_per_s = throughput(&mut three)?;
     let [write_sync, round_trip, one, three] = sides;
     let floor: Vec<f64> = write_sync.iter().zip(&round_trip).map(|(a, b)| a + b).collect();
-    ranges.one_voter = Ratios::of(&one, &floor);
-    ranges.three_voters = Ratios::of(&three, &floor);
     Ok(BenchController {
         rounds,
-        one_voter_ratio: median_ratio(&one, &floor),
-        three_voters_ratio: median_ratio(&three, &floor),
+        one_voter_ratio: Ratios::of(&one, &floor),
+        three_voters_ratio: Ratios::of(&three, &floor),
         write_sync_us: median_of_rounds(write_sync),
         loopback_us: median_of_rounds(round_trip),
         one_voter_us: median_of_rounds(one),
@@ -239,7 +224,7 @@ fn latencies(nodes: &Nodes<'_>, rounds: usize, ranges: &mut Ranges) -> Result<Be
         snapshot_bytes: 0,
         read_ms: 0.0,
         start_ms: 0.0,
-        start_ratio: 0.0,
+        start_ratio: Ratios::default(),
     })
 }
 
@@ -270,7 +255,7 @@ fn throughput(bench: &mut Workbench) -> Result<f64> {
     Ok(changes as f64 / started.elapsed().as_secs_f64())
 }
 
-fn starts(nodes: &Nodes<'_>, found: &mut BenchController) -> Result<Ratios> {
+fn starts(nodes: &Nodes<'_>, found: &mut BenchController) -> Result<()> {
     let data_dir = nodes.folder.join("seeded");
     fs::create_dir(&data_dir).map_err(floor("create a folder"))?;
     let snapshot = seed(&data_dir, CLUSTER_ID, BrokerId(100), SNAPSHOT_PARTITIONS)?;
@@ -290,11 +275,10 @@ fn starts(nodes: &Nodes<'_>, found: &mut BenchController) -> Result<Ratios> {
         controller.ask_to_stop();
         controller.stopped(Instant::now() + TIMEOUT);
     }
-    let ratios = Ratios::of(&starts, &reads);
-    found.start_ratio = median_ratio(&starts, &reads);
+    found.start_ratio = Ratios::of(&starts, &reads);
     found.read_ms = median_of_rounds(reads);
     found.start_ms = median_of_rounds(starts);
-    Ok(ratios)
+    Ok(())
 }
 
 impl Nodes<'_> {

@@ -25,12 +25,6 @@ pub(super) fn timed(count: usize, mut act: impl FnMut() -> Result<()>) -> Result
     Ok(median_of_rounds(times))
 }
 
-/// Divides each round's value in `ours` by the same round's in `floor`, and returns the median
-/// ratio.
-pub(super) fn median_ratio(ours: &[f64], floor: &[f64]) -> f64 {
-    median_of_rounds(ours.iter().zip(floor).map(|(ours, floor)| ours / floor))
-}
-
 /// A file that grows by one write at a time, each synced, as the metadata log does.
 pub(super) struct SyncedFile {
     file: File,

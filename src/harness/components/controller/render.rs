@@ -1,8 +1,8 @@
 //! Formats the results of the controller benchmark for the terminal.
 
 use super::{
-    BenchController, CHANGES_PER_S_MIN, ONE_VOTER_RATIO_MAX, Ranges, SNAPSHOT_PARTITIONS,
-    START_RATIO_MAX, THREE_VOTERS_RATIO_MAX,
+    BenchController, CHANGES_PER_S_MIN, ONE_VOTER_RATIO_MAX, SNAPSHOT_PARTITIONS, START_RATIO_MAX,
+    THREE_VOTERS_RATIO_MAX,
 };
 use crate::analysis::report::document::{self, Block, Table, UNLIMITED};
 
@@ -11,7 +11,7 @@ const METHOD: &str = "Controllers are child processes on one disk and these CPUs
 
 /// Formats the measurements and the method as text. The last line is `controller: PASS` or
 /// `controller: SHORT (...)`.
-pub(crate) fn render(bench: &BenchController, ranges: &Ranges) -> String {
+pub(crate) fn render(bench: &BenchController) -> String {
     let shortfalls = bench.shortfalls();
     let verdict = match shortfalls.is_empty() {
         true => "controller: PASS".to_owned(),
@@ -26,23 +26,11 @@ pub(crate) fn render(bench: &BenchController, ranges: &Ranges) -> String {
     ));
     trips.push(["write + fdatasync", &tenths(bench.write_sync_us)]);
     trips.push(["loopback round trip", &tenths(bench.loopback_us)]);
-    for (name, took_us, ratio, rounds, ratio_max) in [
-        (
-            "one voter",
-            bench.one_voter_us,
-            bench.one_voter_ratio,
-            &ranges.one_voter,
-            ONE_VOTER_RATIO_MAX,
-        ),
-        (
-            "three voters",
-            bench.three_voters_us,
-            bench.three_voters_ratio,
-            &ranges.three_voters,
-            THREE_VOTERS_RATIO_MAX,
-        ),
+    for (name, took_us, ratios, ratio_max) in [
+        ("one voter", bench.one_voter_us, &bench.one_voter_ratio, ONE_VOTER_RATIO_MAX),
+        ("three voters", bench.three_voters_us, &bench.three_voters_ratio, THREE_VOTERS_RATIO_MAX),
     ] {
-        let ratio = rounds.around(ratio, |ratio| ratio <= ratio_max);
+        let ratio = ratios.around(ratios.median(), |ratio| ratio <= ratio_max);
         trips.push([
             name,
             &tenths(took_us),
@@ -60,7 +48,8 @@ pub(crate) fn render(bench: &BenchController, ranges: &Ranges) -> String {
         "Start with {SNAPSHOT_PARTITIONS} partitions in a snapshot of {:.1} MiB, milliseconds, not in the page cache",
         bench.snapshot_bytes as f64 / f64::from(1 << 20)
     ));
-    let ratio = ranges.start.around(bench.start_ratio, |ratio| ratio <= START_RATIO_MAX);
+    let ratio =
+        bench.start_ratio.around(bench.start_ratio.median(), |ratio| ratio <= START_RATIO_MAX);
     let ratio = format!("ratio to the read (at most {START_RATIO_MAX}): {ratio}");
     start.push(["read of the file", &tenths(bench.read_ms)]);
     start.push(["process start to first line", &tenths(bench.start_ms), &ratio]);

@@ -70,7 +70,7 @@ pub struct Side {
 }
 
 /// The results for one durability mode, write size and commit route.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct BenchCell {
     /// The durability mode.
     pub mode: DurabilityMode,
@@ -86,17 +86,11 @@ pub struct BenchCell {
     /// The log writer's measurements on the `glommio` engine, which are taken only with the default
     /// commit route and in builds with that feature.
     pub glommio: Option<Side>,
-    /// The log writer's IOPS on `uring` divided by fio's, as the median over the rounds.
-    pub iops_ratio: f64,
-    /// The log writer's p99 on `uring` divided by fio's, or `None` if either has too few samples.
-    pub p99_ratio: Option<f64>,
-}
-
-/// The per-round ratios whose medians a [`BenchCell`] reports.
-#[derive(Debug, Default)]
-pub(crate) struct Ranges {
-    iops: Ratios,
-    p99: Ratios,
+    /// The log writer's IOPS on `uring` divided by fio's, in each round.
+    pub iops_ratio: Ratios,
+    /// The log writer's p99 on `uring` divided by fio's in each round, or `None` if either has too
+    /// few samples.
+    pub p99_ratio: Option<Ratios>,
 }
 
 /// The results of the comparison with fio.
@@ -140,10 +134,7 @@ pub enum BenchFloorError {
 /// `pairs` rounds takes about twenty seconds in total.
 ///
 /// All files are in one folder below `directory`, which is removed afterwards, even after an error.
-pub(crate) fn run(
-    directory: &Path,
-    pairs: usize,
-) -> Result<(BenchFloor, Vec<Ranges>), BenchFloorError> {
+pub(crate) fn run(directory: &Path, pairs: usize) -> Result<BenchFloor, BenchFloorError> {
     if pairs == 0 {
         return Err(BenchFloorError::NoPairs);
     }
@@ -159,8 +150,7 @@ pub(crate) fn run(
         }
     }
     let contamination = HostSample::sample().since(&host);
-    let (cells, ranges) = cells.into_iter().unzip();
-    Ok((BenchFloor { cells, pairs, fio_version, contamination }, ranges))
+    Ok(BenchFloor { cells, pairs, fio_version, contamination })
 }
 
 impl BenchCell {
@@ -169,11 +159,11 @@ impl BenchCell {
         let (kibibytes, route) = (self.write_bytes >> 10, self.route.name());
         let name = format!("{} {kibibytes} KiB by {route}", self.mode);
         let mut shortfalls = Vec::new();
-        if self.iops_ratio < IOPS_RATIO_MIN {
-            let ratio = self.iops_ratio;
+        let ratio = self.iops_ratio.median();
+        if ratio < IOPS_RATIO_MIN {
             shortfalls.push(format!("{name}: IOPS {ratio:.2}x, at least {IOPS_RATIO_MIN}x"));
         }
-        match self.p99_ratio {
+        match self.p99_ratio.as_ref().map(Ratios::median) {
             Some(ratio) if ratio <= P99_RATIO_MAX => {}
             Some(ratio) => {
                 shortfalls.push(format!("{name}: p99 {ratio:.2}x, at most {P99_RATIO_MAX}x"));
@@ -204,7 +194,7 @@ struct Cell<'a> {
 }
 
 impl Cell<'_> {
-    fn measure(&self, pairs: usize) -> Result<Vec<(BenchCell, Ranges)>, BenchFloorError> {
+    fn measure(&self, pairs: usize) -> Result<Vec<BenchCell>, BenchFloorError> {
         let job = self.fio_job();
         if is_page_cache(self.mode) {
             // Run fio once and discard the result. The first file may get memory pages that the
@@ -230,17 +220,13 @@ impl Cell<'_> {
             mode: self.mode,
             write_bytes: self.write_bytes,
             route: routes[index],
-            iops_ratio: median_of_rounds(iops_ratios(uring, &fio)),
-            p99_ratio: p99_ratios(uring, &fio).map(median_of_rounds),
+            iops_ratio: Ratios(iops_ratios(uring, &fio)),
+            p99_ratio: p99_ratios(uring, &fio).map(Ratios),
             uring: medians(uring),
             fio: medians(&fio),
             glommio: (index == 0 && !glommio.is_empty()).then(|| medians(&glommio)),
         };
-        let ranges = uring.iter().map(|uring| Ranges {
-            iops: Ratios(iops_ratios(uring, &fio)),
-            p99: Ratios(p99_ratios(uring, &fio).unwrap_or_default()),
-        });
-        Ok(uring.iter().enumerate().map(cell).zip(ranges).collect())
+        Ok(uring.iter().enumerate().map(cell).collect())
     }
 
     fn log_writer(&self, engine: Engine, route: CommitRoute) -> Result<Side, WriterError> {

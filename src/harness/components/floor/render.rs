@@ -1,23 +1,23 @@
 //! Formats the comparison of the log writer with fio for the terminal.
 
-use super::{BenchCell, BenchFloor, GLOMMIO_ROUNDS, IOPS_RATIO_MIN, P99_RATIO_MAX, Ranges, Side};
+use super::{BenchCell, BenchFloor, GLOMMIO_ROUNDS, IOPS_RATIO_MIN, P99_RATIO_MAX, Side};
 use crate::analysis::report::document::{self, Block, Table, UNLIMITED};
 
 /// Formats the table of results and the method as text. The last line is `floor: PASS` or `floor:
 /// SHORT (...)`.
-pub(crate) fn render(bench: &BenchFloor, ranges: &[Ranges]) -> String {
+pub(crate) fn render(bench: &BenchFloor) -> String {
     let mut table = Table::new(&["mode", "length", "route"])
         .numbers(&["uring IOPS", "p50", "p99"])
         .numbers(&["fio IOPS", "p50", "p99", "IOPS x fio", "p99 x fio"])
         .numbers(&["glommio IOPS", "p50", "p99", "IOPS x fio"]);
-    for (index, cell) in bench.cells.iter().enumerate() {
-        table.push(row(cell, ranges.get(index).unwrap_or(&Ranges::default())));
+    for cell in &bench.cells {
+        table.push(row(cell));
     }
     let blocks = [table.into(), Block::Note(notes(bench)), Block::Headline(verdict(bench))];
     document::text(&blocks, UNLIMITED)
 }
 
-fn row(cell: &BenchCell, ranges: &Ranges) -> Vec<String> {
+fn row(cell: &BenchCell) -> Vec<String> {
     let mut row = vec![
         cell.mode.name().to_owned(),
         format!("{} KiB", cell.write_bytes >> 10),
@@ -25,9 +25,9 @@ fn row(cell: &BenchCell, ranges: &Ranges) -> Vec<String> {
     ];
     row.extend(columns(&cell.uring));
     row.extend(columns(&cell.fio));
-    row.push(ranges.iops.around(cell.iops_ratio, |ratio| ratio >= IOPS_RATIO_MIN));
+    row.push(cell.iops_ratio.around(cell.iops_ratio.median(), |ratio| ratio >= IOPS_RATIO_MIN));
     row.push(shown(
-        cell.p99_ratio.map(|p99| ranges.p99.around(p99, |ratio| ratio <= P99_RATIO_MAX)),
+        cell.p99_ratio.as_ref().map(|p99| p99.around(p99.median(), |ratio| ratio <= P99_RATIO_MAX)),
     ));
     if let Some(glommio) = &cell.glommio {
         row.extend(columns(glommio));

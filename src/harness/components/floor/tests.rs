@@ -1,9 +1,5 @@
 use super::*;
 
-fn render(bench: &BenchFloor) -> String {
-    super::render(bench, &[])
-}
-
 fn side(iops: f64, p99_ns: u64) -> Side {
     Side { iops, p50_ns: 100_000, p99_ns: Some(p99_ns) }
 }
@@ -16,8 +12,8 @@ fn bench(iops_ratio: f64, p99_ratio: Option<f64>) -> BenchFloor {
         uring: side(9_500.0, 125_000),
         fio: side(10_000.0, 100_000),
         glommio: Some(side(8_000.0, 200_000)),
-        iops_ratio,
-        p99_ratio,
+        iops_ratio: Ratios(vec![iops_ratio]),
+        p99_ratio: p99_ratio.map(|ratio| Ratios(vec![ratio])),
     };
     BenchFloor {
         cells: vec![cell],
@@ -48,7 +44,7 @@ fn the_verdict_is_the_last_line_and_names_what_falls_short() {
 #[test]
 fn the_better_of_two_routes_counts() {
     let mut both = bench(0.5, None);
-    let inline = BenchCell { route: CommitRoute::Inline, ..bench(1.0, Some(1.0)).cells[0] };
+    let inline = BenchCell { route: CommitRoute::Inline, ..bench(1.0, Some(1.0)).cells.remove(0) };
     both.cells.push(inline);
     assert_eq!(both.shortfalls(), Vec::<String>::new());
     both.cells[1].write_bytes = 65_536;
