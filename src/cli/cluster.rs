@@ -56,7 +56,7 @@ pub fn run(arguments: &ClusterArguments) -> Result<Exit, Failure> {
     if crate::runtime::engine::uring::is_denied() {
         super::say("io_uring is denied here, so the brokers run on engine epoll");
     }
-    cluster.await_served_reporting(&stop, &mut super::say).map_err(failed)?;
+    cluster.await_served(&stop, &mut super::say).map_err(failed)?;
     if !stop.load(Ordering::Relaxed) {
         super::print(&ready_message(cluster.nodes()))?;
     }

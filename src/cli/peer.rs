@@ -44,11 +44,11 @@ pub fn run(arguments: &PeerArguments) -> Result<Exit, Failure> {
     let jars = super::fetch_kafka::jars(&arguments.kafka)?;
     let id = uuid::Uuid::new_v4().to_string();
     let folder = RunFolder::create(&data, &id).map_err(|error| Failure::usage(&error))?;
-    let mut cluster = Cluster::start(&Plan {
+    let plan = Plan {
         kafka: Some(&jars),
         ..Plan::plain(&workload, Path::new(""), folder.path().join("kafka"))
-    })
-    .map_err(|error| Failure::failed(&error))?;
+    };
+    let mut cluster = Cluster::start(&plan, 1).map_err(|error| Failure::failed(&error))?;
     super::print(&list(&cluster, &jars))?;
     let mut outcome = Ok(());
     while outcome.is_ok() && !stop.load(Ordering::Relaxed) {

@@ -29,7 +29,7 @@ fn a_cluster_that_rests_takes_no_time_and_goes_on_with_the_same_processes() {
     let workload = Workload::from_text(Path::new("rest.toml"), text).expect("a good one");
     let executable = Path::new(env!("CARGO_BIN_EXE_ackmark"));
     let plan = Plan::plain(&workload, executable, folder.path().join("nodes"));
-    let cluster = Cluster::start(&plan).expect("a cluster");
+    let cluster = Cluster::start(&plan, 1).expect("a cluster");
     let before = pids(&cluster);
     assert_eq!(before.len(), 4);
     let mut rest = Rest::default();

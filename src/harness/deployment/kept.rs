@@ -186,16 +186,12 @@ impl LocalCluster {
     ///
     /// Clients are served from then on, because the metadata records that unfence the brokers also
     /// elect the leaders. After an unclean shutdown, the controller must first expire the sessions
-    /// of the previous broker processes (`session_timeout`, 9 s by default).
+    /// of the previous broker processes (`session_timeout`, 9 s by default). The reasons for a delay
+    /// are passed to `report`.
     ///
     /// # Errors
     /// [`ChildError::Ended`] if a node exits during the wait.
-    pub fn await_served(&mut self, stop: &AtomicBool) -> Result<(), LocalClusterError> {
-        self.await_served_reporting(stop, &mut |_| {})
-    }
-
-    /// Waits like [`LocalCluster::await_served`], and passes the reasons for a delay to `report`.
-    pub(crate) fn await_served_reporting(
+    pub fn await_served(
         &mut self,
         stop: &AtomicBool,
         report: &mut dyn FnMut(&str),

@@ -55,14 +55,9 @@ fn spawn(launch: &Launch, cpus: &[usize]) -> Result<Child, ChildError> {
 }
 
 impl Member {
-    /// Starts the node's process and returns at once. [`Member::listen`] waits until the node is
-    /// ready.
-    pub fn start(id: BrokerId, launch: Launch) -> Result<Member, ChildError> {
-        Member::start_on(id, launch, &[])
-    }
-
-    /// Starts the node like [`Member::start`], pinned to `cpus` unless that list is empty.
-    pub(super) fn start_on(
+    /// Starts the node's process, pinned to `cpus` unless that list is empty, and returns at once.
+    /// [`Member::listen`] waits until the node is ready.
+    pub(super) fn start(
         id: BrokerId,
         launch: Launch,
         cpus: &[usize],
@@ -316,7 +311,7 @@ mod tests {
     const TIMEOUT: Duration = Duration::from_secs(60);
 
     fn member(folder: &std::path::Path, text: &str) -> Member {
-        let mut member = Member::start(BrokerId(1), launch(folder, text)).unwrap();
+        let mut member = Member::start(BrokerId(1), launch(folder, text), &[]).unwrap();
         member.listen(TIMEOUT).unwrap();
         member
     }
@@ -347,7 +342,7 @@ mod tests {
     fn a_node_on_its_way_up_is_given_its_order_once_it_listens() {
         let folder = tempfile::tempdir().unwrap();
         let text = r#"sleep 0.2; echo '{"listening":"127.0.0.1:9"}'; read a; echo "$a"; read b"#;
-        let mut member = Member::start(BrokerId(1), launch(folder.path(), text)).unwrap();
+        let mut member = Member::start(BrokerId(1), launch(folder.path(), text), &[]).unwrap();
         member.order("disk none").unwrap();
         assert_eq!(member.address().unwrap().port(), 9);
     }

@@ -25,19 +25,11 @@ pub struct Divergence {
 }
 
 /// Compares each replica with the first, a batch at a time. Returns the first difference among the
-/// batches that begin below `high_watermark`.
+/// batches that begin below `high_watermark`. The replicas' iterators begin at the offset `start`.
 ///
 /// # Errors
 /// Returns the first error from reading a replica.
 pub fn first_divergence<E>(
-    replicas: &mut [impl Iterator<Item = Result<Batch, E>>],
-    high_watermark: Offset,
-) -> Result<Option<Divergence>, E> {
-    first_divergence_from(replicas, Offset::ZERO, high_watermark)
-}
-
-/// Works like [`first_divergence`] for replicas whose iterators begin at the offset `start`.
-pub(crate) fn first_divergence_from<E>(
     replicas: &mut [impl Iterator<Item = Result<Batch, E>>],
     start: Offset,
     high_watermark: Offset,

@@ -118,16 +118,12 @@ impl Cluster {
 
     /// Starts the controllers, then all brokers at once, and waits until each listens.
     ///
+    /// If nodes are pinned to CPUs, cores are left free for `threads` producer threads.
+    ///
     /// # Errors
     /// [`ClusterError`], which quotes a failed node's error output. No process is left running
     /// after an error.
-    pub fn start(plan: &Plan<'_>) -> Result<Cluster, ClusterError> {
-        Cluster::start_beside(plan, 1)
-    }
-
-    /// Starts a cluster like [`Cluster::start`]. If nodes are pinned to CPUs, cores are left free
-    /// for `threads` producer threads.
-    pub(crate) fn start_beside(plan: &Plan<'_>, threads: usize) -> Result<Cluster, ClusterError> {
+    pub fn start(plan: &Plan<'_>, threads: usize) -> Result<Cluster, ClusterError> {
         let folder = &plan.folder;
         let data_dirs = plan.create_folders()?;
         let mut placement = Placement::default();
@@ -204,10 +200,10 @@ impl Cluster {
         for (id, listen) in (1..).map(BrokerId).zip(seats) {
             let door = self.shared_relay_address(id).map_err(ClusterError::Relay)?;
             let cpus = self.placement.broker(self.brokers.len());
-            self.brokers.push(Member::start_on(id, nodes.broker(id, listen, door)?, cpus)?);
+            self.brokers.push(Member::start(id, nodes.broker(id, listen, door)?, cpus)?);
         }
         let cpus = &self.placement.controllers;
-        self.controllers.push(Member::start_on(controller_id, nodes.controller()?, cpus)?);
+        self.controllers.push(Member::start(controller_id, nodes.controller()?, cpus)?);
         self.controllers[0].listen(KAFKA_TIMEOUT)?;
         // Point the relay at the controller now, because brokers that connect through the relay
         // cannot register until then.
@@ -468,5 +464,5 @@ fn start(
     };
     launch.arguments.extend(link_delays);
     let takes_orders = plan.fault_control && role == "broker";
-    Ok(Member::start_on(id, Launch { takes_orders, ..launch }, cpus)?)
+    Ok(Member::start(id, Launch { takes_orders, ..launch }, cpus)?)
 }

@@ -15,7 +15,7 @@ use crate::harness::deployment::embedded::Cluster;
 use crate::harness::faults::plan::{self, Act};
 use crate::kafka::types::{Acks, HwmGate, IsrWait, Offset, PartitionId, UncleanRecovery};
 use crate::kafka::wire::{self, Request};
-use crate::load::checker::divergence::{Batch, first_divergence_from};
+use crate::load::checker::divergence::{Batch, first_divergence};
 use crate::load::checker::expiry;
 use crate::load::checker::history::History;
 use crate::load::checker::replica::Replica;
@@ -266,7 +266,7 @@ fn read(
     let is_below =
         |batch: &Result<Batch, _>| batch.as_ref().is_ok_and(|batch| batch.end_offset <= start);
     let mut batches: Vec<_> = batches.into_iter().map(|all| all.skip_while(is_below)).collect();
-    let found = first_divergence_from(&mut batches, start, high_watermark)?;
+    let found = first_divergence(&mut batches, start, high_watermark)?;
     let divergence = found.map(|found| (found.offset, brokers[found.replica]));
     Ok(Replicas { high_watermark, held, divergence })
 }

@@ -170,7 +170,7 @@ impl<'a> Run<'a> {
         // two additional consumers therefore count as one more thread.
         let driver_threads =
             load.threads + (load.subscriptions.saturating_sub(1) + drains).div_ceil(2);
-        let cluster = rested.map_or_else(|| Cluster::start_beside(plan, driver_threads), Ok)?;
+        let cluster = rested.map_or_else(|| Cluster::start(plan, driver_threads), Ok)?;
         if block.system == SystemKind::Kafka {
             let brokers = cluster.brokers().iter();
             self.deleted_logs.data_dirs =

@@ -196,7 +196,7 @@ fn batches(contents: &[&'static str]) -> impl Iterator<Item = Result<Batch, ()>>
 fn replicas_that_differ_are_found_at_the_first_difference_below_the_high_watermark() {
     let compare = |high_watermark, third: &[&'static str]| {
         let mut replicas = [batches(&["a", "b", "c"]), batches(&["a", "b", "c"]), batches(third)];
-        first_divergence(&mut replicas, Offset(high_watermark))
+        first_divergence(&mut replicas, Offset::ZERO, Offset(high_watermark))
     };
     let found = |offset| Ok(Some(Divergence { offset: Offset(offset), replica: 2 }));
     assert_eq!(compare(3, &["a", "b", "c"]), Ok(None));
